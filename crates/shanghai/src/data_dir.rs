@@ -9,10 +9,11 @@
 //! ```
 
 use crate::config::Config;
-use crate::{format, identity};
+use crate::format;
 use anyhow::{Context, Result, bail};
 use core_domain::{ClusterVersion, NodeId};
-use replication::range::rebuild;
+use node::identity;
+use replication::rebuild;
 use std::fs::{self, DirBuilder, Permissions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};

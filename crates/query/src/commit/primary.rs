@@ -14,7 +14,7 @@ use std::sync::atomic::Ordering;
 /// How likely a key's range is to outlive a node. The rule counts first: a cached descriptor may name voters that are long
 /// gone, and a range may lose its other voters during the commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Redundancy {
+pub(crate) struct Redundancy {
     by_rule: bool,
     by_descriptor: bool,
 }
@@ -29,7 +29,7 @@ impl Redundancy {
 }
 
 /// The primary of a large transaction that has written `spans`, each of which begins with a written key.
-pub(super) fn first_replicated<R: Ord>(spans: &[Span], redundancy: impl Fn(&Key) -> R) -> Key {
+pub(crate) fn first_replicated<R: Ord>(spans: &[Span], redundancy: impl Fn(&Key) -> R) -> Key {
     let starts = spans.iter().map(|span| &span.start);
     let best = starts.min_by_key(|key| (!key.is_system(), Reverse(redundancy(key)), *key));
     best.cloned().unwrap_or_default()
@@ -38,7 +38,7 @@ pub(super) fn first_replicated<R: Ord>(spans: &[Span], redundancy: impl Fn(&Key)
 impl Commit {
     /// Whether some of the ranges have one voter, or are to have one, and others more.
     pub(crate) fn is_partly_replicated(&self, parts: &[Part]) -> bool {
-        let rules = self.shared.sender.rules();
+        let rules = self.context.pool.rules();
         let mut all = parts.iter().filter_map(|part| {
             let written = part.writes.first().map(|write| &write.key);
             let key = written.or(part.locked.first().map(|locked| &locked.key))?;
@@ -54,7 +54,7 @@ impl Commit {
             return;
         }
         let is_named = self.prewritten.load(Ordering::Relaxed) || self.sent.load(Ordering::Relaxed);
-        let rules = self.shared.sender.rules();
+        let rules = self.context.pool.rules();
         let candidates = parts.iter().filter_map(|part| {
             let key = &part.writes.first()?.key;
             Some((Reverse(Redundancy::of(key, &part.descriptor, rules.as_deref())), key))

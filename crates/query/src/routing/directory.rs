@@ -15,7 +15,7 @@ use crate::routing::sender::RangeSender;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::Handler;
-use core_domain::{Feature, Generation, Key, NodeId, RangeId};
+use core_domain::{Generation, Key, NodeId, RangeId};
 use futures::future::join_all;
 use parking_lot::RwLock;
 use replication::{RangeDescriptor, SYSTEM_RANGE};
@@ -58,7 +58,7 @@ pub(crate) struct Directory {
 
 impl Default for Directory {
     fn default() -> Self {
-        Self { epoch: rand::random(), ranges: RwLock::default() }
+        Self { epoch: core_domain::random(), ranges: RwLock::default() }
     }
 }
 
@@ -122,20 +122,21 @@ pub(crate) async fn report(sender: Weak<RangeSender>) {
     loop {
         tokio::time::sleep(REPORT_INTERVAL).await;
         let Some(sender) = sender.upgrade() else { return };
-        if !sender.uses_directory() {
+        if !sender.has_many_peers() {
             continue;
         }
         let Some(system) = sender.system_descriptor() else {
             sender.hint(&Key::system(""), false).await;
             continue;
         };
-        let led: Vec<_> = sender.led_here().iter().map(|replica| replica.descriptor()).collect();
+        let led: Vec<_> =
+            sender.store.led_here().iter().map(|replica| replica.descriptor()).collect();
         let mut earlier = std::mem::take(&mut reported);
         let reports = system.voters().map(|place| {
             let known = earlier.remove(&place.node).unwrap_or_default();
             let (sender, led) = (&sender, &led);
             async move {
-                let address = sender.where_now(place.clone()).address;
+                let address = sender.liveness.where_now(place.clone()).address;
                 (place.node, sender.report_to(place.node, &address, led, known).await)
             }
         });
@@ -145,29 +146,25 @@ pub(crate) async fn report(sender: Weak<RangeSender>) {
 
 impl RangeSender {
     fn system_descriptor(&self) -> Option<Arc<RangeDescriptor>> {
-        let own = self.filled_replica(SYSTEM_RANGE).map(|replica| replica.descriptor());
+        let own = self.store.filled_replica(SYSTEM_RANGE).map(|replica| replica.descriptor());
         let known = own.into_iter().chain(self.cache.at(&Key::system("")));
         known.max_by_key(|descriptor| descriptor.generation)
     }
 
-    fn uses_directory(&self) -> bool {
-        self.transport.cluster_version().allows(Feature::RangeDirectory) && self.has_many_peers()
-    }
-
     /// A descriptor whose nodes probably have the range of `key`.
     pub(crate) async fn hint(&self, key: &Key, before: bool) -> Option<RangeDescriptor> {
-        if !self.uses_directory() {
+        if !self.has_many_peers() {
             return None;
         }
-        let mut nodes = self.reachable();
+        let mut nodes = self.liveness.reachable();
         nodes.push((self.node(), String::new()));
         for _ in 0..LOOKUP_CALLS_MAX {
             let system = self.system_descriptor();
             let is_holder = |node| system.as_ref().is_some_and(|s| s.replica_on(node).is_some());
             // This node's own directory first, then any other, then a node that may know of one.
             let rank = |node: NodeId| (is_holder(node), is_holder(node) == (node == self.node()));
-            let best =
-                (0..nodes.len()).max_by_key(|at| (rank(nodes[*at].0), rand::random::<u32>()))?;
+            let best = (0..nodes.len())
+                .max_by_key(|at| (rank(nodes[*at].0), core_domain::random::<u32>()))?;
             let (node, address) = nodes.swap_remove(best);
             let request = Request::Find { key: key.clone(), before };
             let Some(answer) = self.ask_directory(node, &address, request).await else { continue };
@@ -191,7 +188,7 @@ impl RangeSender {
         };
         let news: Vec<_> = led.iter().filter(is_news).map(|news| (**news).clone()).collect();
         let is_due = known.at.is_none_or(|at| at.elapsed() >= IDLE_REPORT_INTERVAL);
-        if news.is_empty() && !is_due || self.is_silent(node) {
+        if news.is_empty() && !is_due || self.liveness.is_silent(node) {
             return known;
         }
         let Some(Answer { epoch, .. }) =
@@ -228,9 +225,10 @@ impl RangeSender {
                 None
             }
             // A node that has left the system range gets no more reports.
-            Request::Find { key, before } => {
-                self.filled_replica(SYSTEM_RANGE).and_then(|_| self.directory.find(&key, before))
-            }
+            Request::Find { key, before } => self
+                .store
+                .filled_replica(SYSTEM_RANGE)
+                .and_then(|_| self.directory.find(&key, before)),
         };
         let system = self.system_descriptor().map(|system| (*system).clone());
         Answer { epoch: self.directory.epoch, system, found }

@@ -14,13 +14,13 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::Handler;
 use core_domain::{Feature, Key, NodeId, RangeId, Timestamp, TxnId};
-use replication::evaluate::{Group, HeldLocks, RangeError, RangeRequest, RangeResponse};
 use replication::{RangeDescriptor, Replica, ReplicaPlace};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use transactions::{Group, HeldLocks, RangeError, RangeRequest, RangeResponse};
 
 /// The name under which nodes serve their ranges to each other.
 pub const RANGE_SERVICE: &str = "range";
@@ -70,7 +70,7 @@ pub(crate) enum Envelope {
     Runs {
         txn: TxnId,
     },
-    /// As `Split`, and the new boundary has these owners. Needs cluster version 6.
+    /// As `Split`, and the new boundary has these owners.
     SplitWithOwners {
         range: RangeId,
         at: Key,
@@ -138,7 +138,7 @@ impl Handler for RangeService {
             }
             Envelope::Locate { key, before } => Reply::Located(located(sender.local(&key, before))),
             Envelope::LocateRange { range } => {
-                Reply::Located(located(sender.filled_replica(range)))
+                Reply::Located(located(sender.store.filled_replica(range)))
             }
             Envelope::Split { range, at, right } => {
                 Reply::Split(sender.split_here(range, at, right, None).await)
@@ -160,7 +160,7 @@ impl Handler for RangeService {
             Envelope::TakeOverInOrder { range, held, serial } => {
                 sender.take_over(range, held, serial)
             }
-            Envelope::Runs { txn } => Reply::Runs(sender.runs.get().is_none_or(|runs| runs(txn))),
+            Envelope::Runs { txn } => Reply::Runs(sender.registry.runs(txn)),
         };
         Ok(encode(&reply))
     }

@@ -6,7 +6,6 @@
 //!
 //! Which node is in between changes with every call: it may not reach the other either.
 
-use crate::routing::heard::Heard;
 use crate::routing::range_service::{
     Envelope, RANGE_SERVICE, ROWS_SERVICE, Reply, Unanswered, decode, encode,
 };
@@ -14,6 +13,7 @@ use crate::routing::sender::{Miss, RangeSender};
 use bytes::Bytes;
 use cluster::TransportError;
 use core_domain::NodeId;
+use placement::Heard;
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -28,8 +28,8 @@ fn silent_node_at(heard: &HashMap<NodeId, Heard>, address: &str) -> Option<NodeI
 impl RangeSender {
     /// The node to ask if `address` is another's that has been silent; `None`: it is called itself.
     pub(crate) fn detour(&self, address: &str) -> Option<String> {
-        let silent = silent_node_at(&self.heard.lock(), address)?;
-        let between = self.reachable().into_iter().filter(|(node, _)| *node != silent);
+        let silent = silent_node_at(&self.liveness.heard(), address)?;
+        let between = self.liveness.reachable().into_iter().filter(|(node, _)| *node != silent);
         let mut between: Vec<String> = between.map(|(_, address)| address).collect();
         let turn = self.detours.fetch_add(1, Ordering::Relaxed);
         (!between.is_empty()).then(|| between.swap_remove(turn % between.len()))
@@ -79,12 +79,12 @@ impl RangeSender {
         payload: Bytes,
         timeout: Duration,
     ) -> Result<Vec<u8>, Unanswered> {
-        if !self.others().iter().any(|(_, known)| known == address) {
+        if !self.liveness.others().iter().any(|(_, known)| known == address) {
             let reason = format!("{address} is not a known node");
             return Err(Unanswered { reason, may_be_done: false });
         }
         let service = if has_rows { ROWS_SERVICE } else { RANGE_SERVICE };
-        let is_alive = || self.hears_from(address);
+        let is_alive = || self.liveness.hears_from(address);
         let answer = self.transport.call_while(address, service, payload, timeout, &is_alive).await;
         answer.map(|reply| reply.to_vec()).map_err(|error| Unanswered {
             may_be_done: matches!(error, TransportError::TimedOut { .. }),
@@ -96,7 +96,7 @@ impl RangeSender {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::placement::leaders::Vitals;
+    use placement::Vitals;
     use std::time::Instant;
 
     #[test]

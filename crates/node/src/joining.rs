@@ -1,0 +1,121 @@
+//! How an empty node gets its identity: it founds a cluster, alone or with the nodes of `--join`, or joins theirs.
+
+use crate::config::Config;
+use crate::identity::{self, Saved};
+use crate::registry;
+use anyhow::Result;
+use cluster::discovery::{self, Resolved};
+use cluster::formation::HELLO_SERVICE;
+use cluster::grpc::ForeignContact;
+use cluster::{Greeter, Identity, Step, Transport};
+use core_domain::{ClusterId, NodeId};
+use replication::RAFT_SERVICE;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use storage::Engine;
+
+const GREETING_INTERVAL: Duration = Duration::from_millis(300);
+/// How long a majority of the founders waits for the others. A running member of an earlier cluster calls within this time.
+const ABSENT_FOUNDER_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Returns the node's identity, and the addresses that `--join` stands for. An empty node resolves the names again and
+/// again, until it has found its cluster. `greeter` answers other nodes from now on.
+///
+/// # Errors
+/// Of the disk.
+pub async fn take_identity(
+    config: &Config,
+    engine: &dyn Engine,
+    transport: &dyn Transport,
+    greeter: &Arc<Greeter>,
+) -> Result<(Saved, Vec<String>)> {
+    greeter.set_has_password(config.initial_password.is_some());
+    if let Some(saved) = identity::load(engine)? {
+        let Resolved { addresses, failure } = discovery::resolve(&config.join).await;
+        if let Some(failure) = failure {
+            tracing::warn!("--join: {failure}; using the addresses that this node has saved");
+        }
+        greeter.set_join(addresses.clone());
+        greeter.set_identity(saved.identity.clone());
+        transport.register(HELLO_SERVICE, greeter.clone());
+        return Ok((saved, addresses));
+    }
+    if config.join.is_empty() {
+        let founders = vec![transport.local_address().to_owned()];
+        let identity = Identity {
+            node: NodeId(1),
+            cluster: Some(ClusterId(core_domain::random())),
+            founders,
+            recovery: 0,
+        };
+        return Ok((remember(engine, identity, true)?, Vec::new()));
+    }
+    transport.register(HELLO_SERVICE, greeter.clone());
+    let (mut told, mut majority_since) = (String::new(), None);
+    loop {
+        let resolved = discovery::resolve(&config.join).await;
+        greeter.set_join(resolved.addresses.clone());
+        let reason = match (greeter.step(transport).await, obstacle(&resolved, config.expect_nodes))
+        {
+            (Step::Join { via }, _) => {
+                match registry::ask_to_join(transport, &via, greeter.listed_as()).await {
+                    Ok(identity) => {
+                        tracing::info!(node = %identity.node, %via, "joining the cluster");
+                        let is_founder = identity.node.0 as usize <= identity.founders.len();
+                        return Ok((remember(engine, identity, is_founder)?, resolved.addresses));
+                    }
+                    Err(error) => format!("failed to join: {error:#}"),
+                }
+            }
+            (_, Some(reason)) | (Step::Wait(reason), None) => reason,
+            (Step::Found(identity), None) => 'found: {
+                let silent = greeter.silent().join(", ");
+                let waited = majority_since.get_or_insert_with(Instant::now).elapsed();
+                if let Some(reason) = earlier_cluster(transport, &identity) {
+                    break 'found reason;
+                }
+                if !silent.is_empty() {
+                    if waited < ABSENT_FOUNDER_TIMEOUT {
+                        break 'found format!("no answer from {silent} yet");
+                    }
+                    tracing::warn!(
+                        "founding a new, empty cluster without {silent}. If data is left there, see \"Two clusters\" in the runbook"
+                    );
+                }
+                tracing::info!(node = %identity.node, founders = ?identity.founders, "bootstrapping a new cluster");
+                let saved = remember(engine, identity, true)?;
+                greeter.set_identity(saved.identity.clone());
+                return Ok((saved, resolved.addresses));
+            }
+        };
+        if reason != told {
+            tracing::info!("waiting to form a cluster: {reason}");
+            told = reason;
+        }
+        tokio::time::sleep(GREETING_INTERVAL).await;
+    }
+}
+
+/// Why the cluster of `founder` must not be founded: it exists already, and one of its members has called.
+fn earlier_cluster(transport: &dyn Transport, founder: &Identity) -> Option<String> {
+    transport.foreign_contacts(RAFT_SERVICE).into_iter().find_map(|contact| match contact {
+        ForeignContact::Call { from, cluster, founders, .. } if founders == founder.founders.join(",") => Some(format!(
+            "these addresses have founded cluster {cluster} before, and its member at {from} is running. Add that member to --join"
+        )),
+        ForeignContact::Call { .. } | ForeignContact::Refusal { .. } => None,
+    })
+}
+
+/// Why no cluster may be founded from this list yet. Joining an existing one is safe with any part of it.
+fn obstacle(resolved: &Resolved, expected: usize) -> Option<String> {
+    let count = resolved.addresses.len();
+    let too_few =
+        || format!("--join has {count} of the {expected} addresses that --expect-nodes asks for");
+    resolved.failure.clone().or_else(|| (count < expected).then(too_few))
+}
+
+fn remember(engine: &dyn Engine, identity: Identity, is_founder: bool) -> Result<Saved> {
+    let saved = Saved { identity, founded: !is_founder, incarnation: 0, is_recovering: false };
+    identity::save(engine, &saved)?;
+    Ok(saved)
+}

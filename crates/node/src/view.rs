@@ -1,0 +1,143 @@
+//! What a node tells of its cluster: `shanghai.nodes` and `shanghai.ranges`; and how the SQL
+//! servers of its nodes reach each other.
+
+use crate::range_checks::{CHECK_SERVICE, RangeChecker};
+use async_trait::async_trait;
+use bytes::Bytes;
+use catalog::virtual_tables::{NodeInfo, RangeCheckInfo, RangeInfo, VersionInfo};
+use cluster::{Handler, Membership, Transport};
+use core_domain::{ClusterVersion, NodeId, RangeId, Timeline, record};
+use replication::{Replica, ReplicaRole, Store};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use transactions::clock::ClusterClock;
+
+/// The name under which SQL servers answer each other.
+pub const SQL_SERVICE: &str = "sql";
+const CHECK_TIMEOUT: Duration = Duration::from_secs(60 * 60);
+
+pub struct SqlService(pub Arc<sql::Server>);
+
+#[async_trait]
+impl Handler for SqlService {
+    async fn handle(&self, payload: Bytes) -> Result<Bytes, String> {
+        self.0.answer(&payload)
+    }
+}
+
+pub struct View {
+    pub node: NodeId,
+    pub membership: Arc<Membership>,
+    pub transport: Arc<dyn Transport>,
+    pub store: Arc<Store>,
+    pub clock: Arc<ClusterClock>,
+    /// Microseconds since 1970.
+    pub started: i64,
+    pub recovery: Arc<AtomicU64>,
+    pub checker: Arc<RangeChecker>,
+}
+
+#[async_trait]
+impl sql::ClusterView for View {
+    fn nodes(&self) -> Vec<NodeInfo> {
+        self.membership
+            .members()
+            .into_iter()
+            .map(|view| {
+                let is_local = view.member.node == self.node;
+                NodeInfo {
+                    id: view.member.node.0,
+                    state: view.state.to_string(),
+                    locality: view.member.locality.to_string(),
+                    rpc_address: view.member.address,
+                    sql_address: view.member.sql_address,
+                    http_address: view.member.http_address,
+                    started: is_local.then_some(self.started),
+                    suspicion: Some(view.phi),
+                    version: if is_local {
+                        env!("CARGO_PKG_VERSION").into()
+                    } else {
+                        String::new()
+                    },
+                    is_local,
+                }
+            })
+            .collect()
+    }
+
+    fn ranges(&self) -> Vec<RangeInfo> {
+        self.store
+            .groups()
+            .iter()
+            .map(|group| {
+                let descriptor = group.descriptor();
+                let with_role = |role: ReplicaRole| {
+                    let places = descriptor.replicas.iter().filter(|place| place.role == role);
+                    places.map(|place| place.node.0).collect()
+                };
+                RangeInfo {
+                    id: descriptor.range.0,
+                    span: descriptor.span.clone(),
+                    generation: descriptor.generation.0,
+                    leader: group.leader().map(|leader| leader.node.0),
+                    voters: with_role(ReplicaRole::Voter),
+                    learners: with_role(ReplicaRole::Learner),
+                    size_bytes: group.approximate_bytes().ok(),
+                }
+            })
+            .collect()
+    }
+
+    fn replica_holders(&self) -> BTreeSet<u64> {
+        let descriptors = self.store.descriptors();
+        descriptors.iter().flat_map(|range| &range.replicas).map(|place| place.node.0).collect()
+    }
+
+    fn file_bytes(&self, span: &core_domain::Span) -> Vec<(u64, u64)> {
+        let of_replica = |replica: &Arc<Replica>| {
+            Some((replica.descriptor().range.0, replica.approximate_bytes_within(span).ok()?))
+        };
+        self.store.groups().iter().filter_map(of_replica).filter(|(_, bytes)| *bytes > 0).collect()
+    }
+
+    fn cluster_version(&self) -> ClusterVersion {
+        self.transport.cluster_version().clone()
+    }
+
+    async fn versions(&self) -> Vec<VersionInfo> {
+        crate::upgrade::versions(&*self.transport, &self.membership).await
+    }
+
+    fn timeline(&self) -> Arc<Timeline> {
+        self.clock.timeline()
+    }
+
+    async fn refresh_timeline(&self) {
+        self.clock.refresh().await;
+    }
+
+    fn recovery(&self) -> u64 {
+        self.recovery.load(Ordering::Acquire)
+    }
+
+    async fn check_range(&self, leader: NodeId, range: RangeId) -> Result<RangeCheckInfo, String> {
+        if leader == self.node {
+            return self.checker.check(range, false).await.map_err(|error| format!("{error:#}"));
+        }
+        let address = self.membership.address(leader).ok_or("its leader's address is not known")?;
+        let answer = self
+            .transport
+            .call(&address, CHECK_SERVICE, record::encode(&range).into(), CHECK_TIMEOUT)
+            .await;
+        record::decode("the result of a check", &answer.map_err(|error| error.to_string())?)
+            .map_err(|error| error.to_string())
+    }
+
+    async fn ask(&self, node: NodeId, question: Bytes, timeout: Duration) -> Result<Bytes, String> {
+        let address = self.membership.address(node).ok_or("its address is not known")?;
+        let answer = self.transport.call(&address, SQL_SERVICE, question, timeout).await;
+        answer.map_err(|error| error.to_string())
+    }
+}

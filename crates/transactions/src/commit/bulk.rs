@@ -1,0 +1,446 @@
+//! Transactions too large for one entry: versions are written ahead of the commit, each once into
+//! the log and once into the state, and one small record decides about all of them (`hidden.rs`).
+//!
+//! ```text
+//! coordinator             one range                                     on disk
+//!   BulkWrite  ×n ──────▶ nobody else's locks, versions as seen   ────▶ hidden versions, "open"
+//!   BulkCommit ─────────▶ C = max_ts + 1, in flight               ────▶ "committed at C", status
+//!   ◀── committed         readers at C and above waited, others never
+//! ```
+//!
+//! Over several ranges `BulkPrepare` fixes a lowest commit timestamp in each, the status record
+//! beside the primary decides, and `BulkDecide` (or `Resolve` by whoever meets a version) tells the
+//! others.
+//!
+//! What is written needs no entry in the lock table: who wants to lock or write the key meets the
+//! hidden version and waits for its transaction, under one key that stands for all of it. So
+//! neither leader nor coordinator remembers a million keys, and a change of leader loses nothing.
+//!
+//! Interleavings that this closes, beside those of the one-phase commit:
+//! - A copy of a part arrives after the decision: the record refuses it. A decision waits for the
+//!   parts that are in flight, and parts for the decision.
+//! - A copy of a part arrives after a later part on the same key: it is older, and leaves the key.
+//! - A lock is asked for while a part is in flight: its keys are latched, and the version is met.
+//! - A split between part and commit: records are copied, and what the coordinator asks of a range
+//!   holds for the generation that it knows.
+//! - A leader that remembers nothing: versions lie at or below a timestamp that was drawn, and so
+//!   below every commit to come.
+
+use super::Committer;
+use super::checks::recorded_commit;
+use crate::context::decision::{Decision, remove_versions};
+use crate::context::proposal::{Evaluated, Frees, Obstacle};
+use crate::lock::acquire::Held;
+use crate::lock::large_writer::waiting_room;
+use crate::lock_table::Standing;
+use crate::propose::flight::Flight;
+use crate::record::{Outcome, outcome_beside, outcome_op};
+use crate::request::{
+    BulkPart, BulkScope, LockedKey, RangeError, RangeResponse, Write, check_keys,
+};
+use crate::state::concluded::Concluded;
+use crate::state::gate::Admission;
+use crate::state::hidden::{Hidden, Met, Stage, fates};
+use core_domain::planted::{PlantedBug, is_planted};
+use core_domain::{Generation, Key, KvError, LockMode, Span, Timestamp, TxnId, WaitPolicy};
+use replication::EngineOp;
+use std::collections::HashSet;
+use std::sync::Arc;
+use storage::hidden::{Mark, decode_hidden, hidden_versions, is_hidden};
+use storage::mvcc::{PointReader, has_no_versions};
+use storage::{Cf, IterOptions, keyspace};
+
+enum Step {
+    Propose(Evaluated, Frees),
+    Answer(RangeResponse),
+    /// Somebody holds a lock on the key.
+    Locked(Key),
+    Meets(Key, Met),
+}
+
+impl Committer<'_> {
+    pub(crate) async fn bulk_write(&self, part: BulkPart) -> Result<RangeResponse, RangeError> {
+        let keys: Arc<[Key]> = part.writes.iter().map(|write| write.key.clone()).collect();
+        if let Some(pair) = keys.windows(2).find(|pair| pair[0] >= pair[1]) {
+            // The same key twice: the second finds what the first wrote.
+            return match part.absent && pair[0] == pair[1] {
+                true => Ok(RangeResponse::Present { key: pair[0].clone() }),
+                false => Err(KvError::Internal("the keys of a part do not ascend".into()).into()),
+            };
+        }
+        let deadline = self.locker().deadline(part.wait);
+        loop {
+            let admission = self.admit_effects().await?;
+            check_keys(&admission.descriptor, keys.iter())?;
+            self.node.disk.refuse_growth(self.group.range(), &part.writes)?;
+            {
+                let mut locks = self.node.locks.lock();
+                let expires = self.node.expiry();
+                // Who waits for the whole transaction waits here. Taken by it already, as a rule.
+                locks.acquire(
+                    part.txn,
+                    &waiting_room(part.txn),
+                    LockMode::Exclusive,
+                    false,
+                    expires,
+                );
+            }
+            let flight = match self.latch(&admission, &part, &keys) {
+                Ok(Latched::By(flight)) => flight,
+                Ok(Latched::Decided) => return Ok(RangeResponse::Done),
+                Err(obstacle) => {
+                    self.pass(obstacle).await?;
+                    continue;
+                }
+            };
+            let step = self.evaluate_part(&admission, &part, &keys, &flight);
+            if !matches!(step, Ok(Step::Propose(..))) {
+                self.gate.state.lock().flights.land(&flight, [].iter());
+            }
+            let step = match step {
+                Ok(step) => step,
+                Err(obstacle) => {
+                    self.pass(obstacle).await?;
+                    continue;
+                }
+            };
+            match step {
+                Step::Propose(evaluated, frees) => {
+                    self.propose(&admission, evaluated, frees).await?;
+                    return Ok(RangeResponse::Done);
+                }
+                Step::Answer(response) => {
+                    if self.still(&admission).await? {
+                        return Ok(response);
+                    }
+                }
+                Step::Locked(key) => {
+                    let mode = LockMode::Exclusive;
+                    let is_held = part.writes.iter().any(|w| w.key == key && w.seen.is_some());
+                    let acquired =
+                        self.locker().request(part.txn, &key, mode, part.wait, is_held)?;
+                    let wish = (None, part.wait);
+                    let held = self
+                        .locker()
+                        .await_grant(acquired, part.txn, &key, mode, wish, deadline)
+                        .await?;
+                    if let Held::Skipped = held {
+                        return Err(KvError::LockNotAvailable { key }.into());
+                    }
+                }
+                Step::Meets(key, met) => {
+                    if !matches!(part.wait, WaitPolicy::Wait(_))
+                        && !matches!(met.stage, Stage::Committing(_))
+                    {
+                        return Err(KvError::LockNotAvailable { key }.into());
+                    }
+                    self.locker().wait_for(met, part.txn, &key, part.wait, deadline).await?;
+                }
+            }
+        }
+    }
+
+    /// Keeps everybody else off the keys while the part is evaluated and proposed. Readers pass:
+    /// nothing becomes visible.
+    fn latch(
+        &self,
+        admission: &Admission,
+        part: &BulkPart,
+        keys: &Arc<[Key]>,
+    ) -> Result<Latched, Obstacle> {
+        let mut state = self.gate.state.lock();
+        state.check_admission(admission)?;
+        if let Some(flight) = state.flights.deciding(part.txn) {
+            return Err(Obstacle::Flight(flight));
+        }
+        state.fences.admit_or_refuse(part.txn, keys.iter())?;
+        match state.hidden_of(part.txn) {
+            Some(Hidden::Committed(_)) => return Ok(Latched::Decided),
+            Some(Hidden::RolledBack | Hidden::Prepared { .. } | Hidden::Committing(_)) => {
+                return Err(KvError::Aborted { txn: part.txn }.into());
+            }
+            Some(Hidden::Open) => {}
+            None => state.set_hidden(part.txn, Hidden::Open),
+        }
+        if let Some(flight) = state.flights.on_any(keys) {
+            return Err(Obstacle::Flight(flight));
+        }
+        let flight = Flight::new(part.txn, Timestamp::MAX);
+        state.flights.take_off_many(&flight, keys.clone());
+        Ok(Latched::By(flight))
+    }
+
+    /// Without the gate's lock: the keys are latched.
+    fn evaluate_part(
+        &self,
+        admission: &Admission,
+        part: &BulkPart,
+        keys: &Arc<[Key]>,
+        flight: &Arc<Flight>,
+    ) -> Result<Step, Obstacle> {
+        let txn = part.txn;
+        self.refuse_forgotten(txn)?;
+        let foreign = self.locked_by_others(txn, keys);
+        let unguarded = self.written_without_lock(part);
+        let view = {
+            let state = self.gate.state.lock();
+            state.check_admission(admission)?;
+            state.intents.refuse_foreign(txn, keys.iter().map(|key| (key, part.mode)))?;
+            state.view(None)
+        };
+        let own_view = view.clone().of(txn);
+        let reading = view.reading(Timestamp::MAX);
+        let mut reader = PointReader::new(self.engine(), keys.len()).with(fates(&reading));
+        let own_reading = own_view.reading(Timestamp::MAX);
+        let mut own_reader: Option<PointReader<'_>> = None;
+        // Readers may have been served above it: what counts for them is the commit.
+        let mut at = part.floor;
+        let mut writes: Vec<&Write> = Vec::with_capacity(part.writes.len());
+        // One seek answers for all keys of a new index, or of rows that are appended to a table.
+        let is_unused = match (keys.first(), keys.last()) {
+            (Some(first), Some(last)) => has_no_versions(self.engine(), first, last)?,
+            _ => true,
+        };
+        for write in part.writes.iter() {
+            let newest = if is_unused { None } else { reader.newest(&write.key)? };
+            at = at.max(reader.top().next());
+            let met = reading.as_ref().and_then(|reading| reading.take_met());
+            if let Some(Met { mark, .. }) = &met
+                && mark.start == txn
+            {
+                // A later part with the same new key has overtaken this one.
+                if part.absent
+                    && mark.sequence > part.sequence
+                    && !self.has_applied(part, &write.key)?
+                {
+                    return Ok(Step::Answer(RangeResponse::Present { key: write.key.clone() }));
+                }
+                if mark.sequence >= part.sequence && !is_planted(PlantedBug::LateCopiesWin) {
+                    // This is a copy: it was written, and maybe changed since.
+                    continue;
+                }
+                // The earlier version may stand for a weaker lock than this write had.
+                if unguarded.contains(&write.key) {
+                    return Err(KvError::LockLost { key: write.key.clone() }.into());
+                }
+                if part.absent {
+                    let own = own_reader.get_or_insert_with(|| {
+                        PointReader::new(self.engine(), 1).with(fates(&own_reading))
+                    });
+                    if own.newest(&write.key)?.is_some_and(|version| version.value.is_some()) {
+                        return Ok(Step::Answer(RangeResponse::Present { key: write.key.clone() }));
+                    }
+                }
+                writes.push(write);
+                continue;
+            }
+            // First: once the lock is taken again, nothing tells of the gap.
+            if unguarded.contains(&write.key) {
+                return Err(KvError::LockLost { key: write.key.clone() }.into());
+            }
+            if foreign.contains(&write.key) {
+                return Ok(Step::Locked(write.key.clone()));
+            }
+            if let Some(met) = met {
+                return match part.absent {
+                    true => Ok(Step::Meets(write.key.clone(), met)),
+                    // The lock was lost, and somebody else took the key.
+                    false => {
+                        let other = met.mark.start;
+                        Err(KvError::Conflict { key: write.key.clone(), other }.into())
+                    }
+                };
+            }
+            if part.absent && newest.as_ref().is_some_and(|version| version.value.is_some()) {
+                return Ok(Step::Answer(RangeResponse::Present { key: write.key.clone() }));
+            }
+            let has_changed =
+                |seen| self.has_changed(txn, seen, LockMode::Exclusive, newest.as_ref());
+            let changed = !part.absent && write.seen.is_some_and(has_changed);
+            let (commit, start) = newest.map_or_else(Default::default, |v| (v.commit, v.start));
+            if changed {
+                return Err(KvError::Conflict { key: write.key.clone(), other: start }.into());
+            }
+            at = at.max(commit.next());
+            writes.push(write);
+        }
+        if writes.is_empty() {
+            return Ok(Step::Answer(RangeResponse::Done));
+        }
+        self.gate.state.lock().raise_to_version(at, part.floor);
+        let mark = Mark { start: txn, sequence: part.sequence, mode: part.mode };
+        let mut ops = Vec::with_capacity(writes.len() + 1);
+        let writes = writes.iter().map(|write| (write.key.as_slice(), write.value.as_deref()));
+        ops.extend(
+            hidden_versions(mark, at, writes)
+                .map(|(key, stored)| EngineOp::put(Cf::Data, key, stored)),
+        );
+        ops.push(Hidden::Open.op(&admission.descriptor.span.start, txn));
+        let frees = match part.absent {
+            true => Frees::Nothing,
+            false => Frees::Keys(txn, keys.to_vec()),
+        };
+        let flight = flight.clone();
+        let evaluated = Evaluated::new(flight, Vec::new(), ops);
+        Ok(Step::Propose(evaluated, frees))
+    }
+
+    /// Whether `key` has a version that was written by a copy of `part`.
+    fn has_applied(&self, part: &BulkPart, key: &Key) -> Result<bool, Obstacle> {
+        let (lower, upper) = keyspace::span_bounds(&Span::point(key.clone()));
+        let options = IterOptions { lower: Some(lower), upper, ..IterOptions::default() };
+        let mut versions = self.engine().iter(Cf::Data, options);
+        versions.seek_to_first();
+        while let Some((_, stored)) = versions.entry().filter(|(_, stored)| is_hidden(stored)) {
+            let (mark, _) = decode_hidden(stored)?;
+            if (mark.start, mark.sequence) == (part.txn, part.sequence) {
+                return Ok(true);
+            }
+            versions.next();
+        }
+        versions.status()?;
+        Ok(false)
+    }
+
+    /// As in [`check_writes`](Self::check_writes): as a rule none.
+    fn written_without_lock(&self, part: &BulkPart) -> HashSet<Key> {
+        let mut held = part.writes.iter().filter(|write| write.seen.is_some()).peekable();
+        if held.peek().is_none() {
+            return HashSet::new();
+        }
+        let locks = self.node.locks.lock();
+        let is_lost = |write: &&Write| {
+            write.held_mode().is_some_and(|mode| !locks.holds(part.txn, &write.key, mode))
+        };
+        held.filter(is_lost).map(|write| write.key.clone()).collect()
+    }
+
+    /// Those of `keys` that others hold in the lock table: as a rule none.
+    fn locked_by_others(&self, txn: TxnId, keys: &[Key]) -> Vec<Key> {
+        let locks = self.node.locks.lock();
+        if !locks.others_hold(txn) {
+            return Vec::new();
+        }
+        let mode = LockMode::NoKeyExclusive;
+        let held = |key: &&Key| matches!(locks.standing(txn, key, mode), Standing::Behind(_));
+        keys.iter().filter(held).cloned().collect()
+    }
+
+    pub(crate) async fn bulk_prepare(
+        &self,
+        txn: TxnId,
+        primary: Key,
+        generation: Generation,
+    ) -> Result<RangeResponse, RangeError> {
+        self.decision(txn, Some(generation), |state, start| {
+            let before = state.hidden_of(txn).cloned();
+            let min_commit = match &before {
+                Some(Hidden::Committed(at)) => return Ok(Decision::Was(*at)),
+                Some(Hidden::RolledBack) => return Err(KvError::Aborted { txn }.into()),
+                Some(Hidden::Committing(flight)) => return Err(Obstacle::Flight(flight.clone())),
+                Some(Hidden::Prepared { min_commit, .. }) => return Ok(Decision::Was(*min_commit)),
+                Some(Hidden::Open) | None => state.min_commit(Timestamp::ZERO),
+            };
+            let after = Hidden::Prepared { primary: primary.clone(), min_commit };
+            // From now on readers at or above `min_commit` ask the primary first.
+            state.set_hidden(txn, after.clone());
+            let ops = vec![after.op(start, txn)];
+            let before = before.unwrap_or(Hidden::Open);
+            Ok(Decision::Propose { at: min_commit, ops, before, after })
+        })
+        .await
+        .map(|decided| decided.answer(|min_commit| RangeResponse::Prewritten { min_commit }))
+    }
+
+    /// Decides.
+    pub(crate) async fn bulk_commit(
+        &self,
+        txn: TxnId,
+        primary: Key,
+        floor: Timestamp,
+        scope: BulkScope,
+        locked: Vec<LockedKey>,
+    ) -> Result<RangeResponse, RangeError> {
+        let (generation, commit) = match scope {
+            BulkScope::Only(generation) => (Some(generation), None),
+            BulkScope::Prepared(commit) => (None, Some(commit)),
+        };
+        let keys: Vec<Key> =
+            locked.iter().map(|l| l.key.clone()).chain([primary.clone()]).collect();
+        self.step_decision(txn, &keys, generation, |state, start| {
+            if let Some(at) = recorded_commit(outcome_beside(self.engine(), &primary, txn)?, txn)? {
+                return Ok(Decision::Was(at));
+            }
+            let before = match state.hidden_of(txn) {
+                Some(Hidden::Committed(at)) => return Ok(Decision::Was(*at)),
+                Some(Hidden::Committing(flight)) => return Err(Obstacle::Flight(flight.clone())),
+                Some(open @ Hidden::Open) if commit.is_none() => open.clone(),
+                Some(prepared @ Hidden::Prepared { min_commit, .. })
+                    if commit.is_some_and(|commit| commit >= *min_commit) =>
+                {
+                    prepared.clone()
+                }
+                // Rolled back; or its parts were, with the leader that had them.
+                Some(Hidden::Open | Hidden::Prepared { .. } | Hidden::RolledBack) | None => {
+                    return Err(KvError::Aborted { txn }.into());
+                }
+            };
+            // Rule 5: somebody has read that it would not.
+            if let Some(above) = commit.and_then(|commit| state.pushes.refusal(txn, commit)) {
+                return Ok(Decision::Pushed(above));
+            }
+            state.fences.admit_or_refuse(txn, locked.iter().map(|locked| &locked.key))?;
+            let newest = self.check_writes(state, txn, &[], &locked, &Concluded::default())?;
+            let at = match commit {
+                Some(at) => at,
+                None => {
+                    let lowest = self.lowest_commit(state, newest, floor)?;
+                    self.pick_commit(state, txn, &primary, lowest)?
+                }
+            };
+            self.note_commit(&primary, at);
+            let after = Hidden::Committed(at);
+            let ops = vec![after.op(start, txn), outcome_op(&primary, txn, Outcome::Committed(at))];
+            Ok(Decision::Propose { at, ops, before, after })
+        })
+        .await
+        .map(|decided| decided.answer(RangeResponse::Committed))
+    }
+
+    /// What was decided elsewhere, or a rollback by the coordinator.
+    pub(crate) async fn bulk_decide(
+        &self,
+        txn: TxnId,
+        outcome: Outcome,
+        spans: Vec<Span>,
+        generation: Option<Generation>,
+    ) -> Result<RangeResponse, RangeError> {
+        self.decision(txn, generation, |state, start| {
+            let before = match state.hidden_of(txn) {
+                Some(Hidden::Committed(at)) => return Ok(Decision::Was(*at)),
+                Some(Hidden::RolledBack) => return Ok(Decision::Was(Timestamp::MAX)),
+                Some(Hidden::Committing(flight)) => return Err(Obstacle::Flight(flight.clone())),
+                Some(open) => open.clone(),
+                None => Hidden::Open,
+            };
+            let (at, after) = match outcome {
+                Outcome::Committed(at) => (at, Hidden::Committed(at)),
+                Outcome::RolledBack => (Timestamp::MAX, Hidden::RolledBack),
+            };
+            let ops = vec![after.op(start, txn)];
+            Ok(Decision::Propose { at, ops, before, after })
+        })
+        .await?;
+        if outcome == Outcome::RolledBack && !spans.is_empty() {
+            let engine = self.node.engine.clone();
+            tokio::spawn(remove_versions(engine, self.group.clone(), txn, spans));
+        }
+        Ok(RangeResponse::Done)
+    }
+}
+
+enum Latched {
+    By(Arc<Flight>),
+    /// A late copy: its transaction is committed.
+    Decided,
+}

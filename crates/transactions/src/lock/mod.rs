@@ -1,0 +1,33 @@
+//! Row locks, advisory locks and schema fences.
+//!
+//! ```text
+//! acquire.rs       Lock, Release, ReleaseKeys, WeakenKeys, Heartbeat
+//! try_lock.rs      the synchronous path for one row
+//! checks.rs        the checks that those two share
+//! large_writer.rs  waits for a large transaction
+//! held.rs          CheckLocks, and a commit's check that its locks are held (rule 3)
+//! advisory.rs      Renew: locks that no commit request carries
+//! fence.rs         keeps writers out during a schema change (rule 22)
+//! ```
+
+pub(crate) mod acquire;
+mod advisory;
+mod checks;
+mod fence;
+mod held;
+pub(crate) mod large_writer;
+pub(crate) mod try_lock;
+
+use crate::context::RangeContext;
+use std::ops::Deref;
+
+/// Evaluates requests for locks and fences.
+pub(crate) struct Locker<'a>(pub &'a RangeContext<'a>);
+
+impl<'a> Deref for Locker<'a> {
+    type Target = RangeContext<'a>;
+
+    fn deref(&self) -> &Self::Target {
+        self.0
+    }
+}

@@ -1,0 +1,31 @@
+//! Reads at a timestamp.
+//!
+//! ```text
+//! leader.rs    Get and GetVersion at the leader (rule 1)
+//! scan.rs      Scan
+//! export.rs    Export: committed versions, for backups
+//! try_read.rs  the synchronous path for one key
+//! checks.rs    the checks that leader.rs and try_read.rs share
+//! closed.rs    closes timestamps, and reads below them at any replica (rule 18)
+//! ```
+
+mod checks;
+pub(crate) mod closed;
+mod export;
+mod leader;
+mod scan;
+pub(crate) mod try_read;
+
+use crate::context::RangeContext;
+use std::ops::Deref;
+
+/// Evaluates reads at a timestamp.
+pub(crate) struct Reader<'a>(pub &'a RangeContext<'a>);
+
+impl<'a> Deref for Reader<'a> {
+    type Target = RangeContext<'a>;
+
+    fn deref(&self) -> &Self::Target {
+        self.0
+    }
+}
