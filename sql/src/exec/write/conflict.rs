@@ -2,15 +2,17 @@
 
 use super::modifier::{Group, Modifier, Stored};
 use super::routing::convert;
+use super::row::Placed;
 use super::triggers::Event;
 use super::unique::{Occupied, exclusive_keys};
-use super::writer::{Change, Placed, ReadMark, Writer};
+use super::writer::{Change, ReadMark, Writer};
 use super::{assign, holds, lock_refused};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::oltp::passes;
 use crate::exec::outcome::Row;
 use crate::exec::relational::Kept;
 use crate::exec::row_subqueries::RowEvaluator;
+use catalog::Oid;
 use catalog::rows::Lineage;
 use catalog::table::{IndexId, ROWS_INDEX};
 use core_domain::{Key, KvError, LockMode, LockedValue, ReadAt, Value, WaitPolicy};
@@ -61,11 +63,7 @@ async fn insert_group<'a>(
     modifier.read_at_mark = modifier.read_at_mark.map(|_| ReadMark::now(modifier.ctx));
     let (writer, rules) = (&modifier.writer(&leaf), modifier.rules_of(&leaf)?);
     let mut ground = Ground::new(plan, writer, clause);
-    let mut arbiters = writer.code.indexes.iter().filter(|index| ground.covers(index.index.id));
-    if arbiters.any(|index| writer.deferred_constraint(index).is_some()) {
-        let message = "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
-        return Err(SqlError::new("55000", message));
-    }
+    let deferrable = ground.first_deferrable_arbiter();
     let mut placed = writer.place(rows, &rules.get()).await?;
     writer.defer_all(&mut placed)?;
     ground.prepare(&placed.iter().collect::<Vec<_>>()).await?;
@@ -81,13 +79,18 @@ async fn insert_group<'a>(
         if ground.in_the_way(&place, &ground.occupied)?.is_none() && !ground.holds(&place) {
             ground.prepare(&[&place]).await?;
         }
-        match (ground.in_the_way(&place, &ground.occupied)?, &clause.action) {
+        let obstacle = ground.in_the_way(&place, &ground.occupied)?;
+        if obstacle.is_none()
+            && matches!(clause.action, ConflictAction::Nothing)
+            && writer.is_excluded(&place.row, ground.indexes.as_deref()).await?
+        {
+            continue;
+        }
+        if deferrable.is_some_and(|index| !ground.conflicts_before(&place, index)) {
+            return Err(super::violation::deferrable_arbiter());
+        }
+        match (obstacle, &clause.action) {
             (None, action) => {
-                if matches!(action, ConflictAction::Nothing)
-                    && writer.is_excluded(&place.row, ground.indexes.as_deref()).await?
-                {
-                    continue;
-                }
                 writer.refuse_duplicate(&place, &ground.occupied)?;
                 if matches!(action, ConflictAction::Update { .. }) {
                     touched.note(place.key.clone())?;
@@ -403,6 +406,24 @@ impl<'a> Ground<'a> {
 
     fn covers(&self, index: IndexId) -> bool {
         self.indexes.as_ref().is_none_or(|list| list.contains(&index))
+    }
+
+    /// The lowest OID among the indexes of DEFERRABLE keys that are arbiters.
+    fn first_deferrable_arbiter(&self) -> Option<Oid> {
+        let table = &self.writer.code.table;
+        let deferrable = table.constraints.iter().filter(|constraint| constraint.deferrable);
+        let indexes = deferrable.filter_map(|constraint| table.index(constraint.index()?));
+        indexes.filter(|index| index.unique && self.covers(index.id)).map(|index| index.oid).min()
+    }
+
+    /// Whether `place` conflicts in an arbiter with a lower OID than `index`. PostgreSQL tries the arbiters in that order,
+    /// and refuses a deferrable one only when it reaches it.
+    fn conflicts_before(&self, place: &Placed, index: Oid) -> bool {
+        let table = &self.writer.code.table;
+        self.arbiters(place).iter().any(|key| {
+            let arbiter = key.index().and_then(|id| table.index_by_id(id));
+            self.occupied.get(key).is_some() && arbiter.is_some_and(|arbiter| arbiter.oid < index)
+        })
     }
 
     /// What `occupied` has in the way of `place`.

@@ -13,7 +13,8 @@
 
 use super::CHUNK_ROWS;
 use super::postponed::Postponed;
-use super::writer::{Placed, Writer};
+use super::row::Placed;
+use super::writer::Writer;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::table_code::IndexCode;
@@ -23,7 +24,7 @@ use std::sync::Arc;
 
 impl Writer<'_> {
     /// The constraint of `index`, if it is deferred now. One that a foreign key refers to never is.
-    pub(super) fn deferred_constraint(&self, index: &IndexCode) -> Option<u32> {
+    fn deferred_constraint(&self, index: &IndexCode) -> Option<u32> {
         if !index.is_deferrable {
             return None;
         }

@@ -2,14 +2,15 @@
 //!
 //! ```text
 //! find targets (targets.rs)  snapshot read or pinned keys ─▶ lock ─▶ newest version ─▶ look again
-//! new rows (new_rows.rs)     defaults, SET, generated columns, NOT NULL, CHECK
+//! new rows (new_rows.rs)     defaults, SET
 //! around a row (modifier/)   partition (routing.rs), triggers (triggers/), policies
+//! each row (row.rs)          generated columns, NOT NULL, CHECK; its key and index entries
 //! change them (writer.rs)    claim what must be unique (unique.rs) ─▶ put row and index entries
 //!   ON CONFLICT (conflict.rs), UNIQUE … DEFERRABLE (postponed.rs, deferred_unique.rs)
 //! MERGE (merge.rs)           chooses between these steps for each row
 //! afterwards (referential.rs) parents exist (parents.rs); children of changed parents follow
 //!                            or at COMMIT, if their constraints say so (deferred.rs)
-//! one row (single_row.rs)    the same steps without futures, if none of them has to wait
+//! one row (single_row.rs)    row.rs without futures, if that is the whole write (footprint.rs) and no lock is contended
 //! in WITH (unseen.rs)        what one part writes is hidden from the reads of the others
 //! what is refused (violation.rs) in PostgreSQL's words, with COPY's line (lines.rs)
 //! ```
@@ -27,6 +28,7 @@ mod conflict;
 pub(crate) mod deferred;
 pub(crate) mod deferred_unique;
 pub(crate) mod exclusion;
+mod footprint;
 mod inverted;
 mod key_changes;
 pub(crate) mod lines;
@@ -38,7 +40,7 @@ mod postponed;
 pub(crate) mod provisional;
 mod referential;
 mod routing;
-mod row_identity;
+mod row;
 pub(crate) mod single_row;
 pub(crate) mod targets;
 mod triggers;
@@ -71,10 +73,11 @@ pub(crate) use bindings::Bindings;
 pub(crate) use modifier::Modifier;
 pub(crate) use referential::{Effects, check_old_rows};
 pub(crate) use routing::check_partition_rows;
+pub(crate) use row::Rules;
 pub(crate) use triggers::deferred::fire_deferred;
 pub(crate) use triggers::fire_truncate;
 pub(crate) use unseen::Unseen;
-pub(crate) use writer::{Change, Rules, Writer};
+pub(crate) use writer::{Change, Writer};
 
 /// Rows handled between two rounds of locks.
 pub(crate) const CHUNK_ROWS: usize = 1000;

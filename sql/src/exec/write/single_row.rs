@@ -1,19 +1,20 @@
 //! Locks, updates, deletes or inserts one row by its primary key, if that takes no waiting.
 //!
+//! `footprint.rs` decides which writes qualify, and `row.rs` computes what they store.
+//!
 //! It has no errors: whatever would be one makes it give up before its first write, and the statement then runs in the
 //! ordinary way. The locks that it has taken by then are the first that the ordinary way takes.
 
-use super::{Rules, row_identity};
+use super::footprint;
+use super::row::{self, EntryChange, Placed, Rules};
 use crate::exec::oltp::project;
 use crate::exec::outcome::Row;
 use crate::exec::point::{PointKey, is_self_contained_or_generated};
 use crate::exec::statistics::activity::Changes;
 use crate::exec::table_code::TableCode;
-use catalog::keys::IndexEntry;
 use catalog::rows::Lineage;
 use catalog::{Catalog, TableDescriptor};
 use core_domain::{Key, KvTransaction, LockMode, Timestamp, Value};
-use datum::Datum;
 use expr::{EvalContext, Expr};
 use planner::{
     Access, InsertOp, InsertSource, OltpPlan, Plan, RowLockWait, TargetSource, WriteOp, WritePlan,
@@ -101,48 +102,29 @@ impl SingleRow {
     }
 
     fn of_write(plan: &WritePlan, catalog: &Catalog) -> Option<Self> {
-        let WritePlan { table, op, checks, view_checks, generated, returning, instead, policies } =
-            plan;
-        if *instead || policies.is_active || plan.has_row_subqueries() || needs_modifier(table) {
+        if !footprint::is_row_local(plan, catalog) {
             return None;
         }
-        if !generated.is_empty() || !view_checks.is_empty() || has_deferrable_key(table) {
-            return None;
-        }
-        // Only the ordinary writer knows the states of an index that is being built or dropped.
-        if table.invalid_index().is_some() {
-            return None;
-        }
+        let WritePlan { table, op, checks, returning, .. } = plan;
         let key_of = |source: &TargetSource| match source {
             TargetSource::Keys { access: Access::PkGet { key }, filter: None, .. } => {
                 PointKey::of(key)
             }
             _ => None,
         };
-        let has_parent = |ordinal: usize| {
-            table.foreign_keys().any(|(_, key)| key.columns.contains(&table.columns[ordinal].id))
-        };
         let action = match op {
-            WriteOp::Update(update)
-                if !update.changes_key && update.set.iter().all(|(at, _)| !has_parent(*at)) =>
-            {
-                Action::Update {
-                    key: key_of(&update.source)?,
-                    set: update.set.clone(),
-                    checks: checks.clone(),
-                }
-            }
-            WriteOp::Delete(delete) if catalog.referenced_by(table.oid).next().is_none() => {
-                Action::Delete { key: key_of(&delete.source)? }
-            }
-            WriteOp::Insert(InsertOp { source: InsertSource::Values(rows), on_conflict: None })
-                if rows.len() == 1 && table.foreign_keys().next().is_none() =>
+            WriteOp::Update(update) => Action::Update {
+                key: key_of(&update.source)?,
+                set: update.set.clone(),
+                checks: checks.clone(),
+            },
+            WriteOp::Delete(delete) => Action::Delete { key: key_of(&delete.source)? },
+            WriteOp::Insert(InsertOp { source: InsertSource::Values(rows), .. })
+                if rows.len() == 1 =>
             {
                 Action::Insert { values: rows[0].clone(), checks: checks.clone() }
             }
-            WriteOp::Insert(_) | WriteOp::Update(_) | WriteOp::Delete(_) | WriteOp::Merge(_) => {
-                return None;
-            }
+            WriteOp::Insert(_) | WriteOp::Merge(_) => return None,
         };
         let output = returning.as_ref().map(|returning| returning.exprs.clone());
         Some(Self { table: table.clone(), action, output, columns: Vec::new() })
@@ -228,20 +210,20 @@ impl Execution<'_> {
             new[*ordinal] = value.eval(&old, self.eval).ok()?;
         }
         let assigned = set.iter().map(|(ordinal, _)| *ordinal);
-        Rules { checks, generated: &[] }.verify(&new, assigned, self.code, self.eval).ok()?;
+        Rules { checks, generated: &[] }.complete(&mut new, assigned, self.code, self.eval).ok()?;
         for index in indexes {
-            let before = index.entry(&old, &key, self.eval).ok()?;
-            let after = index.entry(&new, &key, self.eval).ok()?;
-            if before == after {
+            let entry = EntryChange::new(index, (&key, &old), (&key, &new), self.eval).ok()?;
+            if entry.is_unchanged() {
                 continue;
             }
-            if before.iter().chain(&after).any(|entry| entry.exclusive) {
+            if entry.is_unique() {
                 return None;
             }
-            writes.extend(before.map(|entry| (entry.key, None)));
-            writes.extend(after.map(|entry| (entry.key, Some(entry.value))));
+            let (removed, added) = entry.into_writes();
+            writes.extend(removed.map(|key| (key, None)));
+            writes.extend(added.map(|entry| (entry.key, Some(entry.value))));
         }
-        let lineage = row_identity::updated(self.txn, &key, Lineage::of(&stored).ok()?, false);
+        let lineage = row::updated_lineage(self.txn, &key, Lineage::of(&stored).ok()?, false);
         let view = self.code.view(&stored).ok()?;
         writes.push((
             key,
@@ -253,7 +235,10 @@ impl Execution<'_> {
     fn delete(&self, key: &PointKey, writes: &mut Writes) -> Option<Row> {
         let (key, stored) = self.lock(key, LockMode::Exclusive)?;
         let old = self.code.decode_all(&stored).ok()?;
-        let mut entries = self.entries(&old, &key)?;
+        let entries = self.code.indexes.iter();
+        let entries = entries.map(|index| index.entry_to_remove(&old, &key, self.eval));
+        let mut entries: Vec<_> =
+            entries.filter_map(Result::transpose).collect::<Result<_, _>>().ok()?;
         entries.sort_unstable_by(|a, b| a.key.cmp(&b.key));
         for entry in entries {
             if entry.exclusive {
@@ -272,38 +257,16 @@ impl Execution<'_> {
         writes: &mut Writes,
     ) -> Option<Row> {
         let new = project(values, &[], self.eval).ok()?;
-        Rules { checks, generated: &[] }.verify(&new, 0..new.len(), self.code, self.eval).ok()?;
-        let row_keys = &self.code.row_keys;
-        let row_id = if row_keys.is_hidden() { Some((self.row_id)()?) } else { None };
-        let key = row_identity::new_key(self.code, &new, row_id).ok()?;
-        let entries = self.entries(&new, &key)?;
-        let was_used = !row_keys.is_hidden() && self.txn.try_claim(&key)? != Timestamp::ZERO;
-        for entry in entries {
-            if entry.exclusive {
-                self.txn.try_claim(&entry.key)?;
-            }
-            writes.push((entry.key, Some(entry.value)));
+        let row_id = if self.code.row_keys.is_hidden() { Some((self.row_id)()?) } else { None };
+        let rules = Rules { checks, generated: &[] };
+        let placed = Placed::new(new, row_id, &rules, self.code, self.eval).ok()?;
+        let mut was_used = false;
+        for key in placed.unique_keys(self.code) {
+            was_used |= self.txn.try_claim(key)? != Timestamp::ZERO && *key == placed.key;
         }
-        let lineage = row_identity::inserted(self.txn, was_used);
-        writes.push((key, Some(self.code.encoder.encode_with(&new, lineage))));
+        let lineage = row::inserted_lineage(self.txn, was_used);
+        let (new, stored) = placed.into_writes(lineage, self.code);
+        writes.extend(stored.map(|entry| (entry.key, Some(entry.value))));
         Some(new)
     }
-
-    fn entries(&self, row: &[Datum], key: &Key) -> Option<Vec<IndexEntry>> {
-        let entries = self.code.indexes.iter().map(|index| index.entry(row, key, self.eval));
-        entries.filter_map(Result::transpose).collect::<Result<_, _>>().ok()
-    }
-}
-
-/// The entries of such a constraint's index may be in either of two places (`deferred_unique.rs`).
-fn has_deferrable_key(table: &catalog::TableDescriptor) -> bool {
-    table.constraints.iter().any(|constraint| constraint.deferrable && constraint.index().is_some())
-}
-
-/// Whether a write involves more than the row and its entries in ordered indexes.
-fn needs_modifier(table: &TableDescriptor) -> bool {
-    !table.triggers.is_empty()
-        || table.is_partitioned()
-        || table.parent().is_some()
-        || table.indexes.iter().any(|index| !index.is_ordered() || !index.exclusion.is_empty())
 }

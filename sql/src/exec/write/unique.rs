@@ -12,7 +12,8 @@
 //! All that is asked of the present. What a snapshot still shows in a free place is kept aside (`displaced.rs`).
 
 use super::lock_refused;
-use super::writer::{Placed, Writer};
+use super::row::Placed;
+use super::writer::Writer;
 use crate::error::{READ_WRITE_DEPENDENCIES, SqlError, SqlResult};
 use crate::exec::displaced::{self, Displaced, OldRow};
 use crate::exec::table_code::TableCode;
@@ -266,13 +267,5 @@ pub(super) fn exclusive_keys<'p>(
     code: &TableCode,
     placed: impl IntoIterator<Item = &'p Placed>,
 ) -> Vec<Key> {
-    let mut keys = Vec::new();
-    for place in placed {
-        if !code.row_keys.is_hidden() {
-            keys.push(place.key.clone());
-        }
-        let exclusive = place.entries.iter().flatten().filter(|entry| entry.exclusive);
-        keys.extend(exclusive.map(|entry| entry.key.clone()));
-    }
-    keys
+    placed.into_iter().flat_map(|place| place.unique_keys(code)).cloned().collect()
 }

@@ -301,3 +301,8 @@ pub(super) fn still_referenced(
     .with_table(&child.schema_name, &child.table.name)
     .with_constraint(constraint)
 }
+
+pub(super) fn deferrable_arbiter() -> SqlError {
+    let message = "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
+    SqlError::new("55000", message)
+}

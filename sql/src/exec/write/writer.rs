@@ -3,8 +3,9 @@
 use super::lines::KeyLines;
 use super::postponed::Postponed;
 use super::referential::Effects;
+use super::row::{self, EntryChange, Placed, Rules};
 use super::unique::Occupied;
-use super::{exclusion, routing, row_identity, violation};
+use super::{exclusion, routing, violation};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::outcome::Row;
@@ -14,8 +15,6 @@ use catalog::keys::IndexEntry;
 use catalog::rows::Lineage;
 use core_domain::{Key, ReadAt};
 use datum::Datum;
-use expr::{EvalContext, Expr};
-use planner::Check;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
@@ -44,42 +43,6 @@ impl ReadMark {
     }
 }
 
-/// What new rows must satisfy besides NOT NULL and keys.
-#[derive(Clone, Copy)]
-pub(crate) struct Rules<'a> {
-    pub checks: &'a [Check],
-    pub generated: &'a [(usize, Expr)],
-}
-
-impl Rules<'_> {
-    pub(super) fn generate(&self, row: &mut [Datum], eval: &EvalContext<'_>) -> SqlResult<()> {
-        for (ordinal, expr) in self.generated {
-            row[*ordinal] = expr.eval(row, eval)?;
-        }
-        Ok(())
-    }
-
-    /// Checks NOT NULL in the columns `ordinals`, then CHECK.
-    pub(super) fn verify(
-        &self,
-        row: &[Datum],
-        mut ordinals: impl Iterator<Item = usize>,
-        code: &TableCode,
-        eval: &EvalContext<'_>,
-    ) -> SqlResult<()> {
-        if let Some(at) = ordinals.find(|at| code.table.columns[*at].not_null && row[*at].is_null())
-        {
-            return Err(violation::not_null(code, at, row, eval.types));
-        }
-        for check in self.checks {
-            if matches!(check.expr.eval(row, eval)?, Datum::Bool(false)) {
-                return Err(violation::check(code, &check.name, row, eval.types));
-            }
-        }
-        Ok(())
-    }
-}
-
 /// A row to be replaced. Its key is locked.
 pub(crate) struct Change {
     pub key: Key,
@@ -87,16 +50,6 @@ pub(crate) struct Change {
     /// That of `old`.
     pub lineage: Lineage,
     pub new: Row,
-}
-
-/// A new row with its key and index entries.
-pub(super) struct Placed {
-    pub row: Row,
-    pub key: Key,
-    /// By position in `TableCode::indexes`; `None` where a partial index leaves the row out.
-    pub entries: Vec<Option<IndexEntry>>,
-    /// That of the row which it is a new version of, if it is.
-    pub heritage: Option<Lineage>,
 }
 
 impl<'a> Writer<'a> {
@@ -193,20 +146,16 @@ impl<'a> Writer<'a> {
     ) -> SqlResult<()> {
         let mut placed = self.place(rows, rules).await?;
         self.defer_all(&mut placed)?;
-        let hidden = self.code.row_keys.is_hidden();
         let mut new = Vec::with_capacity(placed.len());
         for (at, place) in placed.iter().enumerate() {
             self.write_inverted(None, Some((&place.key, &place.row)))
                 .map_err(|error| self.blame(at, error))?;
-            let row = (!hidden, &place.key, self.code.encoder.encode_with(&place.row, lineage));
-            let entries = place.entries.iter().flatten();
-            let entries = entries.map(|entry| (entry.exclusive, &entry.key, entry.value.clone()));
-            for (is_unique, key, value) in std::iter::once(row).chain(entries) {
-                if is_unique {
-                    unconfirmed.note(key, self.lines[at]);
-                    new.push((key.clone(), value));
+            for IndexEntry { key, value, exclusive } in place.writes(lineage, &self.code) {
+                if exclusive {
+                    unconfirmed.note(&key, self.lines[at]);
+                    new.push((key, value));
                 } else {
-                    self.ctx.txn.put(key.clone(), value).map_err(|error| self.blame(at, error))?;
+                    self.ctx.txn.put(key, value).map_err(|error| self.blame(at, error))?;
                 }
             }
         }
@@ -301,7 +250,7 @@ impl<'a> Writer<'a> {
         for change in &mut *changes {
             self.complete(&mut change.new, rules)?;
         }
-        // What each change removes and adds: (position of the index, old entry, new entry).
+        // What each change removes and adds: (position of the index, its entries).
         let mut plans = Vec::with_capacity(changes.len());
         let (mut to_lock, mut left) = (Vec::new(), HashSet::new());
         // Others may move the entry while this row is still laid over theirs.
@@ -311,34 +260,37 @@ impl<'a> Writer<'a> {
             let mut changes_key = key.is_some();
             let mut entries = Vec::new();
             for (at, index) in self.code.indexes.iter().enumerate() {
-                let mut before = self.old_entry(index, &change.old, &change.key)?;
-                let mut after =
-                    self.entry(index, &change.new, key.as_ref().unwrap_or(&change.key))?;
-                if before == after && !leaves_all {
+                let new = (key.as_ref().unwrap_or(&change.key), &change.new[..]);
+                let mut entry =
+                    EntryChange::new(index, (&change.key, &change.old), new, &self.ctx.eval())?;
+                if entry.is_unchanged() && !leaves_all {
                     continue;
                 }
-                let is_unique = before.iter().chain(&after).any(|entry| entry.exclusive);
                 // No foreign key refers to a partial index: its entries' own locks are enough.
-                changes_key |= is_unique && index.index.is_plain() && index.index.is_valid();
-                if index.is_deferrable && before != after {
-                    Box::pin(self.locate(index, &mut before)).await?;
-                    self.defer(index, &mut after)?;
+                changes_key |=
+                    entry.is_unique() && index.index.is_plain() && index.index.is_valid();
+                if index.is_deferrable && !entry.is_unchanged() {
+                    Box::pin(self.locate(index, &mut entry.before)).await?;
+                    self.defer(index, &mut entry.after)?;
                 }
                 if let Some(postponed) = postponed.as_mut().filter(|_| index.is_deferrable)
-                    && unique_key(&after).is_some_and(|new| unique_key(&before) != Some(new))
+                    && unique_key(&entry.after)
+                        .is_some_and(|new| unique_key(&entry.before) != Some(new))
                 {
-                    postponed.new.extend(after.take());
+                    postponed.new.extend(entry.after.take());
                 }
-                entries.push((at, before, after));
+                entries.push((at, entry));
             }
             // The row may have been locked as one whose keys stay.
             let row = changes_key.then(|| change.key.clone());
-            for old in row.into_iter().chain(entries.iter().filter_map(|(_, e, _)| unique_key(e))) {
+            for old in
+                row.into_iter().chain(entries.iter().filter_map(|(_, e)| unique_key(&e.before)))
+            {
                 to_lock.push(old.clone());
                 left.insert(old);
             }
             to_lock.extend(key.clone());
-            to_lock.extend(entries.iter().filter_map(|(_, _, after)| unique_key(after)));
+            to_lock.extend(entries.iter().filter_map(|(_, e)| unique_key(&e.after)));
             let lineage = self.handed_on(change, key.as_ref(), changes_key && !leaves_all);
             plans.push((key, lineage, entries));
         }
@@ -362,15 +314,15 @@ impl<'a> Writer<'a> {
             self.write_inverted(Some((&change.key, &change.old)), Some((&key, &change.new)))?;
             occupied.set(key.clone(), Some(value.clone()));
             self.ctx.txn.put(key, value)?;
-            for (at, before, after) in entries {
-                let before =
-                    before.filter(|e| self.code.indexes[at].may_remove(e, occupied.get(&e.key)));
-                // An entry whose key stays is overwritten, not removed.
-                let stays = |e: &IndexEntry| after.as_ref().is_some_and(|a| a.key == e.key);
-                let same_key = before.as_ref().is_some_and(stays);
-                if let Some(before) = before.filter(|e| !stays(e)) {
-                    occupied.set(before.key.clone(), None);
-                    self.ctx.txn.delete(before.key)?;
+            for (at, mut entry) in entries {
+                entry
+                    .before
+                    .take_if(|e| !self.code.indexes[at].may_remove(e, occupied.get(&e.key)));
+                let same_key = entry.keeps_key();
+                let (removed, after) = entry.into_writes();
+                if let Some(removed) = removed {
+                    occupied.set(removed.clone(), None);
+                    self.ctx.txn.delete(removed)?;
                 }
                 if let Some(after) = after {
                     if after.exclusive && !same_key && occupied.get(&after.key).is_some() {
@@ -399,7 +351,7 @@ impl<'a> Writer<'a> {
     /// The lineage of a row's new version.
     fn handed_on(&self, change: &Change, moves_to: Option<&Key>, changes_key: bool) -> Lineage {
         let lineage = moves_to.map_or(change.lineage, |to| change.lineage.moved(&change.key, to));
-        row_identity::updated(&*self.ctx.txn, &change.key, lineage, changes_key)
+        row::updated_lineage(&*self.ctx.txn, &change.key, lineage, changes_key)
     }
 
     /// Removes rows whose keys are locked.
@@ -510,20 +462,10 @@ impl<'a> Writer<'a> {
         let mut hidden = hidden.into_iter();
         let mut placed = Vec::with_capacity(rows.len());
         for (at, row) in rows.into_iter().enumerate() {
-            let place = self.place_row(row, hidden.next(), rules);
+            let place = Placed::new(row, hidden.next(), rules, &self.code, &self.ctx.eval());
             placed.push(place.map_err(|error| self.blame(at, error))?);
         }
         Ok(placed)
-    }
-
-    fn place_row(&self, mut row: Row, id: Option<i64>, rules: &Rules<'_>) -> SqlResult<Placed> {
-        self.complete(&mut row, rules)?;
-        let key = row_identity::new_key(&self.code, &row, id)?;
-        let mut entries = Vec::with_capacity(self.code.indexes.len());
-        for index in &self.code.indexes {
-            entries.push(self.entry(index, &row, &key)?);
-        }
-        Ok(Placed { row, key, entries, heritage: None })
     }
 
     /// Whether `rows` satisfy NOT NULL and CHECK. Nothing is written.
@@ -537,42 +479,26 @@ impl<'a> Writer<'a> {
 
     /// Writes a row at its place, which is free.
     pub(super) fn put(&self, place: Placed, occupied: &mut Occupied) -> SqlResult<Row> {
-        let born = || row_identity::inserted(&*self.ctx.txn, occupied.was_used(&place.key));
+        let born = || row::inserted_lineage(&*self.ctx.txn, occupied.was_used(&place.key));
         let lineage = place.heritage.unwrap_or_else(born);
-        let value = self.code.encoder.encode_with(&place.row, lineage);
-        if !self.code.row_keys.is_hidden() {
-            occupied.set(place.key.clone(), Some(value.clone()));
-        }
         self.write_inverted(None, Some((&place.key, &place.row)))?;
-        self.ctx.txn.put(place.key, value)?;
-        self.ctx.count_changes(&self.code, Changes::inserted(1));
-        for entry in place.entries.into_iter().flatten() {
-            if entry.exclusive {
-                occupied.set(entry.key.clone(), Some(entry.value.clone()));
+        let (row, writes) = place.into_writes(lineage, &self.code);
+        for IndexEntry { key, value, exclusive } in writes {
+            if exclusive {
+                occupied.set(key.clone(), Some(value.clone()));
             }
-            self.ctx.txn.put(entry.key, entry.value)?;
+            self.ctx.txn.put(key, value)?;
         }
-        Ok(place.row)
+        self.ctx.count_changes(&self.code, Changes::inserted(1));
+        Ok(row)
     }
 
     /// Generated columns, NOT NULL, CHECK.
     pub(super) fn complete(&self, row: &mut Row, rules: &Rules<'_>) -> SqlResult<()> {
-        let eval = self.ctx.eval();
-        rules.generate(row, &eval)?;
-        rules.verify(row, 0..self.code.width(), &self.code, &eval)
+        rules.complete(row, 0..self.code.width(), &self.code, &self.ctx.eval())
     }
 
-    /// The entry of a new row in an index; `None` if the index leaves the row out.
-    pub(super) fn entry(
-        &self,
-        index: &IndexCode,
-        row: &[Datum],
-        key: &Key,
-    ) -> SqlResult<Option<IndexEntry>> {
-        index.entry_to_add(row, key, &self.ctx.eval())
-    }
-
-    /// The same for a row that is stored.
+    /// The entry of a stored row in an index; `None` if the index leaves the row out.
     pub(super) fn old_entry(
         &self,
         index: &IndexCode,

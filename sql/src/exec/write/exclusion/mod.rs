@@ -141,8 +141,7 @@ impl Writer<'_> {
                 continue;
             }
             if code.table.constraint_of_index(index.index.oid).is_some_and(|own| own.deferrable) {
-                let message = "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
-                return Err(SqlError::new("55000", message));
+                return Err(super::violation::deferrable_arbiter());
             }
             let Some(values) = index.exclusion_key(row, &ctx.eval())? else { continue };
             let before = *before.get_or_insert_with(|| ctx.txn.savepoint_of_locks());
