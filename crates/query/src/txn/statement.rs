@@ -50,11 +50,11 @@ impl Transaction {
             Some(kept) => Some((kept, self.context.oracle.staleness(kept))),
             None => {
                 let mut wish = ReadWish { after: wish.after.max(self.newest_met()), ..*wish };
-                // What is eventual heeds no token, only the floor.
-                if self.is_provisional()
-                    && self.context.follower_reads.seek_own(wish.after, spans).await
-                {
-                    wish.floor = wish.floor.max(wish.after);
+                // An eventual read ignores the token. A provisional writer catches up with it if it can, but a floor above the
+                // ceiling would fail the statement.
+                let own = wish.after.min(wish.ceiling.unwrap_or(Timestamp::MAX));
+                if self.is_provisional() && self.context.follower_reads.seek_own(own, spans).await {
+                    wish.floor = wish.floor.max(own);
                 }
                 self.context.follower_reads.near_snapshot(&wish, spans).await?
             }

@@ -100,6 +100,26 @@ async fn a_follower_answers_by_itself_and_says_how_old_that_is() {
     }
 }
 
+/// A node that cannot reload its catalog reads below a ceiling, which the session's token may have passed.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_token_above_the_ceiling_does_not_fail_a_provisional_writer() {
+    let cluster = closing_cluster().await;
+    let follower = cluster.kv(3);
+    follower.take_provisional_writes(1).unwrap();
+    let ceiling = commit(&cluster.kv(1), "a", "2").await.unwrap();
+    let after = commit(&cluster.kv(1), "a", "3").await.unwrap();
+    let eventual = wish(ConsistencyLevel::Eventual);
+    until("the follower has both commits", || async {
+        let (_, guarantee) = look(&follower, "a", eventual).await.unwrap();
+        guarantee.read_timestamp >= after && guarantee.served == ConsistencyLevel::Eventual
+    })
+    .await;
+    let txn = follower.begin(TxnOptions::default()).await.unwrap();
+    assert_eq!(txn.write_provisionally(0), core_domain::ReplicationMode::Provisional);
+    let capped = ReadWish { after, ceiling: Some(ceiling), ..eventual };
+    assert_eq!(txn.begin_reading(&capped, &[tables()]).await.unwrap(), ceiling);
+}
+
 /// A commit may be one ahead of all that was drawn. A causal read at it, by its token, must not put the next one further ahead.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_token_puts_no_commit_out_of_strong_readers_sight() {

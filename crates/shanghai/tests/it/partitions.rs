@@ -540,6 +540,9 @@ impl Session {
         let started = Instant::now();
         let answer = self.ask(sql);
         let took = started.elapsed();
+        if self.level == "eventual" && kind != "plain" && outcome(&answer) == "58030" {
+            println!("beside node {}: {sql}: {answer:?}", self.node);
+        }
         let mut cells = self.outcomes.0.lock().unwrap();
         let cell = cells.entry((self.node, self.level, kind)).or_default();
         let (count, longest) = cell.entry(outcome(&answer).to_owned()).or_default();
