@@ -5,7 +5,7 @@ use crate::http;
 use crate::network::{self, Network};
 use std::ffi::OsStr;
 use std::fs::File;
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -296,8 +296,8 @@ pub fn send_signal(pid: u32, signal: i32) {
     assert_eq!(sent, 0, "signal {signal} to {pid}");
 }
 
-/// Ports that nobody listens on now. A process gives none twice, those that run beside each other
-/// begin apart, and outgoing connections take theirs from above.
+/// Unused TCP ports, below those of outgoing connections. Each is reserved until this process ends, by holding the UDP port of
+/// the same number. So no other test takes the port of a node that is down.
 pub fn free_ports<const N: usize>() -> [u16; N] {
     static GIVEN: AtomicU32 = AtomicU32::new(0);
     let begin = std::process::id().wrapping_mul(64);
@@ -305,6 +305,9 @@ pub fn free_ports<const N: usize>() -> [u16; N] {
         let given = GIVEN.fetch_add(1, Ordering::Relaxed);
         10_000 + (begin.wrapping_add(given) % 22_000) as u16
     };
-    let is_free = |port: &u16| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok();
-    std::array::from_fn(|_| std::iter::repeat_with(next).find(is_free).expect("some are free"))
+    let reserve = |port: &u16| {
+        let address = (Ipv4Addr::LOCALHOST, *port);
+        UdpSocket::bind(address).map(std::mem::forget).is_ok() && TcpListener::bind(address).is_ok()
+    };
+    std::array::from_fn(|_| std::iter::repeat_with(next).find(reserve).expect("some are free"))
 }

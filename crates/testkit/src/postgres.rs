@@ -1,14 +1,14 @@
 //! A PostgreSQL server of Debian's, in a temporary directory: what Shanghai is compared with.
 
 use crate::client::Server;
-use std::net::TcpListener;
+use crate::node_process::free_ports;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-/// A running server with PostgreSQL's default durability. Stopped when dropped.
+/// A running server that never syncs, because only its answers matter. Stopped when dropped.
 pub struct Postgres {
     child: Child,
     port: u16,
@@ -25,13 +25,10 @@ impl Postgres {
         // PostgreSQL refuses to run as root: its own user must reach the directory.
         std::fs::set_permissions(dir.path(), std::fs::Permissions::from_mode(0o777))
             .expect("our own directory");
-        let port = TcpListener::bind("127.0.0.1:0")
-            .and_then(|listener| listener.local_addr())
-            .expect("a free port")
-            .port();
+        let [port] = free_ports();
         let initdb = as_postgres(&bin.join("initdb"))
             .args(["--auth=trust", "--username=shanghai", "--encoding=UTF8", "--locale=C.UTF-8"])
-            .arg("-D")
+            .args(["--no-sync", "-D"])
             .arg(&data)
             .output()
             .expect("initdb runs");
@@ -40,7 +37,7 @@ impl Postgres {
             .arg("-D")
             .arg(&data)
             .args(["-p", &port.to_string(), "-c", "listen_addresses=127.0.0.1"])
-            .args(["-c", "timezone=UTC", "-c", "log_timezone=UTC"])
+            .args(["-c", "timezone=UTC", "-c", "log_timezone=UTC", "-c", "fsync=off"])
             .arg("-k")
             .arg(dir.path())
             .stdout(Stdio::null())

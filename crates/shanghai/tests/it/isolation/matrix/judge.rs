@@ -41,11 +41,7 @@ impl Reference {
     pub fn start() -> Self {
         let server = Postgres::start();
         let mut sessions = [(); 2].map(|()| Session::connect(&server.server()));
-        for sql in [
-            "ALTER SYSTEM SET fsync = off",
-            "ALTER SYSTEM SET autovacuum = off",
-            "SELECT pg_reload_conf()",
-        ] {
+        for sql in ["ALTER SYSTEM SET autovacuum = off", "SELECT pg_reload_conf()"] {
             sessions[0].run(sql);
         }
         sessions[0].run(&format!("CREATE ROLE {}", case::OWNER));
