@@ -4,6 +4,7 @@
 //! config.rs     flags, environment, file → Config
 //! serve.rs      runs a node on a data directory and its ports
 //! host.rs       this process and its machine, as the node sees them
+//! broken_rules.rs  a failed assertion of a numbered rule ends the process
 //! budget.rs     memory and file descriptors, divided between their users
 //! credentials.rs  secrets and certificates
 //! demo.rs       three nodes with sample data
@@ -20,6 +21,7 @@
 //! ```
 
 mod backups;
+mod broken_rules;
 mod budget;
 mod config;
 mod credentials;
@@ -115,6 +117,7 @@ fn start(options: config::Options) -> anyhow::Result<()> {
     let format = config.log_format.parse().map_err(anyhow::Error::msg)?;
     let log_filter =
         admin::logging::start(&config.log_filter(), format).map_err(anyhow::Error::msg)?;
+    broken_rules::exit_when_one_breaks();
     let mut workers = tokio::runtime::Builder::new_multi_thread();
     let runtime = node::Runtime::new(&mut workers, core_domain::Randomness::System)?;
     watch_sockets(runtime.handle().clone())?;

@@ -14,7 +14,7 @@ use tempfile::TempDir;
 
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A node, its directory and its ports. Killed when dropped.
+/// A node, its directory and its ports. The drop kills it, and fails the test if any of its tasks has panicked.
 pub struct NodeProcess {
     binary: PathBuf,
     dir: TempDir,
@@ -284,6 +284,8 @@ impl Drop for NodeProcess {
         }
         if std::thread::panicking() {
             eprintln!("--- log of the node on port {}\n{}", self.sql_port, self.log_tail());
+        } else if let Some((_, panic)) = self.log().split_once("panicked at ") {
+            panic!("the node on port {} panicked at {panic:.4000}", self.sql_port);
         }
     }
 }

@@ -32,6 +32,14 @@ pub(crate) fn is_quick(request: &RangeRequest) -> bool {
     )
 }
 
+/// Whether a node of the previous release can decode it.
+pub(crate) fn is_known_to_previous_release(request: &RangeRequest) -> bool {
+    match request {
+        RangeRequest::Confirmed(inner) => is_known_to_previous_release(inner),
+        _ => !matches!(request, RangeRequest::CheckLocks { .. } | RangeRequest::Renew { .. }),
+    }
+}
+
 /// Whether the answer is many rows, as a rule.
 pub(crate) fn has_rows(request: &RangeRequest) -> bool {
     match request {

@@ -16,7 +16,9 @@ use crate::routing::range_cache::RangeCache;
 use crate::routing::range_service::{
     RANGE_SERVICE, ROWS_SERVICE, RangeService, Reply, decode, encode,
 };
-use crate::routing::request_kinds::{has_effects, has_rows, is_quick, wait_left};
+use crate::routing::request_kinds::{
+    has_effects, has_rows, is_known_to_previous_release, is_quick, wait_left,
+};
 use bytes::Bytes;
 use cluster::{Transport, TransportError};
 use core_domain::{Key, KvError, KvResult, NodeId, RangeId, Span, TableId, Timestamp, WaitPolicy};
@@ -386,6 +388,12 @@ impl RangeSender {
         request: &RangeRequest,
         (asked, started): (Instant, Instant),
     ) -> Attempt {
+        assert!(
+            is_known_to_previous_release(request) || self.sends_epoch(),
+            "rule 14: a request to {} would be sent at {:?}",
+            request.name(),
+            self.transport.cluster_version()
+        );
         let left = || self.time_left(started).max(ATTEMPT_MIN);
         let patience = if is_quick(request) { left() } else { Duration::MAX };
         let is_in_queue = wait_left(request, asked).is_some() && !has_effects(request);
