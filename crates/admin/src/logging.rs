@@ -43,7 +43,18 @@ impl LogFilter {
     }
 }
 
+/// Released filters name the first crate of each pair for the logs of both.
+const INCLUDED_TARGETS: [(&str, &str); 3] =
+    [("replication", "transactions"), ("query", "placement"), ("shanghai", "node")];
+
 fn parse(filter: &str) -> Result<EnvFilter, String> {
+    let implied = filter.split(',').filter_map(|directive| {
+        let (target, level) = directive.split_once('=').unwrap_or((directive, "trace"));
+        let (_, included) = INCLUDED_TARGETS.iter().find(|(named, _)| *named == target.trim())?;
+        Some(format!("{included}={level},"))
+    });
+    // Of two directives for one target, the later one counts.
+    let filter = implied.collect::<String>() + filter;
     EnvFilter::try_new(filter).map_err(|error| error.to_string())
 }
 
@@ -128,7 +139,17 @@ impl<W: Write> Write for Escaping<W> {
 
 #[cfg(test)]
 mod tests {
-    use super::StoppedRaftFilter;
+    use super::{StoppedRaftFilter, parse};
+
+    #[test]
+    fn a_filter_includes_the_crates_that_were_split_off_unless_it_names_them() {
+        let parsed =
+            parse("warn,replication=debug,placement=error,query=info").unwrap().to_string();
+        let mut directives: Vec<&str> = parsed.split(',').collect();
+        directives.sort_unstable();
+        let expected = "placement=error query=info replication=debug transactions=debug warn";
+        assert_eq!(directives.join(" "), expected);
+    }
 
     #[test]
     fn errors_of_a_failed_raft_group_are_kept() {
