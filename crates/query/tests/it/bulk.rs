@@ -405,12 +405,8 @@ async fn coordinator_dies(split: bool, delay: Duration) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_large_commit_whose_coordinator_dies_is_whole_or_gone() {
-    let delays = [0, 2, 5, 20].map(Duration::from_millis);
-    let cases = delays.iter().flat_map(|delay| [false, true].map(|split| (split, *delay)));
-    let running: Vec<_> =
-        cases.map(|(split, delay)| tokio::spawn(coordinator_dies(split, delay))).collect();
-    for case in running {
-        case.await.unwrap();
+    for delay in [0, 2, 5, 20].map(Duration::from_millis) {
+        tokio::join!(coordinator_dies(false, delay), coordinator_dies(true, delay));
     }
 }
 
