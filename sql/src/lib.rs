@@ -49,6 +49,9 @@ mod cpu;
 pub mod error;
 mod exec;
 mod handoff;
+#[cfg(test)]
+#[path = "../../crates/query/tests/it/support/mod.rs"]
+mod in_process_cluster;
 mod jobs;
 mod locks;
 mod monitor;

@@ -5,6 +5,7 @@
 //! runtime.rs       Runtime: owns the node's tasks, and ends them
 //! start.rs         the steps of a start
 //! components.rs    Components: the running layers, and their clean stop
+//! in_memory.rs     a node without a disk or a port, for tests
 //! identity.rs      the node's own records in its engine
 //! joining.rs       how an empty node founds or joins a cluster
 //! others.rs        what this node remembers of the others between starts
@@ -34,6 +35,10 @@ mod components;
 mod config;
 pub mod decommission;
 pub mod identity;
+mod in_memory;
+#[cfg(test)]
+#[path = "../../query/tests/it/support/mod.rs"]
+mod in_process_cluster;
 mod joining;
 mod others;
 mod overload;

@@ -403,7 +403,7 @@ fn write(txn: &dyn KvTransaction, key: Key, value: &impl Entry) -> Result<(), Kv
 #[cfg(test)]
 mod tests {
     use super::*;
-    use testkit::memory_kv::MemoryKv;
+    use crate::in_process_cluster::Cluster;
 
     fn service(kv: Arc<dyn KvStore>, record: ClusterRecord) -> JoinService {
         JoinService {
@@ -418,7 +418,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_late_founder_gets_its_position_once_and_strangers_get_fresh_ids() {
-        let kv: Arc<dyn KvStore> = Arc::new(MemoryKv::new());
+        let kv: Arc<dyn KvStore> = Cluster::start(&[1]).await.kv(1);
         let founders = vec!["a:1".to_owned(), "b:1".to_owned(), "c:1".to_owned()];
         let founder = Identity { node: NodeId(1), cluster: None, founders, recovery: 0 };
         let record = cluster_record(&*kv, &founder, Founding::default(), 6).await.unwrap();

@@ -1,8 +1,6 @@
-//! What tests share: an in-memory key-value store, real processes, SQL scripts, workloads and the
-//! checkers of their histories.
+//! What tests share: real processes, SQL scripts, workloads and the checkers of their histories.
 //!
 //! ```text
-//! memory_kv.rs      KvStore in memory, with real versions and waiting locks
 //! overtime.rs       lets a load run on until it has done enough
 //! node_process.rs   one Shanghai node as a child process
 //! disk.rs           a disk that hangs when a test says so
@@ -29,7 +27,6 @@ pub mod client;
 pub mod conversation;
 pub mod disk;
 pub mod http;
-pub mod memory_kv;
 pub mod network;
 pub mod node_process;
 pub mod overtime;
@@ -42,7 +39,6 @@ pub mod workload;
 
 pub use client::{Server, output_of, pgbench, psql, psql_file};
 pub use disk::{AMPLE_BYTES, Disk};
-pub use memory_kv::{FastPaths, MemoryKv};
 pub use network::{Link, Network};
 pub use node_process::NodeProcess;
 pub use postgres::Postgres;

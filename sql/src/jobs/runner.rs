@@ -157,12 +157,12 @@ impl Runner {
 mod tests {
     use super::*;
     use crate::backups::BackupTask;
-    use testkit::memory_kv::MemoryKv;
+    use crate::in_process_cluster::Cluster;
 
     #[tokio::test]
     async fn only_the_first_job_of_a_queue_is_taken_over_and_only_after_silence() {
         let server = Server::new(
-            Arc::new(MemoryKv::new()),
+            Cluster::start(&[1]).await.kv(1),
             crate::ServerConfig::single(core_domain::ClusterId(1), Default::default()),
         );
         let txn = store::begin(&*server.kv).await.unwrap();

@@ -391,15 +391,14 @@ async fn tidy(listeners: Weak<Listeners>, now: Arc<Notify>) {
 
 #[cfg(test)]
 mod tests {
+    use crate::in_process_cluster::Cluster;
     use crate::{ConnectParams, Server, ServerConfig};
     use core_domain::ClusterId;
-    use std::sync::Arc;
-    use testkit::memory_kv::MemoryKv;
 
     #[tokio::test]
     async fn a_listen_waits_for_a_slow_reader_while_the_queue_is_available() {
         let config = ServerConfig::single(ClusterId(1), [7; 32]);
-        let server = Server::new(Arc::new(MemoryKv::new()), config);
+        let server = Server::new(Cluster::start(&[1]).await.kv(1), config);
         let reading = server.listeners.position.lock().await;
         let slow_reader = async move {
             tokio::time::sleep(super::JOIN_CHECK_INTERVAL * 11 / 10).await;
@@ -412,7 +411,7 @@ mod tests {
     #[tokio::test]
     async fn a_listen_that_waits_for_other_readers_ends_when_its_time_is_over() {
         let config = ServerConfig::single(ClusterId(1), [7; 32]);
-        let server = Server::new(Arc::new(MemoryKv::new()), config);
+        let server = Server::new(Cluster::start(&[1]).await.kv(1), config);
         let (user, database) = ("shanghai".to_owned(), "shanghai".to_owned());
         let params = ConnectParams { user, database, ..ConnectParams::default() };
         let mut session = server.connect(params).await.unwrap();

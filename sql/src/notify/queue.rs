@@ -299,20 +299,20 @@ fn old_ones(page: &ScanPage, read: u64, last: u64, now: Timestamp) -> SqlResult<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use testkit::memory_kv::MemoryKv;
+    use crate::in_process_cluster::Cluster;
+    use query::TxnCoordinator;
 
     const FROM: Sender = Sender { database: 5, pid: 7 };
 
-    fn queue(kv: &MemoryKv) -> Queue {
-        let kv = Arc::new(kv.clone());
-        Queue::new(kv.clone(), Readers::new(kv, Default::default(), core_domain::NodeId(1)))
+    fn queue(kv: &Arc<TxnCoordinator>) -> Queue {
+        Queue::new(kv.clone(), Readers::new(kv.clone(), Default::default(), core_domain::NodeId(1)))
     }
 
     fn message(payload: String) -> Message {
         Message { channel: "a".into(), payload }
     }
 
-    async fn send(queue: &Queue, kv: &MemoryKv, payloads: &[&str]) -> u64 {
+    async fn send(queue: &Queue, kv: &Arc<TxnCoordinator>, payloads: &[&str]) -> u64 {
         let txn = kv.begin(TxnOptions::default()).await.unwrap();
         let messages = payloads.iter().map(|payload| message((*payload).to_owned())).collect();
         let last = queue.append(&*txn, FROM, messages, None).await.unwrap();
@@ -332,7 +332,7 @@ mod tests {
 
     #[tokio::test]
     async fn entries_are_numbered_without_gaps_in_the_order_of_commits() {
-        let kv = MemoryKv::new();
+        let kv = Cluster::start(&[1]).await.kv(1);
         let queue = Arc::new(queue(&kv));
         assert_eq!(queue.last().await.unwrap(), 0);
         assert_eq!(send(&queue, &kv, &["1"]).await, 1);
@@ -353,7 +353,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_repeatable_read_transaction_notifies_after_others_have() {
-        let kv = MemoryKv::new();
+        let kv = Cluster::start(&[1]).await.kv(1);
         let queue = queue(&kv);
         let isolation = core_domain::IsolationLevel::RepeatableRead;
         let txn = kv.begin(TxnOptions { isolation, ..TxnOptions::default() }).await.unwrap();
@@ -367,7 +367,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_full_queue_refuses_more_until_its_readers_have_caught_up() {
-        let kv = MemoryKv::new();
+        let kv = Cluster::start(&[1]).await.kv(1);
         let queue = queue(&kv);
         queue.readers.publish(Some(0)).await.unwrap();
         let written = kv.now().await.unwrap();

@@ -478,12 +478,12 @@ async fn load_changes(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use testkit::memory_kv::MemoryKv;
+    use crate::in_process_cluster::Cluster;
 
     /// On a node that was started while it was cut off, and is not any more.
     #[tokio::test]
     async fn a_schema_that_only_replicas_know_is_looked_at_again_before_leaders_are_asked_by_it() {
-        let kv: Arc<dyn KvStore> = Arc::new(MemoryKv::new());
+        let kv: Arc<dyn KvStore> = Cluster::start(&[1]).await.kv(1);
         Arc::new(CatalogCache::new(kv.clone())).current().await.unwrap();
         let cache = CatalogCache::new(kv.clone());
         let version = cache.recall().await.expect("it is there").version();

@@ -72,14 +72,14 @@ impl SessionCore {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::in_process_cluster::Cluster;
     use crate::{ConnectParams, Server, ServerConfig};
     use core_domain::ClusterId;
-    use testkit::memory_kv::MemoryKv;
 
     #[tokio::test(flavor = "multi_thread")]
     async fn the_wait_for_admission_and_all_later_waits_share_one_statement_timeout() {
         let config = ServerConfig::single(ClusterId(1), [7; 32]);
-        let server = Server::new(Arc::new(MemoryKv::new()), config);
+        let server = Server::new(Cluster::start(&[1]).await.kv(1), config);
         let (user, database) = ("shanghai".to_owned(), "shanghai".to_owned());
         let params = ConnectParams { user, database, ..ConnectParams::default() };
         let mut session = server.connect(params).await.unwrap();

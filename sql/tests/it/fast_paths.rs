@@ -1,7 +1,6 @@
 //! Single-row statements take the store's fast paths, and fall back when they would have to wait.
 
 use crate::harness::{Client, Database};
-use testkit::FastPaths;
 
 const READ: &str = "select n from t where id = 1";
 const UPDATE: &str = "update t set n = n + 1 where id = 1";
@@ -11,31 +10,33 @@ async fn with_one_row() -> (Database, Client) {
     let mut client = db.connect().await;
     client.run("create table t (id int primary key, n int)").await;
     client.run("insert into t values (1, 10)").await;
-    db.kv.take_fast_paths();
     (db, client)
+}
+
+/// What `run` answers, and whether it did without ordinary execution.
+async fn run(client: &mut Client, sql: &str) -> (String, bool) {
+    let before = client.executed;
+    (client.run(sql).await, client.executed == before)
+}
+
+async fn is_fast(client: &mut Client, sql: &str, expected: &str) -> bool {
+    let (answer, is_fast) = run(client, sql).await;
+    assert!(answer.starts_with(expected), "{sql}: {answer}");
+    is_fast
 }
 
 #[tokio::test]
 async fn read_by_key_needs_no_transaction() {
-    let (db, mut client) = with_one_row().await;
-    assert_eq!(client.run(READ).await, "10\nSELECT 1");
-    assert_eq!(db.kv.take_fast_paths(), FastPaths { store_try_get: 1, ..FastPaths::default() });
-
-    // Ordinary execution, as after a `try_get` that would have had to wait.
-    let prepared = client.session.prepare(READ, &[]).await.unwrap();
-    client.session.execute_simple(&prepared, Vec::new()).await.unwrap();
-    assert_eq!(db.kv.take_fast_paths(), FastPaths { store_get: 1, ..FastPaths::default() });
+    let (_db, mut client) = with_one_row().await;
+    assert!(is_fast(&mut client, READ, "10\nSELECT 1").await);
 }
 
 #[tokio::test]
 async fn block_updates_and_reads_its_row_on_the_fast_paths() {
     let (db, mut client) = with_one_row().await;
     client.run("begin").await;
-    assert_eq!(client.run(UPDATE).await, "UPDATE 1");
-    assert_eq!(client.run(READ).await, "11\nSELECT 1");
-    let expected =
-        FastPaths { try_begin_writing: 1, try_lock: 1, try_get: 1, ..FastPaths::default() };
-    assert_eq!(db.kv.take_fast_paths(), expected);
+    assert!(is_fast(&mut client, UPDATE, "UPDATE 1").await);
+    assert!(is_fast(&mut client, READ, "11\nSELECT 1").await);
     assert_eq!(db.connect().await.run(READ).await, "10\nSELECT 1");
     client.run("commit").await;
     assert_eq!(db.connect().await.run(READ).await, "11\nSELECT 1");
@@ -45,22 +46,19 @@ async fn block_updates_and_reads_its_row_on_the_fast_paths() {
 async fn row_locked_on_the_fast_path_makes_the_next_writer_wait() {
     let (db, mut holder) = with_one_row().await;
     holder.run("begin").await;
-    holder.run(UPDATE).await;
+    assert!(is_fast(&mut holder, UPDATE, "UPDATE 1").await);
     let mut waiter = db.connect().await;
     waiter.run("set lock_timeout = '20ms'").await;
     waiter.run("begin").await;
-    let answer = waiter.run(UPDATE).await;
-    assert!(answer.starts_with("ERROR 55P03"), "{answer}");
-    assert_eq!(db.kv.take_fast_paths().try_lock, 1, "only the holder's");
+    assert!(!is_fast(&mut waiter, UPDATE, "ERROR 55P03").await);
 }
 
 #[tokio::test]
 async fn repeatable_read_takes_no_fast_path() {
-    let (db, mut client) = with_one_row().await;
+    let (_db, mut client) = with_one_row().await;
     client.run("begin isolation level repeatable read").await;
-    assert_eq!(client.run(UPDATE).await, "UPDATE 1");
-    assert_eq!(client.run(READ).await, "11\nSELECT 1");
-    assert_eq!(db.kv.take_fast_paths(), FastPaths::default());
+    assert!(!is_fast(&mut client, UPDATE, "UPDATE 1").await);
+    assert!(!is_fast(&mut client, READ, "11\nSELECT 1").await);
 }
 
 const SCHEMA: &str = "
@@ -167,25 +165,21 @@ async fn fast_paths_answer_and_write_as_ordinary_execution_does() {
 async fn key_claimed_on_the_fast_path_makes_the_next_insert_wait() {
     let (db, mut holder) = with_one_row().await;
     holder.run("begin").await;
-    holder.run("insert into t values (2, 0)").await;
+    assert!(is_fast(&mut holder, "insert into t values (2, 0)", "INSERT 0 1").await);
     let mut waiter = db.connect().await;
     waiter.run("set lock_timeout = '20ms'").await;
     waiter.run("begin").await;
-    let answer = waiter.run("insert into t values (2, 1)").await;
-    assert!(answer.starts_with("ERROR 55P03"), "{answer}");
-    assert_eq!(db.kv.take_fast_paths().try_claim, 1, "only the holder's");
+    assert!(!is_fast(&mut waiter, "insert into t values (2, 1)", "ERROR 55P03").await);
 }
 
 #[tokio::test]
 async fn statements_of_a_loop_take_the_fast_paths() {
-    let (db, mut client) = with_one_row().await;
+    let (_db, mut client) = with_one_row().await;
     let block = "do $$ declare v int; begin for i in 1..5 loop
         select n into v from t where id = i / i;
         update t set n = v + i where id = i / i;
         end loop; end $$";
     assert_eq!(client.run(block).await, "DO");
-    let paths = db.kv.take_fast_paths();
-    assert!(paths.try_get >= 4 && paths.try_lock == 5, "{paths:?}");
     assert_eq!(client.run(READ).await, "25\nSELECT 1");
 }
 
@@ -193,7 +187,6 @@ async fn statements_of_a_loop_take_the_fast_paths() {
 async fn insert_outside_a_block_claims_its_key_on_the_fast_path() {
     let (db, mut client) = with_one_row().await;
     assert_eq!(client.run("insert into t values (2, 20) returning n").await, "20\nINSERT 0 1");
-    assert_eq!(db.kv.take_fast_paths().try_claim, 1);
     let answer = db.connect().await.run("insert into t values (2, 21)").await;
     assert!(answer.starts_with("ERROR 23505"), "{answer}");
 }

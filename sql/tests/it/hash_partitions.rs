@@ -1,27 +1,6 @@
 //! A table keeps the hash that its cluster's version allowed when it was created.
 
 use crate::harness::{Client, Database};
-use catalog::virtual_tables::{NodeInfo, RangeInfo};
-use core_domain::ClusterVersion;
-use sql::ClusterView;
-use std::sync::Arc;
-
-/// A cluster in which some node may still have the release of format 7.
-struct Upgrading;
-
-impl ClusterView for Upgrading {
-    fn nodes(&self) -> Vec<NodeInfo> {
-        Vec::new()
-    }
-
-    fn ranges(&self) -> Vec<RangeInfo> {
-        Vec::new()
-    }
-
-    fn cluster_version(&self) -> ClusterVersion {
-        ClusterVersion::new(8, 7)
-    }
-}
 
 async fn create(client: &mut Client, table: &str) {
     let partition = |n| {
@@ -46,12 +25,14 @@ async fn first_partition(client: &mut Client, table: &str) -> String {
 async fn a_table_of_format_7_keeps_its_routing_and_a_new_one_routes_as_postgresql() {
     const FORMAT_7: &str = "{2,4,7}\nSELECT 1";
     const POSTGRESQL: &str = "{3,4,5,6,7,8}\nSELECT 1";
-    let database = Database::with(|config| config.cluster_view = Arc::new(Upgrading));
+    let database = Database::with(|options| options.cluster_version = 7);
     let mut before = database.connect().await;
     create(&mut before, "old").await;
     assert_eq!(first_partition(&mut before, "old").await, FORMAT_7);
 
-    let mut after = database.another_node().connect().await;
+    let upgraded = database.restart();
+    upgraded.version.raise(8).unwrap();
+    let mut after = upgraded.connect().await;
     create(&mut after, "new").await;
     assert_eq!(first_partition(&mut after, "new").await, POSTGRESQL);
     assert_eq!(first_partition(&mut after, "old").await, FORMAT_7);

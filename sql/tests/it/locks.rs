@@ -1,8 +1,9 @@
 //! Advisory locks, what ends a wait, and who is shown to hold and to wait.
 
-use crate::harness::{Client, Database};
+use crate::harness::{Client, Database, Fault};
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
+use transactions::RangeRequest;
 
 /// A statement in the background, once `pg_stat_activity` shows that it waits for a lock.
 pub async fn waiting(
@@ -254,12 +255,12 @@ async fn an_advisory_lock_that_nobody_waits_for_keeps_no_statement_from_running_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn who_has_won_a_race_is_asked_no_longer_than_the_statement_may_take() {
-    let db = Database::new();
+    let db = Database::new().another_node();
     let (mut a, mut b) = (db.connect().await, db.connect().await);
     a.run("create table t (id int primary key)").await;
     a.run("begin isolation level serializable; select * from t where id = 1").await;
     b.run("insert into t values (1)").await;
-    db.kv.never_tell_who_changed();
+    db.inject(Fault::Lose(|request| matches!(request, RangeRequest::Validate { .. })));
     a.run("set statement_timeout = '1s'").await;
     let refused = tokio::time::timeout(Duration::from_secs(10), a.run("insert into t values (1)"));
     let got = refused.await.expect("an answer");
@@ -589,7 +590,7 @@ async fn a_queue_for_a_table_makes_no_deadlock() {
 #[tokio::test(flavor = "multi_thread")]
 async fn process_ids_are_those_of_one_node() {
     let first = Database::new();
-    let second = Database::with(|config| config.node = core_domain::NodeId(2));
+    let second = Database::new().another_node();
     let (mut a, b) = (first.connect().await, second.connect().await);
     let stranger = b.session.backend_key().0;
     let ended = a.run(&format!("select pg_terminate_backend({stranger})")).await;

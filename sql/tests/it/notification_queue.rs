@@ -1,12 +1,8 @@
 //! What the queue of notifications keeps: only what a listening node has yet to read.
 
-use crate::harness::{Client, Database, TOKEN_KEY};
-use catalog::virtual_tables::{NodeInfo, RangeInfo};
-use core_domain::{ClusterId, ClusterVersion, Key, KvStore, ScanOptions, Span, TxnOptions};
-use sql::{ClusterView, Server, ServerConfig};
-use std::sync::Arc;
-use std::time::Duration;
-use testkit::overtime;
+use crate::harness::{Client, Database, Fault, until};
+use core_domain::{Key, Span};
+use transactions::RangeRequest;
 
 /// About 7 MB. The queue holds 256.
 const BURST: &str =
@@ -15,19 +11,7 @@ const SENT: &str = "1000\nSELECT 1";
 const BURSTS_THAT_FIT: usize = 37;
 
 async fn stored(database: &Database, prefix: &str) -> usize {
-    let txn = database.kv.begin(TxnOptions::default()).await.unwrap();
-    txn.begin_statement().await.unwrap();
-    let options = ScanOptions { bytes_max: usize::MAX, ..ScanOptions::default() };
-    txn.scan(&Span::prefix(Key::system(prefix)), options).await.unwrap().rows.len()
-}
-
-async fn until(what: &str, holds: impl AsyncFn() -> bool) {
-    let wait = async {
-        while !holds().await {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    };
-    tokio::time::timeout(overtime::LIMIT, wait).await.expect(what);
+    database.stored(Span::prefix(Key::system(prefix))).await.len()
 }
 
 async fn send(notifier: &mut Client, bursts: usize) {
@@ -58,64 +42,33 @@ async fn what_a_listener_has_read_makes_room() {
     until("the node reads no more", async || stored(&database, "notify/readers/").await == 0).await;
 }
 
-/// The listener's node has a runtime of its own, which stands still while the other node sends.
-#[test]
-fn a_node_that_is_behind_misses_nothing_and_holds_nothing_after_its_restart() {
-    let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let (running, stalled) = (tokio::runtime::Runtime::new().unwrap(), runtime());
-    let here = running.block_on(async { Database::new() });
-    let (there, listener) = stalled.block_on(async {
-        let there = here.another_node();
-        let mut listener = there.connect().await;
-        listener.expect(&[("listen quiet", "LISTEN")]).await;
-        (there, listener)
-    });
-    let mut notifier = running.block_on(async {
-        let mut notifier = here.connect().await;
-        notifier.expect(&[("notify quiet, 'first'", "NOTIFY")]).await;
-        send(&mut notifier, BURSTS_THAT_FIT).await;
-        let refused = notifier.run(BURST).await;
-        assert!(refused.starts_with("ERROR 54000"), "{refused}");
-        notifier
-    });
-    assert_eq!(stalled.block_on(crate::notifications::next(&listener)), "quiet: first");
-    drop(stalled);
-    running.block_on(async {
-        drop((listener, there));
-        assert_eq!(stored(&here, "notify/readers/").await, 1, "the crash has left it");
-        let restarted = here.another_node();
-        restarted.server.forget_earlier_listeners();
-        until("the record goes", async || stored(&here, "notify/readers/").await == 0).await;
-        send(&mut notifier, 1).await;
-    });
-}
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_is_behind_misses_nothing_and_holds_nothing_after_its_restart() {
+    let [here, there] = Database::cluster();
+    let (mut notifier, mut listener) = (here.connect().await, there.connect().await);
+    listener.expect(&[("listen quiet", "LISTEN")]).await;
+    there.inject(Fault::Refuse(|request| matches!(request, RangeRequest::Scan(_))));
+    notifier.expect(&[("notify quiet, 'first'", "NOTIFY")]).await;
+    send(&mut notifier, BURSTS_THAT_FIT).await;
+    let refused = notifier.run(BURST).await;
+    assert!(refused.starts_with("ERROR 54000"), "{refused}");
+    there.heal();
+    assert_eq!(crate::notifications::next(&listener).await, "quiet: first");
 
-struct Upgrading(ClusterVersion);
-
-impl ClusterView for Upgrading {
-    fn nodes(&self) -> Vec<NodeInfo> {
-        Vec::new()
-    }
-
-    fn ranges(&self) -> Vec<RangeInfo> {
-        Vec::new()
-    }
-
-    fn cluster_version(&self) -> ClusterVersion {
-        self.0.clone()
-    }
+    there.kill();
+    assert_eq!(stored(&here, "notify/readers/").await, 1, "the crash has left it");
+    there.restart();
+    until("the record goes", async || stored(&here, "notify/readers/").await == 0).await;
+    send(&mut notifier, 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn everything_is_kept_while_a_node_may_have_the_previous_release() {
-    let (kv, version) = (Database::new().kv, ClusterVersion::new(8, 7));
-    let cluster_view = Arc::new(Upgrading(version.clone()));
-    let config = ServerConfig { cluster_view, ..ServerConfig::single(ClusterId(42), TOKEN_KEY) };
-    let database = Database { server: Server::new(Arc::new(kv.clone()), config), kv };
+    let database = Database::with(|options| options.cluster_version = 7);
     let mut notifier = database.connect().await;
     send(&mut notifier, BURSTS_THAT_FIT).await;
     let refused = notifier.run(BURST).await;
     assert!(refused.starts_with("ERROR 54000"), "{refused}");
-    version.raise(8).unwrap();
+    database.version.raise(8).unwrap();
     send(&mut notifier, 1).await;
 }

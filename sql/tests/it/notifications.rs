@@ -1,25 +1,16 @@
-//! LISTEN and NOTIFY between two servers on one store: two nodes of a cluster, which a bus connects.
+//! LISTEN and NOTIFY between the nodes of a cluster.
 
-use crate::harness::{Client, Database, TOKEN_KEY, show_error};
+use crate::harness::{Client, Database, Fault, show_error};
 use core_domain::{
     ClusterId, DomainEvent, EventBus, Key, KvStore, KvTransaction, LocalEvents, LockMode, NodeId,
-    NodeState, ReadAt, SystemClock, TxnOptions, WaitPolicy,
+    NodeState, ReadAt, Span, SystemClock, TxnOptions, WaitPolicy,
 };
-use sql::{Server, ServerConfig};
+use sql::{ConnectParams, Server, ServerConfig};
 use std::sync::Arc;
 use std::time::Duration;
-use testkit::memory_kv::MemoryKv;
+use transactions::RangeRequest;
 
 const PATIENCE: Duration = Duration::from_secs(20);
-
-fn bus(node: u64) -> Arc<LocalEvents> {
-    Arc::new(LocalEvents::new(NodeId(node), Arc::new(SystemClock::default())))
-}
-
-fn node(kv: &MemoryKv, events: Arc<dyn EventBus>) -> Database {
-    let config = ServerConfig { events, ..ServerConfig::single(ClusterId(42), TOKEN_KEY) };
-    Database { server: Server::new(Arc::new(kv.clone()), config), kv: kv.clone() }
-}
 
 /// What an idle client is told next, as `channel: payload`, or why its session ends.
 pub async fn next(client: &Client) -> String {
@@ -36,7 +27,7 @@ pub async fn next(client: &Client) -> String {
 }
 
 /// A transaction that is about to write the queue's first entry once more, under another number.
-async fn copy_of_first(kv: &MemoryKv, number: u64) -> Arc<dyn KvTransaction> {
+async fn copy_of_first(kv: &dyn KvStore, number: u64) -> Arc<dyn KvTransaction> {
     let key = |number: u64| Key::system(&format!("notify/queue/{number:020}"));
     let txn = kv.begin(TxnOptions::default()).await.unwrap();
     let first = txn.get(&key(1), ReadAt::Latest).await.unwrap().expect("something was sent");
@@ -47,8 +38,7 @@ async fn copy_of_first(kv: &MemoryKv, number: u64) -> Arc<dyn KvTransaction> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn listeners_of_the_same_database_hear_on_every_node() {
-    let (kv, events) = (MemoryKv::new(), bus(1));
-    let (here, there) = (node(&kv, events.clone()), node(&kv, events));
+    let [here, there] = Database::cluster();
     let mut notifier = here.connect().await;
     notifier.expect(&[("notify a, 'before'", "NOTIFY")]).await;
     let mut near = here.connect().await;
@@ -71,15 +61,20 @@ async fn listeners_of_the_same_database_hear_on_every_node() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_session_that_missed_something_ends_instead_of_going_on() {
-    let (kv, deaf) = (MemoryKv::new(), bus(2));
-    let (here, there) = (node(&kv, bus(1)), node(&kv, deaf.clone()));
+    let here = Database::new();
     here.connect().await.expect(&[("notify a, '1'", "NOTIFY")]).await;
-    let mut listener = there.connect().await;
-    let mut watcher = there.connect().await;
+    // A second server on the same store, which hears only the events of this test.
+    let deaf = Arc::new(LocalEvents::new(NodeId(2), Arc::new(SystemClock::default())));
+    let config =
+        ServerConfig { events: deaf.clone(), ..ServerConfig::single(ClusterId(42), [7; 32]) };
+    let there = Server::new(here.kv.clone(), config);
+    let params = ConnectParams { user: "shanghai".to_owned(), ..ConnectParams::default() };
+    let mut listener = Client::of(there.connect(params.clone()).await.unwrap());
+    let mut watcher = Client::of(there.connect(params).await.unwrap());
     listener.expect(&[("listen a", "LISTEN")]).await;
     watcher.expect(&[("listen shanghai_nodes", "LISTEN")]).await;
     // The second entry is deleted by the time that the listener's node hears of the third.
-    copy_of_first(&kv, 3).await.commit().await.unwrap();
+    copy_of_first(&*here.kv, 3).await.commit().await.unwrap();
     deaf.publish(DomainEvent::Notified);
     let end = next(&listener).await;
     assert!(end.starts_with("FATAL 57P02: "), "{end}");
@@ -99,7 +94,7 @@ async fn a_notify_whose_turn_was_lost_is_repeated() {
     listener.expect(&[("listen a", "LISTEN")]).await;
     notifier.expect(&[("notify a, '1'", "NOTIFY")]).await;
     // Somebody writes the second entry without having the turn: its leader has forgotten who has.
-    let other = copy_of_first(&database.kv, 2).await;
+    let other = copy_of_first(&*database.kv, 2).await;
     let notifying = tokio::spawn(async move { notifier.run("notify a, '2'").await });
     while database.kv.lock_waits().await.unwrap().is_empty() {
         tokio::task::yield_now().await;
@@ -113,12 +108,16 @@ async fn a_notify_whose_turn_was_lost_is_repeated() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_commit_of_unknown_outcome_is_heard_if_it_happened() {
-    let database = Database::new();
+    let database = Database::new().another_node();
     let mut c = database.connect().await;
     let block = [("begin", "BEGIN"), ("listen a", "LISTEN"), ("notify a, 'x'", "NOTIFY")];
     c.expect(&block).await;
-    database.kv.lose_next_answer();
+    database.inject(Fault::CutOffAfter(|request| {
+        let queue = Span::prefix(Key::system("notify/queue/"));
+        matches!(request, RangeRequest::Commit { writes, .. } if writes.iter().any(|write| queue.contains(&write.key)))
+    }));
     let answer = c.run("commit").await;
+    database.heal();
     assert!(answer.starts_with("ERROR 40003: "), "{answer}");
     assert_eq!(next(&c).await, "a: x");
     let question = answer.split(['[', ')']).nth(1).expect("it says how to find out");

@@ -1,7 +1,7 @@
 //! CREATE and DROP INDEX CONCURRENTLY on one node. The binary's tests have three.
 
 use crate::harness::{Client, Database};
-use core_domain::{Key, KvStore, ScanOptions, Span, TxnOptions};
+use core_domain::{Key, Span};
 use std::time::Duration;
 
 const TABLE: &str = "create table t (id int primary key, a int); insert into t select i, i from generate_series(1, 500) i";
@@ -9,13 +9,9 @@ const IN_BLOCK: &str = "INDEX CONCURRENTLY cannot run inside a transaction block
 
 /// How many entries of secondary indexes are stored, once garbage collection has caught up.
 async fn stored_entries(database: &Database) -> usize {
-    database.kv.forget_below(database.kv.now().await.unwrap());
-    let txn = database.kv.begin(TxnOptions::default()).await.unwrap();
-    txn.begin_statement().await.unwrap();
-    let page = txn.scan(&Span::all(), ScanOptions::default()).await.unwrap();
-    assert_eq!(page.rest, None);
+    database.erase_dropped().await;
     let is_entry = |key: &Key| key.index().is_some_and(|index| index != catalog::table::ROWS_INDEX);
-    page.rows.iter().filter(|(key, _)| is_entry(key)).count()
+    database.stored(Span::all()).await.iter().filter(|(key, _)| is_entry(key)).count()
 }
 
 async fn refuses(client: &mut Client, sql: &str, error: &str) {

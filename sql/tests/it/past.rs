@@ -145,7 +145,7 @@ async fn what_is_gone_is_refused() {
         ("select n from t where id = 1", "2\nSELECT 1"),
     ])
     .await;
-    db.kv.forget_below(core_domain::KvStore::now(&db.kv).await.unwrap());
+    db.forget_the_past().await;
     let gone = "ERROR 72000: snapshot too old";
     c.expect(&[
         (by_key.as_str(), gone),

@@ -2,15 +2,13 @@
 
 use crate::harness::Database;
 use crate::locks::waiting;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn who_blocks_whom_is_seen_and_ended_from_any_node() {
-    let nodes = Database::cluster(3, 0);
+    let nodes = Database::cluster::<3>();
     let mut blocker = nodes[0].connect().await;
     let waiter = nodes[1].connect().await;
     let mut watch = nodes[2].connect().await;
@@ -37,8 +35,7 @@ async fn who_blocks_whom_is_seen_and_ended_from_any_node() {
 #[tokio::test]
 async fn locks_on_many_tables_take_few_calls_and_still_wait_for_other_nodes() {
     const PARTITIONS: usize = 100;
-    let calls = Arc::<AtomicUsize>::default();
-    let nodes = Database::counting_calls(2, 0, &calls);
+    let nodes = Database::cluster::<2>();
     let (mut changer, mut writer) = (nodes[0].connect().await, nodes[1].connect().await);
     changer.run("begin; create table t (id int, v int) partition by list (id)").await;
     for id in 0..PARTITIONS {
@@ -51,7 +48,7 @@ async fn locks_on_many_tables_take_few_calls_and_still_wait_for_other_nodes() {
             .await;
     }
     changer.expect(&[("commit", "COMMIT"), ("create index on t (v)", "CREATE INDEX")]).await;
-    let count = calls.load(Ordering::Relaxed);
+    let count = nodes[0].calls("sql") + nodes[1].calls("sql");
     assert!((1..PARTITIONS).contains(&count), "{count} calls");
 
     writer.expect(&[("begin", "BEGIN"), ("insert into p50 values (50, 0)", "INSERT 0 1")]).await;
@@ -64,7 +61,7 @@ async fn locks_on_many_tables_take_few_calls_and_still_wait_for_other_nodes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cancel_request_may_come_to_any_node() {
-    let nodes = Database::cluster(2, 0);
+    let nodes = Database::cluster::<2>();
     let mut client = nodes[1].connect().await;
     let (pid, secret) = client.session.backend_key();
     let running = tokio::spawn(async move { client.run("select pg_sleep(30)").await });
@@ -78,7 +75,8 @@ async fn a_cancel_request_may_come_to_any_node() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_does_not_answer_is_named_once_a_statement() {
-    let nodes = Database::cluster(1, 1);
+    let nodes = Database::cluster::<2>();
+    nodes[1].kill();
     let mut c = nodes[0].connect().await;
     c.expect(&[
         (
@@ -95,7 +93,8 @@ async fn a_node_that_does_not_answer_is_named_once_a_statement() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ranges_are_shown_wherever_their_replicas_are() {
-    let nodes = Database::cluster(3, 1);
+    let nodes = Database::cluster::<4>();
+    nodes[3].kill();
     let mut c = nodes[1].connect().await;
     c.expect(&[
         ("select range_id, leader_node from shanghai.ranges order by 1", "1|1\n2|2\n3|3\nSELECT 3"),

@@ -5,12 +5,9 @@ mod kept_snapshots;
 mod weak_snapshots;
 
 use crate::harness::Database;
-use catalog::virtual_tables::{NodeInfo, RangeInfo};
-use core_domain::{Key, KvStore, ScanOptions, Span, TxnOptions};
-use sql::{ClusterView, Outcome};
-use std::sync::{Arc, OnceLock};
+use core_domain::{Key, Span};
+use sql::Outcome;
 use std::time::Duration;
-use testkit::memory_kv::MemoryKv;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn indexes_and_constraints_are_built_over_existing_rows() {
@@ -79,16 +76,13 @@ async fn ddl_rolls_back_and_is_private_until_it_commits() {
 
 /// Keys of tables and indexes that the store still has, whoever may reach them.
 async fn stored_rows(db: &Database) -> usize {
-    let txn = db.kv.begin(TxnOptions::default()).await.unwrap();
-    txn.begin_statement().await.unwrap();
     let tables = Span::prefix(Key::from(vec![core_domain::key::TABLE_PREFIX]));
-    let all = ScanOptions { bytes_max: usize::MAX, ..ScanOptions::default() };
-    txn.scan(&tables, all).await.unwrap().rows.len()
+    db.stored(tables).await.len()
 }
 
 /// The store lets go of what nobody can read any more; what it has of rows then.
 async fn collected(db: &Database) -> usize {
-    db.kv.forget_below(db.kv.now().await.unwrap());
+    db.erase_dropped().await;
     stored_rows(db).await
 }
 
@@ -308,28 +302,9 @@ async fn databases_are_worlds_apart() {
     assert!(db.connect_with("d", "").await.is_err());
 }
 
-/// Shows the store's boundaries as ranges.
-#[derive(Default)]
-struct Boundaries(OnceLock<MemoryKv>);
-
-impl ClusterView for Boundaries {
-    fn nodes(&self) -> Vec<NodeInfo> {
-        Vec::new()
-    }
-
-    fn ranges(&self) -> Vec<RangeInfo> {
-        let starts = self.0.get().expect("set at the start").boundaries();
-        let ends = starts[1..].iter().cloned().chain([Key::MIN]);
-        let spans = starts.iter().cloned().zip(ends).map(|(start, end)| Span::new(start, end));
-        spans.zip(1..).map(|(span, id)| RangeInfo { id, span, ..RangeInfo::default() }).collect()
-    }
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn tables_and_indexes_are_split_where_they_are_told() {
-    let view = Arc::new(Boundaries::default());
-    let db = Database::with(|config| config.cluster_view = view.clone());
-    assert!(view.0.set(db.kv.clone()).is_ok());
+    let db = Database::new();
     let mut c = db.connect().await;
     c.run("create table t (a int, b text, c date, primary key (a, b))").await;
     c.run("create index t_c on t (c)").await;
@@ -345,7 +320,7 @@ async fn tables_and_indexes_are_split_where_they_are_told() {
     let starts = c
         .run(
             "select start_key, table_name from shanghai.ranges \
-             where start_key like '/shanghai/%' order by range_id",
+             where start_key like '/shanghai/%'",
         )
         .await;
     assert_eq!(

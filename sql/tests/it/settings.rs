@@ -1,6 +1,6 @@
 //! SET, SHOW and their kin; the consistency level, the causal token, the receipt.
 
-use crate::harness::{Database, TOKEN_KEY, show_error};
+use crate::harness::{Database, show_error};
 use core_domain::{CausalToken, ClusterId, KvStore, Timestamp};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -89,17 +89,19 @@ async fn the_causal_token_moves_is_accepted_and_refused() {
     let mut damaged = second.clone().into_bytes();
     damaged[40] = if damaged[40] == b'A' { b'B' } else { b'A' };
     let damaged = String::from_utf8(damaged).unwrap();
+    let record = db.record();
+    let (own, other_cluster) = (record.cluster, ClusterId(record.cluster.0 ^ 1));
     let seal = |cluster, timestamp| {
-        let cluster = ClusterId(cluster);
-        CausalToken { cluster, timestamp: Timestamp(timestamp), dots: vec![] }.seal(&TOKEN_KEY)
+        CausalToken { cluster, timestamp: Timestamp(timestamp), dots: vec![] }
+            .seal(&record.token_key)
     };
     let soon = db.kv.now().await.unwrap().plus(std::time::Duration::from_secs(60));
     for (token, why) in [
         (damaged.as_str(), "causal token is damaged"),
-        (&seal(43, 1), "causal token belongs to another cluster"),
-        (&seal(42, u64::MAX), "causal token is from the future"),
+        (&seal(other_cluster, 1), "causal token belongs to another cluster"),
+        (&seal(own, u64::MAX), "causal token is from the future"),
         // Not yet given out by this cluster's oracle, however little is missing.
-        (&seal(42, soon.0), "causal token is from the future"),
+        (&seal(own, soon.0), "causal token is from the future"),
     ] {
         let got = other.run(&format!("set causal_token = '{token}'")).await;
         let expected = format!("ERROR 22023: invalid value for parameter \"causal_token\": {why}");

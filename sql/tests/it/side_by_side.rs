@@ -3,10 +3,7 @@
 mod random;
 
 use crate::harness::{Client, Database};
-use catalog::virtual_tables::{NodeInfo, RangeInfo};
-use core_domain::{ClusterVersion, KvStore};
-use sql::ClusterView;
-use std::sync::Arc;
+use core_domain::KvStore;
 use std::time::Duration;
 
 const SETUP: &str = "
@@ -197,37 +194,18 @@ async fn oids_ascend_in_the_order_of_creation_on_all_nodes() {
     clients[0].expect(&[(listed, &format!("{}\nSELECT 60", names.join("\n")))]).await;
 }
 
-/// A single node with a cluster version that the test raises.
-struct Upgrading(ClusterVersion);
-
-impl ClusterView for Upgrading {
-    fn nodes(&self) -> Vec<NodeInfo> {
-        Vec::new()
-    }
-
-    fn ranges(&self) -> Vec<RangeInfo> {
-        Vec::new()
-    }
-
-    fn cluster_version(&self) -> ClusterVersion {
-        self.0.clone()
-    }
-}
-
-fn at_version_7() -> (Database, ClusterVersion) {
-    let version = ClusterVersion::new(8, 7);
-    let view = Arc::new(Upgrading(version.clone()));
-    (Database::with(|config| config.cluster_view = view), version)
+fn at_version_7() -> Database {
+    Database::with(|options| options.cluster_version = 7)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ddl_from_before_the_version_rose_keeps_the_whole_catalog_locked() {
-    let (db, version) = at_version_7();
+    let db = at_version_7();
     let (mut a, mut b) = prepared(&db).await;
     succeeds(&mut a, "begin; create table x (n int)").await;
     let refused = b.run("set lock_timeout = 1; create table y (n int)").await;
     assert!(refused.contains("ERROR 55P03"), "{refused}");
-    version.raise(8).unwrap();
+    db.version.raise(8).unwrap();
     let waiter = tokio::spawn(async move { b.run("create table y (n int)").await });
     await_lock_wait(&db, &waiter, "the lease of OIDs").await;
     succeeds(&mut a, "create table z (n int); commit").await;
@@ -240,8 +218,10 @@ async fn ddl_from_before_the_version_rose_keeps_the_whole_catalog_locked() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_change_that_ignores_the_locks_fails_their_holder() {
     for next in ["commit", "insert into s.x values (1)", "create table y (n int)"] {
-        let (late, _) = at_version_7();
-        let mut a = late.another_node().connect().await;
+        let late = at_version_7();
+        let early = late.another_node();
+        early.version.raise(8).unwrap();
+        let mut a = early.connect().await;
         let (mut b, _) = prepared(&late).await;
         succeeds(&mut a, "begin; create table s.x (n int)").await;
         succeeds(&mut b, "drop schema s").await;

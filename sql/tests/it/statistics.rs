@@ -1,16 +1,11 @@
 //! ANALYZE among other transactions, automatic analysis, and statistics on several nodes.
 //! `tests/slt/statistics.slt` compares the numbers themselves with PostgreSQL's.
 
-use crate::harness::{Client, Database, TOKEN_KEY};
+use crate::harness::{Client, Database, Fault};
 use catalog::statistics::stored;
-use core_domain::{
-    ClusterId, EventBus, Key, KvStore, LocalEvents, LockMode, NodeId, ScanOptions, Span,
-    SystemClock, TxnOptions, WaitPolicy,
-};
-use sql::{Server, ServerConfig};
-use std::sync::Arc;
+use core_domain::{Key, KvStore, LockMode, Span, TxnOptions, WaitPolicy};
 use std::time::{Duration, Instant};
-use testkit::memory_kv::MemoryKv;
+use transactions::RangeRequest;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const MANUAL: &str = "with (autovacuum_enabled = false)";
@@ -51,11 +46,12 @@ async fn let_background_catch_up(client: &mut Client) {
     succeed(client, "drop table marker").await;
 }
 
-async fn stored_keys(kv: &MemoryKv) -> Vec<Key> {
-    let txn = kv.begin(TxnOptions::default()).await.unwrap();
-    let all = Span::prefix(Key::system("statistics/"));
-    let page = txn.scan(&all, ScanOptions::default()).await.unwrap();
-    page.rows.into_iter().map(|(key, _)| key).collect()
+fn statistics_keys() -> Span {
+    Span::prefix(Key::system("statistics/"))
+}
+
+async fn stored_keys(db: &Database) -> Vec<Key> {
+    db.stored(statistics_keys()).await.into_iter().map(|(key, _)| key).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -94,7 +90,7 @@ async fn a_table_does_not_inherit_the_statistics_of_one_that_was_rolled_back() {
     succeed(&mut c, "analyze gone; rollback").await;
     manual_table(&mut c, "t", 3).await;
     assert_eq!(reltuples(&mut c, "t").await, "-1");
-    assert_eq!(stored_keys(&db.kv).await, []);
+    assert_eq!(stored_keys(&db).await, []);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -110,11 +106,14 @@ async fn analyze_obeys_the_statement_timeout_and_then_stores_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn analyze_reports_what_it_did_and_what_it_could_not_store() {
-    let db = Database::new();
+    let db = Database::new().another_node();
     let mut c = db.connect().await;
     manual_table(&mut c, "t", 10).await;
-    db.kv.lose_next_answer();
+    db.inject(Fault::Refuse(|request| {
+        matches!(request, RangeRequest::Commit { primary, .. } if statistics_keys().contains(primary))
+    }));
     let answer = c.run("analyze t").await;
+    db.heal();
     assert!(answer.starts_with("ANALYZE\nWARNING: could not store statistics: "), "{answer}");
     let activity = "select n_live_tup, abs(extract(epoch from now() - last_analyze)) < 600, \
                     last_autoanalyze from pg_stat_user_tables";
@@ -204,16 +203,7 @@ async fn a_table_without_statistics_is_analyzed_once_a_query_is_planned_for_it()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_idle_node_loads_statistics_when_it_hears_of_them() {
-    let kv = MemoryKv::new();
-    let events: Arc<dyn EventBus> =
-        Arc::new(LocalEvents::new(NodeId(1), Arc::new(SystemClock::default())));
-    let [one, two] = [(); 2].map(|()| {
-        let config = ServerConfig {
-            events: events.clone(),
-            ..ServerConfig::single(ClusterId(42), TOKEN_KEY)
-        };
-        Database { server: Server::new(Arc::new(kv.clone()), config), kv: kv.clone() }
-    });
+    let [one, two] = Database::cluster();
     let mut c = one.connect().await;
     manual_table(&mut c, "t", 10).await;
     succeed(&mut c, "analyze t").await;
@@ -225,6 +215,7 @@ async fn an_idle_node_loads_statistics_when_it_hears_of_them() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_busy_node_loads_statistics_whose_event_was_lost() {
     let one = Database::new();
+    one.inject(Fault::LoseEvents);
     let mut c = one.connect().await;
     manual_table(&mut c, "t", 10).await;
     succeed(&mut c, "analyze t").await;
@@ -243,11 +234,11 @@ async fn statistics_of_dropped_and_truncated_tables_are_deleted() {
         manual_table(&mut c, table, 10).await;
     }
     succeed(&mut c, "analyze").await;
-    assert_eq!(stored_keys(&db.kv).await.len(), 6);
+    assert_eq!(stored_keys(&db).await.len(), 6);
     succeed(&mut c, "drop table dropped; truncate truncated").await;
     let started = Instant::now();
-    while stored_keys(&db.kv).await.len() != 2 {
-        assert!(started.elapsed() < TIMEOUT, "{:?}", stored_keys(&db.kv).await);
+    while stored_keys(&db).await.len() != 2 {
+        assert!(started.elapsed() < TIMEOUT, "{:?}", stored_keys(&db).await);
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     until_reltuples(&mut db.another_node().connect().await, "kept", "10").await;
@@ -260,14 +251,14 @@ async fn a_damaged_record_costs_only_its_own_table_the_statistics() {
     manual_table(&mut c, "damaged", 10).await;
     manual_table(&mut c, "intact", 20).await;
     succeed(&mut c, "analyze").await;
-    let keys = stored_keys(&db.kv).await;
+    let keys = stored_keys(&db).await;
     let record = keys.into_iter().find(|key| !stored::stamps().contains(key)).unwrap();
     let txn = db.kv.begin(TxnOptions::default()).await.unwrap();
     txn.lock(std::slice::from_ref(&record), LockMode::Exclusive, WaitPolicy::NoWait).await.unwrap();
     txn.put(record, b"\x02nonsense".as_slice().into()).unwrap();
     txn.commit().await.unwrap();
 
-    let restarted = db.another_node();
+    let restarted = db.restart();
     let mut c = restarted.connect().await;
     until_reltuples(&mut c, "intact", "20").await;
     assert_eq!(reltuples(&mut c, "damaged").await, "-1");

@@ -1,35 +1,31 @@
 //! Temporary relations between sessions and nodes. `tests/slt/temporary.slt` covers one session.
 
-use crate::harness::{Client, Database};
+use crate::harness::{Client, Database, Fault, until};
 use catalog::temporary::FIRST_TEMPORARY_GROUP;
-use core_domain::{Key, KvStore, ScanOptions, Span, TxnOptions};
-use std::time::Duration;
+use core_domain::{Key, Span};
+use transactions::RangeRequest;
 
 async fn ok(client: &mut Client, sql: &str) {
     let answer = client.run(sql).await;
     assert!(!answer.contains("ERROR"), "{sql}: {answer}");
 }
 
+fn temporary_keys() -> Span {
+    Span::new(Key::group_start(FIRST_TEMPORARY_GROUP), Key::group_start(u32::MAX))
+}
+
 /// Waits until the store, once it has erased what was dropped, holds so many temporary keys.
 async fn await_keys(db: &Database, count: usize) {
-    let span = Span::new(Key::group_start(FIRST_TEMPORARY_GROUP), Key::group_start(u32::MAX));
-    let wait = async {
-        loop {
-            db.kv.forget_below(db.kv.now().await.unwrap());
-            let txn = db.kv.begin(TxnOptions::default()).await.unwrap();
-            txn.begin_statement().await.unwrap();
-            if txn.scan(&span, ScanOptions::default()).await.unwrap().rows.len() == count {
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-    };
-    tokio::time::timeout(testkit::overtime::LIMIT, wait).await.expect("the keys stay");
+    until("the keys go", async || {
+        db.erase_dropped().await;
+        db.stored(temporary_keys()).await.len() == count
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_session_has_its_own_and_shares_no_plan() {
-    let nodes = Database::cluster(2, 0);
+    let nodes = Database::cluster::<2>();
     let mut plain = nodes[0].connect().await;
     ok(
         &mut plain,
@@ -81,10 +77,10 @@ async fn rows_are_erased_after_a_drop_a_disconnect_and_a_crash() {
     drop(leaving);
     await_keys(&db, 1).await;
 
-    let restarted = db.another_node();
+    let restarted = db.restart();
     let mut c = restarted.connect().await;
     ok(&mut c, "create temp table c as values (1), (2)").await;
-    await_keys(&db, 2).await;
+    await_keys(&restarted, 2).await;
     assert_eq!(c.run("select count(*) from c").await, "2\nSELECT 1");
 }
 
@@ -116,12 +112,15 @@ async fn they_follow_the_types_that_other_sessions_change() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_change_of_unknown_outcome_drops_them_and_says_so() {
-    let db = Database::new();
+    let db = Database::new().another_node();
     let mut c = db.connect().await;
     ok(&mut c, "create temp table t as select 1").await;
     ok(&mut c, "begin; truncate t; insert into t values (2)").await;
-    db.kv.lose_next_answer();
+    db.inject(Fault::CutOffAfter(|request| {
+        matches!(request, RangeRequest::Commit { primary, .. } if temporary_keys().contains(primary))
+    }));
     let answer = c.run("commit").await;
+    db.heal();
     assert!(answer.contains("all temporary relations") && answer.contains("40003"), "{answer}");
     assert!(c.run("table t").await.starts_with("ERROR 42P01"));
 }

@@ -399,7 +399,7 @@ async fn a_nearly_full_disk_refuses_rows_and_takes_what_makes_room() {
     c.run("create table t (id int primary key, n int); create index on t (n)").await;
     c.run("create table u (id int)").await;
     c.run("insert into t values (1, 1), (2, 2), (3, 3); insert into u values (1)").await;
-    db.kv.set_nearly_full(true);
+    db.set_disk_nearly_full(true).await;
     let refused = "ERROR 53100: no space left on device";
     c.expect(&[
         ("insert into t values (4, 4)", refused),
@@ -414,7 +414,7 @@ async fn a_nearly_full_disk_refuses_rows_and_takes_what_makes_room() {
         ("drop table u", "DROP TABLE"),
     ])
     .await;
-    db.kv.set_nearly_full(false);
+    db.set_disk_nearly_full(false).await;
     c.expect(&[
         ("insert into t values (4, 4)", "INSERT 0 1"),
         ("select * from t", "4|4\nSELECT 1"),

@@ -1,9 +1,6 @@
 //! A SERIALIZABLE writer cannot commit after a table, view, routine or type that it used has changed.
 
-use crate::harness::{Client, Database, TOKEN_KEY};
-use crate::in_process_cluster::Cluster;
-use core_domain::ClusterId;
-use sql::{ConnectParams, Server, ServerConfig};
+use crate::harness::Database;
 
 const SETUP: &str = "
     create table y (n int); create table fired (n int);
@@ -40,15 +37,9 @@ async fn a_lock_that_has_ended_fails_no_commit() {
         "begin isolation level repeatable read",
         "set consistency = causal; begin isolation level serializable",
     ] {
-        // The store in memory keeps key locks after ROLLBACK TO.
-        let cluster = Cluster::start(&[1]).await;
-        let server = Server::new(cluster.kv(1), ServerConfig::single(ClusterId(42), TOKEN_KEY));
-        let connect = || async {
-            let params = ConnectParams { user: "shanghai".to_owned(), ..ConnectParams::default() };
-            Client { session: server.connect(params).await.unwrap(), executed: 0 }
-        };
+        let db = Database::new();
         let (mut locker, mut client, mut other) =
-            (connect().await, connect().await, connect().await);
+            (db.connect().await, db.connect().await, db.connect().await);
         locker.run(SETUP).await;
         locker.run("begin; table y; savepoint s; lock x; rollback to s").await;
         client.run(&format!("{begin}; table y")).await;

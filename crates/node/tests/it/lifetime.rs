@@ -3,15 +3,14 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{Handler, MemoryNetwork, Transport, TransportError};
-use core_domain::{Randomness, SystemClock};
-use node::{Config, NoHost, Node, Parts, Runtime};
+use core_domain::Randomness;
+use node::{Config, Node, Parts};
 use replication::RAFT_SERVICE;
 use sql::{ConnectParams, Outcome, Server, SqlError};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use storage::{CachedEngine, CrashEngine};
 use testkit::overtime;
-use tokio::runtime::Builder;
 
 /// Names in the in-memory network. Numeric hosts need no resolver.
 const ADDRESSES: [&str; 3] = ["127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"];
@@ -25,16 +24,9 @@ async fn start(
     engine: &MemoryEngine,
     seed: u64,
 ) -> Node {
-    let randomness = Randomness::Seeded(seed);
-    let runtime = Runtime::new(Builder::new_multi_thread().worker_threads(2), randomness).unwrap();
-    let parts = Parts {
-        transport: network.node_on(address, runtime.handle()),
-        engine: engine.clone(),
-        clock: Arc::new(SystemClock::default()),
-        host: Arc::new(NoHost),
-    };
     let config = Config { join: ADDRESSES.map(str::to_owned).to_vec(), ..Config::default() };
-    Node::start(runtime, parts, config).await.unwrap()
+    let adjust = |parts: &mut Parts| parts.engine = engine.clone();
+    Node::start_in_memory(network, address, Randomness::Seeded(seed), config, adjust).await.unwrap()
 }
 
 /// Runs an idempotent statement until it succeeds, and returns how many rows it has returned.

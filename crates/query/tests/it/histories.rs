@@ -9,8 +9,8 @@ use crate::support::seeds::{replay, seed, with_many_seeds};
 use crate::support::*;
 use core_domain::IsolationLevel::{self, ReadCommitted, RepeatableRead, Serializable};
 use core_domain::{Key, KvStore};
-use std::time::Duration;
-use testkit::check::{self, History, Model, Outcome};
+use std::time::{Duration, Instant};
+use testkit::check::{self, AnomalyKind, History, Model, Outcome};
 use testkit::workload::bank::Bank;
 use testkit::workload::list_append::ListAppend;
 use testkit::workload::long_fork::LongFork;
@@ -116,6 +116,38 @@ async fn lists_on_three_nodes_with_faults_keep_repeatable_read() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn lists_on_three_nodes_with_faults_keep_serializable() {
     lists(&[1, 2, 3], Serializable, &ALL).await;
+}
+
+/// Otherwise the tests above would also pass with a workload that provokes nothing.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn lists_show_the_anomalies_that_their_level_allows() {
+    for (isolation, allowed) in
+        [(ReadCommitted, AnomalyKind::GSingle), (RepeatableRead, AnomalyKind::G2)]
+    {
+        let began = Instant::now();
+        loop {
+            let cluster = Cluster::start(&[1]).await;
+            let workload = ListAppend { load: load(0, 200), isolation, keys: 6, ops_max: 5 };
+            let history = workload.run(&cluster.clients()).await;
+            judge(&history, Model::strong(isolation), &[]);
+            if check::list_append::check(&history).iter().any(|anomaly| anomaly.kind == allowed) {
+                break;
+            }
+            assert!(
+                began.elapsed() < testkit::overtime::LIMIT,
+                "{isolation:?} shows no {allowed:?}"
+            );
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_load_runs_past_its_duration_until_it_has_enough_results() {
+    let (load, isolation) = (load(0, 101), RepeatableRead);
+    let nodes = Cluster::start(&[1]).await.clients();
+    let history = ListAppend { load, isolation, keys: 6, ops_max: 5 }.run(&nodes).await;
+    assert!(history.count(Outcome::Committed) >= load.results_min);
+    assert!(LongFork { load, isolation }.run(&nodes).await.len() >= load.results_min);
 }
 
 /// The same with other choices, in the soak for a quarter of an hour.

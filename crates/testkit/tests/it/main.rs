@@ -2,6 +2,4 @@
 
 mod docs;
 mod lint;
-mod memory_kv;
 mod tidy;
-mod workloads;

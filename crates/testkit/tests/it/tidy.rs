@@ -197,7 +197,8 @@ fn imports_of(sources: &Path, module: &str) -> Vec<(PathBuf, BTreeSet<String>)> 
 
 #[test]
 fn exec_imports_only_the_modules_below_it() {
-    let allowed = ["error", "cpu", "settings"];
+    // The last one exists only in unit tests.
+    let allowed = ["error", "cpu", "settings", "in_process_cluster"];
     let files = imports_of(&root().join("sql/src"), "exec");
     assert!(!files.is_empty());
     for (path, mut names) in files {

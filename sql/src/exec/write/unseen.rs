@@ -318,8 +318,8 @@ impl KvTransaction for Unseen {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::in_process_cluster::Cluster;
     use core_domain::KvStore;
-    use testkit::MemoryKv;
 
     fn key(name: &str) -> Key {
         Key::from(name.as_bytes())
@@ -330,7 +330,7 @@ mod tests {
     }
 
     /// A transaction on a=1, b=2 that wrote c=3 in an earlier statement; now another one begins.
-    async fn begun(store: &MemoryKv) -> Unseen {
+    async fn begun(store: &dyn KvStore) -> Unseen {
         for (name, text) in [("a", "1"), ("b", "2")] {
             let before = store.begin(TxnOptions::default()).await.unwrap();
             before.put(key(name), value(text)).unwrap();
@@ -354,7 +354,7 @@ mod tests {
 
     #[tokio::test]
     async fn reads_at_the_snapshot_see_earlier_statements_and_nothing_of_this_one() {
-        let txn = begun(&MemoryKv::new()).await;
+        let txn = begun(&*Cluster::start(&[1]).await.kv(1)).await;
         txn.put(key("a"), value("10")).unwrap();
         txn.delete(key("b")).unwrap();
         txn.put(key("d"), value("40")).unwrap();
@@ -370,7 +370,7 @@ mod tests {
     /// Constraints and foreign keys are checked against what is there now.
     #[tokio::test]
     async fn reads_of_the_newest_see_everything_also_after_one_at_the_snapshot() {
-        let txn = begun(&MemoryKv::new()).await;
+        let txn = begun(&*Cluster::start(&[1]).await.kv(1)).await;
         txn.put(key("a"), value("10")).unwrap();
         txn.delete(key("b")).unwrap();
         for _ in 0..2 {
@@ -386,7 +386,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_lock_answers_what_the_statement_wrote() {
-        let txn = begun(&MemoryKv::new()).await;
+        let txn = begun(&*Cluster::start(&[1]).await.kv(1)).await;
         txn.put(key("a"), value("10")).unwrap();
         assert_eq!(scanned(&txn, ReadAt::Snapshot).await, "a=1 b=2 c=3");
         let wait = WaitPolicy::Wait(None);
@@ -399,8 +399,8 @@ mod tests {
 
     #[tokio::test]
     async fn the_next_statement_sees_the_last_write_of_each_key() {
-        let store = MemoryKv::new();
-        let txn = begun(&store).await;
+        let store = Cluster::start(&[1]).await.kv(1);
+        let txn = begun(&*store).await;
         txn.put(key("a"), value("10")).unwrap();
         txn.put(key("d"), value("40")).unwrap();
         scanned(&txn, ReadAt::Snapshot).await;
@@ -416,8 +416,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_commit_takes_what_is_hidden_at_the_moment() {
-        let store = MemoryKv::new();
-        let txn = begun(&store).await;
+        let store = Cluster::start(&[1]).await.kv(1);
+        let txn = begun(&*store).await;
         txn.put(key("a"), value("10")).unwrap();
         scanned(&txn, ReadAt::Snapshot).await;
         txn.commit().await.unwrap();
@@ -429,7 +429,7 @@ mod tests {
     /// So that another part of the statement leaves the row alone.
     #[tokio::test]
     async fn it_knows_the_keys_of_this_statement_only() {
-        let txn = begun(&MemoryKv::new()).await;
+        let txn = begun(&*Cluster::start(&[1]).await.kv(1)).await;
         txn.put(key("a"), value("10")).unwrap();
         txn.delete(key("b")).unwrap();
         scanned(&txn, ReadAt::Snapshot).await;

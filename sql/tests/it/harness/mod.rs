@@ -1,137 +1,48 @@
-//! Runs SQL through sessions as the wire does, on the in-memory store, and prints what a client
+//! Runs SQL through sessions as the wire does, on real nodes, and prints what a client
 //! would see: rows as `a|b`, then the tag; or the error with its SQLSTATE.
 
 #![allow(dead_code, reason = "each test file uses a part of it")]
 
-use async_trait::async_trait;
-use bytes::Bytes;
-use catalog::virtual_tables::{NodeInfo, RangeInfo};
-use core_domain::{ClusterId, NodeId};
+mod database;
+mod faults;
+
+pub use database::{Database, until};
+pub use faults::Fault;
+
 use datum::text;
-use parking_lot::Mutex;
-use sql::{
-    ClusterView, ConnectParams, Outcome, Prepared, Row, Server, ServerConfig, Session, SqlError,
-};
-use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Weak};
-use std::time::Duration;
-use testkit::memory_kv::MemoryKv;
+use sql::{Outcome, Prepared, Row, Session, SqlError};
+use std::sync::Arc;
+use tokio::runtime::Handle;
 
-pub struct Database {
-    pub server: Arc<Server>,
-    pub kv: MemoryKv,
-}
-
-pub const TOKEN_KEY: [u8; 32] = [7; 32];
-
-impl Database {
-    pub fn new() -> Self {
-        Self::with(|_| {})
-    }
-
-    /// A server of its own kind.
-    pub fn with(change: impl FnOnce(&mut ServerConfig)) -> Self {
-        let kv = MemoryKv::new();
-        let mut config = ServerConfig::single(ClusterId(42), TOKEN_KEY);
-        change(&mut config);
-        Self { server: Server::new(Arc::new(kv.clone()), config), kv }
-    }
-
-    /// Another node on the same data.
-    pub fn another_node(&self) -> Self {
-        let config = ServerConfig::single(ClusterId(42), TOKEN_KEY);
-        Self { server: Server::new(Arc::new(self.kv.clone()), config), kv: self.kv.clone() }
-    }
-
-    /// So many nodes on the same data, which ask each other about their sessions; and as many silent ones.
-    pub fn cluster(answering: u64, silent: u64) -> Vec<Self> {
-        Self::counting_calls(answering, silent, &Arc::default())
-    }
-
-    /// The same, with a count of the calls between the nodes.
-    pub fn counting_calls(answering: u64, silent: u64, calls: &Arc<AtomicUsize>) -> Vec<Self> {
-        let (kv, servers) = (MemoryKv::new(), Arc::<Servers>::default());
-        let start = |node| {
-            let view = Neighbours {
-                node,
-                count: answering + silent,
-                servers: servers.clone(),
-                calls: calls.clone(),
-            };
-            let config = ServerConfig {
-                node: NodeId(node),
-                cluster_view: Arc::new(view),
-                ..ServerConfig::single(ClusterId(42), TOKEN_KEY)
-            };
-            let server = Server::new(Arc::new(kv.clone()), config);
-            servers.lock().insert(node, Arc::downgrade(&server));
-            Self { server, kv: kv.clone() }
-        };
-        (1..=answering).map(start).collect()
-    }
-
-    pub async fn connect(&self) -> Client {
-        self.connect_with("shanghai", "").await.unwrap()
-    }
-
-    pub async fn connect_with(&self, database: &str, options: &str) -> Result<Client, SqlError> {
-        let params = ConnectParams {
-            user: "shanghai".to_owned(),
-            database: database.to_owned(),
-            options: options.to_owned(),
-            ..ConnectParams::default()
-        };
-        Ok(Client { session: self.server.connect(params).await?, executed: 0 })
-    }
-}
-
-type Servers = Mutex<BTreeMap<u64, Weak<Server>>>;
-
-/// The nodes from one to `count`, as one of them sees them.
-struct Neighbours {
-    node: u64,
-    count: u64,
-    servers: Arc<Servers>,
-    calls: Arc<AtomicUsize>,
-}
-
-#[async_trait]
-impl ClusterView for Neighbours {
-    fn nodes(&self) -> Vec<NodeInfo> {
-        let info = |id: u64| NodeInfo {
-            id,
-            is_local: id == self.node,
-            rpc_address: id.to_string(),
-            ..NodeInfo::default()
-        };
-        (1..=self.count).map(info).collect()
-    }
-
-    /// One on each node.
-    fn ranges(&self) -> Vec<RangeInfo> {
-        let (id, leader) = (self.node, Some(self.node));
-        vec![RangeInfo { id, leader, voters: vec![id], ..RangeInfo::default() }]
-    }
-
-    async fn ask(&self, node: NodeId, question: Bytes, _: Duration) -> Result<Bytes, String> {
-        self.calls.fetch_add(1, Ordering::Relaxed);
-        let server = self.servers.lock().get(&node.0).and_then(Weak::upgrade);
-        server.ok_or("it is silent")?.answer(&question)
-    }
+/// The tasks that `future` spawns go to `runtime`, and so end with its node.
+async fn spawning_on<T>(runtime: Handle, future: impl Future<Output = T>) -> T {
+    let mut future = Box::pin(future);
+    std::future::poll_fn(|context| {
+        let _entered = runtime.enter();
+        future.as_mut().poll(context)
+    })
+    .await
 }
 
 pub struct Client {
     pub session: Session,
     /// How many statements of simple queries took no fast path.
     pub executed: usize,
+    runtime: Handle,
+    /// Keeps the nodes running. It is the last field, so that the session ends first.
+    _cluster: Option<Arc<database::Cluster>>,
 }
 
 impl Client {
+    /// For a server that runs on the test's own runtime.
+    pub fn of(session: Session) -> Self {
+        Self { session, executed: 0, runtime: Handle::current(), _cluster: None }
+    }
+
     /// A simple query; answers everything that comes back, one line each.
     pub async fn run(&mut self, sql: &str) -> String {
         let mut lines = Vec::new();
-        let result = self.simple(sql, &mut lines).await;
+        let result = spawning_on(self.runtime.clone(), self.simple(sql, &mut lines)).await;
         for notice in self.session.take_notices() {
             lines.push(format!("{}: {}", notice.severity.as_str(), notice.message));
         }
@@ -209,7 +120,7 @@ impl Client {
 
     /// COPY ... FROM STDIN with its data, in chunks of `chunk` bytes.
     pub async fn copy(&mut self, sql: &str, data: &str, chunk: usize) -> String {
-        match self.try_copy(sql, data, chunk).await {
+        match spawning_on(self.runtime.clone(), self.try_copy(sql, data, chunk)).await {
             Ok(tag) => tag,
             Err(error) => {
                 let context = error.context.clone().unwrap_or_default();
@@ -244,10 +155,11 @@ impl Client {
         let values = values.map(|(ty, text)| text::parse(&ty.clone().into(), text, &types));
         let values = values.collect::<Result<Vec<_>, _>>().unwrap();
         let mut lines = Vec::new();
-        let result = match self.session.execute(prepared, values).await {
-            Ok(outcome) => self.outcome(outcome, &mut lines).await,
-            Err(error) => Err(error),
-        };
+        let result = spawning_on(self.runtime.clone(), async {
+            let outcome = self.session.execute(prepared, values).await?;
+            self.outcome(outcome, &mut lines).await
+        })
+        .await;
         if let Err(error) = result {
             lines.push(show_error(&error));
         }

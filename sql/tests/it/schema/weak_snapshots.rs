@@ -1,6 +1,6 @@
 //! Causal and eventual statements read schema and rows as of one timestamp, also with a token from another node.
 
-use crate::harness::{Client, TOKEN_KEY};
+use crate::harness::Client;
 use crate::in_process_cluster::Cluster;
 use core_domain::{ClusterId, NodeId};
 use sql::{ConnectParams, Server, ServerConfig};
@@ -15,7 +15,7 @@ async fn start() -> (Cluster, Vec<Arc<Server>>) {
     cluster.close_timestamps(CLOSE_INTERVAL);
     let serve = |node| {
         let config =
-            ServerConfig { node: NodeId(node), ..ServerConfig::single(ClusterId(42), TOKEN_KEY) };
+            ServerConfig { node: NodeId(node), ..ServerConfig::single(ClusterId(42), [7; 32]) };
         Server::new(cluster.kv(node), config)
     };
     let servers = (1..=3).map(serve).collect();
@@ -24,7 +24,7 @@ async fn start() -> (Cluster, Vec<Arc<Server>>) {
 
 async fn connect(server: &Arc<Server>, sql: &str) -> Client {
     let params = ConnectParams { user: "shanghai".to_owned(), ..ConnectParams::default() };
-    let mut client = Client { session: server.connect(params).await.unwrap(), executed: 0 };
+    let mut client = Client::of(server.connect(params).await.unwrap());
     commit(&mut client, sql).await;
     client
 }

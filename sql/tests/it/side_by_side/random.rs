@@ -2,7 +2,6 @@
 
 use crate::harness::{Client, Database};
 use catalog::{Catalog, persistence};
-use core_domain::{KvStore, ScanOptions, TxnOptions};
 use std::collections::HashSet;
 
 const SESSIONS: u64 = 4;
@@ -87,10 +86,7 @@ pub async fn dump(client: &mut Client) -> String {
 
 /// The stored catalog loads, has no name twice and no dangling reference, and all of its stored text binds.
 pub async fn check_stored_catalog(db: &Database) {
-    let txn = db.kv.begin(TxnOptions::default()).await.unwrap();
-    txn.begin_statement().await.unwrap();
-    let options = ScanOptions { bytes_max: usize::MAX, ..ScanOptions::default() };
-    let records = txn.scan(&persistence::span(), options).await.unwrap().rows;
+    let records = db.stored(persistence::span()).await;
     let catalog = Catalog::load(records).unwrap().unwrap();
     let (mut names, mut uses) = (HashSet::new(), Vec::new());
     let mut take =
@@ -152,7 +148,6 @@ impl Random {
 /// Returns how many statements have committed.
 async fn change_at_random(mut client: Client, mut random: Random) -> usize {
     let mut committed = 0;
-    // It also ends the deadlocks between a table and a key, which the in-memory store does not see.
     client.run("set lock_timeout = '20ms'").await;
     for _ in 0..TRANSACTIONS {
         let isolation = ["read committed", "repeatable read", "serializable"][random.below(3)];

@@ -28,6 +28,7 @@ pub struct Running {
     pub sql: Arc<sql::Server>,
     pub drain: Drain,
     pub task: JoinHandle<std::io::Result<()>>,
+    pub node: node::Node,
 }
 
 pub async fn start() -> Running {
@@ -35,12 +36,14 @@ pub async fn start() -> Running {
 }
 
 pub async fn start_with(config: WireConfig) -> Running {
-    let sql = server::server().await;
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let node = server::node().await;
+    let sql = node.components().server.clone();
+    let listener = node.runtime().run(TcpListener::bind("127.0.0.1:0")).await.expect("a free port");
     let address = listener.local_addr().expect("bound");
     let drain = Drain::default();
-    let task = tokio::spawn(wire::serve(listener, sql.clone(), config, drain.clone()));
-    Running { is_fragmented: false, address, sql, drain, task }
+    let task =
+        node.runtime().handle().spawn(wire::serve(listener, sql.clone(), config, drain.clone()));
+    Running { is_fragmented: false, address, sql, drain, task, node }
 }
 
 impl Running {

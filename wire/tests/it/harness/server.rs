@@ -1,11 +1,14 @@
-//! The session layer, on a key-value store in memory.
+//! The node behind the port, with its engine in memory.
 
-use core_domain::ClusterId;
+use core_domain::Randomness;
+use node::{Config, Node};
 use std::sync::Arc;
 
-pub async fn server() -> Arc<sql::Server> {
-    let kv = Arc::new(testkit::MemoryKv::new());
-    sql::Server::new(kv, sql::ServerConfig::single(ClusterId::default(), [7; 32]))
+pub async fn node() -> Node {
+    let (network, config) = (Arc::default(), Config::default());
+    let starting =
+        Node::start_in_memory(&network, "127.0.0.1:1", Randomness::System, config, |_| {});
+    starting.await.expect("a node starts")
 }
 
 /// Who may enter with `password`.
