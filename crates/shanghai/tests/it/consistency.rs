@@ -204,13 +204,21 @@ fn each_level_gives_what_it_promises_while_nodes_die() {
         assert!(planned.contains("replicas=n"), "{planned}");
     }
     // Without the writer's token it takes a moment, as examples/causal_token.py shows.
-    let missing = (0..20).filter(|round| {
+    // The sessions stay open, because connecting can take longer than that moment.
+    let connect = |server| BlockingClient::connect(server, overtime::LIMIT).unwrap();
+    let mut sessions: Vec<BlockingClient> = servers.iter().map(connect).collect();
+    let is_missed = (0..200).any(|round| {
         let name = format!("pike {round}");
-        ask(&servers[0], &format!("UPDATE fish SET name = '{name}'")).0.unwrap();
+        let update = format!("UPDATE fish SET name = '{name}'");
+        assert_eq!(sessions[0].query(&update).unwrap(), ["UPDATE 1"]);
         let read = "SET consistency = 'causal'; SELECT name FROM fish ORDER BY id";
-        servers[1..].iter().any(|server| ask(server, read).0.unwrap() != name)
+        sessions[1..].iter_mut().any(|session| {
+            let answer = session.query(read).unwrap();
+            assert_eq!(answer[2], "SELECT 1");
+            answer[1] != name
+        })
     });
-    assert_ne!(missing.count(), 0);
+    assert!(is_missed);
     for round in 0..10 {
         let written = format!("UPDATE fish SET name = 'carp {round}'\nSHOW causal_token");
         let token = ask(&servers[round % 3], &written).0.unwrap();

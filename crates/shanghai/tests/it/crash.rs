@@ -12,15 +12,21 @@ use testkit::simple_client::SimpleClient;
 use testkit::{NodeProcess, psql};
 use tokio_postgres::NoTls;
 
+#[derive(Default)]
+struct Round {
+    has_commit: AtomicBool,
+    is_over: AtomicBool,
+}
+
 /// Each writer commits pairs of rows (n, side) and remembers which n were acknowledged.
-async fn writer(url: String, first: i64, step: i64, stop: Arc<AtomicBool>) -> Vec<i64> {
+async fn writer(url: String, first: i64, step: i64, round: Arc<Round>) -> Vec<i64> {
     let mut acknowledged = Vec::new();
     let Ok((mut client, connection)) = tokio_postgres::connect(&url, NoTls).await else {
         return acknowledged;
     };
     tokio::spawn(connection);
     let mut n = first;
-    while !stop.load(Ordering::Relaxed) {
+    while !round.is_over.load(Ordering::Relaxed) {
         let committed = async {
             let transaction = client.transaction().await?;
             transaction.execute("INSERT INTO pairs VALUES ($1, 'left')", &[&n]).await?;
@@ -31,6 +37,7 @@ async fn writer(url: String, first: i64, step: i64, stop: Arc<AtomicBool>) -> Ve
             break;
         }
         acknowledged.push(n);
+        round.has_commit.store(true, Ordering::Relaxed);
         n += step;
     }
     acknowledged
@@ -44,14 +51,15 @@ async fn acknowledged_commits_survive_kill_9_and_none_is_half_there() {
     let mut acknowledged: BTreeSet<i64> = BTreeSet::new();
     let mut first = 0;
     for round in 0..rounds {
-        let stop = Arc::new(AtomicBool::new(false));
+        let state = Arc::<Round>::default();
         let writers: Vec<_> = (0..8)
-            .map(|w| tokio::spawn(writer(node.server().url(), first + w, 8, stop.clone())))
+            .map(|w| tokio::spawn(writer(node.server().url(), first + w, 8, state.clone())))
             .collect();
+        testkit::overtime::until(|| state.has_commit.load(Ordering::Relaxed)).await;
         // Different moments: some within the first commits, some later.
-        tokio::time::sleep(Duration::from_millis(150 + 170 * (round % 7))).await;
+        tokio::time::sleep(Duration::from_millis(170 * (round % 7))).await;
         node.kill9();
-        stop.store(true, Ordering::Relaxed);
+        state.is_over.store(true, Ordering::Relaxed);
         let before = acknowledged.len();
         for writer in writers {
             acknowledged.extend(writer.await.unwrap());
