@@ -63,7 +63,7 @@ check: setup-tests
 test: setup-tests
 	cargo fmt --all --check
 	scripts/lint
-	cargo nextest run --workspace --tests --no-fail-fast
+	cargo nextest run --workspace --tests --no-fail-fast --test-threads $$((2 * $$(nproc)))
 
 ## fuzz: the four targets of crates/properties under cargo-fuzz, FUZZ_SECONDS (600) each, two at a time
 fuzz:
@@ -96,4 +96,4 @@ fmt:
 
 ## bless: accept the golden scripts' new output
 bless:
-	UPDATE_GOLDENFILES=1 cargo nextest run --workspace --tests --no-fail-fast
+	UPDATE_GOLDENFILES=1 cargo nextest run --workspace --tests --no-fail-fast --ignore-default-filter

@@ -83,7 +83,7 @@ fn what_a_minority_wrote_is_merged_with_what_the_majority_wrote() {
     assert_eq!(nodes[2].metric(conflicts), 3.0);
 }
 
-/// Beside a dead majority nothing is merged, and so much waits that no more is taken.
+/// Beside a dead majority nothing is merged, and so much waits that no more is taken. The soak also drains it all.
 #[test]
 fn a_table_takes_only_so_many_provisional_writes() {
     let mut nodes = NodeProcess::cluster(binary(), 3, &[]);
@@ -110,6 +110,9 @@ fn a_table_takes_only_so_many_provisional_writes() {
     let refused = insert("full", 0, 0).unwrap_err();
     assert!(refused.contains("53400") && refused.contains("\"full\""), "{refused}");
     insert("other", 0, 0).expect("the other table has room");
+    if !crate::soak() {
+        return;
+    }
 
     nodes[0].start();
     nodes[1].start();
