@@ -110,7 +110,7 @@ pub struct CatalogUpdate {
     pub rewrites: Vec<Rewrite>,
     /// Check existing rows.
     pub validations: Vec<Validation>,
-    /// Nothing reaches these keys once the transaction has committed: `KvTransaction::drop_span`.
+    /// Nothing reaches these keys once the transaction has committed: `KvWrites::drop_span`.
     pub dropped_spans: Vec<Span>,
     /// Table groups that want a range of their own: `KvStore::split_at(Key::group_start(group))`.
     pub new_groups: Vec<u32>,

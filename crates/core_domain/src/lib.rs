@@ -8,7 +8,7 @@
 //! id.rs           NodeId, RangeId, ReplicaId, TxnId, LogSequenceNumber, ...
 //! consistency.rs  ConsistencyLevel, IsolationLevel, Guarantee (the receipt)
 //! token.rs        CausalToken: authenticated, versioned
-//! kv.rs           KvTransaction, KvStore: the one interface between SQL and the ranges
+//! kv/             KvTransaction, KvStore: the one interface between SQL and the ranges
 //! scan.rs         SpansPage, Pushdown: scans over several spans
 //! dropped.rs      spans that a transaction drops, until they are erased
 //! history.rs      Export: committed versions, for backups; holds on garbage collection
@@ -61,9 +61,11 @@ pub use id::{
 };
 pub use key::{Key, Span, Value};
 pub use kv::{
-    CommitCheck, CommitReceipt, Cutoff, KvStore, KvTransaction, LockMode, LockWait, LockedValue,
-    OtherWaits, PointRead, ReadAt, SavepointId, ScanOptions, ScanPage, StatementState, TxnOptions,
-    TxnStatus, WaitLimit, WaitPolicy,
+    CommitCheck, CommitReceipt, Cutoff, KvCommitConditions, KvLocks, KvNoWait, KvReads,
+    KvSavepoints, KvStatements, KvStore, KvTransaction, KvWrites, LockMode, LockWait, LockedValue,
+    OtherWaits, PointRead, RangeAdmin, ReadAt, SavepointId, SavepointKind, ScanOptions, ScanPage,
+    StatementMode, StatementState, TimestampOracle, TxnOptions, TxnSettings, TxnStatus, TxnSummary,
+    Unlock, WaitGraph, WaitLimit, WaitPolicy,
 };
 pub use live::Live;
 pub use node::{Locality, NodeState, ReplicationMode, next_node_key};

@@ -1,7 +1,6 @@
 //! The writes of a running transaction, before anybody else sees them.
 //!
-//! Pure state: both implementations of `KvTransaction` keep one, merge it into what they read, and
-//! take from it what they commit.
+//! Pure state: a transaction keeps one, merges it into what it reads, and takes from it what it commits.
 //!
 //! ```text
 //! put a=1   savepoint s   put a=2   delete b      get a → 2      rollback_to s      get a → 1
@@ -197,12 +196,7 @@ impl WriteBuffer {
         *self = Self::default();
     }
 
-    /// Lays the buffered writes over `page`, which answered a scan of `span`.
-    pub fn merge(&self, span: &Span, options: &ScanOptions, page: ScanPage) -> ScanPage {
-        self.merge_until(span, options, page, u64::MAX)
-    }
-
-    /// The same with the writes up to `mark`, as for [`get_until`](Self::get_until).
+    /// Lays the buffered writes up to `mark` over `page`, which answered a scan of `span`.
     pub fn merge_until(
         &self,
         span: &Span,
@@ -406,23 +400,23 @@ mod tests {
             |rest| ScanPage { rows: vec![(key("a"), value("1")), (key("c"), value("3"))], rest };
         let options = ScanOptions::default();
         let rest = Some(Span::new(key("d"), key("z")));
-        let merged = buffer.merge(&span, &options, page(rest.clone()));
+        let merged = buffer.merge_until(&span, &options, page(rest.clone()), u64::MAX);
         assert_eq!(merged.rows, [(key("a"), value("1")), (key("b"), value("new"))]);
         assert_eq!(merged.rest, rest);
-        let merged = buffer.merge(&span, &options, page(None));
+        let merged = buffer.merge_until(&span, &options, page(None), u64::MAX);
         assert_eq!(merged.rows.len(), 3);
         let one = ScanOptions { rows_max: 1, ..options };
-        let merged = buffer.merge(&span, &one, page(None));
+        let merged = buffer.merge_until(&span, &one, page(None), u64::MAX);
         assert_eq!(merged.rows.len(), 1);
         assert_eq!(merged.rest, Some(Span::new(key("a").next(), key("z"))));
         let last = ScanOptions { rows_max: 1, reverse: true, ..options };
         let mut reversed = page(None);
         reversed.rows.reverse();
-        let merged = buffer.merge(&span, &last, reversed);
+        let merged = buffer.merge_until(&span, &last, reversed, u64::MAX);
         assert_eq!(merged.rows, [(key("x"), value("later"))]);
         assert_eq!(merged.rest, Some(Span::new(key("a"), key("x"))));
         let small = ScanOptions { bytes_max: 3, ..options };
-        let merged = buffer.merge(&span, &small, page(None));
+        let merged = buffer.merge_until(&span, &small, page(None), u64::MAX);
         assert_eq!(merged.rows, [(key("a"), value("1")), (key("b"), value("new"))]);
         assert_eq!(merged.rest, Some(Span::new(key("b").next(), key("z"))));
     }

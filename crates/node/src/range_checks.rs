@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use catalog::virtual_tables::RangeCheckInfo;
 use cluster::Handler;
-use core_domain::{KvStore, NodeId, RangeId, TxnOptions, record};
+use core_domain::{KvStore, NodeId, RangeId, StatementMode, TxnOptions, record};
 use replication::Store;
 use sql::settings::system::SystemSettings;
 use std::sync::Arc;
@@ -27,8 +27,10 @@ impl RangeChecker {
         // Its snapshot holds garbage collection back.
         let reading =
             self.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
-        let check =
-            self.store.check_range(range, reading.begin_statement().await?, is_paced).await?;
+        let check = self
+            .store
+            .check_range(range, reading.begin_statement(StatementMode::Strong).await?, is_paced)
+            .await?;
         let ids = |nodes: Vec<NodeId>| nodes.into_iter().map(|node| node.0).collect();
         Ok(RangeCheckInfo {
             range: range.0,

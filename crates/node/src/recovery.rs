@@ -5,7 +5,7 @@ use anyhow::{Context, Result};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{Handler, Membership, Transport};
-use core_domain::{ClusterId, Feature, KvStore, NodeId, RangeId, Span, record};
+use core_domain::{ClusterId, Feature, NodeId, RangeId, Span, TimestampOracle, record};
 use query::TxnCoordinator;
 use replication::Store;
 use replication::recovery::Survivor;

@@ -23,9 +23,9 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{Handler, Identity, Transport};
 use core_domain::{
-    ClusterId, ClusterVersion, Feature, Key, KvError, KvStore, KvTransaction, LockMode,
-    LockedValue, NodeId, ReadAt, ScanOptions, Span, TokenKey, TxnOptions, Value, WaitPolicy,
-    next_node_key, record,
+    ClusterId, ClusterVersion, Feature, Key, KvError, KvLocks, KvReads, KvStore, KvTransaction,
+    KvWrites, LockMode, LockedValue, NodeId, ReadAt, ScanOptions, Span, StatementMode, TokenKey,
+    TxnOptions, Value, WaitPolicy, next_node_key, record,
 };
 use futures::future::BoxFuture;
 use serde::de::DeserializeOwned;
@@ -174,7 +174,7 @@ pub async fn addresses(kv: &dyn KvStore) -> Result<BTreeMap<NodeId, String>> {
     in_transaction(kv, |txn| Box::pin(async move { read_addresses(&*txn).await })).await
 }
 
-async fn read_addresses(txn: &dyn KvTransaction) -> Result<BTreeMap<NodeId, String>, KvError> {
+async fn read_addresses(txn: &dyn KvReads) -> Result<BTreeMap<NodeId, String>, KvError> {
     let mut rest = Some(Span::new(node_key(NodeId(0)), node_key(NodeId(u64::MAX))));
     let mut addresses = BTreeMap::new();
     while let Some(span) = rest {
@@ -343,7 +343,7 @@ async fn in_transaction<T>(
     for _ in 0..ATTEMPTS_MAX {
         let attempt = async {
             let txn = kv.begin(TxnOptions::default()).await?;
-            txn.begin_statement().await?;
+            txn.begin_statement(StatementMode::Strong).await?;
             match body(txn.clone()).await {
                 Ok(value) => {
                     txn.commit().await?;
@@ -370,7 +370,7 @@ async fn in_transaction<T>(
 }
 
 /// Locks a key and reads its newest value.
-async fn read_locked<T: Entry>(txn: &dyn KvTransaction, key: &Key) -> Result<Option<T>, KvError> {
+async fn read_locked<T: Entry>(txn: &dyn KvLocks, key: &Key) -> Result<Option<T>, KvError> {
     let locked =
         txn.lock(std::slice::from_ref(key), LockMode::Exclusive, WaitPolicy::Wait(None)).await?;
     match locked.into_iter().next() {
@@ -396,7 +396,7 @@ where
         .map_err(|error| KvError::Corruption(error.to_string()))
 }
 
-fn write(txn: &dyn KvTransaction, key: Key, value: &impl Entry) -> Result<(), KvError> {
+fn write(txn: &dyn KvWrites, key: Key, value: &impl Entry) -> Result<(), KvError> {
     txn.put(key, value.encode())
 }
 

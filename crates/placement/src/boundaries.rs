@@ -12,7 +12,8 @@
 use crate::coordinator::Coordinator;
 use crate::node::LocalNode;
 use core_domain::{
-    Key, KvError, KvResult, LockMode, LockedValue, RangeId, Span, TxnOptions, WaitPolicy,
+    Key, KvError, KvResult, LockMode, LockedValue, RangeId, Span, StatementMode, TxnOptions,
+    WaitPolicy,
 };
 use replication::{OwnerChange, RangeDescriptor};
 use std::sync::Arc;
@@ -77,7 +78,7 @@ impl Boundaries {
     pub async fn draw_range_id(&self, above: RangeId) -> KvResult<RangeId> {
         let key = Key::system("ranges/next");
         let txn = self.coordinator.begin(TxnOptions::default()).await?;
-        txn.begin_statement().await?;
+        txn.begin_statement(StatementMode::Strong).await?;
         let locked =
             txn.lock(std::slice::from_ref(&key), LockMode::Exclusive, WaitPolicy::Wait(None));
         let next = match locked.await?.pop() {

@@ -4,7 +4,8 @@
 
 use cluster::MemoryNetwork;
 use core_domain::{
-    Key, KvStore, LockMode, NodeId, RangeId, Span, SystemClock, TxnOptions, Value, WaitPolicy,
+    Key, KvStore, LockMode, NodeId, RangeId, Span, StatementMode, SystemClock, TxnOptions, Value,
+    WaitPolicy,
 };
 use query::{SendTuning, TxnCoordinator};
 use replication::{NoTrace, SYSTEM_RANGE, Store, Tuning};
@@ -63,7 +64,7 @@ async fn main() {
                     [("account", round % 100_000), ("teller", round % 100), ("branch", round % 10)];
                 let txn = kv.begin(TxnOptions::default()).await.expect("begins");
                 for (table, id) in rows {
-                    txn.begin_statement().await.expect("a snapshot");
+                    txn.begin_statement(StatementMode::Strong).await.expect("a snapshot");
                     let key = Key::from(format!("\x02{table}{id:08}").into_bytes());
                     let wait = WaitPolicy::Wait(None);
                     let keys = [key.clone()];

@@ -26,7 +26,8 @@ use cluster::Transport;
 use core_domain::history::{Export, ExportPage};
 use core_domain::{
     ConsistencyLevel, HandOff, Key, KvResult, KvStore, KvTransaction, LockWait, NodeId, OtherWaits,
-    PointRead, RangeId, ReadWish, Span, Timestamp, TxnId, TxnOptions, TxnStatus,
+    PointRead, RangeAdmin, RangeId, ReadWish, Span, Timestamp, TimestampOracle, TxnId, TxnOptions,
+    TxnStatus, WaitGraph,
 };
 use placement::{
     Liveness, LocalNode, NodePool, PeerList, Placement, Quiescence, SendTuning, Snapshots,
@@ -189,20 +190,8 @@ impl KvStore for TxnCoordinator {
         }
     }
 
-    fn hand_off(&self) -> Option<Arc<dyn HandOff>> {
-        self.context.hand_off.get().map(|log| log.clone() as Arc<dyn HandOff>)
-    }
-
-    async fn now(&self) -> KvResult<Timestamp> {
-        self.context.oracle.draw().await
-    }
-
-    fn last_drawn(&self) -> Option<(Timestamp, Duration)> {
-        self.context.oracle.last_drawn()
-    }
-
-    fn catalog_changed(&self) -> Timestamp {
-        self.context.oracle.catalog_changed()
+    async fn export(&self, export: Export) -> KvResult<ExportPage> {
+        self.context.leader_reads.export(export).await
     }
 
     /// Slow when the transaction is not of this node and now.
@@ -210,6 +199,44 @@ impl KvStore for TxnCoordinator {
         self.outcomes.outcome_of(txn).await
     }
 
+    async fn cut_off(&self, cutoff: &core_domain::Cutoff) -> KvResult<()> {
+        for span in &cutoff.spans {
+            let request = |span| RangeRequest::CutOff { cutoff: Box::new(cutoff.clone()), span };
+            self.context.resolver.ask_along(span, request).await?;
+        }
+        Ok(())
+    }
+
+    fn hand_off(&self) -> Option<Arc<dyn HandOff>> {
+        self.context.hand_off.get().map(|log| log.clone() as Arc<dyn HandOff>)
+    }
+
+    fn decode_pushdowns_with(&self, decoder: core_domain::PushdownDecoder) {
+        self.context.sender.evaluator().decode_pushdowns_with(decoder);
+    }
+}
+
+#[async_trait]
+impl TimestampOracle for TxnCoordinator {
+    async fn now(&self) -> KvResult<Timestamp> {
+        self.context.oracle.draw().await
+    }
+
+    fn last_allocated(&self) -> Option<(Timestamp, Duration)> {
+        self.context.oracle.last_drawn()
+    }
+
+    fn catalog_changed(&self) -> Timestamp {
+        self.context.oracle.catalog_changed()
+    }
+
+    async fn advance_oracle(&self, timestamp: Timestamp) -> KvResult<()> {
+        self.context.oracle.advance_oracle(timestamp).await
+    }
+}
+
+#[async_trait]
+impl WaitGraph for TxnCoordinator {
     async fn lock_waits(&self) -> KvResult<Vec<LockWait>> {
         self.context.waits.in_cluster().await
     }
@@ -221,27 +248,10 @@ impl KvStore for TxnCoordinator {
     fn watch_waits(&self, others: OtherWaits) {
         self.context.waits.watch(others);
     }
+}
 
-    fn decode_pushdowns_with(&self, decoder: core_domain::PushdownDecoder) {
-        self.context.sender.evaluator().decode_pushdowns_with(decoder);
-    }
-
-    async fn export(&self, export: Export) -> KvResult<ExportPage> {
-        self.context.leader_reads.export(export).await
-    }
-
-    async fn advance_oracle(&self, timestamp: Timestamp) -> KvResult<()> {
-        self.context.oracle.advance_oracle(timestamp).await
-    }
-
-    async fn cut_off(&self, cutoff: &core_domain::Cutoff) -> KvResult<()> {
-        for span in &cutoff.spans {
-            let request = |span| RangeRequest::CutOff { cutoff: Box::new(cutoff.clone()), span };
-            self.context.resolver.ask_along(span, request).await?;
-        }
-        Ok(())
-    }
-
+#[async_trait]
+impl RangeAdmin for TxnCoordinator {
     async fn split_at(&self, key: &Key) -> KvResult<()> {
         self.placement.boundaries.make_boundary(key, Some(key)).await
     }

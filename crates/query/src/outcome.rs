@@ -14,7 +14,10 @@ use crate::txn::transaction::Transaction;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::Handler;
-use core_domain::{Key, KvError, KvResult, KvTransaction, Timestamp, TxnId, TxnOptions, TxnStatus};
+use core_domain::{
+    Key, KvError, KvResult, KvStatements, KvTransaction, StatementMode, Timestamp, TxnId,
+    TxnOptions, TxnStatus,
+};
 use futures::future::join_all;
 use placement::{Abandoned, GarbageCollector};
 use serde::{Deserialize, Serialize};
@@ -99,7 +102,7 @@ impl Outcomes {
     /// How many nodes have ever joined, as far as that is known.
     async fn count_nodes(&self) -> KvResult<Option<u64>> {
         let asking = Transaction::begin(&self.context, TxnOptions::default()).await?;
-        asking.begin_statement().await?;
+        asking.begin_statement(StatementMode::Strong).await?;
         let count = asking.nodes_ever().await;
         asking.rollback().await;
         count

@@ -16,7 +16,7 @@ use backup::{BackupError, Chain, DataWriter, Destination, Link, Manifest, format
 use core_domain::history::{Export, encode_hold, hold_key};
 use core_domain::key::TABLE_PREFIX;
 use core_domain::{
-    DomainEvent, Key, KvStore, KvTransaction, Span, Timeline, Timestamp, TxnOptions,
+    DomainEvent, Key, KvStore, KvTransaction, Span, StatementMode, Timeline, Timestamp, TxnOptions,
 };
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
@@ -256,7 +256,7 @@ impl Backup<'_> {
         let reading = kv
             .begin(TxnOptions { read_only: true, as_of: Some(link.end), ..TxnOptions::default() })
             .await?;
-        reading.begin_statement().await?;
+        reading.begin_statement(StatementMode::Strong).await?;
         run.update(|job| edit(&mut job.task, |task| task.writing = Some(link))).await?;
         let mut writer = DataWriter::new(self.destination.clone(), link);
         for span in snapshot::spans() {

@@ -20,7 +20,9 @@ use catalog::change::restore::{Reservation, Selection, Source};
 use catalog::partition::HashVersion;
 use catalog::{Catalog, CatalogChange, CatalogUpdate, Oid};
 use core_domain::key::TABLE_PREFIX;
-use core_domain::{Key, KvTransaction, Span, TableId, Timestamp, Value, WaitPolicy};
+use core_domain::{
+    Key, KvTransaction, KvWrites, Span, TableId, Timestamp, TxnSettings, Value, WaitPolicy,
+};
 use futures::{StreamExt, TryStreamExt, stream};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -88,7 +90,7 @@ impl RestoreTask {
         }
     }
 
-    pub fn clean_up(&self, txn: &dyn KvTransaction) -> SqlResult<()> {
+    pub fn clean_up(&self, txn: &dyn KvWrites) -> SqlResult<()> {
         Ok(self
             .reservation
             .iter()
@@ -162,7 +164,10 @@ impl RestoreTask {
             rest.split_off(..batch_length(rest)).filter(|batch| !batch.is_empty())
         {
             let txn = store::begin(&*run.server.kv).await?;
-            txn.limit_memory(TRANSACTION_MEMORY);
+            txn.configure(TxnSettings {
+                memory_bytes_max: Some(TRANSACTION_MEMORY),
+                ..TxnSettings::default()
+            });
             let reads: Vec<_> =
                 batch.iter().map(|part| Rows::read(destination, part, self.at)).collect();
             let mut files = stream::iter(reads).buffered(FILES_AT_ONCE);
@@ -235,11 +240,11 @@ async fn apply(
     } else {
         write(txn, rows)?;
     }
-    Ok(txn.relieve().await?)
+    Ok(txn.spill().await?)
 }
 
 /// Without rows, it waits for those before.
-async fn insert(txn: &dyn KvTransaction, rows: Vec<(Key, Value)>) -> SqlResult<()> {
+async fn insert(txn: &dyn KvWrites, rows: Vec<(Key, Value)>) -> SqlResult<()> {
     match txn.insert(rows, WaitPolicy::Wait(None)).await? {
         // The node that has taken the job over was faster.
         Some(key) => Err(SqlError::new("40001", format!("{key} has been restored already"))),

@@ -13,7 +13,9 @@ use crate::jobs::{Run, Task, persistently, store};
 use crate::server::{Server, catalog_cache};
 use core_domain::dropped::{dropped_rows, dropped_span};
 use core_domain::history::{Export, ExportPage};
-use core_domain::{Key, KvStore, KvTransaction, RangeId, ReadAt, Span, Timestamp, TxnOptions};
+use core_domain::{
+    Key, KvStore, KvTransaction, RangeId, ReadAt, Span, StatementMode, Timestamp, TxnOptions,
+};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -82,7 +84,7 @@ async fn next_needed_key(
 async fn read_at(kv: &dyn KvStore, at: Timestamp) -> SqlResult<Arc<dyn KvTransaction>> {
     let options = TxnOptions { read_only: true, as_of: Some(at), ..TxnOptions::default() };
     let txn = kv.begin(options).await?;
-    txn.begin_statement().await?;
+    txn.begin_statement(StatementMode::Strong).await?;
     Ok(txn)
 }
 

@@ -393,8 +393,11 @@ impl Cursor {
 
     /// The next page of about `rows_max` rows at most, undecoded; `None` at the end. Pages may be empty.
     pub async fn hits(&mut self, ctx: &ExecContext, rows_max: usize) -> SqlResult<Option<Hits>> {
-        let remote_calls =
-            || ctx.profile.as_ref().map_or(0, |own| own.claim_remote_calls(ctx.txn.remote_calls()));
+        let remote_calls = || {
+            ctx.profile
+                .as_ref()
+                .map_or(0, |own| own.claim_remote_calls(ctx.txn.summary().remote_calls))
+        };
         // Those so far were made for something else.
         remote_calls();
         if let Source::Branches(branches) = &mut self.source {
@@ -571,7 +574,7 @@ impl Cursor {
     /// The rows that entries of the index stand for.
     async fn resolve(&mut self, ctx: &ExecContext, entries: PackedRows) -> SqlResult<Hits> {
         let Some(index) = self.index else { return Ok(Hits::new(entries, None)) };
-        if ctx.txn.sees_hints() {
+        if ctx.txn.summary().sees_hints {
             return Box::pin(self.fetch_current(ctx, index, entries)).await;
         }
         if self.covering {

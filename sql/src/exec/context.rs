@@ -13,7 +13,9 @@ use crate::exec::write::Unseen;
 use crate::settings::Delegate;
 use catalog::virtual_tables::{CursorInfo, PreparedInfo};
 use catalog::{Catalog, TableDescriptor};
-use core_domain::{Key, KvResult, KvTransaction, ReadAt, Span, Timestamp, WaitPolicy};
+use core_domain::{
+    Key, KvResult, KvTransaction, ReadAt, SavepointKind, Span, Timestamp, WaitPolicy,
+};
 use datum::{Datum, TypeContext};
 use expr::{EvalContext, OwnedContext};
 use planner::{CteId, RowLockWait};
@@ -159,7 +161,7 @@ impl ExecContext {
 
     /// A copy whose queries go on seeing what they see now, and keep their role, whatever statements follow.
     pub(crate) fn for_later(&self) -> Self {
-        let mark = self.txn.savepoint_of_locks().0;
+        let mark = self.txn.savepoint(SavepointKind::Locks).0;
         let read_at = ReadAt::Earlier { snapshot: self.snapshot, mark };
         Self { read_at, ..self.keeping_role() }
     }

@@ -12,7 +12,7 @@
 //!
 //! Other transactions cannot do either, because the cursor has locked the row.
 
-use core_domain::{Key, KvTransaction, SavepointId};
+use core_domain::{Key, KvSavepoints, SavepointId, SavepointKind};
 use parking_lot::Mutex;
 use std::sync::{Arc, Weak};
 
@@ -52,10 +52,10 @@ impl CurrentRows {
     }
 
     /// `txn` has given the row at `from` the key `to`, or else has deleted it.
-    pub fn note_move(&self, from: &Key, to: Option<&Key>, txn: &dyn KvTransaction) {
+    pub fn note_move(&self, from: &Key, to: Option<&Key>, txn: &dyn KvSavepoints) {
         for row in self.0.lock().iter().filter_map(Weak::upgrade) {
             if row.key().as_ref() == Some(from) {
-                row.moves.lock().push((txn.mark(), to.cloned()));
+                row.moves.lock().push((txn.savepoint(SavepointKind::Position).0, to.cloned()));
             }
         }
     }

@@ -17,7 +17,9 @@ use crate::error::SqlResult;
 use crate::exec::relational::Kept;
 use crate::exec::table_code::TableCode;
 use core_domain::write_buffer::covered_span;
-use core_domain::{IsolationLevel, Key, KvError, KvTransaction, ScanOptions, Span, TxnId, Value};
+use core_domain::{
+    IsolationLevel, Key, KvError, KvSavepoints, KvTransaction, ScanOptions, Span, TxnId, Value,
+};
 use datum::Datum;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -50,7 +52,7 @@ impl Displaced {
     ///
     /// # Errors
     /// 53200.
-    pub fn keep(&self, txn: &dyn KvTransaction, row: OldRow, entries: Vec<Key>) -> SqlResult<()> {
+    pub fn keep(&self, txn: &dyn KvSavepoints, row: OldRow, entries: Vec<Key>) -> SqlResult<()> {
         self.kept.bytes(row.value.len())?;
         let mut rows = self.rows.lock();
         for key in entries.into_iter().chain([row.key.clone()]) {

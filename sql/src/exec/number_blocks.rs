@@ -6,7 +6,8 @@
 
 use crate::error::{SqlError, SqlResult};
 use core_domain::{
-    Key, KvStore, KvTransaction, LockMode, LockedValue, TxnOptions, Value, WaitPolicy,
+    Key, KvStore, KvTransaction, LockMode, LockedValue, StatementMode, TxnOptions, Value,
+    WaitPolicy,
 };
 use parking_lot::Mutex;
 use std::ops::Range;
@@ -55,7 +56,7 @@ impl NumberBlocks {
     async fn fetch(&self, count: i64) -> SqlResult<Range<i64>> {
         loop {
             let txn = self.kv.begin(TxnOptions::default()).await?;
-            txn.begin_statement().await?;
+            txn.begin_statement(StatementMode::Strong).await?;
             let start = advance(&*txn, |next| next + count).await?;
             match txn.commit().await {
                 Ok(_) => return Ok(start..start + count),

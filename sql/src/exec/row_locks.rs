@@ -17,7 +17,7 @@ use crate::exec::partitions::refuse_moved;
 use crate::exec::table_code::TableCode;
 use catalog::TableDescriptor;
 use catalog::rows::Lineage;
-use core_domain::{IsolationLevel, Key, KvError, LockMode, LockedValue, ReadAt, Value};
+use core_domain::{IsolationLevel, Key, KvError, LockMode, LockedValue, ReadAt, Unlock, Value};
 use planner::RowLock;
 use std::slice::from_ref;
 
@@ -58,7 +58,8 @@ pub(crate) async fn refuse_changed_keys(
     for (row, locked) in rows.iter().zip(locked) {
         if let Some(newest) = newer_value(ctx, locked)
             && (!code.indexes.is_empty() || Lineage::of(newest)? != Lineage::default())
-            && let Some(shown) = ctx.txn.peek(from_ref(row)).await?.pop().flatten()
+            && let Some(shown) =
+                ctx.txn.multi_get(from_ref(row), ReadAt::Untracked).await?.pop().flatten()
             && !has_same_keys(code, &shown, newest)?
         {
             refuse(ctx, row).await?;
@@ -78,7 +79,9 @@ pub(crate) async fn refuse_without_a_wait(
         return Ok(());
     }
     let newest = ctx.txn.multi_get(rows, ReadAt::Latest).await?;
-    for (row, versions) in rows.iter().zip(ctx.txn.peek(rows).await?.into_iter().zip(newest)) {
+    for (row, versions) in
+        rows.iter().zip(ctx.txn.multi_get(rows, ReadAt::Untracked).await?.into_iter().zip(newest))
+    {
         if let (Some(shown), Some(newest)) = versions
             && !has_same_keys(code, &shown, &newest)?
         {
@@ -122,7 +125,10 @@ pub(crate) async fn refused(
 /// Whether the row that the snapshot shows under `key` has been deleted.
 async fn is_gone(ctx: &ExecContext, key: &Key) -> SqlResult<bool> {
     let Some(newest) = ctx.txn.get(key, ReadAt::Latest).await? else { return Ok(true) };
-    let Some(shown) = ctx.txn.peek(from_ref(key)).await?.pop().flatten() else { return Ok(false) };
+    let Some(shown) = ctx.txn.multi_get(from_ref(key), ReadAt::Untracked).await?.pop().flatten()
+    else {
+        return Ok(false);
+    };
     Ok(Lineage::of(&shown)?.origin != Lineage::of(&newest)?.origin)
 }
 
@@ -154,7 +160,7 @@ pub(crate) async fn let_go(
     if gone.is_empty() {
         return Ok(());
     }
-    ctx.txn.give_up(&gone).await?;
+    ctx.txn.unlock(&gone, Unlock::LastRequest).await?;
     if table.parent().is_some() {
         Box::pin(refuse_moved(ctx, table, &gone)).await?;
     }

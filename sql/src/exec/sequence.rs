@@ -13,7 +13,10 @@ pub(crate) mod resets;
 use crate::error::{SqlError, SqlResult};
 use catalog::keys::SequenceState;
 use catalog::{Catalog, SequenceDescriptor};
-use core_domain::{KvResult, KvStore, KvTransaction, ReadAt, Timestamp, TxnOptions, WaitPolicy};
+use core_domain::{
+    KvReads, KvResult, KvStore, KvTransaction, ReadAt, StatementMode, Timestamp, TxnOptions,
+    WaitPolicy,
+};
 use parking_lot::Mutex;
 use resets::{LockedSequence, Reset, Resets};
 use std::collections::{HashMap, VecDeque};
@@ -219,7 +222,7 @@ impl Sequences {
 
     async fn fetch(&self, sequence: &SequenceDescriptor, count: usize) -> SqlResult<Fetched> {
         let own = self.kv.begin(TxnOptions::default()).await?;
-        own.begin_statement().await?;
+        own.begin_statement(StatementMode::Strong).await?;
         // Not there outside the caller's transaction: it has just been created inside it.
         if own.get(&sequence.key(), ReadAt::Latest).await?.is_none() {
             own.rollback().await;
@@ -273,7 +276,7 @@ impl Sequences {
         let _one_at_a_time = filling.lock().await;
         loop {
             let own = self.kv.begin(TxnOptions::default()).await?;
-            own.begin_statement().await?;
+            own.begin_statement(StatementMode::Strong).await?;
             if own.get(&key, ReadAt::Latest).await?.is_none() {
                 own.rollback().await;
                 return Ok(lock(txn, sequence).await?.reset(state, counted)?);
@@ -303,7 +306,7 @@ impl Sequences {
     /// With the value given out last if this node has the newest block, else with the end of that block.
     pub async fn state(
         &self,
-        txn: &dyn KvTransaction,
+        txn: &dyn KvReads,
         sequence: &Arc<SequenceDescriptor>,
         is_own: bool,
     ) -> SqlResult<SequenceState> {

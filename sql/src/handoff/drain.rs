@@ -33,8 +33,8 @@ use catalog::conflict::{Conflict, Verdict};
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::token::Dot;
 use core_domain::{
-    DomainEvent, HandOff, Hint, HintChange, Key, KvTransaction, LockMode, LockedValue, NodeId,
-    ReadAt, Timeline, Timestamp, Value, WaitPolicy,
+    DomainEvent, HandOff, Hint, HintChange, Key, KvLocks, KvReads, KvTransaction, LockMode,
+    LockedValue, NodeId, ReadAt, Timeline, Timestamp, Value, WaitPolicy,
 };
 use expr::{Expr, Volatility};
 use std::collections::btree_map::Entry;
@@ -365,7 +365,7 @@ impl Session {
 struct Ahead(HashMap<Key, (Option<Value>, Timestamp)>);
 
 impl Ahead {
-    async fn lock(&mut self, kv: &dyn KvTransaction, keys: Vec<Key>) -> SqlResult<()> {
+    async fn lock(&mut self, kv: &dyn KvLocks, keys: Vec<Key>) -> SqlResult<()> {
         let wait = WaitPolicy::Wait(Some(LOCK_TIMEOUT));
         let locked = kv.lock(&keys, LockMode::Exclusive, wait).await?;
         for (key, locked) in keys.into_iter().zip(locked) {
@@ -388,7 +388,7 @@ impl Ahead {
 
 /// Whether everything that comes before the hint is in its tables. `progress` has what is known of that.
 async fn is_next(
-    kv: &dyn KvTransaction,
+    kv: &dyn KvReads,
     hint: &Hint,
     progress: &mut BTreeMap<Origin, Progress>,
 ) -> SqlResult<bool> {
@@ -562,10 +562,7 @@ fn knew(hint: &Hint, dot: Dot) -> bool {
     })
 }
 
-pub(crate) async fn lock(
-    kv: &dyn KvTransaction,
-    key: &Key,
-) -> SqlResult<(Option<Value>, Timestamp)> {
+pub(crate) async fn lock(kv: &dyn KvLocks, key: &Key) -> SqlResult<(Option<Value>, Timestamp)> {
     let wait = WaitPolicy::Wait(Some(LOCK_TIMEOUT));
     let locked = kv.lock(std::slice::from_ref(key), LockMode::Exclusive, wait).await?.pop();
     there(locked.unwrap_or(LockedValue::Skipped))

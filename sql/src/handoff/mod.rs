@@ -23,7 +23,8 @@ use catalog::table::ROWS_INDEX;
 use core_domain::time::cluster_micros;
 use core_domain::token::Dot;
 use core_domain::{
-    IsolationLevel, Key, KvStore, LockMode, ScanOptions, Span, TxnOptions, Value, WaitPolicy,
+    IsolationLevel, Key, KvStore, LockMode, ScanOptions, Span, StatementMode, TxnOptions, Value,
+    WaitPolicy,
 };
 use record::{CONFLICTS, ConflictRecord};
 use serde::{Deserialize, Serialize};
@@ -113,7 +114,7 @@ async fn forget(
         // What is written again meanwhile is refused, and looked at the next time.
         let isolation = IsolationLevel::RepeatableRead;
         let txn = kv.begin(TxnOptions { isolation, ..TxnOptions::default() }).await?;
-        txn.begin_statement().await?;
+        txn.begin_statement(StatementMode::Strong).await?;
         let options = ScanOptions { rows_max: LOOKED_AT_AT_ONCE, ..ScanOptions::default() };
         let page = txn.scan(&span, options).await?;
         let mut old = Vec::new();

@@ -10,7 +10,7 @@ use crate::exec::outcome::Row;
 use crate::exec::table_code::TableCode;
 use catalog::virtual_tables::ConflictInfo;
 use core_domain::token::Dot;
-use core_domain::{Hint, HintChange, Key, KvTransaction, ReadAt, ScanOptions, Span, Value};
+use core_domain::{Hint, HintChange, Key, KvReads, KvWrites, ReadAt, ScanOptions, Span, Value};
 use datum::{Datum, TypeContext};
 use serde::{Deserialize, Serialize};
 
@@ -156,7 +156,7 @@ impl ConflictRecord {
     ///
     /// # Errors
     /// Of the transaction.
-    pub fn save(&self, kv: &dyn KvTransaction, id: ConflictId, sides: Sides) -> SqlResult<()> {
+    pub fn save(&self, kv: &dyn KvWrites, id: ConflictId, sides: Sides) -> SqlResult<()> {
         kv.put(id.key(), encode(self))?;
         if self.is_open {
             for (key, side) in id.side_keys().into_iter().zip(sides.into_array()) {
@@ -170,7 +170,7 @@ impl ConflictRecord {
     ///
     /// # Errors
     /// Of the transaction.
-    pub fn close(self, kv: &dyn KvTransaction, id: ConflictId, outcome: &str) -> SqlResult<()> {
+    pub fn close(self, kv: &dyn KvWrites, id: ConflictId, outcome: &str) -> SqlResult<()> {
         let outcome = outcome.to_owned();
         kv.put(id.key(), encode(&Self { outcome, is_open: false, ..self }))?;
         id.side_keys().into_iter().try_for_each(|key| kv.delete(key))?;
@@ -185,7 +185,7 @@ impl Sides {
 
     /// # Errors
     /// Of the store.
-    pub async fn load(kv: &dyn KvTransaction, id: ConflictId, at: ReadAt) -> SqlResult<Self> {
+    pub async fn load(kv: &dyn KvReads, id: ConflictId, at: ReadAt) -> SqlResult<Self> {
         let mut sides = kv.multi_get(&id.side_keys(), at).await?.into_iter();
         let mut next = || sides.next().flatten();
         Ok(Self { before: next(), ours: next(), theirs: next() })
@@ -227,7 +227,7 @@ pub(crate) fn sides_span() -> Span {
 /// # Errors
 /// Of the transaction, or a record of an unknown format.
 pub(crate) fn restore(
-    txn: &dyn KvTransaction,
+    txn: &dyn KvWrites,
     key: &Key,
     value: &Value,
     moved: impl Fn(Key) -> Option<Key>,
@@ -259,7 +259,7 @@ pub(crate) fn restore(
 ///
 /// # Errors
 /// Of the store, or a record of an unknown format.
-pub(crate) async fn conflicts(txn: &dyn KvTransaction) -> SqlResult<Vec<ConflictInfo>> {
+pub(crate) async fn conflicts(txn: &dyn KvReads) -> SqlResult<Vec<ConflictInfo>> {
     let prefix = Key::system(CONFLICTS);
     let mut found = Vec::new();
     let mut rest = Some(span());

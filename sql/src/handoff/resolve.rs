@@ -17,7 +17,7 @@ use crate::session::Session;
 use crate::settings::Actor;
 use catalog::conflict::{Conflict, Verdict, merge_columns};
 use catalog::{Catalog, CatalogError, Oid, Privileges, Resolution, Securable};
-use core_domain::{Key, ReadAt, Timestamp, TxnOptions, Value};
+use core_domain::{Key, ReadAt, StatementMode, Timestamp, TxnOptions, Value};
 use std::sync::Arc;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,7 +57,7 @@ impl Server {
     ) -> SqlResult<(Option<String>, Timestamp)> {
         let (id, choice_made) = (ConflictId::parse(id)?, Choice::parse(choice)?);
         let txn = self.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
-        txn.begin_statement().await?;
+        txn.begin_statement(StatementMode::Strong).await?;
         let record = decode(id, txn.get(&id.key(), ReadAt::Snapshot).await?)?;
         drop(txn);
         let group = record.key.table().map(|table| table.group);

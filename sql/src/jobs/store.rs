@@ -12,8 +12,8 @@ use crate::error::{SqlError, SqlResult};
 use crate::server::Server;
 use crate::session::now_micros;
 use core_domain::{
-    Key, KvStore, KvTransaction, LockMode, LockedValue, ReadAt, ScanOptions, Span, TxnOptions,
-    Value, WaitPolicy, record,
+    Key, KvLocks, KvReads, KvStore, KvTransaction, KvWrites, LockMode, LockedValue, ReadAt,
+    ScanOptions, Span, StatementMode, TxnOptions, Value, WaitPolicy, record,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -30,18 +30,18 @@ const SCHEDULED_MAX: usize = 100;
 
 pub(crate) async fn begin(kv: &dyn KvStore) -> SqlResult<Arc<dyn KvTransaction>> {
     let txn = kv.begin(TxnOptions::default()).await?;
-    txn.begin_writing().await?;
+    txn.begin_statement(StatementMode::Write).await?;
     Ok(txn)
 }
 
 pub(crate) async fn begin_reading(kv: &dyn KvStore) -> SqlResult<Arc<dyn KvTransaction>> {
     let txn = kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
-    txn.begin_statement().await?;
+    txn.begin_statement(StatementMode::Strong).await?;
     Ok(txn)
 }
 
 /// Locks a key, and returns its newest value.
-pub(crate) async fn lock_value(txn: &dyn KvTransaction, key: &Key) -> SqlResult<Option<Value>> {
+pub(crate) async fn lock_value(txn: &dyn KvLocks, key: &Key) -> SqlResult<Option<Value>> {
     match txn
         .lock(std::slice::from_ref(key), LockMode::Exclusive, WaitPolicy::Wait(None))
         .await?
@@ -62,22 +62,18 @@ pub(crate) async fn lock_record<T: DeserializeOwned>(
 }
 
 pub(crate) async fn read_record<T: DeserializeOwned>(
-    txn: &dyn KvTransaction,
+    txn: &dyn KvReads,
     key: &Key,
 ) -> SqlResult<Option<T>> {
     txn.get(key, ReadAt::Snapshot).await?.map(|value| decode(key, &value)).transpose()
 }
 
-pub(crate) fn put_record(
-    txn: &dyn KvTransaction,
-    key: Key,
-    value: &impl Serialize,
-) -> SqlResult<()> {
+pub(crate) fn put_record(txn: &dyn KvWrites, key: Key, value: &impl Serialize) -> SqlResult<()> {
     Ok(txn.put(key, record::encode(value).into())?)
 }
 
 /// `None` deletes the key.
-pub(crate) fn write(txn: &dyn KvTransaction, writes: Vec<(Key, Option<Value>)>) -> SqlResult<()> {
+pub(crate) fn write(txn: &dyn KvWrites, writes: Vec<(Key, Option<Value>)>) -> SqlResult<()> {
     for (key, value) in writes {
         match value {
             Some(value) => txn.put(key, value)?,
@@ -87,7 +83,7 @@ pub(crate) fn write(txn: &dyn KvTransaction, writes: Vec<(Key, Option<Value>)>) 
     Ok(())
 }
 
-pub(crate) async fn scan(txn: &dyn KvTransaction, span: Span) -> SqlResult<Vec<(Key, Value)>> {
+pub(crate) async fn scan(txn: &dyn KvReads, span: Span) -> SqlResult<Vec<(Key, Value)>> {
     let (mut rows, mut rest) = (Vec::new(), Some(span));
     while let Some(span) = rest {
         let page = txn.scan(&span, ScanOptions::default()).await?;

@@ -18,8 +18,8 @@
 use crate::error::{SqlError, SqlResult};
 use async_trait::async_trait;
 use core_domain::{
-    CommitCheck, Key, KvError, KvResult, KvStore, KvTransaction, LockMode, LockedValue, Timestamp,
-    TxnId, TxnOptions, WaitPolicy,
+    CommitCheck, Key, KvCommitConditions, KvError, KvResult, KvStore, KvTransaction, LockMode,
+    LockedValue, Timestamp, TxnId, TxnOptions, Unlock, WaitPolicy,
 };
 use expr::session_facts::AdvisoryKey;
 use parking_lot::Mutex;
@@ -199,7 +199,7 @@ impl Advisory {
         };
         if self.held.lock().covers(lock) {
             // Still alive? A lock that is lost is not taken a second time.
-            holder.unlock(&[]).await?;
+            holder.unlock(&[], Unlock::All).await?;
             self.note(lock, until_end);
             return Ok(true);
         }
@@ -240,7 +240,7 @@ impl Advisory {
             (held.holder.clone(), held.holds_key(lock))
         };
         if let Some(holder) = holder.filter(|_| !keeps)
-            && let Err(error) = holder.unlock(&[lock.key()]).await
+            && let Err(error) = holder.unlock(&[lock.key()], Unlock::All).await
         {
             tracing::debug!(%error, "an advisory lock is left to its holder's end");
         }
@@ -384,7 +384,7 @@ impl Advisory {
     }
 
     /// Makes the commit of `txn` fail unless the locks are held at its timestamp. [`check`](Self::check) then tells why.
-    pub fn check_at_commit(&self, txn: &dyn KvTransaction) {
+    pub fn check_at_commit(&self, txn: &dyn KvCommitConditions) {
         if let Some(holder) = self.held.lock().holder.clone() {
             txn.check_at_commit(Arc::new(StillHeld(holder)));
         }
@@ -411,7 +411,7 @@ impl Advisory {
         }
         let holder = self.held.lock().holder.clone();
         let Some(holder) = holder else { return Ok(()) };
-        match holder.unlock(&[]).await {
+        match holder.unlock(&[], Unlock::All).await {
             Err(KvError::Aborted { .. }) => Err(SqlError::fatal(
                 "57P02",
                 "terminating connection because an advisory lock was lost",
@@ -460,7 +460,7 @@ impl Advisory {
             return Ok(());
         }
         match holder {
-            Some(holder) if !keys.is_empty() => holder.unlock(&keys).await,
+            Some(holder) if !keys.is_empty() => holder.unlock(&keys, Unlock::All).await,
             _ => Ok(()),
         }
     }

@@ -15,7 +15,7 @@ use crate::session::SessionCore;
 use async_trait::async_trait;
 use catalog::temporary::is_temporary;
 use core_domain::{
-    CommitCheck, KvError, KvResult, KvTransaction, LockMode, Timestamp, TxnId, WaitPolicy,
+    CommitCheck, KvError, KvResult, KvTransaction, LockMode, Timestamp, TxnId, Unlock, WaitPolicy,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -151,7 +151,7 @@ impl Requester<'_> {
             error = self.limits.reached(self.core) => return Err(error),
         };
         match claimed {
-            Ok(_) => self.txn.unlock(&keys).await?,
+            Ok(_) => self.txn.unlock(&keys, Unlock::All).await?,
             Err(KvError::LockNotAvailable { .. }) => return Ok(false),
             Err(error) => return Err(error.into()),
         }

@@ -17,8 +17,8 @@ use super::Message;
 use super::readers::Readers;
 use crate::error::{SqlError, SqlResult};
 use core_domain::{
-    Key, KvError, KvStore, KvTransaction, LockMode, LockedValue, ScanOptions, ScanPage, Span,
-    Timestamp, TxnId, TxnOptions, Value, WaitPolicy,
+    Key, KvError, KvReads, KvStore, KvTransaction, LockMode, LockedValue, ScanOptions, ScanPage,
+    Span, StatementMode, Timestamp, TxnId, TxnOptions, Value, WaitPolicy,
 };
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -132,7 +132,7 @@ impl Queue {
         let wait = WaitPolicy::Wait(lock_timeout);
         txn.lock(&[Key::system("notify/turn")], LockMode::Exclusive, wait).await?;
         let reader = self.reader().await?;
-        let written = reader.begin_statement().await?;
+        let written = reader.begin_statement(StatementMode::Strong).await?;
         let (last, mut bytes_total) = match end_of(&*reader, true).await? {
             Some((sequence, entry)) => (sequence, entry.bytes_total),
             None => (0, 0),
@@ -190,7 +190,7 @@ impl Queue {
     /// Of the store.
     pub async fn last(&self) -> SqlResult<u64> {
         let reader = self.reader().await?;
-        reader.begin_statement().await?;
+        reader.begin_statement(StatementMode::Strong).await?;
         Ok(end_of(&*reader, true).await?.map_or(0, |(sequence, _)| sequence))
     }
 
@@ -205,7 +205,7 @@ impl Queue {
         mut take: impl FnMut(u64, SqlResult<Entry>, Timestamp) + Send,
     ) -> SqlResult<()> {
         let reader = self.reader().await?;
-        let read_at = reader.begin_statement().await?;
+        let read_at = reader.begin_statement(StatementMode::Strong).await?;
         let mut rest = Some(Span::new(entry_key(last + 1), whole().end));
         while let Some(span) = rest {
             let page = reader.scan(&span, ScanOptions::default()).await?;
@@ -223,7 +223,7 @@ impl Queue {
     /// Of the store.
     pub async fn usage(&self) -> SqlResult<f64> {
         let reader = self.reader().await?;
-        let now = reader.begin_statement().await?;
+        let now = reader.begin_statement(StatementMode::Strong).await?;
         if self.readers.slowest(&*reader, now).await?.is_none() {
             return Ok(0.0);
         }
@@ -240,7 +240,7 @@ impl Queue {
     pub async fn tidy(&self) -> SqlResult<bool> {
         loop {
             let txn = self.kv.begin(TxnOptions::default()).await?;
-            let now = txn.begin_statement().await?;
+            let now = txn.begin_statement(StatementMode::Strong).await?;
             let Some((last, _)) = end_of(&*txn, true).await? else { return Ok(false) };
             let options = ScanOptions { rows_max: DELETED_AT_ONCE, ..ScanOptions::default() };
             let page = txn.scan(&whole(), options).await?;
@@ -274,7 +274,7 @@ fn whole() -> Span {
 }
 
 /// The last entry, or the first, and its number.
-async fn end_of(reader: &dyn KvTransaction, last: bool) -> SqlResult<Option<(u64, Entry)>> {
+async fn end_of(reader: &dyn KvReads, last: bool) -> SqlResult<Option<(u64, Entry)>> {
     let options = ScanOptions { reverse: last, rows_max: 1, ..ScanOptions::default() };
     let page = reader.scan(&whole(), options).await?;
     let Some((key, value)) = page.rows.first() else { return Ok(None) };
@@ -300,6 +300,7 @@ fn old_ones(page: &ScanPage, read: u64, last: u64, now: Timestamp) -> SqlResult<
 mod tests {
     use super::*;
     use crate::in_process_cluster::Cluster;
+    use core_domain::{TimestampOracle, WaitGraph};
     use query::TxnCoordinator;
 
     const FROM: Sender = Sender { database: 5, pid: 7 };
@@ -357,7 +358,7 @@ mod tests {
         let queue = queue(&kv);
         let isolation = core_domain::IsolationLevel::RepeatableRead;
         let txn = kv.begin(TxnOptions { isolation, ..TxnOptions::default() }).await.unwrap();
-        txn.begin_statement().await.unwrap();
+        txn.begin_statement(StatementMode::Strong).await.unwrap();
         send(&queue, &kv, &["1"]).await;
         let messages = vec![message("2".into())];
         assert_eq!(queue.append(&*txn, FROM, messages, None).await.unwrap(), 2);

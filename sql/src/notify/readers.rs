@@ -17,8 +17,8 @@ use super::queue::KEPT;
 use crate::error::{SqlError, SqlResult};
 use core_domain::version::Feature;
 use core_domain::{
-    ClusterVersion, Key, KvResult, KvStore, KvTransaction, LockMode, NodeId, ScanOptions, Span,
-    Timestamp, TxnOptions, WaitPolicy, record,
+    ClusterVersion, Key, KvReads, KvResult, KvStore, KvTransaction, LockMode, NodeId, ScanOptions,
+    Span, StatementMode, Timestamp, TxnOptions, WaitPolicy, record,
 };
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -87,7 +87,7 @@ impl Readers {
     /// Of the store.
     pub(super) async fn forget_processes_of(&self, node: NodeId) -> SqlResult<()> {
         let txn = self.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
-        txn.begin_statement().await?;
+        txn.begin_statement(StatementMode::Strong).await?;
         for (key, reader) in all(&*txn).await? {
             if reader.node == node && key != self.own {
                 self.write(&key, None).await?;
@@ -116,7 +116,7 @@ impl Readers {
 
     async fn write(&self, key: &Key, position: Option<u64>) -> KvResult<()> {
         let txn = self.kv.begin(TxnOptions::default()).await?;
-        let written = txn.begin_statement().await?;
+        let written = txn.begin_statement(StatementMode::Strong).await?;
         txn.lock(std::slice::from_ref(key), LockMode::Exclusive, WaitPolicy::Wait(None)).await?;
         match position.map(|position| Reader { node: self.node, position, written }) {
             Some(reader) => txn.put(key.clone(), record::encode(&reader).into())?,
@@ -126,7 +126,7 @@ impl Readers {
     }
 }
 
-async fn all(txn: &dyn KvTransaction) -> SqlResult<Vec<(Key, Reader)>> {
+async fn all(txn: &dyn KvReads) -> SqlResult<Vec<(Key, Reader)>> {
     let (mut readers, mut rest) = (Vec::new(), Some(Span::prefix(Key::system(READERS))));
     while let Some(span) = rest {
         let page = txn.scan(&span, ScanOptions::default()).await?;

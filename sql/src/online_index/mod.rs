@@ -29,7 +29,7 @@ use backfill::Checkpoint;
 use catalog::bootstrap::BOOTSTRAP_ROLE;
 use catalog::keys::IndexEntry;
 use catalog::{Catalog, CatalogChange, IndexDescriptor, IndexId, IndexState, Oid};
-use core_domain::{Key, KvTransaction, ScanOptions, Span, TxnId, Value};
+use core_domain::{Key, KvReads, KvTransaction, ScanOptions, Span, TxnId, Value};
 use datum::TypeContext;
 use expr::{EvalContext, NoSession};
 use serde::{Deserialize, Serialize};
@@ -195,7 +195,7 @@ impl Target {
 /// Shows `visit` each key and value in `span` at the snapshot of `txn`, at the job's pace.
 async fn scan(
     run: &Run,
-    txn: &dyn KvTransaction,
+    txn: &dyn KvReads,
     span: Span,
     mut visit: impl FnMut(&Key, &Value) -> SqlResult<()>,
 ) -> SqlResult<()> {

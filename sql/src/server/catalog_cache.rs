@@ -20,8 +20,8 @@ use crate::server::change_times::ChangeTimes;
 use catalog::{Catalog, Oid, bootstrap, persistence};
 use core_domain::history::{Export, Versions};
 use core_domain::{
-    ConsistencyLevel, KvError, KvStore, KvTransaction, LockMode, LockedValue, PointRead, ReadAt,
-    ReadWish, ScanOptions, Span, Timestamp, TxnOptions, WaitPolicy,
+    ConsistencyLevel, KvError, KvLocks, KvReads, KvStore, LockMode, LockedValue, PointRead, ReadAt,
+    ReadWish, ScanOptions, Span, StatementMode, Timestamp, TxnOptions, WaitPolicy,
 };
 use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
@@ -262,7 +262,7 @@ impl CatalogCache {
         let options =
             TxnOptions { read_only: true, as_of: Some(snapshot), ..TxnOptions::default() };
         let txn = self.kv.begin(options).await?;
-        txn.begin_statement().await?;
+        txn.begin_statement(StatementMode::Strong).await?;
         let version = read_version(&*txn).await?;
         let known = [self.peek(), self.past.lock().clone()];
         if let Some(known) = known.into_iter().flatten().find(|own| Some(own.version()) == version)
@@ -313,7 +313,7 @@ impl CatalogCache {
             }
         }
         let txn = self.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
-        let snapshot = txn.begin_statement().await?;
+        let snapshot = txn.begin_statement(StatementMode::Strong).await?;
         let catalog = match load(&*txn, ReadAt::Snapshot).await? {
             Some(catalog) => catalog,
             None => loop {
@@ -372,7 +372,7 @@ impl CatalogCache {
         let options = TxnOptions { read_only: true, ..TxnOptions::default() };
         let txn = self.kv.begin(options).await?;
         let wish = ReadWish { level: ConsistencyLevel::Eventual, ..ReadWish::default() };
-        let snapshot = txn.begin_reading(&wish, &[served]).await?;
+        let snapshot = txn.begin_statement(StatementMode::Read(&wish, &[served])).await?;
         let version = read_version(&*txn).await?;
         if self.peek().is_some_and(|known| Some(known.version()) == version) {
             self.is_newest_at(snapshot);
@@ -385,7 +385,7 @@ impl CatalogCache {
     /// Writes what a new cluster contains, unless another node was faster.
     async fn bootstrap(&self) -> SqlResult<Catalog> {
         let txn = self.kv.begin(TxnOptions::default()).await?;
-        txn.begin_statement().await?;
+        txn.begin_statement(StatementMode::Strong).await?;
         let key = persistence::version_key();
         let locked = txn.lock(&[key], LockMode::Exclusive, WaitPolicy::Wait(None)).await?;
         if let [LockedValue::Locked { value: Some(_), .. }] = locked.as_slice() {
@@ -411,7 +411,7 @@ impl CatalogCache {
 }
 
 /// Makes this transaction the only one that changes the catalog; answers the catalog's version.
-pub(crate) async fn lock(txn: &dyn KvTransaction, wait: WaitPolicy) -> SqlResult<u64> {
+pub(crate) async fn lock(txn: &dyn KvLocks, wait: WaitPolicy) -> SqlResult<u64> {
     let key = persistence::version_key();
     let locked = txn.lock(std::slice::from_ref(&key), LockMode::Exclusive, wait).await?;
     match locked.first() {
@@ -425,7 +425,7 @@ pub(crate) async fn lock(txn: &dyn KvTransaction, wait: WaitPolicy) -> SqlResult
 }
 
 /// Everything under /system/catalog, as the transaction sees it.
-pub(crate) async fn load(txn: &dyn KvTransaction, read_at: ReadAt) -> SqlResult<Option<Catalog>> {
+pub(crate) async fn load(txn: &dyn KvReads, read_at: ReadAt) -> SqlResult<Option<Catalog>> {
     let mut span = Some(persistence::span());
     let mut pairs = Vec::new();
     while let Some(part) = span {
@@ -437,7 +437,7 @@ pub(crate) async fn load(txn: &dyn KvTransaction, read_at: ReadAt) -> SqlResult<
 }
 
 /// The catalog's version at the transaction's snapshot.
-async fn read_version(txn: &dyn KvTransaction) -> SqlResult<Option<u64>> {
+async fn read_version(txn: &dyn KvReads) -> SqlResult<Option<u64>> {
     let stored = txn.get(&persistence::version_key(), ReadAt::Snapshot).await?;
     Ok(stored.map(|stored| persistence::decode_version(&stored)).transpose()?)
 }

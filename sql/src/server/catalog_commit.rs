@@ -8,7 +8,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::jobs::store;
 use catalog::private::SchemaLocks;
 use catalog::{Catalog, CatalogUpdate, persistence};
-use core_domain::{Feature, KvTransaction, LockMode, LockedValue, WaitPolicy};
+use core_domain::{Feature, KvLocks, KvTransaction, LockMode, LockedValue, Unlock, WaitPolicy};
 use std::sync::Arc;
 
 impl Server {
@@ -23,7 +23,7 @@ impl Server {
     /// What ends a lock wait.
     pub(crate) async fn lock_catalog(
         &self,
-        txn: &dyn KvTransaction,
+        txn: &dyn KvLocks,
         wait: WaitPolicy,
     ) -> SqlResult<Arc<Catalog>> {
         match txn.claim(&[persistence::version_key()], LockMode::Exclusive, wait).await?.first() {
@@ -73,7 +73,7 @@ impl Server {
                 update.dropped_spans.iter().try_for_each(|span| txn.drop_span(span))?;
                 return Ok((update, result));
             }
-            txn.unlock(&[persistence::version_key()]).await?;
+            txn.unlock(&[persistence::version_key()], Unlock::All).await?;
             acquire(txn, &missing, wait).await?;
             held.extend(&missing);
         }
@@ -83,7 +83,7 @@ impl Server {
 /// # Errors
 /// What ends a lock wait.
 pub(crate) async fn acquire(
-    txn: &dyn KvTransaction,
+    txn: &dyn KvLocks,
     locks: &SchemaLocks,
     wait: WaitPolicy,
 ) -> SqlResult<()> {

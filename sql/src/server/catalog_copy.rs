@@ -6,7 +6,9 @@
 use crate::error::SqlResult;
 use crate::server::Server;
 use catalog::persistence;
-use core_domain::{Key, KvStore, ReadWish, ScanOptions, Timestamp, TxnOptions, Value};
+use core_domain::{
+    Key, KvStore, ReadWish, ScanOptions, StatementMode, Timestamp, TxnOptions, Value,
+};
 use serde::{Deserialize, Serialize};
 
 /// The catalog's stored records.
@@ -35,7 +37,7 @@ impl CatalogCopy {
             return Ok(Some((None, version.at)));
         }
         let txn = kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
-        let snapshot = txn.begin_statement().await?;
+        let snapshot = txn.begin_statement(StatementMode::Strong).await?;
         let (mut rest, mut records) = (Some(persistence::span()), Vec::new());
         while let Some(span) = rest {
             let page = txn.scan(&span, ScanOptions::default()).await?;

@@ -8,7 +8,7 @@ use crate::exec::relational::memory;
 use crate::settings::system::{ClusterSettings, NodeSettings, SystemSettings};
 use core_domain::{
     DomainEvent, EventBus, Key, KvStore, KvTransaction, LockMode, LockedValue, ReadAt, SeenEvent,
-    TxnOptions, Value, WaitPolicy, record,
+    StatementMode, TxnOptions, Value, WaitPolicy, record,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -128,7 +128,7 @@ impl SettingsService {
         edit: impl FnOnce(&mut BTreeMap<String, String>),
     ) -> SqlResult<BTreeMap<String, String>> {
         let txn = self.kv.begin(TxnOptions::default()).await?;
-        txn.begin_writing().await?;
+        txn.begin_statement(StatementMode::Write).await?;
         let (before, settings) = change_within(&*txn, edit).await?;
         txn.commit().await?;
         self.install(settings, 0);
@@ -140,7 +140,7 @@ impl SettingsService {
     pub async fn reload(&self) -> SqlResult<()> {
         let known = self.version();
         let txn = self.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
-        txn.begin_statement().await?;
+        txn.begin_statement(StatementMode::Strong).await?;
         self.install(decode(txn.get(&key(), ReadAt::Snapshot).await?.as_deref())?, known);
         self.has_read.store(true, Ordering::Release);
         Ok(())

@@ -324,7 +324,7 @@ impl Server {
     pub(crate) fn written(&self) -> BTreeSet<u64> {
         let open = self.open.lock().clone();
         let open = open.iter().filter_map(Weak::upgrade);
-        open.filter(|kv| kv.has_writes()).map(|kv| kv.id().0).collect()
+        open.filter(|kv| kv.summary().has_writes).map(|kv| kv.id().0).collect()
     }
 
     /// Remembers a transaction for [`Server::written`].

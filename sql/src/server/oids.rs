@@ -9,7 +9,7 @@ use crate::jobs::store;
 use catalog::bootstrap::BOOTSTRAP_ROLE;
 use catalog::temporary::TEMPORARY_SCHEMA;
 use catalog::{Catalog, Oid, persistence};
-use core_domain::{KvTransaction, LockMode, WaitPolicy};
+use core_domain::{KvLocks, LockMode, WaitPolicy};
 use parking_lot::Mutex;
 use std::ops::Range;
 use std::time::Duration;
@@ -59,7 +59,7 @@ impl Server {
         &self,
         count: u32,
         newest: &Catalog,
-        txn: &dyn KvTransaction,
+        txn: &dyn KvLocks,
         wait: WaitPolicy,
     ) -> SqlResult<Oid> {
         loop {

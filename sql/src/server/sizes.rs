@@ -14,7 +14,7 @@ use crate::error::SqlResult;
 use crate::server::Server;
 use catalog::keys::{IndexKeys, RowKeys};
 use catalog::{IndexDescriptor, Relation, TableDescriptor, persistence};
-use core_domain::{IsolationLevel, KvTransaction, ScanOptions, Span, TxnOptions};
+use core_domain::{IsolationLevel, KvTransaction, ScanOptions, Span, StatementMode, TxnOptions};
 use expr::session_facts::RelationSize;
 use std::sync::Arc;
 
@@ -50,7 +50,7 @@ impl<'a> Sizes<'a> {
             return Ok(Self { server, txn: txn.clone() });
         }
         let txn = server.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
-        txn.begin_statement().await?;
+        txn.begin_statement(StatementMode::Strong).await?;
         Ok(Self { server, txn })
     }
 

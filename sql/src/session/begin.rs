@@ -25,7 +25,8 @@ use crate::session::prepared::{Prepared, VersionedPlan};
 use catalog::FIRST_NORMAL_OID;
 use catalog::temporary::is_temporary;
 use core_domain::{
-    ConsistencyLevel, Key, KvTransaction, ReadAt, ReadWish, ReplicationMode, Span, Timestamp, TxnId,
+    ConsistencyLevel, Key, KvStatements, KvTransaction, ReadAt, ReadWish, ReplicationMode, Span,
+    StatementMode, Timestamp, TxnId, TxnSettings,
 };
 use datum::{Datum, TypeContext};
 use snapshot_schema::concurrent_schema_change;
@@ -104,7 +105,7 @@ impl Session {
     /// The catalog has changed. Returns whether this node now knows one that is as new as `snapshot`.
     async fn learn_schema(
         &self,
-        kv: &dyn KvTransaction,
+        kv: &dyn KvStatements,
         plan: &VersionedPlan,
         snapshot: Timestamp,
     ) -> SqlResult<bool> {
@@ -112,7 +113,7 @@ impl Session {
         let is_provisional = self.txn.replication == Some(ReplicationMode::Provisional);
         match (plan.planned.plan.writes(), is_provisional) {
             (true, true) => Ok(catalog.glance().await || catalog.is_right_at(snapshot)),
-            (false, _) if kv.guarantee().served != ConsistencyLevel::Strong => {
+            (false, _) if kv.statement().guarantee.served != ConsistencyLevel::Strong => {
                 Ok(catalog.is_right_at(snapshot) || catalog.glance().await)
             }
             _ => self.catch_up().await.map(|()| true),
@@ -219,9 +220,11 @@ impl Session {
             ));
         }
         let kv = self.txn.open(&self.server).await?;
-        kv.limit_memory(self.effective.transaction_memory);
-        kv.read_by_quorum(self.effective.reads_by_quorum);
-        kv.limit_fence_waits(self.core.clone());
+        kv.configure(TxnSettings {
+            memory_bytes_max: Some(self.effective.transaction_memory),
+            read_by_quorum: Some(self.effective.reads_by_quorum),
+            fence_wait_limit: Some(self.core.clone()),
+        });
         self.go_by(kv.id());
         Ok(kv)
     }
@@ -336,9 +339,15 @@ impl Session {
             }
             match (is_raft, self.txn.as_of) {
                 // Its id comes along with the snapshot: the tables were held without one.
-                (true, _) => kv.begin_writing().await,
-                (false, Some(_)) => kv.begin_statement().await,
-                (false, None) => kv.begin_reading(&self.read_wish(plan), &plan.read_spans()).await,
+                (true, _) => kv.begin_statement(StatementMode::Write).await,
+                (false, Some(_)) => kv.begin_statement(StatementMode::Strong).await,
+                (false, None) => {
+                    kv.begin_statement(StatementMode::Read(
+                        &self.read_wish(plan),
+                        &plan.read_spans(),
+                    ))
+                    .await
+                }
             }
         };
         let snapshot = tokio::select! {
@@ -361,9 +370,11 @@ impl Session {
             false => self.routines.statement_timestamp = now_micros(),
         }
         if !self.dots_awaited.is_zero() {
-            kv.note_wait(std::mem::take(&mut self.dots_awaited));
+            let mut statement = kv.statement();
+            statement.guarantee.waited += std::mem::take(&mut self.dots_awaited);
+            kv.resume_statement(statement);
         }
-        if kv.sees_hints() {
+        if kv.summary().sees_hints {
             self.note_hints_seen();
         }
         self.txn.snapshot_catalog.get_or_insert_with(|| plan.catalog.clone());

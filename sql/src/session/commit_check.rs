@@ -53,7 +53,7 @@ impl Session {
         let mut at = ctx.snapshot.max(self.txn.schema_at);
         if plan.planned.plan.writes() {
             at = at.max(Timestamp(ctx.txn.id().0));
-        } else if ctx.txn.guarantee().served != ConsistencyLevel::Strong {
+        } else if ctx.txn.statement().guarantee.served != ConsistencyLevel::Strong {
             // Such a read may be stale anyway, and must not need the system range. The lock counts from the first write.
             return Ok(true);
         }
@@ -148,7 +148,7 @@ impl Session {
         self.check_sequences_at_commit(kv);
         self.check_definitions_at_commit(kv)?;
         // A standalone query commits at its snapshot, for which the advisory locks are proved already.
-        if self.core.advisory.is_in_use() && (kv.has_writes() || self.txn.is_explicit()) {
+        if self.core.advisory.is_in_use() && (kv.summary().has_writes || self.txn.is_explicit()) {
             self.core.advisory.check_at_commit(kv);
         }
         self.check_tables_at_commit(kv).await
@@ -157,7 +157,7 @@ impl Session {
     async fn check_tables_at_commit(&self, kv: &dyn KvTransaction) -> SqlResult<()> {
         let Some(guards) = &self.txn.guards else { return Ok(()) };
         let Some(check) = guards.check(kv.id()) else { return Ok(()) };
-        if kv.has_writes() || self.txn.has_locked_tables || guards.holds_more_than_reads() {
+        if kv.summary().has_writes || self.txn.has_locked_tables || guards.holds_more_than_reads() {
             kv.check_at_commit(Arc::new(check));
             return Ok(());
         }

@@ -13,7 +13,7 @@ use crate::locks::table_locks::TableGuards;
 use crate::locks::table_proofs::explain_lost_grant;
 use crate::settings::isolation_level;
 use crate::settings::registry::at;
-use core_domain::{KvError, Timestamp, TxnId};
+use core_domain::{KvError, SavepointKind, Timestamp, TxnId, TxnSettings};
 use planner::{TxnModes, TxnPlan};
 use std::sync::atomic::Ordering;
 use tokio::time::Instant;
@@ -279,7 +279,7 @@ impl Session {
     pub(super) fn push_savepoint(&mut self, name: &str) {
         let savepoint = Savepoint {
             name: name.to_owned(),
-            kv: self.txn.kv.as_ref().map(|kv| kv.savepoint()),
+            kv: self.txn.kv.as_ref().map(|kv| kv.savepoint(SavepointKind::Writes)),
             settings_mark: self.core.settings.lock().mark(),
             guards_mark: self.txn.guards.as_ref().map_or(0, TableGuards::mark),
             advisory_mark: self.core.advisory.mark(),
@@ -409,8 +409,11 @@ impl Session {
         let guards = txn.guards.take();
         let mut committed_at = Timestamp::ZERO;
         if let Some(kv) = &txn.kv {
-            let began = kv.has_writes().then(Instant::now);
-            kv.limit_fence_waits(self.core.clone());
+            let began = kv.summary().has_writes.then(Instant::now);
+            kv.configure(TxnSettings {
+                fence_wait_limit: Some(self.core.clone()),
+                ..TxnSettings::default()
+            });
             let committed = telemetry::trace::span("commit").around(kv.commit()).await;
             if let Some(began) = began {
                 self.server.monitor.metrics.commit_seconds.observe(began.elapsed().as_secs_f64());
@@ -419,10 +422,10 @@ impl Session {
                 Ok(receipt) => {
                     committed_at = receipt.timestamp;
                     self.saw(receipt.timestamp);
-                    kv.left_hint().into_iter().for_each(|left| self.note_hint(left));
+                    receipt.hint.into_iter().for_each(|left| self.note_hint(left));
                 }
                 Err(error) => {
-                    self.saw(kv.newest_met());
+                    self.saw(kv.summary().newest_met);
                     // Dropping the transaction rolls it back; a retry must not find its locks.
                     kv.rollback().await;
                     let lost_lock = self.core.advisory.check().await.err();
@@ -510,7 +513,7 @@ impl Session {
         let mut txn = std::mem::take(&mut self.txn);
         if let Some(kv) = &txn.kv {
             // Its client may have been told of it, as of a duplicate.
-            self.saw(kv.newest_met());
+            self.saw(kv.summary().newest_met);
             kv.rollback().await;
         }
         txn.release_tables().await;

@@ -72,7 +72,7 @@ impl Session {
             Err(error) => return Err(self.end_copy(&copy, error).await),
         };
         let asked = self.effective.consistency;
-        *self.new_receipt() = Guarantee { asked, ..copy.state.ctx().txn.guarantee() };
+        *self.new_receipt() = Guarantee { asked, ..copy.state.ctx().txn.statement().guarantee };
         if copy.state.is_alone() {
             self.commit().await?;
         }

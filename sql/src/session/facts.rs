@@ -172,7 +172,7 @@ impl SessionFacts for Facts {
     }
 
     fn transaction_id_if_assigned(&self) -> Option<i64> {
-        self.txn.has_writes().then(|| self.txn.id().0 as i64)
+        self.txn.summary().has_writes.then(|| self.txn.id().0 as i64)
     }
 
     fn transaction_status(&self, id: i64) -> expr::Result<Option<String>> {
@@ -578,7 +578,7 @@ impl SessionFacts for Facts {
             };
             match &result {
                 // What its last holder did before is to be seen from now on.
-                Ok(true) if self.txn.guarantee().asked != ConsistencyLevel::Strong => {
+                Ok(true) if self.txn.statement().guarantee.asked != ConsistencyLevel::Strong => {
                     match kv.now().await {
                         Ok(now) => self.core.saw_beside(now),
                         Err(error) => {

@@ -23,7 +23,9 @@ use crate::exec::rows::ToLock;
 use crate::exec::suspended::{Query, Suspended};
 use crate::server::Server;
 use catalog::Oid;
-use core_domain::{ConsistencyLevel, Guarantee, IsolationLevel, Key, Timestamp, TxnOptions};
+use core_domain::{
+    ConsistencyLevel, Guarantee, IsolationLevel, Key, StatementMode, Timestamp, TxnOptions,
+};
 use parking_lot::Mutex;
 use planner::{CursorPlan, FetchDirection, FetchPlan, Plan};
 use std::sync::Arc;
@@ -91,14 +93,17 @@ impl Found {
         {
             found.watch_rest()?;
             let found = Found::Next(Some(Box::new(Next::ToLock(found))));
-            return Ok((found, ctx.txn.guarantee()));
+            return Ok((found, ctx.txn.statement().guarantee));
         }
         if let Plan::Oltp(oltp) = plan
             && locks_as_fetched
             && let Some(mut found) = ToFetch::open(oltp, &ctx, 0)?
         {
             found.find_rest().await?;
-            return Ok((Found::Next(Some(Box::new(Next::ByKey(found)))), ctx.txn.guarantee()));
+            return Ok((
+                Found::Next(Some(Box::new(Next::ByKey(found)))),
+                ctx.txn.statement().guarantee,
+            ));
         }
         let scroll = cursor.scroll != Some(false);
         if cursor.is_volatile
@@ -108,7 +113,7 @@ impl Found {
             let (rows, kept, rest) = (Vec::new(), Kept::new(), Some(query.suspend()));
             return Ok((
                 Found::Rows(Rows { rows, kept, rest, at: 0, scroll }),
-                ctx.txn.guarantee(),
+                ctx.txn.statement().guarantee,
             ));
         }
         let apart = apart(server, cursor, &ctx).await?;
@@ -135,7 +140,7 @@ impl Found {
                 (rows, (!is_over).then_some(stream))
             }
         };
-        let mut guarantee = ctx.txn.guarantee();
+        let mut guarantee = ctx.txn.statement().guarantee;
         if is_apart {
             // The statement's own snapshot is of this moment.
             guarantee.staleness = Duration::ZERO;
@@ -170,7 +175,7 @@ async fn apart(
         || acts
         || !is_plain
         || goes_back
-        || txn.has_writes()
+        || txn.summary().has_writes
         || ctx.snapshot == Timestamp::ZERO
     {
         return Ok(None);
@@ -179,7 +184,7 @@ async fn apart(
     let options = TxnOptions { read_only: true, as_of, ..TxnOptions::default() };
     let own = server.kv.begin(options).await?;
     server.opened(&own);
-    own.begin_statement().await?;
+    own.begin_statement(StatementMode::Strong).await?;
     Ok(Some(Arc::new(ctx.apart(own))))
 }
 

@@ -8,7 +8,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::table_code::TableCode;
 use crate::settings::Effective;
-use core_domain::KvTransaction;
+use core_domain::{KvTransaction, StatementMode};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ impl Session {
     pub(crate) async fn begin_internal(&mut self) -> SqlResult<Arc<dyn KvTransaction>> {
         self.start_transaction(now_micros());
         let kv = self.txn.open(&self.server).await?;
-        kv.begin_writing().await?;
+        kv.begin_statement(StatementMode::Write).await?;
         Ok(kv)
     }
 

@@ -15,7 +15,8 @@ use catalog::persistence;
 use catalog::table::ROWS_INDEX;
 use catalog::temporary::is_temporary;
 use core_domain::{
-    ConsistencyLevel, Key, KvTransaction, ReadSpan, ReplicationMode, Span, Timestamp,
+    ConsistencyLevel, Key, KvTransaction, ReadSpan, ReplicationMode, Span, StatementState,
+    Timestamp,
 };
 use planner::TableLockMode;
 
@@ -151,8 +152,8 @@ impl Session {
         if self.txn.as_of.is_some() || !self.asks_leaders() {
             return Ok(true);
         }
-        let snapshot =
-            txn.statement().snapshot.filter(|_| txn.guarantee().served == ConsistencyLevel::Strong);
+        let StatementState { snapshot, guarantee, .. } = txn.statement();
+        let snapshot = snapshot.filter(|_| guarantee.served == ConsistencyLevel::Strong);
         if snapshot.is_none() && self.txn.schema_at == Timestamp::ZERO {
             self.reload_catalog().await?;
         }

@@ -123,7 +123,7 @@ impl Session {
     async fn moment(&self, text: &str) -> SqlResult<Timestamp> {
         let named = self.parse_past(text.trim_blanks())?;
         // What replicas here can answer must not need the oracle.
-        if let Some((drawn, ago)) = self.server.kv.last_drawn() {
+        if let Some((drawn, ago)) = self.server.kv.last_allocated() {
             let present = now_micros();
             let asked = present - ago.as_micros() as i64;
             let timeline = self.server.timeline_through(drawn, asked, present);

@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! plan still current? ─▶ key from constants and parameters ─▶ KvStore::try_get ─▶ columns of the row
-//!        │                                      in a block: KvTransaction::try_get
+//!        │                                      in a block: KvNoWait::try_get
 //!        └──────────────── no, or anything unusual: Session::execute ────────────────┘
 //! ```
 //!

@@ -19,7 +19,7 @@ use crate::exec::table_code::TableCode;
 use crate::exec::write::single_row::{Execution, SingleRow};
 use crate::session::prepared::{Prepared, VersionedPlan};
 use catalog::Catalog;
-use core_domain::{Guarantee, KvTransaction, ReplicationMode};
+use core_domain::{Guarantee, KvTransaction, ReplicationMode, TxnSettings};
 use datum::Datum;
 use expr::EvalContext;
 use futures::FutureExt;
@@ -115,7 +115,10 @@ impl Session {
         params: &[Datum],
     ) -> Option<Answer> {
         let kv = self.txn.open(&self.server).now_or_never()?.ok()?;
-        kv.limit_memory(self.effective.transaction_memory);
+        kv.configure(TxnSettings {
+            memory_bytes_max: Some(self.effective.transaction_memory),
+            ..TxnSettings::default()
+        });
         let guards = self.txn.guards(&self.server, kv.id().0);
         let read =
             plan.read_tables.iter().map(|table| (*table, mode_of_reading(&plan.planned.plan)));
@@ -143,7 +146,7 @@ impl Session {
         self.txn.replication = Some(ReplicationMode::Quorum);
         self.txn.snapshot_catalog.get_or_insert_with(|| plan.catalog.clone());
         let asked = self.effective.consistency;
-        let guarantee = Guarantee { asked, ..kv.guarantee() };
+        let guarantee = Guarantee { asked, ..kv.statement().guarantee };
         self.server.guarantees.served(true, asked, guarantee.served, guarantee.waited);
         *self.new_receipt() = guarantee;
         self.saw(snapshot);
@@ -185,9 +188,9 @@ impl Session {
         params: &[Datum],
     ) -> Option<Answer> {
         let table = &write.statement.table;
-        // The ordinary way relieves it.
+        // Only the ordinary path spills.
         let buffered_max = BUFFERED_BYTES_MAX.min(self.effective.transaction_memory / 8);
-        let room = buffered_max.checked_sub(kv.buffered_bytes())?;
+        let room = buffered_max.checked_sub(kv.summary().buffered_bytes)?;
         let code = match write.code.get() {
             Some(code) => code,
             None => {

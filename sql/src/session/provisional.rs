@@ -11,8 +11,8 @@ use crate::session::prepared::VersionedPlan;
 use catalog::Catalog;
 use core_domain::token::Dot;
 use core_domain::{
-    ConsistencyLevel, IsolationLevel, KvError, KvTransaction, LeftHint, ReadAt, ReplicationMode,
-    TableId, Timestamp, TxnOptions,
+    ConsistencyLevel, IsolationLevel, KvError, KvWrites, LeftHint, ReadAt, ReplicationMode,
+    StatementMode, TableId, Timestamp, TxnOptions,
 };
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
@@ -30,7 +30,7 @@ impl Session {
     /// 0A000 if the transaction has begun to write provisionally, and this cannot be so.
     pub(super) fn writes_provisionally(
         &mut self,
-        kv: &dyn KvTransaction,
+        kv: &dyn KvWrites,
         plan: &VersionedPlan,
     ) -> SqlResult<bool> {
         match self.txn.replication {
@@ -126,7 +126,7 @@ impl Session {
     async fn seen_drained(&self, dot: Dot) -> SqlResult<Option<Timestamp>> {
         let options = TxnOptions { read_only: true, ..TxnOptions::default() };
         let txn = self.server.kv.begin(options).await?;
-        let snapshot = txn.begin_statement().await?;
+        let snapshot = txn.begin_statement(StatementMode::Strong).await?;
         let stored = txn.get(&Progress::key(dot), ReadAt::Snapshot).await?;
         let drained = Progress::decode(stored.as_deref())?.counter;
         Ok((drained >= dot.counter).then_some(snapshot))

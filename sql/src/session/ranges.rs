@@ -4,7 +4,7 @@ use super::Session;
 use super::transaction::Block;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::outcome::Outcome;
-use core_domain::KvStore;
+use core_domain::RangeAdmin;
 use planner::{RangesPlan, Tag};
 
 impl Session {
@@ -36,7 +36,7 @@ impl Session {
     }
 }
 
-async fn carry_out(kv: &dyn KvStore, plan: &RangesPlan) -> SqlResult<()> {
+async fn carry_out(kv: &dyn RangeAdmin, plan: &RangesPlan) -> SqlResult<()> {
     match plan {
         RangesPlan::SplitAt(keys) => {
             for key in keys {

@@ -22,7 +22,7 @@ use crate::locks::table_locks::TableGuards;
 use crate::server::{catalog_cache, catalog_commit};
 use catalog::Catalog;
 use catalog::private::{PrivateCatalog, SchemaLocks};
-use core_domain::{KvTransaction, LockMode, Timestamp, WaitPolicy};
+use core_domain::{KvTransaction, LockMode, StatementMode, Timestamp, WaitPolicy};
 use datum::Datum;
 use planner::{DdlPlan, Plan, TableLockMode};
 use std::sync::Arc;
@@ -136,7 +136,7 @@ impl Session {
 
     async fn catalog_for_ddl(&mut self, kv: &dyn KvTransaction) -> SqlResult<Arc<Catalog>> {
         let first_snapshot = match self.txn.snapshot_catalog {
-            None => Some(kv.begin_writing().await?),
+            None => Some(kv.begin_statement(StatementMode::Write).await?),
             Some(_) => kv.assign_id().await.map(|_| None)?,
         };
         self.go_by(kv.id());

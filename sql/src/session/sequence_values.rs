@@ -71,7 +71,7 @@ impl Facts {
         }
         let has_new_snapshot = self.snapshot.is_some()
             && !(self.in_block && self.txn.options().isolation.keeps_snapshot())
-            && self.txn.guarantee().served == ConsistencyLevel::Strong;
+            && self.txn.statement().guarantee.served == ConsistencyLevel::Strong;
         if !has_new_snapshot {
             self.wait_for(async { Ok(self.server.kv.now().await?) })?;
         }
@@ -119,7 +119,7 @@ impl Session {
     pub(super) fn check_sequences_at_commit(&self, txn: &dyn KvTransaction) {
         let mut origins = std::mem::take(&mut self.core.sequence_use.lock().origins);
         origins.retain(|(oid, _)| !self.txn.at_commit.changed_sequences.contains(oid));
-        if !origins.is_empty() && txn.has_writes() {
+        if !origins.is_empty() && txn.summary().has_writes {
             let server = self.server.clone();
             let counts_setval = txn.options().isolation.keeps_snapshot();
             let check = SequenceCheck { server, txn: txn.id(), origins, counts_setval };

@@ -10,7 +10,9 @@ use crate::error::{SqlError, SqlResult};
 use crate::server::Server;
 use crate::settings::registry::{at, position};
 use crate::settings::{Restriction, restricted};
-use core_domain::{CausalToken, ConsistencyLevel, ReadWish, Timestamp, TokenError, TxnOptions};
+use core_domain::{
+    CausalToken, ConsistencyLevel, ReadWish, StatementMode, Timestamp, TokenError, TxnOptions,
+};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -160,6 +162,6 @@ impl Server {
         let options = TxnOptions { read_only: true, ..TxnOptions::default() };
         let txn = self.kv.begin(options).await?;
         let wish = ReadWish { level: ConsistencyLevel::Eventual, ..ReadWish::default() };
-        Ok(txn.begin_reading(&wish, &[]).await?)
+        Ok(txn.begin_statement(StatementMode::Read(&wish, &[])).await?)
     }
 }

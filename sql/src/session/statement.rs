@@ -334,7 +334,7 @@ impl Session {
             }
         }
         let (asked, writes) = (self.effective.consistency, plan.planned.plan.writes());
-        let mut guarantee = Guarantee { asked, ..ctx.txn.guarantee() };
+        let mut guarantee = Guarantee { asked, ..ctx.txn.statement().guarantee };
         if let Some(nested) = self.routines.served.as_ref().filter(|_| !self.is_nested()) {
             guarantee.cover(nested);
         }
@@ -467,7 +467,7 @@ impl Session {
         if self.txn.block == Block::Explicit && self.txn.savepoints.is_empty() {
             // Nothing of it will be asked for again. Dropped, it is rolled back in the background.
             if let Some(kv) = self.txn.kv.take() {
-                self.saw(kv.newest_met());
+                self.saw(kv.summary().newest_met);
                 // A portal that is half fetched keeps it from being dropped.
                 if Arc::strong_count(&kv) > 1 {
                     tokio::spawn(async move { kv.rollback().await });
@@ -598,7 +598,7 @@ struct Receipted {
 impl RowSource for Receipted {
     async fn next(&mut self, rows_max: usize) -> SqlResult<Option<Vec<Row>>> {
         let rows = self.inner.next(rows_max).await;
-        let guarantee = Guarantee { asked: self.asked, ..self.txn.guarantee() };
+        let guarantee = Guarantee { asked: self.asked, ..self.txn.statement().guarantee };
         let counts = self.uncounted.take();
         let counts = counts.as_ref().map(|server| &server.guarantees);
         match (&rows, counts) {

@@ -7,7 +7,7 @@ use crate::exec::outcome::{Row, RowStream};
 use crate::exec::parts::PART_ROWS_MAX;
 use crate::exec::relational::Kept;
 use crate::exec::suspended::Suspended;
-use core_domain::SavepointId;
+use core_domain::SavepointKind;
 use planner::TableLockMode;
 use tokio::task::coop::unconstrained;
 
@@ -44,7 +44,8 @@ impl Session {
     /// `query` belongs to `plan`, which has just begun.
     pub(super) fn keep_suspended(&mut self, query: &Suspended, plan: &VersionedPlan) {
         let acts = plan.calls_routines || plan.planned.acts_until_end;
-        let began = self.txn.kv.as_ref().filter(|_| acts).map(|kv| SavepointId(kv.mark()));
+        let began =
+            self.txn.kv.as_ref().filter(|_| acts).map(|kv| kv.savepoint(SavepointKind::Position));
         self.txn.suspended.add(query, &plan.read_tables, began);
     }
 
@@ -66,7 +67,7 @@ impl Session {
         let bytes_max = self.effective.transaction_memory / LARGE_TRANSACTION_SHARE;
         loop {
             let Some(query) = self.finishable().next() else { return Ok(()) };
-            if self.txn.kv.as_ref().is_none_or(|kv| kv.buffered_bytes() <= bytes_max) {
+            if self.txn.kv.as_ref().is_none_or(|kv| kv.summary().buffered_bytes <= bytes_max) {
                 return Ok(());
             }
             self.finish_query(&query).await?;

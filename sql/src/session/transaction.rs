@@ -20,7 +20,8 @@ use crate::locks::table_locks::TableGuards;
 use crate::server::Server;
 use catalog::{Catalog, Oid};
 use core_domain::{
-    IsolationLevel, KvResult, KvTransaction, ReplicationMode, SavepointId, Timestamp, TxnOptions,
+    IsolationLevel, KvResult, KvTransaction, ReplicationMode, SavepointId, SavepointKind,
+    Timestamp, TxnOptions,
 };
 use datum::TypeContext;
 use std::collections::BTreeSet;
@@ -126,7 +127,7 @@ impl Transaction {
         self.displaced = isolation.keeps_snapshot().then(Arc::default);
         // Savepoints made before have nothing to undo: they are at the start.
         if self.savepoints.iter().any(|s| s.kv.is_none()) {
-            let start = kv.savepoint();
+            let start = kv.savepoint(SavepointKind::Writes);
             for savepoint in &mut self.savepoints {
                 savepoint.kv.get_or_insert(start);
             }

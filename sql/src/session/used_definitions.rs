@@ -32,7 +32,8 @@ impl Session {
     /// # Errors
     /// 40001 if the transaction changes the schema itself, and a definition has changed.
     pub(super) fn check_definitions_at_commit(&self, txn: &dyn KvTransaction) -> SqlResult<()> {
-        let Some(then) = self.txn.snapshot_catalog.as_ref().filter(|_| txn.has_writes()) else {
+        let Some(then) = self.txn.snapshot_catalog.as_ref().filter(|_| txn.summary().has_writes)
+        else {
             return Ok(());
         };
         let used = self.txn.definitions.iter().copied();

@@ -1,7 +1,9 @@
 //! What a table refuses, and what follows a change of a referenced row.
 
 use crate::harness::Database;
-use core_domain::{Key, KvStore, LockMode, ScanOptions, Span, TxnOptions, WaitPolicy};
+use core_domain::{
+    Key, KvStore, LockMode, ScanOptions, Span, StatementMode, TxnOptions, WaitPolicy,
+};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn not_null_check_and_unique_are_reported_as_postgresql_does() {
@@ -167,7 +169,7 @@ async fn an_index_entry_whose_row_has_another_value_is_in_the_way() {
     c.run("create table t (id int primary key, u int unique)").await;
     c.run("insert into t values (1, 10), (2, 20)").await;
     let txn = db.kv.begin(TxnOptions::default()).await.unwrap();
-    txn.begin_statement().await.unwrap();
+    txn.begin_statement(StatementMode::Strong).await.unwrap();
     let tables = Span::prefix(Key::from(vec![core_domain::key::TABLE_PREFIX]));
     let stored = txn.scan(&tables, ScanOptions::default()).await.unwrap().rows;
     let [_, _, (ten, to_first), (twenty, to_second)] = &stored[..] else {

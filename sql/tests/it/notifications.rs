@@ -3,7 +3,7 @@
 use crate::harness::{Client, Database, Fault, show_error};
 use core_domain::{
     ClusterId, DomainEvent, EventBus, Key, KvStore, KvTransaction, LocalEvents, LockMode, NodeId,
-    NodeState, ReadAt, Span, SystemClock, TxnOptions, WaitPolicy,
+    NodeState, ReadAt, Span, SystemClock, TxnOptions, WaitGraph, WaitPolicy,
 };
 use sql::{ConnectParams, Server, ServerConfig};
 use std::sync::Arc;

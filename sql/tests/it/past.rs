@@ -3,7 +3,7 @@
 use crate::harness::{Client, Database};
 
 async fn now(db: &Database) -> String {
-    use core_domain::KvStore;
+    use core_domain::TimestampOracle;
     db.kv.now().await.unwrap().0.to_string()
 }
 

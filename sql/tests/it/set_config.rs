@@ -2,7 +2,7 @@
 
 use crate::harness::{Client, Database};
 use core_domain::token::Dot;
-use core_domain::{CausalToken, ClusterId, KvStore, NodeId, Timestamp};
+use core_domain::{CausalToken, ClusterId, NodeId, Timestamp, TimestampOracle};
 
 const SET_TOKEN: &str = "select set_config('causal_token', $1, false)";
 

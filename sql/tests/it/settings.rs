@@ -1,7 +1,7 @@
 //! SET, SHOW and their kin; the consistency level, the causal token, the receipt.
 
 use crate::harness::{Database, show_error};
-use core_domain::{CausalToken, ClusterId, KvStore, Timestamp};
+use core_domain::{CausalToken, ClusterId, Timestamp, TimestampOracle};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_consistency_level_is_a_setting_like_any_other() {

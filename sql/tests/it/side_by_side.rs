@@ -3,7 +3,7 @@
 mod random;
 
 use crate::harness::{Client, Database};
-use core_domain::KvStore;
+use core_domain::WaitGraph;
 use std::time::Duration;
 
 const SETUP: &str = "

@@ -7,7 +7,7 @@ use crate::status::ClusterStatus;
 use axum::extract::State;
 use axum::http::StatusCode;
 use cluster::rivals::Clash;
-use core_domain::KvStore;
+use core_domain::TimestampOracle;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 

@@ -10,7 +10,7 @@
 
 use crate::registry::{self, Entry};
 use anyhow::Result;
-use core_domain::{Key, KvError, KvStore, KvTransaction, NodeId, ReadAt, Value, record};
+use core_domain::{Key, KvError, KvReads, KvStore, KvTransaction, NodeId, ReadAt, Value, record};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -60,7 +60,7 @@ pub async fn read(kv: &dyn KvStore) -> Result<Departures> {
     registry::in_transaction(kv, |txn| Box::pin(async move { read_in(&*txn).await })).await
 }
 
-async fn read_in(txn: &dyn KvTransaction) -> Result<Departures, KvError> {
+async fn read_in(txn: &dyn KvReads) -> Result<Departures, KvError> {
     let stored = txn.get(&key(), ReadAt::Snapshot).await?;
     stored.map_or_else(|| Ok(Departures::default()), |value| Departures::decode(&key(), &value))
 }

@@ -7,7 +7,7 @@
 use crate::census::{Census, uncovered};
 use crate::gc::collector::GarbageCollector;
 use core_domain::dropped::{dropped_rows, dropped_span};
-use core_domain::{Key, KvError, KvResult, ScanOptions, Span, TxnOptions};
+use core_domain::{Key, KvError, KvResult, ScanOptions, Span, StatementMode, TxnOptions};
 use replication::RangeDescriptor;
 use std::sync::Arc;
 use transactions::{RangeError, RangeRequest, RangeResponse};
@@ -20,7 +20,7 @@ impl GarbageCollector {
     pub async fn dropped_spans(&self) -> KvResult<Vec<Span>> {
         let txn =
             self.coordinator.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
-        txn.begin_statement().await?;
+        txn.begin_statement(StatementMode::Strong).await?;
         let (mut spans, mut rest) = (Vec::new(), Some(dropped_rows()));
         while let Some(span) = rest {
             let page = txn.scan(&span, ScanOptions::default()).await?;

@@ -21,8 +21,8 @@ use crate::gc::collector::{GarbageCollector, GcTuning};
 use crate::gc::holds::oldest_hold;
 use core_domain::dropped::{dropped_rows, dropped_span};
 use core_domain::{
-    Key, KvError, KvResult, LockMode, LockedValue, ScanOptions, Span, Timestamp, TxnOptions, Value,
-    WaitPolicy,
+    Key, KvError, KvResult, LockMode, LockedValue, ScanOptions, Span, StatementMode, Timestamp,
+    TxnOptions, Value, WaitPolicy,
 };
 use parking_lot::Mutex;
 use replication::{Leadership, OwnerChange, SYSTEM_RANGE};
@@ -64,7 +64,7 @@ impl GarbageCollector {
         let mut rest = Some(dropped_rows());
         while let Some(span) = rest {
             let txn = self.coordinator.begin(TxnOptions::default()).await?;
-            txn.begin_statement().await?;
+            txn.begin_statement(StatementMode::Strong).await?;
             let options = ScanOptions { rows_max: ERASED_AT_ONCE, ..ScanOptions::default() };
             let page = txn.scan(&span, options).await?;
             if page.rows.is_empty() {

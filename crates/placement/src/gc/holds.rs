@@ -3,8 +3,8 @@
 use crate::gc::collector::GarbageCollector;
 use core_domain::history::{decode_hold, holds};
 use core_domain::{
-    IsolationLevel, Key, KvResult, KvTransaction, LockMode, ScanOptions, Timestamp, TxnOptions,
-    WaitPolicy,
+    IsolationLevel, Key, KvReads, KvResult, KvTransaction, LockMode, ScanOptions, StatementMode,
+    Timestamp, TxnOptions, WaitPolicy,
 };
 
 /// The oldest hold at the snapshot of `txn`, or `Timestamp::MAX`.
@@ -12,7 +12,7 @@ pub(crate) async fn oldest_hold(txn: &dyn KvTransaction) -> KvResult<Timestamp> 
     Ok(read(txn).await?.into_iter().map(|(_, at)| at).min().unwrap_or(Timestamp::MAX))
 }
 
-async fn read(txn: &dyn KvTransaction) -> KvResult<Vec<(Key, Timestamp)>> {
+async fn read(txn: &dyn KvReads) -> KvResult<Vec<(Key, Timestamp)>> {
     let (mut all, mut rest) = (Vec::new(), Some(holds()));
     while let Some(span) = rest {
         let page = txn.scan(&span, ScanOptions::default()).await?;
@@ -32,7 +32,7 @@ impl GarbageCollector {
         let options =
             TxnOptions { isolation: IsolationLevel::RepeatableRead, ..TxnOptions::default() };
         let txn = self.coordinator.begin(options).await?;
-        txn.begin_statement().await?;
+        txn.begin_statement(StatementMode::Strong).await?;
         let (expired, kept): (Vec<_>, Vec<_>) =
             read(&*txn).await?.into_iter().partition(|(_, at)| *at < limit);
         let expired: Vec<Key> = expired.into_iter().map(|(key, _)| key).collect();

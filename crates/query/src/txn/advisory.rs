@@ -22,7 +22,7 @@ impl Transaction {
         self.state.lock().confirmed.is_some()
     }
 
-    /// See [`core_domain::KvTransaction::prove_advisory_locks`].
+    /// See [`core_domain::KvLocks::prove_advisory_locks`].
     pub(crate) async fn renew_if_outdated(&self) -> KvResult<()> {
         let epoch = self.context.oracle.catalog_changed();
         let is_outdated = {

@@ -73,9 +73,9 @@ impl Transaction {
             };
             self.release_except(&[]).await;
             let timestamp =
-                validated.inspect_err(|_| self.remember_rollback())?.max(self.newest_met());
+                validated.inspect_err(|_| self.remember_rollback())?.max(self.summary().newest_met);
             self.remember_end(TxnStatus::Committed(timestamp));
-            return Ok(CommitReceipt { timestamp });
+            return Ok(CommitReceipt::at(timestamp));
         };
         assert!(self.id.get().is_some(), "rule 4: {} writes without a start timestamp", self.id());
         let mut commit = Commit {
@@ -110,14 +110,14 @@ impl Transaction {
                     let outcome = commit.one_phase(part, started).await;
                     if let Ok(timestamp) = outcome {
                         self.release_except(std::slice::from_ref(part)).await;
-                        return Ok(CommitReceipt { timestamp });
+                        return Ok(CommitReceipt::at(timestamp));
                     }
                     outcome
                 }
                 Ok(parts) => match Box::pin(commit.one_log(parts)).await {
                     Some(Ok(timestamp)) => {
                         self.release_except(parts).await;
-                        return Ok(CommitReceipt { timestamp });
+                        return Ok(CommitReceipt::at(timestamp));
                     }
                     Some(failed) => failed,
                     None => self.two_phases(&commit, parts.to_vec(), started).await,
@@ -127,11 +127,11 @@ impl Transaction {
                 Ok(timestamp) if commit.asynchronous.load(Ordering::Relaxed) => {
                     // The locks are freed when the intents are gone.
                     self.end();
-                    return Ok(CommitReceipt { timestamp });
+                    return Ok(CommitReceipt::at(timestamp));
                 }
                 Ok(timestamp) => {
                     self.release_except(&[]).await;
-                    return Ok(CommitReceipt { timestamp });
+                    return Ok(CommitReceipt::at(timestamp));
                 }
                 Err(Failure::Moved | Failure::Pushed { .. }) => {}
                 Err(Failure::No(error)) => {
@@ -252,7 +252,7 @@ impl Transaction {
         let snapshot = state.snapshot.unwrap_or_default();
         let newest_locked = state.locked.values().map(|held| held.seen).max().unwrap_or_default();
         let only_snapshot = reads.latest() <= snapshot && newest_locked <= snapshot;
-        match state.buffer.is_empty() && !self.has_sent_ahead() && only_snapshot {
+        match state.buffer.is_empty() && !self.has_spilled() && only_snapshot {
             true => Vec::new(),
             false => reads.into_spans(),
         }

@@ -4,14 +4,14 @@ use crate::txn::held_locks::HeldLock;
 use crate::txn::transaction::Transaction;
 use async_trait::async_trait;
 use core_domain::{
-    CommitReceipt, Guarantee, Key, KvResult, KvTransaction, LeftHint, LockMode, LockedValue,
-    PointRead, Pushdown, ReadAt, ReadSpan, ReadWish, ReplicationMode, SavepointId, ScanOptions,
-    ScanPage, Span, SpansPage, StatementState, Timestamp, TxnId, TxnOptions, Value, WaitLimit,
-    WaitPolicy,
+    CommitReceipt, Key, KvCommitConditions, KvLocks, KvNoWait, KvReads, KvResult, KvSavepoints,
+    KvStatements, KvTransaction, KvWrites, LockMode, LockedValue, PointRead, Pushdown, ReadAt,
+    ReadSpan, ReplicationMode, SavepointId, SavepointKind, ScanOptions, Span, SpansPage,
+    StatementMode, StatementState, Timestamp, TxnId, TxnOptions, TxnSettings, TxnSummary, Unlock,
+    Value, WaitPolicy,
 };
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 use transactions::RangeRequest;
 
 #[async_trait]
@@ -20,43 +20,58 @@ impl KvTransaction for Transaction {
         Transaction::id(self)
     }
 
-    fn options(&self) -> TxnOptions {
-        self.options
-    }
-
     async fn assign_id(&self) -> KvResult<TxnId> {
         self.ensure_id().await?;
         self.context.registry.register(self.id(), self.me.clone());
         Ok(self.id())
     }
 
-    fn write_provisionally(&self, copies: usize) -> ReplicationMode {
-        let alone = self.context.closed.is_alone();
-        if alone || self.context.hand_off.get().is_none() || self.has_writes() {
-            return ReplicationMode::Quorum;
+    fn options(&self) -> TxnOptions {
+        self.options
+    }
+
+    fn configure(&self, settings: TxnSettings) {
+        let TxnSettings { memory_bytes_max, read_by_quorum, fence_wait_limit } = settings;
+        if let Some(bytes_max) = memory_bytes_max {
+            self.memory_bytes_max.store(bytes_max, Ordering::Relaxed);
         }
-        self.provisional.get_or_init(|| copies);
-        ReplicationMode::Provisional
+        if let Some(by_quorum) = read_by_quorum {
+            self.by_quorum.store(by_quorum, Ordering::Relaxed);
+        }
+        if let Some(limit) = fence_wait_limit {
+            self.fence_wait_limit.get_or_init(|| limit);
+        }
     }
 
-    fn sees_hints(&self) -> bool {
-        self.state.lock().hints.is_some()
+    fn summary(&self) -> TxnSummary {
+        let (has_spilled, state) = (self.has_spilled(), self.state.lock());
+        TxnSummary {
+            has_writes: has_spilled || !state.buffer.is_empty(),
+            buffered_bytes: state.buffer.bytes(),
+            has_spilled,
+            remote_calls: state.remote_calls,
+            newest_met: state.newest_met,
+            sees_hints: state.hints.is_some(),
+        }
     }
 
-    fn left_hint(&self) -> Option<LeftHint> {
-        self.left_hint.get().copied()
+    async fn commit(&self) -> KvResult<CommitReceipt> {
+        self.commit_by_kind().await
     }
 
-    async fn begin_reading(&self, wish: &ReadWish, spans: &[Span]) -> KvResult<Timestamp> {
-        self.start_reading(wish, spans).await
+    async fn rollback(&self) {
+        self.roll_back().await
     }
+}
 
-    async fn begin_statement(&self) -> KvResult<Timestamp> {
-        self.start_strong().await
-    }
-
-    async fn begin_writing(&self) -> KvResult<Timestamp> {
-        self.start_writing().await
+#[async_trait]
+impl KvStatements for Transaction {
+    async fn begin_statement(&self, mode: StatementMode<'_>) -> KvResult<Timestamp> {
+        match mode {
+            StatementMode::Strong => self.start_strong().await,
+            StatementMode::Write => self.start_writing().await,
+            StatementMode::Read(options, spans) => self.start_reading(options, spans).await,
+        }
     }
 
     fn pin_statement(&self) {
@@ -70,66 +85,16 @@ impl KvTransaction for Transaction {
     fn resume_statement(&self, state: StatementState) {
         self.state.lock().resume_statement(state);
     }
+}
 
-    fn try_get(&self, key: &Key) -> Option<PointRead> {
-        self.get_at_once(key)
-    }
-
-    fn try_begin_writing(&self) -> Option<Timestamp> {
-        self.begin_writing_at_once()
-    }
-
-    fn try_lock(&self, key: &Key, mode: LockMode) -> Option<Value> {
-        self.lock_row_at_once(key, mode)
-    }
-
-    fn try_claim(&self, key: &Key) -> Option<Timestamp> {
-        self.claim_at_once(key)
-    }
-
+#[async_trait]
+impl KvReads for Transaction {
     async fn get(&self, key: &Key, at: ReadAt) -> KvResult<Option<Value>> {
         self.read_key(key, at).await
     }
 
     async fn multi_get(&self, keys: &[Key], at: ReadAt) -> KvResult<Vec<Option<Value>>> {
         self.read_keys(keys, at).await
-    }
-
-    async fn peek(&self, keys: &[Key]) -> KvResult<Vec<Option<Value>>> {
-        self.peek_keys(keys).await
-    }
-
-    fn mark(&self) -> u64 {
-        self.state.lock().buffer.mark()
-    }
-
-    fn has_written(&self, key: &Key, since: u64) -> bool {
-        self.state.lock().buffer.has_written(key, since)
-    }
-
-    fn watch_writes(&self, key: &Key) {
-        self.state.lock().buffer.watch(key.clone());
-    }
-
-    fn has_sent_ahead(&self) -> bool {
-        self.bulk.get().is_some()
-    }
-
-    fn has_read(&self, key: &Key) -> bool {
-        self.state.lock().reads.as_ref().is_some_and(|reads| reads.covers(key))
-    }
-
-    fn holds_for_update(&self, key: &Key) -> bool {
-        self.state.lock().locked.get(key).is_some_and(HeldLock::is_for_update)
-    }
-
-    fn may_have_written(&self, span: &Span) -> bool {
-        self.state.lock().buffer.may_have(span)
-    }
-
-    async fn changed_by(&self, key: &Key) -> Option<TxnId> {
-        let snapshot = self.state.lock().snapshot?;
-        self.writer_since(key, snapshot).await
     }
 
     async fn scan_spans(
@@ -141,14 +106,18 @@ impl KvTransaction for Transaction {
         self.read_spans(spans, options, pushdown).await
     }
 
-    fn remote_calls(&self) -> u64 {
-        self.state.lock().remote_calls
+    fn has_read(&self, key: &Key) -> bool {
+        self.state.lock().reads.as_ref().is_some_and(|reads| reads.covers(key))
     }
 
-    async fn peek_page(&self, span: &Span, options: ScanOptions) -> KvResult<ScanPage> {
-        self.peek_span(span, options).await
+    async fn changed_by(&self, key: &Key) -> Option<TxnId> {
+        let snapshot = self.state.lock().snapshot?;
+        self.writer_since(key, snapshot).await
     }
+}
 
+#[async_trait]
+impl KvLocks for Transaction {
     async fn lock(
         &self,
         keys: &[Key],
@@ -171,30 +140,37 @@ impl KvTransaction for Transaction {
         self.lock_all(keys, mode, wait, None).await
     }
 
-    async fn unlock(&self, keys: &[Key]) -> KvResult<()> {
-        self.unlock_unwritten(keys).await
+    async fn unlock(&self, keys: &[Key], what: Unlock) -> KvResult<()> {
+        match what {
+            Unlock::All => self.unlock_unwritten(keys).await,
+            Unlock::LastRequest => {
+                self.running()?;
+                if self.is_provisional() {
+                    return Ok(());
+                }
+                let (freed, weakened) = self.state.lock().undo_call(keys);
+                self.release_keys(freed).await?;
+                self.weaken_keys(weakened).await
+            }
+            Unlock::WriteAccess => {
+                self.running()?;
+                let weakened = self.state.lock().only_hold(keys);
+                self.weaken_keys(weakened).await
+            }
+        }
+    }
+
+    fn holds_for_update(&self, key: &Key) -> bool {
+        self.state.lock().locked.get(key).is_some_and(HeldLock::is_for_update)
     }
 
     async fn prove_advisory_locks(&self) -> KvResult<()> {
         self.renew_if_outdated().await
     }
+}
 
-    async fn give_up(&self, keys: &[Key]) -> KvResult<()> {
-        self.running()?;
-        if self.is_provisional() {
-            return Ok(());
-        }
-        let (freed, weakened) = self.state.lock().undo_call(keys);
-        self.release_keys(freed).await?;
-        self.weaken_keys(weakened).await
-    }
-
-    async fn only_hold(&self, keys: &[Key]) -> KvResult<()> {
-        self.running()?;
-        let weakened = self.state.lock().only_hold(keys);
-        self.weaken_keys(weakened).await
-    }
-
+#[async_trait]
+impl KvWrites for Transaction {
     fn put(&self, key: Key, value: Value) -> KvResult<()> {
         self.write(key, Some(value))
     }
@@ -203,14 +179,40 @@ impl KvTransaction for Transaction {
         self.write(key, None)
     }
 
-    fn savepoint(&self) -> SavepointId {
-        let mut state = self.state.lock();
-        let savepoint = state.buffer.savepoint();
-        *state.may_return_to.insert(savepoint)
+    async fn insert(&self, rows: Vec<(Key, Value)>, wait: WaitPolicy) -> KvResult<Option<Key>> {
+        self.insert_new(rows, wait).await
     }
 
-    fn savepoint_of_locks(&self) -> SavepointId {
-        self.state.lock().buffer.savepoint()
+    async fn spill(&self) -> KvResult<()> {
+        self.spill_if_large().await
+    }
+
+    fn may_have_written(&self, span: &Span) -> bool {
+        self.state.lock().buffer.may_have(span)
+    }
+
+    fn write_provisionally(&self, copies: usize) -> ReplicationMode {
+        let alone = self.context.closed.is_alone();
+        if alone || self.context.hand_off.get().is_none() || self.has_writes() {
+            return ReplicationMode::Quorum;
+        }
+        self.provisional.get_or_init(|| copies);
+        ReplicationMode::Provisional
+    }
+}
+
+#[async_trait]
+impl KvSavepoints for Transaction {
+    fn savepoint(&self, kind: SavepointKind) -> SavepointId {
+        let mut state = self.state.lock();
+        match kind {
+            SavepointKind::Position => SavepointId(state.buffer.mark()),
+            SavepointKind::Locks => state.buffer.savepoint(),
+            SavepointKind::Writes => {
+                let savepoint = state.buffer.savepoint();
+                *state.may_return_to.insert(savepoint)
+            }
+        }
     }
 
     fn rollback_to(&self, savepoint: SavepointId) -> KvResult<()> {
@@ -219,6 +221,25 @@ impl KvTransaction for Transaction {
 
     async fn release_since(&self, savepoint: SavepointId) -> KvResult<()> {
         self.undo_locks_since(savepoint).await
+    }
+
+    fn has_written(&self, key: &Key, since: u64) -> bool {
+        self.state.lock().buffer.has_written(key, since)
+    }
+
+    fn watch_writes(&self, key: &Key) {
+        self.state.lock().buffer.watch(key.clone());
+    }
+}
+
+#[async_trait]
+impl KvCommitConditions for Transaction {
+    fn check_at_commit(&self, check: Arc<dyn core_domain::CommitCheck>) {
+        self.state.lock().checks.add(check);
+    }
+
+    fn require_unchanged(&self, rows: ReadSpan) {
+        self.state.lock().unchanged.push(rows);
     }
 
     async fn fence(&self, span: &Span, decided_by: &Key) -> KvResult<()> {
@@ -235,18 +256,6 @@ impl KvTransaction for Transaction {
             .await
     }
 
-    fn limit_fence_waits(&self, limit: Arc<dyn WaitLimit>) {
-        self.fence_wait_limit.get_or_init(|| limit);
-    }
-
-    fn require_unchanged(&self, rows: ReadSpan) {
-        self.state.lock().unchanged.push(rows);
-    }
-
-    fn check_at_commit(&self, check: Arc<dyn core_domain::CommitCheck>) {
-        self.state.lock().checks.add(check);
-    }
-
     async fn is_alone(&self) -> KvResult<bool> {
         self.is_only_node().await
     }
@@ -254,48 +263,22 @@ impl KvTransaction for Transaction {
     async fn reach_leaders(&self) -> KvResult<()> {
         self.ask_leaders().await
     }
+}
 
-    fn buffered_bytes(&self) -> u64 {
-        self.state.lock().buffer.bytes()
+impl KvNoWait for Transaction {
+    fn try_get(&self, key: &Key) -> Option<PointRead> {
+        self.get_at_once(key)
     }
 
-    fn has_writes(&self) -> bool {
-        self.bulk.get().is_some() || !self.state.lock().buffer.is_empty()
+    fn try_begin_writing(&self) -> Option<Timestamp> {
+        self.begin_writing_at_once()
     }
 
-    async fn insert(&self, rows: Vec<(Key, Value)>, wait: WaitPolicy) -> KvResult<Option<Key>> {
-        self.insert_new(rows, wait).await
+    fn try_lock(&self, key: &Key, mode: LockMode) -> Option<Value> {
+        self.lock_row_at_once(key, mode)
     }
 
-    async fn relieve(&self) -> KvResult<()> {
-        self.spill_if_large().await
-    }
-
-    fn limit_memory(&self, bytes_max: u64) {
-        self.memory_bytes_max.store(bytes_max, Ordering::Relaxed);
-    }
-
-    fn read_by_quorum(&self, by_quorum: bool) {
-        self.by_quorum.store(by_quorum, Ordering::Relaxed);
-    }
-
-    fn guarantee(&self) -> Guarantee {
-        self.state.lock().guarantee.clone()
-    }
-
-    fn note_wait(&self, waited: Duration) {
-        self.state.lock().guarantee.waited += waited;
-    }
-
-    fn newest_met(&self) -> Timestamp {
-        self.state.lock().newest_met
-    }
-
-    async fn commit(&self) -> KvResult<CommitReceipt> {
-        self.commit_by_kind().await
-    }
-
-    async fn rollback(&self) {
-        self.roll_back().await
+    fn try_claim(&self, key: &Key) -> Option<Timestamp> {
+        self.claim_at_once(key)
     }
 }

@@ -67,7 +67,7 @@ impl Transaction {
     }
 
     /// Keeps the transaction within its memory.
-    pub(crate) async fn relieve_memory(&self) -> KvResult<()> {
+    pub(crate) async fn spill_to_leaders(&self) -> KvResult<()> {
         let bytes_max = self.memory_bytes_max();
         if self.is_sending() {
             let bytes = self.state.lock().buffer.bytes();
@@ -261,7 +261,7 @@ impl Transaction {
         match outcome {
             Ok(timestamp) => {
                 self.release_except(&[]).await;
-                Ok(CommitReceipt { timestamp })
+                Ok(CommitReceipt::at(timestamp))
             }
             Err(Failure::Unknown) => {
                 self.end();

@@ -5,8 +5,8 @@ use crate::txn::transaction::Transaction;
 use crate::txn::writes::check_size;
 use core_domain::token::Dot;
 use core_domain::{
-    CommitReceipt, HandOff, HintChange, Key, KvError, KvResult, KvTransaction, LockedValue, ReadAt,
-    Seen, Timestamp, Value,
+    CommitReceipt, HandOff, HintChange, Key, KvError, KvReads, KvResult, LockedValue, ReadAt, Seen,
+    Timestamp, Value,
 };
 
 /// Of each life of a node the latest.
@@ -72,9 +72,8 @@ impl Transaction {
             if !log.may_acknowledge(left.dot).await {
                 return Err(KvError::OutcomeUnknown { txn: self.id() });
             }
-            // Once, since the transaction has ended.
-            let _ = self.left_hint.set(left);
+            return Ok(CommitReceipt { timestamp: snapshot, hint: Some(left) });
         }
-        Ok(CommitReceipt { timestamp: snapshot })
+        Ok(CommitReceipt::at(snapshot))
     }
 }

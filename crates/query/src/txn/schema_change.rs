@@ -17,8 +17,8 @@ use crate::intents::resolver::IntentResolver;
 use crate::txn::transaction::Transaction;
 use crate::waits::FenceWait;
 use core_domain::{
-    CommitReceipt, Key, KvError, KvResult, KvTransaction, LockMode, LockedValue, Span, TxnId,
-    WaitPolicy, next_node_key,
+    CommitReceipt, Key, KvError, KvLocks, KvResult, LockMode, LockedValue, Span, TxnId, WaitPolicy,
+    next_node_key,
 };
 use std::time::{Duration, Instant};
 use transactions::{ForeignIntent, Outcome, RangeRequest};

@@ -17,7 +17,7 @@ use std::time::Instant;
 
 pub(crate) struct TxnState {
     pub snapshot: Option<Timestamp>,
-    /// See [`KvTransaction::pin_statement`].
+    /// See [`core_domain::KvStatements::pin_statement`].
     pub pinned: Option<SavepointId>,
     pub buffer: WriteBuffer,
     pub locked: HashMap<Key, HeldLock>,

@@ -49,7 +49,8 @@ impl Transaction {
             }
             Some(kept) => Some((kept, self.context.oracle.staleness(kept))),
             None => {
-                let mut wish = ReadWish { after: wish.after.max(self.newest_met()), ..*wish };
+                let mut wish =
+                    ReadWish { after: wish.after.max(self.summary().newest_met), ..*wish };
                 // An eventual read ignores the token. A provisional writer catches up with it if it can, but a floor above the
                 // ceiling would fail the statement.
                 let own = wish.after.min(wish.ceiling.unwrap_or(Timestamp::MAX));
@@ -114,7 +115,7 @@ impl Transaction {
         }
         let started = Instant::now();
         let snapshot = self.start_at(self.draw_snapshot().await?, false, by_quorum);
-        self.note_wait(started.elapsed());
+        self.state.lock().guarantee.waited += started.elapsed();
         Ok(snapshot)
     }
 
@@ -129,7 +130,7 @@ impl Transaction {
         let [id, snapshot] = self.context.oracle.draw_two_by(by_quorum).await?;
         self.id.get_or_init(|| TxnId(id.0));
         self.start_at(snapshot, false, by_quorum);
-        self.note_wait(started.elapsed());
+        self.state.lock().guarantee.waited += started.elapsed();
         Ok(snapshot)
     }
 
@@ -138,9 +139,13 @@ impl Transaction {
         let has_newer = self.options.as_of.is_none() && !self.is_provisional();
         match at {
             ReadAt::Latest if has_newer => self.draw_snapshot().await,
-            ReadAt::At(at) if has_newer => Ok(at),
+            ReadAt::At(at) | ReadAt::Sample(at) if has_newer => Ok(at),
             ReadAt::Earlier { snapshot, .. } => Ok(snapshot),
-            ReadAt::Snapshot | ReadAt::Latest | ReadAt::At(_) => {
+            ReadAt::Snapshot
+            | ReadAt::Untracked
+            | ReadAt::Latest
+            | ReadAt::At(_)
+            | ReadAt::Sample(_) => {
                 let snapshot = self.state.lock().snapshot;
                 match snapshot {
                     Some(snapshot) => Ok(snapshot),

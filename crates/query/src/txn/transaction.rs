@@ -14,7 +14,7 @@ use crate::commit::release::{Leftover, release};
 use crate::txn::TxnContext;
 use crate::txn::schema_change::settle_fences;
 use crate::txn::state::TxnState;
-use core_domain::{KvError, KvResult, LeftHint, NodeId, TxnId, TxnOptions, TxnStatus, WaitLimit};
+use core_domain::{KvError, KvResult, NodeId, TxnId, TxnOptions, TxnStatus, WaitLimit};
 use parking_lot::Mutex;
 use placement::Epoch;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -46,7 +46,6 @@ pub(crate) struct Transaction {
     pub(super) by_quorum: AtomicBool,
     /// Set if writes are provisional: the number of other nodes that must have a copy.
     pub(super) provisional: OnceLock<usize>,
-    pub(super) left_hint: OnceLock<LeftHint>,
     pub(super) fence_wait_limit: OnceLock<Arc<dyn WaitLimit>>,
     /// Keeps the renewal of advisory locks from overlapping their release.
     pub(super) turn: tokio::sync::Mutex<()>,
@@ -86,7 +85,6 @@ impl Transaction {
             memory_bytes_max: AtomicU64::new(MEMORY_BYTES_MAX),
             by_quorum: AtomicBool::new(false),
             provisional: OnceLock::new(),
-            left_hint: OnceLock::new(),
             fence_wait_limit: OnceLock::new(),
             turn: tokio::sync::Mutex::default(),
             state: Mutex::new(TxnState::new(options, held)),

@@ -1,12 +1,11 @@
 //! What a statement sees: the transaction's own writes, over provisional writes, over the committed rows of its snapshot.
 //!
-//! A SERIALIZABLE transaction records what it reads, for its commit to validate (rule 5). A peek is not recorded.
+//! A SERIALIZABLE transaction records what it reads, for its commit to validate (rule 5).
 
 use crate::txn::state::tracks_reads;
 use crate::txn::transaction::Transaction;
 use core_domain::{
-    Key, KvResult, Pushdown, ReadAt, ScanOptions, ScanPage, Span, SpansPage, Timestamp, Value,
-    WriteBuffer,
+    Key, KvResult, Pushdown, ReadAt, ScanOptions, Span, SpansPage, Timestamp, Value, WriteBuffer,
 };
 use std::sync::Arc;
 
@@ -18,15 +17,17 @@ impl Transaction {
             return Ok(own.clone());
         }
         self.check_earlier(at, || [Span::point(key.clone())])?;
-        let at = self.timestamp(at).await?;
-        if let Some(hinted) = self.hints().and_then(|hints| hints.get(key).cloned()) {
+        let timestamp = self.timestamp(at).await?;
+        if let Some(hinted) = self.hints(at).and_then(|hints| hints.get(key).cloned()) {
             return Ok(hinted);
         }
-        let value = match self.read_at_once(key, at) {
+        let value = match self.read_at_once(key, timestamp) {
             Some(value) => value,
-            None => Box::pin(self.read(std::slice::from_ref(key), at)).await?.pop().flatten(),
+            None => {
+                Box::pin(self.read(std::slice::from_ref(key), timestamp)).await?.pop().flatten()
+            }
         };
-        self.note_reads(at, || [Span::point(key.clone())]);
+        self.note_reads(at, timestamp, || [Span::point(key.clone())]);
         Ok(value)
     }
 
@@ -47,16 +48,16 @@ impl Transaction {
             true => Vec::new(),
             false => {
                 self.check_earlier(at, || foreign.iter().cloned().map(Span::point))?;
-                let at = self.timestamp(at).await?;
-                let mut values = self.read(&foreign, at).await?;
-                if let Some(hints) = self.hints() {
+                let timestamp = self.timestamp(at).await?;
+                let mut values = self.read(&foreign, timestamp).await?;
+                if let Some(hints) = self.hints(at) {
                     for (key, value) in foreign.iter().zip(&mut values) {
                         if let Some(hinted) = hints.get(key) {
                             value.clone_from(hinted);
                         }
                     }
                 }
-                self.note_reads(at, || foreign.into_iter().map(Span::point));
+                self.note_reads(at, timestamp, || foreign.into_iter().map(Span::point));
                 values
             }
         }
@@ -77,43 +78,25 @@ impl Transaction {
         let options = ScanOptions { read_at: self.in_statement(options.read_at), ..options };
         let at = self.timestamp(options.read_at).await?;
         let mut page = self.read_page(spans, &options, pushdown, at).await?;
-        if let Some(hints) = self.hints() {
+        if let Some(hints) = self.hints(options.read_at) {
             page = hints.merge_spans(spans, &options, page, u64::MAX);
         }
         let mark = options.read_at.own_until();
         let page = self.state.lock().buffer.merge_spans(spans, &options, page, mark);
         let covered = || page.covered(spans, options.reverse);
         self.check_earlier(options.read_at, covered)?;
-        self.note_reads(at, covered);
+        self.note_reads(options.read_at, at, covered);
         Ok(page)
     }
 
-    pub(super) async fn peek_keys(&self, keys: &[Key]) -> KvResult<Vec<Option<Value>>> {
-        self.running()?;
-        let at = self.timestamp(ReadAt::Snapshot).await?;
-        let committed = self.read(keys, at).await?;
-        let state = self.state.lock();
-        let there = |(key, committed): (&Key, Option<Value>)| {
-            let hinted = || state.hints.as_ref().and_then(|hints| hints.get(key));
-            let laid_over = state.buffer.get(key).or_else(hinted);
-            laid_over.cloned().unwrap_or(committed)
-        };
-        Ok(keys.iter().zip(committed).map(there).collect())
-    }
-
-    pub(super) async fn peek_span(&self, span: &Span, options: ScanOptions) -> KvResult<ScanPage> {
-        self.running()?;
-        if span.is_empty() {
-            return Ok(ScanPage::default());
-        }
-        let at = self.timestamp(options.read_at).await?;
-        let page = self.read_page(std::slice::from_ref(span), &options, None, at).await?;
-        Ok(self.state.lock().buffer.merge(span, &options, page.into_page(span)))
-    }
-
     /// Notes for the commit what was read; `spans` is not asked where nothing has to be noted.
-    fn note_reads<I: IntoIterator<Item = Span>>(&self, at: Timestamp, spans: impl FnOnce() -> I) {
-        if !tracks_reads(self.options) {
+    fn note_reads<I: IntoIterator<Item = Span>>(
+        &self,
+        read_at: ReadAt,
+        at: Timestamp,
+        spans: impl FnOnce() -> I,
+    ) {
+        if !tracks_reads(self.options) || !read_at.is_tracked() {
             return;
         }
         if let Some(reads) = &mut self.state.lock().reads {
@@ -121,7 +104,7 @@ impl Transaction {
         }
     }
 
-    fn hints(&self) -> Option<Arc<WriteBuffer>> {
-        self.state.lock().hints.clone()
+    fn hints(&self, at: ReadAt) -> Option<Arc<WriteBuffer>> {
+        if matches!(at, ReadAt::Sample(_)) { None } else { self.state.lock().hints.clone() }
     }
 }

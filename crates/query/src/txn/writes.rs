@@ -5,13 +5,21 @@ use crate::handoff::log::HINT_BYTES_MAX;
 use crate::txn::large::check_savepoint;
 use crate::txn::transaction::Transaction;
 use core_domain::kv::insert_by_locks;
-use core_domain::{Key, KvError, KvResult, KvTransaction, SavepointId, Value, WaitPolicy};
+use core_domain::{Key, KvError, KvResult, SavepointId, Value, WaitPolicy};
 
 const SYSTEM_SLACK_BYTES: u64 = 4096;
-/// No transaction has to be relieved of so little.
+/// A transaction with no more than this never spills.
 const LIGHT_BYTES: u64 = 64 << 10;
 
 impl Transaction {
+    pub(super) fn has_writes(&self) -> bool {
+        self.has_spilled() || !self.state.lock().buffer.is_empty()
+    }
+
+    pub(super) fn has_spilled(&self) -> bool {
+        self.bulk.get().is_some()
+    }
+
     /// Buffers a write. `None` deletes the key.
     pub(super) fn write(&self, key: Key, value: Option<Value>) -> KvResult<()> {
         self.refuse_past("write")?;
@@ -23,7 +31,7 @@ impl Transaction {
         if state.ended {
             return Err(KvError::Aborted { txn: self.id() });
         }
-        // It is relieved between two chunks of rows.
+        // It spills only between two chunks of rows.
         let bytes_max = self.memory_bytes_max().saturating_mul(2);
         if state.buffer.bytes() + size > bytes_max {
             return Err(KvError::OverBudget { bytes: state.buffer.bytes() + size, bytes_max });
@@ -53,7 +61,8 @@ impl Transaction {
     pub(super) async fn spill_if_large(&self) -> KvResult<()> {
         self.running()?;
         if self.is_provisional() {
-            return check_size("a provisional transaction", self.buffered_bytes(), HINT_BYTES_MAX);
+            let bytes = self.state.lock().buffer.bytes();
+            return check_size("a provisional transaction", bytes, HINT_BYTES_MAX);
         }
         if self.bulk.get().is_none() && self.memory() <= self.memory_bytes_max().min(LIGHT_BYTES) {
             return Ok(());
@@ -61,7 +70,7 @@ impl Transaction {
         if self.has_writes() {
             self.ensure_id().await?;
         }
-        Box::pin(self.relieve_memory()).await
+        Box::pin(self.spill_to_leaders()).await
     }
 
     pub(super) fn undo_writes_since(&self, savepoint: SavepointId) -> KvResult<()> {

@@ -2,7 +2,7 @@
 //! at each step.
 
 use crate::support::*;
-use core_domain::{Key, KvStore, Timestamp, TxnId, TxnStatus};
+use core_domain::{Key, KvStore, RangeAdmin, Timestamp, TimestampOracle, TxnId, TxnStatus};
 use replication::SYSTEM_RANGE;
 use std::time::Duration;
 use transactions::{AsyncPrewrite, RangeRequest, RangeResponse, Write};

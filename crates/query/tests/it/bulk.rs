@@ -3,8 +3,9 @@
 use crate::support::*;
 use core_domain::planted::{PlantedBug, plant};
 use core_domain::{
-    IsolationLevel, Key, KvError, KvResult, KvStore, KvTransaction, LockMode, LockedValue, ReadAt,
-    ScanOptions, Span, TxnOptions, TxnStatus, Value, WaitPolicy,
+    IsolationLevel, Key, KvError, KvResult, KvStore, KvTransaction, LockMode, LockedValue,
+    RangeAdmin, ReadAt, SavepointKind, ScanOptions, Span, StatementMode, TxnOptions, TxnSettings,
+    TxnStatus, Value, WaitPolicy,
 };
 use query::TxnCoordinator;
 use replication::SYSTEM_RANGE;
@@ -102,7 +103,7 @@ async fn a_snapshot_never_changes_while_large_transactions_commit() {
                             ..TxnOptions::default()
                         };
                         let reader = kv.begin(options).await.unwrap();
-                        reader.begin_statement().await.unwrap();
+                        reader.begin_statement(StatementMode::Strong).await.unwrap();
                         let first = count(&reader, false).await;
                         assert_eq!(first % 12_000, 0, "half a transaction was seen");
                         assert_eq!(count(&reader, true).await, first);
@@ -222,12 +223,16 @@ async fn memory_is_bounded_and_savepoints_are_kept_or_refused() {
     let (cluster, kv) = cluster().await;
     put(&kv, &[("other", "1")]).await.unwrap();
     let writer = begin(&kv).await;
-    writer.limit_memory(1 << 20);
-    let savepoint = writer.savepoint();
+    writer.configure(TxnSettings { memory_bytes_max: Some(1 << 20), ..TxnSettings::default() });
+    let savepoint = writer.savepoint(SavepointKind::Writes);
     for n in 0..40_000 {
         if n % 1000 == 0 {
-            writer.relieve().await.unwrap();
-            assert!(writer.buffered_bytes() < 5 << 20, "{}", writer.buffered_bytes());
+            writer.spill().await.unwrap();
+            assert!(
+                writer.summary().buffered_bytes < 5 << 20,
+                "{}",
+                writer.summary().buffered_bytes
+            );
         }
         let (k, v) = row(n);
         writer.lock(std::slice::from_ref(&k), LockMode::NoKeyExclusive, WAIT).await.unwrap();
@@ -235,7 +240,7 @@ async fn memory_is_bounded_and_savepoints_are_kept_or_refused() {
     }
     let refused = writer.rollback_to(savepoint).unwrap_err();
     assert_eq!(refused.sqlstate(), "53200");
-    let late = writer.savepoint();
+    let late = writer.savepoint(SavepointKind::Writes);
     writer.put(key("rowx"), value("undone")).unwrap();
     writer.rollback_to(late).unwrap();
     assert_eq!(count(&writer, false).await, 40_000);
@@ -249,23 +254,23 @@ async fn memory_is_bounded_and_savepoints_are_kept_or_refused() {
     assert_eq!(count(&begin(&kv).await, false).await, 40_000);
     // Small and many: without savepoints and limits nothing is written ahead.
     let small = begin(&kv).await;
-    small.limit_memory(1 << 20);
+    small.configure(TxnSettings { memory_bytes_max: Some(1 << 20), ..TxnSettings::default() });
     small.put(key("rowy"), value("1")).unwrap();
-    small.relieve().await.unwrap();
-    assert!(small.buffered_bytes() > 0);
+    small.spill().await.unwrap();
+    assert!(small.summary().buffered_bytes > 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_that_the_disk_has_no_room_for_is_refused_and_leaves_nothing() {
     let (cluster, kv) = cluster().await;
     let writer = begin(&kv).await;
-    writer.limit_memory(1 << 20);
+    writer.configure(TxnSettings { memory_bytes_max: Some(1 << 20), ..TxnSettings::default() });
     let refused = async {
         for n in 0.. {
             let (k, v) = row(n);
             writer.lock(std::slice::from_ref(&k), LockMode::NoKeyExclusive, WAIT).await?;
             writer.put(k, v)?;
-            writer.relieve().await?;
+            writer.spill().await?;
             // Some of it is written by then.
             cluster.engines[&1].set_nearly_full(n > 20_000);
         }
@@ -379,7 +384,7 @@ async fn coordinator_dies(split: bool, delay: Duration) {
     }
     let writer = begin(&kv).await;
     // Large from its first row on, so it has no locks that an election on a busy machine could cost it.
-    writer.limit_memory(64 << 10);
+    writer.configure(TxnSettings { memory_bytes_max: Some(64 << 10), ..TxnSettings::default() });
     load(&writer, 0, 10_000).await;
     let committing = tokio::spawn(async move { writer.commit().await });
     tokio::time::sleep(delay).await;
@@ -448,8 +453,8 @@ async fn planted_a_split_forgets_records() {
 async fn serializable_load(kv: &TxnCoordinator, span: &Span, from: u32) -> Arc<dyn KvTransaction> {
     let options = TxnOptions { isolation: IsolationLevel::Serializable, ..TxnOptions::default() };
     let txn = kv.begin(options).await.unwrap();
-    txn.limit_memory(256 << 10);
-    txn.begin_writing().await.unwrap();
+    txn.configure(TxnSettings { memory_bytes_max: Some(256 << 10), ..TxnSettings::default() });
+    txn.begin_statement(StatementMode::Write).await.unwrap();
     txn.scan(span, ScanOptions::default()).await.unwrap();
     load(&txn, from, from + 10_000).await;
     txn
@@ -494,8 +499,8 @@ async fn a_savepoint_after_what_was_written_ahead_can_be_returned_to() {
     let (_cluster, kv) = cluster().await;
     let writer = begin(&kv).await;
     load(&writer, 0, 15_000).await;
-    assert!(writer.has_sent_ahead());
-    let savepoint = writer.savepoint();
+    assert!(writer.summary().has_spilled);
+    let savepoint = writer.savepoint(SavepointKind::Writes);
     load(&writer, 15_000, 30_000).await;
     assert_eq!(writer.insert(vec![row(7)], WAIT).await.unwrap(), Some(row(7).0));
     writer.rollback_to(savepoint).unwrap();
@@ -509,13 +514,13 @@ async fn a_savepoint_of_locks_frees_them_and_keeps_no_writes_in_memory() {
     let (_cluster, kv) = cluster().await;
     let (writer, other) = (begin(&kv).await, begin(&kv).await);
     let locked = [key("locked")];
-    let savepoint = writer.savepoint_of_locks();
+    let savepoint = writer.savepoint(SavepointKind::Locks);
     writer.lock(&locked, LockMode::Exclusive, WAIT).await.unwrap();
     writer.release_since(savepoint).await.unwrap();
     other.lock(&locked, LockMode::Exclusive, WaitPolicy::NoWait).await.unwrap();
     load(&writer, 0, 15_000).await;
-    assert!(writer.has_sent_ahead());
-    other.savepoint();
+    assert!(writer.summary().has_spilled);
+    other.savepoint(SavepointKind::Writes);
     load(&other, 15_000, 30_000).await;
-    assert!(!other.has_sent_ahead());
+    assert!(!other.summary().has_spilled);
 }

@@ -3,7 +3,7 @@
 use crate::support::*;
 use async_trait::async_trait;
 use core_domain::key::EPOCH_PATH;
-use core_domain::{CommitCheck, Key, KvError, KvResult, KvStore, Timestamp, Value};
+use core_domain::{CommitCheck, Key, KvError, KvResult, RangeAdmin, Timestamp, Value};
 use parking_lot::Mutex;
 use query::TxnCoordinator;
 use replication::SYSTEM_RANGE;

@@ -3,7 +3,10 @@
 use crate::garbage::{at, count, read, repeatable};
 use crate::support::{Cluster, DATA_RANGE, begin, get, key, put};
 use core_domain::dropped::dropped_rows;
-use core_domain::{KvStore, ScanOptions, Span, Timestamp, TxnOptions, next_node_key};
+use core_domain::{
+    KvStore, RangeAdmin, ScanOptions, Span, StatementMode, Timestamp, TimestampOracle, TxnOptions,
+    next_node_key,
+};
 use placement::GcTuning;
 use query::TxnCoordinator;
 use replication::SYSTEM_RANGE;
@@ -45,7 +48,7 @@ fn left(cluster: &Cluster) -> Vec<usize> {
 async fn is_done(kv: &TxnCoordinator) -> bool {
     let listed = async {
         let txn = kv.begin(TxnOptions::default()).await?;
-        txn.begin_statement().await?;
+        txn.begin_statement(StatementMode::Strong).await?;
         txn.scan(&dropped_rows(), ScanOptions::default()).await
     };
     listed.await.is_ok_and(|page| page.rows.is_empty())

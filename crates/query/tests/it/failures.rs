@@ -1,7 +1,9 @@
 //! Crashes and lost nodes, as clients of transactions see them.
 
 use crate::support::*;
-use core_domain::{KvError, KvStore, LockMode, TxnStatus, WaitPolicy};
+use core_domain::{
+    KvError, KvStore, LockMode, RangeAdmin, TimestampOracle, TxnStatus, Unlock, WaitPolicy,
+};
 use replication::SYSTEM_RANGE;
 use std::time::{Duration, Instant};
 use testkit::random::Random;
@@ -140,13 +142,13 @@ async fn advisory_locks_outlive_their_leader_or_their_holder_hears_of_it() {
     }
     assert!(started.elapsed() < Duration::from_secs(12), "{:?}", started.elapsed());
     let [_, rival] = rivals;
-    holder.unlock(&[]).await.expect("its lock was taken over");
+    holder.unlock(&[], Unlock::All).await.expect("its lock was taken over");
     // The one that is cut off gave up before anybody else could have its lock.
     let taken = rival.lock(&[other], LockMode::Exclusive, WaitPolicy::NoWait).await;
     taken.expect("the holder is gone");
-    assert!(matches!(doomed.unlock(&[]).await, Err(KvError::Aborted { .. })));
+    assert!(matches!(doomed.unlock(&[], Unlock::All).await, Err(KvError::Aborted { .. })));
 
-    holder.unlock(std::slice::from_ref(&lock)).await.unwrap();
+    holder.unlock(std::slice::from_ref(&lock), Unlock::All).await.unwrap();
     rival.lock(&[lock], LockMode::Share, WaitPolicy::NoWait).await.unwrap();
 }
 

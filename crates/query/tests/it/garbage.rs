@@ -4,7 +4,7 @@
 use crate::support::{Cluster, DATA_RANGE, WAIT, begin, get, key, put, value};
 use core_domain::{
     IsolationLevel, Key, KvError, KvStore, KvTransaction, LockMode, ReadAt, ScanOptions, Span,
-    Timestamp, TxnOptions, TxnStatus, WaitPolicy,
+    StatementMode, Timestamp, TimestampOracle, TxnOptions, TxnStatus, Unlock, WaitPolicy,
 };
 use placement::GcTuning;
 use query::TxnCoordinator;
@@ -49,7 +49,7 @@ pub async fn at(kv: &TxnCoordinator, at: Timestamp, k: &str) -> Result<Option<St
 pub async fn repeatable(kv: &TxnCoordinator) -> Arc<dyn KvTransaction> {
     let isolation = IsolationLevel::RepeatableRead;
     let txn = kv.begin(TxnOptions { isolation, ..TxnOptions::default() }).await.unwrap();
-    txn.begin_statement().await.unwrap();
+    txn.begin_statement(StatementMode::Strong).await.unwrap();
     txn
 }
 
@@ -211,7 +211,7 @@ async fn an_advisory_lock_holds_nothing_back() {
     let other = begin(&kv).await;
     let taken = other.lock(&lock, LockMode::Exclusive, WaitPolicy::NoWait).await;
     assert!(matches!(taken, Err(KvError::LockNotAvailable { .. })), "{taken:?}");
-    holder.unlock(&lock).await.unwrap();
+    holder.unlock(&lock, Unlock::All).await.unwrap();
     other.lock(&lock, LockMode::Exclusive, WaitPolicy::NoWait).await.unwrap();
 }
 

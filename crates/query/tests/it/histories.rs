@@ -8,7 +8,7 @@ use crate::support::nodes::impatient;
 use crate::support::seeds::{replay, seed, with_many_seeds};
 use crate::support::*;
 use core_domain::IsolationLevel::{self, ReadCommitted, RepeatableRead, Serializable};
-use core_domain::{Key, KvStore};
+use core_domain::{Key, RangeAdmin};
 use std::time::{Duration, Instant};
 use testkit::check::{self, AnomalyKind, History, Model, Outcome};
 use testkit::workload::bank::Bank;

@@ -2,7 +2,7 @@
 
 use crate::support::*;
 use cluster::Probe;
-use core_domain::KvStore;
+use core_domain::RangeAdmin;
 use placement::Attraction;
 use query::SendTuning;
 use replication::{Leadership, SYSTEM_RANGE};

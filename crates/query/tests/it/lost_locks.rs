@@ -4,7 +4,8 @@ use crate::support::*;
 use async_trait::async_trait;
 use core_domain::{
     CommitCheck, IsolationLevel, Key, KvError, KvResult, KvStore, KvTransaction, LockMode,
-    LockedValue, NodeId, RangeId, Timestamp, TxnId, TxnOptions, WaitPolicy,
+    LockedValue, NodeId, RangeAdmin, RangeId, StatementMode, Timestamp, TimestampOracle, TxnId,
+    TxnOptions, TxnSettings, WaitPolicy,
 };
 use query::{RANGE_SERVICE, SendTuning};
 use replication::{Observer, SYSTEM_RANGE};
@@ -46,9 +47,9 @@ async fn lose_locks(cluster: &Cluster, range: RangeId) {
 
 /// Sends the buffered writes ahead of the commit.
 async fn make_large(txn: &dyn KvTransaction) {
-    txn.limit_memory(100);
-    txn.relieve().await.unwrap();
-    assert!(txn.has_sent_ahead());
+    txn.configure(TxnSettings { memory_bytes_max: Some(100), ..TxnSettings::default() });
+    txn.spill().await.unwrap();
+    assert!(txn.summary().has_spilled);
 }
 
 fn assert_lost<T: std::fmt::Debug>(answer: &KvResult<T>, case: impl std::fmt::Debug) {
@@ -69,7 +70,7 @@ async fn commit_under_a_lock(cluster: &Cluster, writes: Writes, lock: (&str, Loc
             _ => IsolationLevel::ReadCommitted,
         };
         let txn = kv.begin(TxnOptions { isolation, ..TxnOptions::default() }).await.unwrap();
-        txn.begin_writing().await.unwrap();
+        txn.begin_statement(StatementMode::Write).await.unwrap();
         txn.lock(&[key(lock.0)], lock.1, WAIT).await.unwrap();
         if is_lost {
             lose_locks(cluster, DATA_RANGE).await;
@@ -140,7 +141,7 @@ async fn a_new_key_is_not_written_under_a_lost_lock() {
 async fn the_first_rows_of_a_load_need_no_locks_once_it_is_large() {
     let cluster = two_ranges(&[1]).await;
     let txn = begin(&cluster.kv(1)).await;
-    txn.limit_memory(1000);
+    txn.configure(TxnSettings { memory_bytes_max: Some(1000), ..TxnSettings::default() });
     for (name, size) in [("b", 10), ("c", 1500)] {
         let row = (key(name), value(&"x".repeat(size)));
         assert_eq!(txn.insert(vec![row], WAIT).await, Ok(None));

@@ -3,7 +3,10 @@
 use crate::garbage::count;
 use crate::support::reshaping::{PATIENCE, until};
 use crate::support::*;
-use core_domain::{Generation, KvStore, LockMode, RangeId, Span, TxnId, TxnStatus, WaitPolicy};
+use core_domain::{
+    Generation, KvStore, LockMode, RangeAdmin, RangeId, Span, TimestampOracle, TxnId, TxnStatus,
+    WaitPolicy,
+};
 use query::SendTuning;
 use replication::boundary::{BoundaryCommand, Freeze};
 use replication::{Applied, Body, Command, RangeDescriptor, Replica, SYSTEM_RANGE};

@@ -6,8 +6,8 @@ use crate::support::seeds::{seed, with_many_seeds};
 use crate::support::*;
 use core_domain::planted::{PlantedBug, plant};
 use core_domain::{
-    ConsistencyLevel, Guarantee, Key, KvError, KvResult, KvStore, NodeId, ReadAt, ReadWish, Span,
-    Timestamp, TxnId, TxnOptions,
+    ConsistencyLevel, Guarantee, Key, KvError, KvResult, KvStore, NodeId, RangeAdmin, ReadAt,
+    ReadWish, Span, StatementMode, Timestamp, TimestampOracle, TxnId, TxnOptions,
 };
 use query::{SendTuning, TxnCoordinator};
 use std::sync::Arc;
@@ -36,9 +36,9 @@ async fn look(
     wish: ReadWish,
 ) -> KvResult<(Option<String>, Guarantee)> {
     let txn = kv.begin(TxnOptions::default()).await?;
-    txn.begin_reading(&wish, &[tables()]).await?;
+    txn.begin_statement(StatementMode::Read(&wish, &[tables()])).await?;
     let found = txn.get(&key(k), ReadAt::Snapshot).await?;
-    let guarantee = txn.guarantee();
+    let guarantee = txn.statement().guarantee;
     txn.commit().await?;
     Ok((found.map(|value| String::from_utf8(value.to_vec()).unwrap()), guarantee))
 }
@@ -117,7 +117,10 @@ async fn a_token_above_the_ceiling_does_not_fail_a_provisional_writer() {
     let txn = follower.begin(TxnOptions::default()).await.unwrap();
     assert_eq!(txn.write_provisionally(0), core_domain::ReplicationMode::Provisional);
     let capped = ReadWish { after, ceiling: Some(ceiling), ..eventual };
-    assert_eq!(txn.begin_reading(&capped, &[tables()]).await.unwrap(), ceiling);
+    assert_eq!(
+        txn.begin_statement(StatementMode::Read(&capped, &[tables()])).await.unwrap(),
+        ceiling
+    );
 }
 
 /// A commit may be one ahead of all that was drawn. A causal read at it, by its token, must not put the next one further ahead.
@@ -464,7 +467,9 @@ async fn closing_over_entries_in_flight_tears_a_snapshot() {
 
         let reader = sessions.begin(1, Vec::new());
         let txn = kv.begin(TxnOptions::default()).await.unwrap();
-        txn.begin_reading(&wish(ConsistencyLevel::Eventual), &[tables()]).await.unwrap();
+        txn.begin_statement(StatementMode::Read(&wish(ConsistencyLevel::Eventual), &[tables()]))
+            .await
+            .unwrap();
         for number in [0, 1] {
             let found = txn.get(&Causal::key(number), ReadAt::Snapshot).await.unwrap();
             let version = u64::from(found.is_some());

@@ -3,7 +3,7 @@
 use crate::support::*;
 use core_domain::{
     ConsistencyLevel, Guarantee, Key, KvStore, NodeId, ReadAt, ReadWish, ScanOptions, Span,
-    TxnOptions,
+    StatementMode, TimestampOracle, TxnOptions,
 };
 use query::{CLOSE_INTERVAL, TxnCoordinator};
 use replication::{RAFT_SERVICE, SYSTEM_RANGE};
@@ -16,11 +16,11 @@ async fn look(kv: &TxnCoordinator) -> Guarantee {
         ..ReadWish::default()
     };
     let txn = kv.begin(TxnOptions::default()).await.unwrap();
-    txn.begin_reading(&wish, &[Span::new(key(""), Key::MIN)]).await.unwrap();
+    txn.begin_statement(StatementMode::Read(&wish, &[Span::new(key(""), Key::MIN)])).await.unwrap();
     assert_eq!(txn.get(&key("a"), ReadAt::Snapshot).await.unwrap(), Some(value("1")));
     let page = txn.scan(&Span::prefix(key("a")), ScanOptions::default()).await.unwrap();
     assert_eq!(page.rows, [(key("a"), value("1"))]);
-    txn.guarantee()
+    txn.statement().guarantee
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -81,9 +81,9 @@ async fn the_leader_answers_a_causal_read_that_the_own_replica_is_slow_to() {
     let wish = ReadWish { level: ConsistencyLevel::Causal, after, wait_max, ..ReadWish::default() };
     let started = Instant::now();
     let txn = reader.begin(TxnOptions::default()).await.unwrap();
-    txn.begin_reading(&wish, &[Span::prefix(key("a"))]).await.unwrap();
+    txn.begin_statement(StatementMode::Read(&wish, &[Span::prefix(key("a"))])).await.unwrap();
     assert_eq!(txn.get(&key("a"), ReadAt::Snapshot).await.unwrap(), Some(value("2")));
-    let guarantee = txn.guarantee();
+    let guarantee = txn.statement().guarantee;
     assert!(started.elapsed() < Duration::from_secs(2), "it waited: {guarantee}");
     assert_eq!((guarantee.asked, guarantee.served), (wish.level, ConsistencyLevel::Strong));
     assert!(guarantee.waited >= CLOSE_INTERVAL, "the receipt tells of the wait: {guarantee}");

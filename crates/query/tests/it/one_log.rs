@@ -1,7 +1,7 @@
 //! Commits over several ranges of a node that is alone go through the log of one of them.
 
 use crate::support::*;
-use core_domain::KvStore;
+use core_domain::RangeAdmin;
 use query::TxnCoordinator;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};

@@ -8,7 +8,8 @@ use async_trait::async_trait;
 use core_domain::planted::{PlantedBug, plant};
 use core_domain::{
     IsolationLevel, Key, KvResult, KvStore, KvTransaction, LockMode, LockedValue,
-    LogSequenceNumber, NodeId, RangeId, ReadAt, Timestamp, TxnId, TxnOptions, Value,
+    LogSequenceNumber, NodeId, RangeAdmin, RangeId, ReadAt, StatementMode, Timestamp,
+    TimestampOracle, TxnId, TxnOptions, Value,
 };
 use placement::GcTuning;
 use replication::{Applied, Command, Leadership, RangeDescriptor, ReplicaPlace, SYSTEM_RANGE};
@@ -45,7 +46,7 @@ fn decode(value: Option<Value>) -> Vec<u64> {
 
 async fn start(kv: &impl KvStore, isolation: IsolationLevel) -> Arc<dyn KvTransaction> {
     let txn = kv.begin(TxnOptions { isolation, ..TxnOptions::default() }).await.unwrap();
-    txn.begin_statement().await.unwrap();
+    txn.begin_statement(StatementMode::Strong).await.unwrap();
     txn
 }
 
@@ -254,7 +255,7 @@ async fn append_once_insisting(kv: &impl KvStore, number: u64, recorder: &Record
     for _ in 0..100 {
         let txn = kv.begin(TxnOptions::default()).await;
         if let Ok(txn) = txn
-            && txn.begin_statement().await.is_ok()
+            && txn.begin_statement(StatementMode::Strong).await.is_ok()
             && txn.lock(&[list(number)], LockMode::Exclusive, WAIT).await.is_ok()
         {
             let mut running = recorder.invoke(2);

@@ -3,7 +3,8 @@
 use crate::support::nodes::impatient;
 use crate::support::*;
 use core_domain::{
-    ConsistencyLevel, Guarantee, Key, KvError, KvStore, ReadAt, ReadWish, Span, TxnOptions,
+    ConsistencyLevel, Guarantee, Key, KvError, KvStore, ReadAt, ReadWish, Span, StatementMode,
+    TimestampOracle, TxnOptions,
 };
 use query::{SendTuning, TxnCoordinator};
 use replication::SYSTEM_RANGE;
@@ -43,9 +44,9 @@ async fn look(kv: &TxnCoordinator) -> (String, Guarantee) {
     let txn = kv.begin(TxnOptions::default()).await.unwrap();
     let level = ConsistencyLevel::Eventual;
     let wish = ReadWish { level, wait_max: Duration::from_millis(500), ..ReadWish::default() };
-    txn.begin_reading(&wish, &[Span::new(key(""), Key::MIN)]).await.unwrap();
+    txn.begin_statement(StatementMode::Read(&wish, &[Span::new(key(""), Key::MIN)])).await.unwrap();
     let found = txn.get(&key("a"), ReadAt::Snapshot).await.unwrap().expect("a row");
-    (String::from_utf8(found.to_vec()).unwrap(), txn.guarantee())
+    (String::from_utf8(found.to_vec()).unwrap(), txn.statement().guarantee)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

@@ -2,7 +2,10 @@
 //! request is a round trip.
 
 use crate::support::*;
-use core_domain::{Key, KvStore, LockMode, NodeId, ReadAt, ReadWish, Timestamp, TxnId, TxnOptions};
+use core_domain::{
+    Key, KvStore, LockMode, NodeId, RangeAdmin, ReadAt, ReadWish, StatementMode, Timestamp,
+    TimestampOracle, TxnId, TxnOptions,
+};
 use query::{RANGE_SERVICE, ROWS_SERVICE, TxnCoordinator};
 use replication::SYSTEM_RANGE;
 use std::collections::BTreeSet;
@@ -61,7 +64,7 @@ async fn a_transaction_asks_for_its_id_only_to_write_and_not_by_itself() {
     };
     let reading = requests(&cluster, || async {
         let (txn, nickname) = begin(kv.clone()).await;
-        txn.begin_statement().await.unwrap();
+        txn.begin_statement(StatementMode::Strong).await.unwrap();
         txn.get(&key("a"), ReadAt::Snapshot).await.unwrap();
         txn.commit().await.unwrap();
         assert_eq!(txn.id(), nickname);
@@ -69,7 +72,7 @@ async fn a_transaction_asks_for_its_id_only_to_write_and_not_by_itself() {
     assert_eq!(reading.await, 2, "the snapshot, the row");
     let writing = requests(&cluster, || async {
         let (txn, nickname) = begin(kv.clone()).await;
-        let snapshot = txn.begin_writing().await.unwrap();
+        let snapshot = txn.begin_statement(StatementMode::Write).await.unwrap();
         let id = txn.id();
         assert!(id != nickname && id.0 < snapshot.0, "{id} at {snapshot}");
         txn.lock(&[key("a")], LockMode::Exclusive, WAIT).await.unwrap();
@@ -123,7 +126,7 @@ async fn no_timestamp_is_drawn_twice() {
                 return vec![kv.now().await.unwrap().0];
             }
             let txn = kv.begin(TxnOptions::default()).await.unwrap();
-            let snapshot = txn.begin_writing().await.unwrap();
+            let snapshot = txn.begin_statement(StatementMode::Write).await.unwrap();
             vec![txn.id().0, snapshot.0]
         })
     });

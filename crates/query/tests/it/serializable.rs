@@ -2,8 +2,8 @@
 
 use crate::support::*;
 use core_domain::{
-    IsolationLevel, KvError, KvResult, KvStore, KvTransaction, LockMode, ReadAt, ReadSpan,
-    ScanOptions, Span, TxnOptions,
+    IsolationLevel, KvError, KvResult, KvStore, KvTransaction, LockMode, RangeAdmin, ReadAt,
+    ReadSpan, SavepointKind, ScanOptions, Span, StatementMode, TimestampOracle, TxnOptions,
 };
 use query::TxnCoordinator;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ const REPEATABLE_READ: IsolationLevel = IsolationLevel::RepeatableRead;
 
 async fn begin_at(kv: &TxnCoordinator, isolation: IsolationLevel) -> Arc<dyn KvTransaction> {
     let txn = kv.begin(TxnOptions { isolation, ..TxnOptions::default() }).await.unwrap();
-    txn.begin_statement().await.unwrap();
+    txn.begin_statement(StatementMode::Strong).await.unwrap();
     txn
 }
 
@@ -131,7 +131,7 @@ async fn what_only_reads_is_never_refused_and_own_writes_are_no_conflict() {
         let declared =
             TxnOptions { isolation: SERIALIZABLE, read_only: true, ..TxnOptions::default() };
         let declared = kv.begin(declared).await.unwrap();
-        declared.begin_statement().await.unwrap();
+        declared.begin_statement(StatementMode::Strong).await.unwrap();
         let undeclared = begin_at(&kv, SERIALIZABLE).await;
         for txn in [&declared, &undeclared] {
             assert_eq!(read(txn, "a").await, 1);
@@ -260,7 +260,7 @@ async fn what_a_rolled_back_lock_has_shown_must_not_have_changed() {
     let kv = cluster.kv(1);
     put(&kv, &[("a", "1"), ("b", "1")]).await.unwrap();
     let first = begin_at(&kv, SERIALIZABLE).await;
-    let savepoint = first.savepoint();
+    let savepoint = first.savepoint(SavepointKind::Writes);
     assert_eq!(add(&first, "a", 1).await.unwrap(), 2);
     first.rollback_to(savepoint).unwrap();
     first.release_since(savepoint).await.unwrap();

@@ -11,8 +11,8 @@
 use crate::support::nodes::impatient;
 use crate::support::*;
 use core_domain::{
-    IsolationLevel, Key, KvError, KvResult, KvStore, LockMode, NodeId, RangeId, ReadAt,
-    ScanOptions, Span, TxnOptions,
+    IsolationLevel, Key, KvError, KvResult, KvStore, LockMode, NodeId, RangeAdmin, RangeId, ReadAt,
+    ScanOptions, Span, StatementMode, TxnOptions,
 };
 use query::{SendTuning, TxnCoordinator};
 use replication::Leadership;
@@ -70,7 +70,7 @@ async fn transfer(kv: &TxnCoordinator, dice: &mut Dice, line: &str) -> KvResult<
     let (from, to) = (dice.below(ACCOUNTS), dice.below(ACCOUNTS));
     let amount = dice.below(5) as i64;
     let txn = kv.begin(Default::default()).await?;
-    txn.begin_statement().await?;
+    txn.begin_statement(StatementMode::Strong).await?;
     let moved = async {
         let (low, high) = if from <= to { (-amount, amount) } else { (amount, -amount) };
         add(&txn, &account(from.min(to)), low).await?;
@@ -114,7 +114,7 @@ async fn teller(
 
 async fn rows(kv: &TxnCoordinator, prefix: &str) -> KvResult<Vec<(Key, i64)>> {
     let txn = kv.begin(Default::default()).await?;
-    txn.begin_statement().await?;
+    txn.begin_statement(StatementMode::Strong).await?;
     let mut found = Vec::new();
     let mut rest = Some(Span::prefix(key(prefix)));
     while let Some(span) = rest {
@@ -383,7 +383,7 @@ async fn nothing_that_was_read_changes_before_a_commit_while_ranges_split_and_le
                 let turn = async {
                     let isolation = IsolationLevel::Serializable;
                     let txn = kv.begin(TxnOptions { isolation, ..TxnOptions::default() }).await?;
-                    txn.begin_statement().await?;
+                    txn.begin_statement(StatementMode::Strong).await?;
                     let mut on_call = [0, 0];
                     for side in [0, 1] {
                         let found = txn.get(&key(&name(pair, side)), ReadAt::Snapshot).await?;

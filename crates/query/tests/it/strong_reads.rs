@@ -3,7 +3,10 @@
 use crate::support::nodes::impatient;
 use crate::support::*;
 use core_domain::planted::{PlantedBug, plant};
-use core_domain::{Guarantee, KvError, KvResult, KvStore, ReadAt, TxnOptions};
+use core_domain::{
+    Guarantee, KvError, KvResult, KvStore, ReadAt, StatementMode, TimestampOracle, TxnOptions,
+    TxnSettings,
+};
 use query::TxnCoordinator;
 use replication::SYSTEM_RANGE;
 use std::sync::Arc;
@@ -12,11 +15,11 @@ use transactions::{Group, RangeError, RangeRequest, RangeResponse};
 
 async fn read_by_quorum(kv: &TxnCoordinator, k: &str) -> KvResult<(Option<String>, Guarantee)> {
     let txn = kv.begin(TxnOptions::default()).await?;
-    txn.read_by_quorum(true);
-    txn.begin_statement().await?;
+    txn.configure(TxnSettings { read_by_quorum: Some(true), ..TxnSettings::default() });
+    txn.begin_statement(StatementMode::Strong).await?;
     let found = txn.get(&key(k), ReadAt::Snapshot).await?;
     let found = found.map(|value| String::from_utf8(value.to_vec()).unwrap());
-    Ok((found, txn.guarantee()))
+    Ok((found, txn.statement().guarantee))
 }
 
 /// A leader that is cut off goes on for as long as its lease says; here that never ends.

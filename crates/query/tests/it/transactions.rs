@@ -2,8 +2,9 @@
 
 use crate::support::*;
 use core_domain::{
-    IsolationLevel, Key, KvError, KvStore, LockMode, LockedValue, ReadAt, ScanOptions, Span,
-    TxnOptions, TxnStatus, WaitPolicy,
+    IsolationLevel, Key, KvError, KvStore, LockMode, LockedValue, RangeAdmin, ReadAt,
+    SavepointKind, ScanOptions, Span, StatementMode, TimestampOracle, TxnOptions, TxnStatus,
+    Unlock, WaitPolicy,
 };
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,20 +21,27 @@ async fn a_commit_is_seen_by_what_begins_after_it_and_not_before() {
         .begin(TxnOptions { isolation: IsolationLevel::RepeatableRead, ..TxnOptions::default() })
         .await
         .unwrap();
-    steady.begin_statement().await.unwrap();
+    steady.begin_statement(StatementMode::Strong).await.unwrap();
     let writer = begin(&kv).await;
     add(&writer, "a", 10).await.unwrap();
     assert_eq!(writer.get(&key("a"), ReadAt::Snapshot).await.unwrap(), Some(value("11")));
     assert_eq!(reader.get(&key("a"), ReadAt::Latest).await.unwrap(), Some(value("1")));
     let committed = writer.commit().await.unwrap().timestamp;
-    assert!(committed > reader.begin_statement().await.map(|_| committed.prev()).unwrap());
+    assert!(
+        committed
+            > reader
+                .begin_statement(StatementMode::Strong)
+                .await
+                .map(|_| committed.prev())
+                .unwrap()
+    );
     assert_eq!(reader.get(&key("a"), ReadAt::Snapshot).await.unwrap(), Some(value("11")));
-    steady.begin_statement().await.unwrap();
+    steady.begin_statement(StatementMode::Strong).await.unwrap();
     assert_eq!(steady.get(&key("a"), ReadAt::Snapshot).await.unwrap(), Some(value("1")));
     let late = steady.lock(&[key("a")], LockMode::Exclusive, WAIT).await.unwrap_err();
     assert!(matches!(late, KvError::Conflict { .. }), "{late}");
     assert_eq!(kv.txn_status(writer.id()).await.unwrap(), TxnStatus::Committed(committed));
-    let guarantee = reader.guarantee();
+    let guarantee = reader.statement().guarantee;
     assert_eq!(guarantee.replicas, [core_domain::NodeId(1)]);
 }
 
@@ -202,10 +210,10 @@ async fn a_dropped_transaction_leaves_nothing() {
     let next = begin(&kv).await;
     assert_eq!(add(&next, "a", 1).await.unwrap(), 1);
     let rolled_back = begin(&kv).await;
-    let savepoint = rolled_back.savepoint();
+    let savepoint = rolled_back.savepoint(SavepointKind::Writes);
     rolled_back.put(key("x"), value("1")).unwrap();
     rolled_back.rollback_to(savepoint).unwrap();
-    assert!(!rolled_back.has_writes());
+    assert!(!rolled_back.summary().has_writes);
     rolled_back.commit().await.unwrap();
     next.commit().await.unwrap();
     assert_eq!(get(&kv, "x").await, None);
@@ -220,9 +228,9 @@ async fn a_savepoint_gives_back_the_locks_taken_since() {
     kv.split_at(&key("m")).await.unwrap();
     put(&kv, &[("a", "1"), ("b", "2"), ("c", "3"), ("z", "4")]).await.unwrap();
     let txn = begin(&kv).await;
-    let outer = txn.savepoint();
+    let outer = txn.savepoint(SavepointKind::Writes);
     txn.lock(&[key("a"), key("b")], LockMode::Share, WAIT).await.unwrap();
-    let inner = txn.savepoint();
+    let inner = txn.savepoint(SavepointKind::Writes);
     let since = [key("b"), key("c"), key("z")];
     txn.lock(&since, LockMode::Exclusive, WAIT).await.unwrap();
     txn.put(key("c"), value("30")).unwrap();
@@ -452,7 +460,7 @@ async fn single_keys_are_unlocked_and_written_ones_are_not() {
         let waiter = waiter.clone();
         tokio::spawn(async move { waiter.lock(&[key("z")], LockMode::Share, WAIT).await })
     };
-    txn.unlock(&[key("z"), key("b"), key("a"), key("never")]).await.unwrap();
+    txn.unlock(&[key("z"), key("b"), key("a"), key("never")], Unlock::All).await.unwrap();
     waiting.await.unwrap().unwrap();
     waiter.lock(&[key("a")], LockMode::Exclusive, WaitPolicy::NoWait).await.unwrap();
     let refused = waiter.lock(&[key("b")], LockMode::Share, WaitPolicy::NoWait).await.unwrap_err();
@@ -470,14 +478,14 @@ async fn a_lock_that_failed_is_given_up() {
     put(&kv, &[("a", "1"), ("b", "1")]).await.unwrap();
     let isolation = IsolationLevel::RepeatableRead;
     let txn = kv.begin(TxnOptions { isolation, ..TxnOptions::default() }).await.unwrap();
-    txn.begin_statement().await.unwrap();
+    txn.begin_statement(StatementMode::Strong).await.unwrap();
     put(&kv, &[("a", "2"), ("b", "2")]).await.unwrap();
     txn.lock(&[key("a")], LockMode::KeyShare, WAIT).await.unwrap();
     for key in [key("a"), key("b")] {
         let key = std::slice::from_ref(&key);
         let refused = txn.lock(key, LockMode::Exclusive, WAIT).await.unwrap_err();
         assert!(matches!(refused, KvError::Conflict { .. }), "{refused}");
-        txn.give_up(key).await.unwrap();
+        txn.unlock(key, Unlock::LastRequest).await.unwrap();
     }
     let other = begin(&kv).await;
     other.lock(&[key("b")], LockMode::Exclusive, WaitPolicy::NoWait).await.unwrap();

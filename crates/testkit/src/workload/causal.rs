@@ -4,8 +4,8 @@ use super::{Load, Nodes, TXN_TIMEOUT, Turn, begin, decode, encode, end, key, loc
 use crate::check::causal::{Seen, Sessions, Step};
 use crate::random::Random;
 use core_domain::{
-    ConsistencyLevel, IsolationLevel, Key, KvResult, KvStore, ReadAt, ReadWish, Span, Timestamp,
-    TxnOptions,
+    ConsistencyLevel, IsolationLevel, Key, KvResult, KvStore, ReadAt, ReadWish, Span,
+    StatementMode, Timestamp, TxnOptions,
 };
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -133,10 +133,10 @@ pub async fn read(
     let wish = ReadWish { level, after, wait_max: WAIT_MAX, ..ReadWish::default() };
     let txn = store.begin(TxnOptions::default()).await?;
     let span = Span::new(Causal::key(0), Causal::key(keys));
-    let snapshot = txn.begin_reading(&wish, &[span]).await?;
+    let snapshot = txn.begin_statement(StatementMode::Read(&wish, &[span])).await?;
     let all: Vec<Key> = (0..keys).map(Causal::key).collect();
     let values = txn.multi_get(&all, ReadAt::Snapshot).await?;
-    let receipt = format!("token {:?}, {}", token.timestamp, txn.guarantee());
+    let receipt = format!("token {:?}, {}", token.timestamp, txn.statement().guarantee);
     txn.commit().await?;
     // Recorded as a whole: a read that failed has seen nothing.
     let step = sessions.begin(session, token.after.clone());

@@ -9,7 +9,9 @@
 use super::{Load, Nodes, TXN_TIMEOUT, Turn, begin, decode, encode, end, insist, key, lock};
 use crate::check::{History, Outcome, Recorder, Running};
 use crate::random::Random;
-use core_domain::{IsolationLevel, Key, KvResult, KvTransaction, ReadAt, ScanOptions, Span, Value};
+use core_domain::{
+    IsolationLevel, Key, KvResult, KvTransaction, ReadAt, ScanOptions, Span, StatementMode, Value,
+};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -90,7 +92,7 @@ impl ListAppend {
         recorder: &Recorder,
     ) -> KvResult<()> {
         for step in planned {
-            txn.begin_statement().await?;
+            txn.begin_statement(StatementMode::Strong).await?;
             match step {
                 Step::Read { list } => {
                     let value = txn.get(&Self::key(*list), ReadAt::Snapshot).await?;

@@ -3,7 +3,7 @@
 use super::{Load, Nodes, TXN_TIMEOUT, begin, encode, end, key, lock};
 use crate::check::long_fork::Glance;
 use crate::random::Random;
-use core_domain::{IsolationLevel, Key, KvResult, KvStore, ReadAt};
+use core_domain::{IsolationLevel, Key, KvResult, KvStore, ReadAt, StatementMode};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -83,7 +83,7 @@ async fn look(
     let txn = begin(store, isolation).await?;
     let mut written = BTreeMap::new();
     for number in order {
-        txn.begin_statement().await?;
+        txn.begin_statement(StatementMode::Strong).await?;
         let found = txn.get(&LongFork::key(number), ReadAt::Snapshot).await?;
         written.insert(number, found.is_some());
     }

@@ -34,7 +34,7 @@ use crate::random::Random;
 use core_domain::key::TABLE_PREFIX;
 use core_domain::{
     IsolationLevel, Key, KvError, KvResult, KvStore, KvTransaction, LockMode, LockedValue,
-    TxnOptions, Value, WaitPolicy,
+    StatementMode, TxnOptions, Value, WaitPolicy,
 };
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -155,7 +155,7 @@ async fn begin(
     isolation: IsolationLevel,
 ) -> KvResult<Arc<dyn KvTransaction>> {
     let txn = store.begin(TxnOptions { isolation, ..TxnOptions::default() }).await?;
-    txn.begin_statement().await?;
+    txn.begin_statement(StatementMode::Strong).await?;
     Ok(txn)
 }
 

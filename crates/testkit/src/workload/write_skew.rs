@@ -6,7 +6,7 @@ use crate::check::Outcome;
 use crate::check::write_skew::Take;
 use crate::random::Random;
 use core_domain::{
-    IsolationLevel, Key, KvResult, KvStore, KvTransaction, ReadAt, ScanOptions, Span,
+    IsolationLevel, Key, KvResult, KvStore, KvTransaction, ReadAt, ScanOptions, Span, StatementMode,
 };
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -88,7 +88,7 @@ async fn take(
         // Without the partner the round shows nothing, which is no harm.
         let _ = tokio::time::timeout(PARTNER_TIMEOUT, meeting.wait()).await;
         if is_free {
-            txn.begin_statement().await?;
+            txn.begin_statement(StatementMode::Strong).await?;
             let key = WriteSkew::key(pair, side);
             lock(&txn, &key).await?;
             txn.put(key, encode(&[1]))?;

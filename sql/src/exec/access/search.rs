@@ -35,7 +35,8 @@ impl Cursor {
     pub(super) async fn search(&mut self, ctx: &ExecContext, rows_max: usize) -> SqlResult<Hits> {
         // Entries may be those of another version of their row: of a displaced one, or of one under a provisional write.
         let is_first = self.uncounted_scans > 0;
-        let (has_displaced, has_stale) = (self.may_meet_displaced(ctx), ctx.txn.sees_hints());
+        let (has_displaced, has_stale) =
+            (self.may_meet_displaced(ctx), ctx.txn.summary().sees_hints);
         let (Source::Postings(merge, indexes), Some(recheck)) =
             (&mut self.source, &mut self.recheck)
         else {

@@ -28,7 +28,7 @@ pub(super) async fn insert(
     if let Some(key) = ctx.txn.insert(new, ctx.wait()).await? {
         return Err(violation::duplicate_in_new(code, &key, &ctx.types)?);
     }
-    Ok(ctx.txn.relieve().await?)
+    Ok(ctx.txn.spill().await?)
 }
 
 /// The entries of rows in all indexes. All are new: so are the indexes.

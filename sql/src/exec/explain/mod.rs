@@ -106,7 +106,12 @@ async fn analyze(
     let execution = Some(start.elapsed().saturating_sub(planning));
     let mut root = Describer::new(&ctx, Some(&*profile), options.verbose).part(&part)?;
     root.measure_as_statement(whole);
-    Ok(Report { root, guarantee: Guarantee { asked, ..ctx.txn.guarantee() }, planning, execution })
+    Ok(Report {
+        root,
+        guarantee: Guarantee { asked, ..ctx.txn.statement().guarantee },
+        planning,
+        execution,
+    })
 }
 
 /// Counts the rows that `plan` returns or changes.
@@ -135,7 +140,7 @@ async fn planned_guarantee(
     asked: ConsistencyLevel,
     ctx: &ExecContext,
 ) -> SqlResult<Guarantee> {
-    let mut guarantee = Guarantee { asked, ..ctx.txn.guarantee() };
+    let mut guarantee = Guarantee { asked, ..ctx.txn.statement().guarantee };
     let is_provisional = asked == ConsistencyLevel::Eventual && takes_hints(planned, &ctx.catalog)?;
     if planned.plan.writes() && !is_provisional {
         guarantee.served = ConsistencyLevel::Strong;

@@ -159,7 +159,7 @@ impl List {
             Unread::Nothing => PackedRows::default(),
             Unread::Spans(spans) => rows_in(spans, read_at, kept, counts, ctx).await?,
             Unread::Term { prefix, rest } => {
-                self.resize(ctx.txn.remote_calls() > 0);
+                self.resize(ctx.txn.summary().remote_calls > 0);
                 let span =
                     Span::new(rest.start.max([prefix.as_slice(), row].concat().into()), rest.end);
                 let options =

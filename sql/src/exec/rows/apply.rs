@@ -295,7 +295,7 @@ impl Operator for Apply {
         }
         // In a cursor, later statements may change what was read.
         let watches = matches!(self.ahead, ReadAhead::Watching) && !context.exec.is_for_later();
-        let remote_calls = watches.then(|| context.exec.txn.remote_calls());
+        let remote_calls = watches.then(|| context.exec.txn.summary().remote_calls);
         let own = self
             .prefetched(context)
             .await?
@@ -319,7 +319,7 @@ impl Operator for Apply {
                 break;
             }
             bytes += out[before..].iter().map(|row| row_bytes(row)).sum::<usize>();
-            if remote_calls.is_some_and(|calls| context.exec.txn.remote_calls() > calls) {
+            if remote_calls.is_some_and(|calls| context.exec.txn.summary().remote_calls > calls) {
                 self.ahead = ReadAhead::On(keyed_reads(&self.plan.right), None);
                 break;
             }

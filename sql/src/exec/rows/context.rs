@@ -41,7 +41,7 @@ impl QueryContext {
 
     /// How many rows to read at once, if `wanted` would do for a statement that calls no other node.
     pub(super) fn read_size(&self, wanted: usize) -> usize {
-        match wanted < REMOTE_ROWS_MIN && self.exec.txn.remote_calls() > 0 {
+        match wanted < REMOTE_ROWS_MIN && self.exec.txn.summary().remote_calls > 0 {
             true => REMOTE_ROWS_MIN,
             false => wanted,
         }

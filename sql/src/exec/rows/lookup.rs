@@ -126,7 +126,10 @@ impl LookupJoin {
 #[async_trait]
 impl Operator for LookupJoin {
     async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
-        if self.batches_if_remote && self.single.is_none() && context.exec.txn.remote_calls() > 0 {
+        if self.batches_if_remote
+            && self.single.is_none()
+            && context.exec.txn.summary().remote_calls > 0
+        {
             (self.batches_if_remote, self.is_batching) = (false, true);
             self.left.unread(context, std::mem::take(&mut self.singles).into());
         }
@@ -149,7 +152,7 @@ impl Operator for LookupJoin {
             && (self.single.is_some() || !self.singles.is_empty())
         {
             out.append(&mut self.step(context, wanted - out.len()).await?);
-            if self.batches_if_remote && context.exec.txn.remote_calls() > 0 {
+            if self.batches_if_remote && context.exec.txn.summary().remote_calls > 0 {
                 break;
             }
         }

@@ -7,7 +7,7 @@ use crate::exec::context::ExecContext;
 use crate::exec::relational::memory::Kept;
 use catalog::keys::RowKeys;
 use catalog::{ColumnId, Oid, Securable, TableDescriptor};
-use core_domain::{KvTransaction, ReadAt, ScanOptions, TxnOptions};
+use core_domain::{KvReads, ReadAt, ScanOptions, TxnOptions};
 use planner::MaintainedTable;
 use std::sync::Arc;
 
@@ -73,18 +73,18 @@ fn targets<'a>(
 
 async fn take_sample(
     table: &Arc<TableDescriptor>,
-    txn: &dyn KvTransaction,
+    txn: &dyn KvReads,
     kept: &Kept,
     ctx: &ExecContext,
 ) -> SqlResult<Sample> {
     let now = ctx.host.shared().kv.now().await?;
-    let options = ScanOptions { read_at: ReadAt::At(now), ..ScanOptions::default() };
+    let options = ScanOptions { read_at: ReadAt::Sample(now), ..ScanOptions::default() };
     let mut sample = Sample::new(table.clone(), now);
     let mut rest = Some(RowKeys::new(table).span());
     let mut reserved = 0;
     while let Some(span) = rest {
         ctx.check_cancel()?;
-        let page = txn.peek_page(&span, options).await?;
+        let page = txn.scan(&span, options).await?;
         page.rows.iter().try_for_each(|(_, value)| sample.offer(value))?;
         kept.bytes(sample.kept_bytes().saturating_sub(reserved))?;
         reserved = reserved.max(sample.kept_bytes());

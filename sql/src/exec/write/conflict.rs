@@ -15,7 +15,9 @@ use crate::exec::row_subqueries::RowEvaluator;
 use catalog::Oid;
 use catalog::rows::Lineage;
 use catalog::table::{IndexId, ROWS_INDEX};
-use core_domain::{Key, KvError, LockMode, LockedValue, ReadAt, Value, WaitPolicy};
+use core_domain::{
+    Key, KvError, LockMode, LockedValue, ReadAt, SavepointKind, Unlock, Value, WaitPolicy,
+};
 use planner::{ConflictAction, OnConflict, WritePlan};
 use std::collections::{HashMap, HashSet};
 
@@ -116,7 +118,7 @@ async fn insert_group<'a>(
             }
         }
     }
-    writer.ctx.txn.relieve().await?;
+    writer.ctx.txn.spill().await?;
     Ok(out)
 }
 
@@ -220,7 +222,7 @@ impl<'a> Ground<'a> {
         places: &[(&'p Placed, Option<Obstacle>)],
     ) -> SqlResult<Option<Vec<&'p Placed>>> {
         let txn = &self.writer.ctx.txn;
-        let before = txn.savepoint_of_locks();
+        let before = txn.savepoint(SavepointKind::Locks);
         let ground = (self.occupied.clone(), self.met.clone(), self.kept.clone());
         match self.take(places, WaitPolicy::NoWait).await {
             Err(error) if error.is_row_locked() => {
@@ -256,7 +258,7 @@ impl<'a> Ground<'a> {
         // Others may change or delete them from now on.
         aside.iter().for_each(|row| _ = self.met.remove(row));
         if !aside.is_empty() && matches!(self.clause.action, ConflictAction::Update { .. }) {
-            ctx.txn.give_up(&aside).await?;
+            ctx.txn.unlock(&aside, Unlock::LastRequest).await?;
         }
         newer.retain(|row| self.kept.contains(row));
         if !newer.is_empty() && ctx.txn.options().isolation.keeps_snapshot() {
@@ -282,7 +284,7 @@ impl<'a> Ground<'a> {
             let mut others = exclusive_keys(code, late.iter().copied());
             others.retain(|key| !claims.contains(key));
             others.iter().for_each(|key| claimed.forget(key));
-            ctx.txn.give_up(&others).await?;
+            ctx.txn.unlock(&others, Unlock::LastRequest).await?;
         }
         self.occupied.extend(claimed);
         Ok(late)
@@ -368,7 +370,7 @@ impl<'a> Ground<'a> {
             return Err(KvError::LockNotAvailable { key: keys[0].clone() }.into());
         }
         let txn = &self.writer.ctx.txn;
-        txn.give_up(&keys).await?;
+        txn.unlock(&keys, Unlock::LastRequest).await?;
         // The arbiters are asked first, and who waits holds none of the places after the one that he waits for.
         if arbiters != keys[..1] {
             for key in &arbiters {
@@ -378,7 +380,7 @@ impl<'a> Ground<'a> {
             }
         }
         loop {
-            let before = txn.savepoint_of_locks();
+            let before = txn.savepoint(SavepointKind::Locks);
             let claimed = self.writer.claim_places(free).await?;
             if keys.iter().all(|key| claimed.get(key).is_none()) {
                 return Ok(claimed);

@@ -14,7 +14,7 @@ use crate::exec::partitions::locate;
 use crate::exec::relational::{Kept, row_bytes};
 use crate::exec::rows::{self, QueryContext};
 use crate::exec::table_code::TableCode;
-use core_domain::{Key, LockMode};
+use core_domain::{Key, LockMode, Unlock};
 use datum::Datum;
 use planner::plan::SourceRows;
 use planner::{MergeAction, MergeOp, WritePlan};
@@ -168,7 +168,7 @@ impl<'a> Merge<'a, '_> {
             }
         }
         if !passed_over.is_empty() {
-            ctx.txn.only_hold(&passed_over).await?;
+            ctx.txn.unlock(&passed_over, Unlock::WriteAccess).await?;
         }
         if self.mode != LockMode::Exclusive && !deleted.is_empty() {
             let keys: Vec<Key> = deleted.iter().map(|(key, _)| key.clone()).collect();

@@ -73,7 +73,9 @@ fn is_about_others(error: &SqlError) -> bool {
 
 async fn wait_for(ctx: &ExecContext, table: &TableCode, key: &Key) -> SqlResult<Parent> {
     if ctx.txn.options().isolation.keeps_snapshot() {
-        let Some(shown) = ctx.txn.peek(from_ref(key)).await?.pop().flatten() else {
+        let Some(shown) =
+            ctx.txn.multi_get(from_ref(key), ReadAt::Untracked).await?.pop().flatten()
+        else {
             return Ok(Parent::Missing);
         };
         refuse_without_a_wait(ctx, table, &[table.row_key(key, &shown)?]).await?;
@@ -148,7 +150,7 @@ async fn hold_by(
     }
     if !late.is_empty() {
         let wanted: Vec<Key> = late.iter().map(|at| keys[*at].clone()).collect();
-        let shown = late.into_iter().zip(ctx.txn.peek(&wanted).await?);
+        let shown = late.into_iter().zip(ctx.txn.multi_get(&wanted, ReadAt::Untracked).await?);
         shown.filter(|(_, shown)| shown.is_some()).for_each(|(at, _)| parents[at] = Parent::Held);
     }
     Ok(parents)

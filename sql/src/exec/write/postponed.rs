@@ -14,7 +14,7 @@ use super::writer::Writer;
 use crate::error::SqlResult;
 use crate::exec::relational::Kept;
 use catalog::keys::IndexEntry;
-use core_domain::Key;
+use core_domain::{Key, Unlock};
 use std::collections::HashSet;
 
 /// Index entries of rows that are written already.
@@ -59,12 +59,12 @@ impl Postponed {
                 }
             }
         }
-        txn.give_up(&keys_of(&self.left[before..])).await?;
+        txn.unlock(&keys_of(&self.left[before..]), Unlock::LastRequest).await?;
         if writer.read_at_mark.is_some() {
             self.left.iter().try_for_each(|entry| writer.put_waiting(entry))?;
             self.waiting.append(&mut self.left);
         }
-        Ok(txn.relieve().await?)
+        Ok(txn.spill().await?)
     }
 
     /// After the last chunk.
@@ -90,7 +90,7 @@ impl Postponed {
                 occupied.set(key.clone(), Some(value.clone()));
                 txn.put(key.clone(), value.clone())?;
             }
-            txn.relieve().await?;
+            txn.spill().await?;
         }
         Ok(())
     }

@@ -28,7 +28,7 @@ use crate::exec::rows::{self, QueryContext};
 use crate::exec::table_code::TableCode;
 use catalog::TableDescriptor;
 use catalog::rows::Lineage;
-use core_domain::{Key, KvError, KvResult, LockMode, LockedValue, ReadAt};
+use core_domain::{Key, KvError, KvResult, LockMode, LockedValue, ReadAt, Unlock};
 use datum::Datum;
 use expr::Expr;
 use planner::optimize::Plans;
@@ -423,7 +423,7 @@ impl Targets<'_> {
             };
         }
         drop(locking);
-        ctx.txn.give_up(keys).await?;
+        ctx.txn.unlock(keys, Unlock::LastRequest).await?;
         Ok(Vec::new())
     }
 
@@ -525,7 +525,7 @@ impl Targets<'_> {
         }
         if !passed_over.is_empty() {
             // They stay locked, as in PostgreSQL, but who finds a duplicate in one has nothing to wait for.
-            ctx.txn.only_hold(&passed_over).await?;
+            ctx.txn.unlock(&passed_over, Unlock::WriteAccess).await?;
         }
         Ok(Some(targets))
     }

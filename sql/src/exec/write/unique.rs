@@ -18,7 +18,7 @@ use crate::error::{READ_WRITE_DEPENDENCIES, SqlError, SqlResult};
 use crate::exec::displaced::{self, Displaced, OldRow};
 use crate::exec::table_code::TableCode;
 use core_domain::{
-    IsolationLevel, Key, KvError, LockMode, LockedValue, ReadAt, Timestamp, TxnId, Value,
+    IsolationLevel, Key, KvError, LockMode, LockedValue, ReadAt, Timestamp, TxnId, Unlock, Value,
     WaitPolicy,
 };
 use std::collections::{HashMap, HashSet};
@@ -103,7 +103,7 @@ impl Writer<'_> {
                     occupied.extend(found)
                 }
                 Some(_) | None => {
-                    self.ctx.txn.give_up(next).await?;
+                    self.ctx.txn.unlock(next, Unlock::LastRequest).await?;
                     let [key] = next else {
                         together = 1;
                         continue;
@@ -129,7 +129,7 @@ impl Writer<'_> {
             self.ctx.check_cancel()?;
             let found = match self.settled(key, WaitPolicy::NoWait).await {
                 Err(error) if error.is_row_locked() => {
-                    match txn.peek(from_ref(key)).await?[0] {
+                    match txn.multi_get(from_ref(key), ReadAt::Untracked).await?[0] {
                         Some(_) => self.settled(key, wait).await?,
                         // Those who insert one value have their turns in the order of their coming.
                         None => None,
@@ -143,7 +143,7 @@ impl Writer<'_> {
                     let claimed = self.claim(vec![key.clone()], wait).await?;
                     let Some(found) = claimed.get(key) else { return Ok(None) };
                     // Whoever changes that row may want its index entries, too.
-                    txn.give_up(from_ref(key)).await?;
+                    txn.unlock(from_ref(key), Unlock::LastRequest).await?;
                     found.clone()
                 }
             };
@@ -206,15 +206,15 @@ impl Writer<'_> {
     /// Keeps the rows that the snapshot shows in places that were `freed` since.
     async fn displace(&self, freed: &[Key], displaced: &Displaced) -> SqlResult<()> {
         let txn = &self.ctx.txn;
-        if txn.sees_hints() {
+        if txn.summary().sees_hints {
             // Under provisional writes, an entry need not be of the row that it leads to.
             return Err(displaced::changed(&freed[0]).into());
         }
         let mut rows = Vec::new();
-        for (key, shown) in freed.iter().zip(txn.peek(freed).await?) {
+        for (key, shown) in freed.iter().zip(txn.multi_get(freed, ReadAt::Untracked).await?) {
             rows.extend(shown.map(|shown| self.code.row_key(key, &shown)).transpose()?);
         }
-        let values = txn.peek(&rows).await?;
+        let values = txn.multi_get(&rows, ReadAt::Untracked).await?;
         for (key, value) in rows.into_iter().zip(values) {
             let Some(value) = value.filter(|_| !displaced.has(&key)) else { continue };
             let row = self.code.decode_all(&value)?;
@@ -250,7 +250,7 @@ impl Writer<'_> {
         if looked_for.is_empty() {
             return Ok(());
         }
-        let shown = self.ctx.txn.peek(&looked_for).await?;
+        let shown = self.ctx.txn.multi_get(&looked_for, ReadAt::Untracked).await?;
         match looked_for.into_iter().zip(shown).find(|(_, shown)| shown.is_none()) {
             Some((key, _)) => {
                 let mut error = SqlError::from(KvError::Conflict { key, other: TxnId(0) });

@@ -7,14 +7,15 @@ use super::Effects;
 use async_trait::async_trait;
 use core_domain::kv::insert_by_locks;
 use core_domain::{
-    CommitReceipt, Guarantee, Key, KvResult, KvTransaction, LeftHint, LockMode, LockedValue,
-    PointRead, Pushdown, ReadAt, ReadWish, ReplicationMode, SavepointId, ScanOptions, ScanPage,
-    Span, SpansPage, StatementState, Timestamp, TxnId, TxnOptions, Value, WaitPolicy,
+    CommitReceipt, Key, KvCommitConditions, KvLocks, KvNoWait, KvReads, KvResult, KvSavepoints,
+    KvStatements, KvTransaction, KvWrites, LockMode, LockedValue, PointRead, Pushdown, ReadAt,
+    ReplicationMode, SavepointId, SavepointKind, ScanOptions, Span, SpansPage, StatementMode,
+    StatementState, Timestamp, TxnId, TxnOptions, TxnSettings, TxnSummary, Unlock, Value,
+    WaitPolicy,
 };
 use parking_lot::Mutex;
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 /// A transaction as one statement with writing WITH queries sees it.
 pub(crate) struct Unseen {
@@ -56,24 +57,35 @@ impl KvTransaction for Unseen {
         self.inner.id()
     }
 
-    fn options(&self) -> TxnOptions {
-        self.inner.options()
-    }
-
     async fn assign_id(&self) -> KvResult<TxnId> {
         self.inner.assign_id().await
     }
 
-    async fn begin_statement(&self) -> KvResult<Timestamp> {
-        self.inner.begin_statement().await
+    fn options(&self) -> TxnOptions {
+        self.inner.options()
     }
 
-    async fn begin_writing(&self) -> KvResult<Timestamp> {
-        self.inner.begin_writing().await
+    fn configure(&self, settings: TxnSettings) {
+        self.inner.configure(settings);
     }
 
-    async fn begin_reading(&self, wish: &ReadWish, spans: &[Span]) -> KvResult<Timestamp> {
-        self.inner.begin_reading(wish, spans).await
+    fn summary(&self) -> TxnSummary {
+        self.inner.summary()
+    }
+
+    async fn commit(&self) -> KvResult<CommitReceipt> {
+        self.inner.commit().await
+    }
+
+    async fn rollback(&self) {
+        self.inner.rollback().await;
+    }
+}
+
+#[async_trait]
+impl KvStatements for Unseen {
+    async fn begin_statement(&self, mode: StatementMode<'_>) -> KvResult<Timestamp> {
+        self.inner.begin_statement(mode).await
     }
 
     fn pin_statement(&self) {
@@ -87,75 +99,16 @@ impl KvTransaction for Unseen {
     fn resume_statement(&self, state: StatementState) {
         self.inner.resume_statement(state);
     }
+}
 
-    fn write_provisionally(&self, copies: usize) -> ReplicationMode {
-        self.inner.write_provisionally(copies)
-    }
-
-    fn left_hint(&self) -> Option<LeftHint> {
-        self.inner.left_hint()
-    }
-
-    // The fast paths serve whole single-row statements, never a part of this one.
-
-    fn try_get(&self, _key: &Key) -> Option<PointRead> {
-        None
-    }
-
-    fn try_begin_writing(&self) -> Option<Timestamp> {
-        None
-    }
-
-    fn try_lock(&self, _key: &Key, _mode: LockMode) -> Option<Value> {
-        None
-    }
-
-    fn try_claim(&self, _key: &Key) -> Option<Timestamp> {
-        None
-    }
-
+#[async_trait]
+impl KvReads for Unseen {
     async fn get(&self, key: &Key, at: ReadAt) -> KvResult<Option<Value>> {
         self.inner.get(key, at).await
     }
 
     async fn multi_get(&self, keys: &[Key], at: ReadAt) -> KvResult<Vec<Option<Value>>> {
         self.inner.multi_get(keys, at).await
-    }
-
-    async fn peek(&self, keys: &[Key]) -> KvResult<Vec<Option<Value>>> {
-        self.inner.peek(keys).await
-    }
-
-    fn mark(&self) -> u64 {
-        self.inner.mark()
-    }
-
-    fn has_written(&self, key: &Key, since: u64) -> bool {
-        self.inner.has_written(key, since)
-    }
-
-    fn watch_writes(&self, key: &Key) {
-        self.inner.watch_writes(key);
-    }
-
-    fn has_sent_ahead(&self) -> bool {
-        self.inner.has_sent_ahead()
-    }
-
-    fn has_read(&self, key: &Key) -> bool {
-        self.inner.has_read(key)
-    }
-
-    fn holds_for_update(&self, key: &Key) -> bool {
-        self.inner.holds_for_update(key)
-    }
-
-    fn may_have_written(&self, span: &Span) -> bool {
-        self.inner.may_have_written(span)
-    }
-
-    async fn changed_by(&self, key: &Key) -> Option<TxnId> {
-        self.inner.changed_by(key).await
     }
 
     async fn scan_spans(
@@ -167,14 +120,17 @@ impl KvTransaction for Unseen {
         self.inner.scan_spans(spans, options, pushdown).await
     }
 
-    fn remote_calls(&self) -> u64 {
-        self.inner.remote_calls()
+    fn has_read(&self, key: &Key) -> bool {
+        self.inner.has_read(key)
     }
 
-    async fn peek_page(&self, _span: &Span, _options: ScanOptions) -> KvResult<ScanPage> {
-        Err(core_domain::KvError::Internal("ANALYZE cannot be part of a WITH query".into()))
+    async fn changed_by(&self, key: &Key) -> Option<TxnId> {
+        self.inner.changed_by(key).await
     }
+}
 
+#[async_trait]
+impl KvLocks for Unseen {
     async fn lock(
         &self,
         keys: &[Key],
@@ -193,22 +149,21 @@ impl KvTransaction for Unseen {
         self.inner.claim(keys, mode, wait).await
     }
 
-    async fn unlock(&self, keys: &[Key]) -> KvResult<()> {
-        self.inner.unlock(keys).await
+    async fn unlock(&self, keys: &[Key], what: Unlock) -> KvResult<()> {
+        self.inner.unlock(keys, what).await
+    }
+
+    fn holds_for_update(&self, key: &Key) -> bool {
+        self.inner.holds_for_update(key)
     }
 
     async fn prove_advisory_locks(&self) -> KvResult<()> {
         self.inner.prove_advisory_locks().await
     }
+}
 
-    async fn give_up(&self, keys: &[Key]) -> KvResult<()> {
-        self.inner.give_up(keys).await
-    }
-
-    async fn only_hold(&self, keys: &[Key]) -> KvResult<()> {
-        self.inner.only_hold(keys).await
-    }
-
+#[async_trait]
+impl KvWrites for Unseen {
     fn put(&self, key: Key, value: Value) -> KvResult<()> {
         self.state.lock().keys.insert(key.clone());
         self.inner.put(key, value)
@@ -226,52 +181,23 @@ impl KvTransaction for Unseen {
 
     /// Not forwarded: writes that were spilled to the leaders could not be hidden again. The statement's
     /// writes therefore stay in memory until it ends.
-    async fn relieve(&self) -> KvResult<()> {
+    async fn spill(&self) -> KvResult<()> {
         Ok(())
     }
 
-    fn limit_memory(&self, bytes_max: u64) {
-        self.inner.limit_memory(bytes_max);
+    fn may_have_written(&self, span: &Span) -> bool {
+        self.inner.may_have_written(span)
     }
 
-    fn read_by_quorum(&self, by_quorum: bool) {
-        self.inner.read_by_quorum(by_quorum);
+    fn write_provisionally(&self, copies: usize) -> ReplicationMode {
+        self.inner.write_provisionally(copies)
     }
+}
 
-    async fn fence(&self, span: &Span, decided_by: &Key) -> KvResult<()> {
-        self.inner.fence(span, decided_by).await
-    }
-
-    async fn pass_fences(&self, span: &Span, schema_at: Timestamp) -> KvResult<()> {
-        self.inner.pass_fences(span, schema_at).await
-    }
-
-    fn limit_fence_waits(&self, limit: Arc<dyn core_domain::WaitLimit>) {
-        self.inner.limit_fence_waits(limit);
-    }
-
-    fn require_unchanged(&self, rows: core_domain::ReadSpan) {
-        self.inner.require_unchanged(rows);
-    }
-
-    fn check_at_commit(&self, check: Arc<dyn core_domain::CommitCheck>) {
-        self.inner.check_at_commit(check);
-    }
-
-    async fn is_alone(&self) -> KvResult<bool> {
-        self.inner.is_alone().await
-    }
-
-    async fn reach_leaders(&self) -> KvResult<()> {
-        self.inner.reach_leaders().await
-    }
-
-    fn savepoint_of_locks(&self) -> SavepointId {
-        self.inner.savepoint_of_locks()
-    }
-
-    fn savepoint(&self) -> SavepointId {
-        self.inner.savepoint()
+#[async_trait]
+impl KvSavepoints for Unseen {
+    fn savepoint(&self, kind: SavepointKind) -> SavepointId {
+        self.inner.savepoint(kind)
     }
 
     fn rollback_to(&self, savepoint: SavepointId) -> KvResult<()> {
@@ -282,36 +208,58 @@ impl KvTransaction for Unseen {
         self.inner.release_since(savepoint).await
     }
 
-    fn buffered_bytes(&self) -> u64 {
-        self.inner.buffered_bytes()
+    fn has_written(&self, key: &Key, since: u64) -> bool {
+        self.inner.has_written(key, since)
     }
 
-    fn has_writes(&self) -> bool {
-        self.inner.has_writes()
+    fn watch_writes(&self, key: &Key) {
+        self.inner.watch_writes(key);
+    }
+}
+
+#[async_trait]
+impl KvCommitConditions for Unseen {
+    fn check_at_commit(&self, check: Arc<dyn core_domain::CommitCheck>) {
+        self.inner.check_at_commit(check);
     }
 
-    fn sees_hints(&self) -> bool {
-        self.inner.sees_hints()
+    fn require_unchanged(&self, rows: core_domain::ReadSpan) {
+        self.inner.require_unchanged(rows);
     }
 
-    fn guarantee(&self) -> Guarantee {
-        self.inner.guarantee()
+    async fn fence(&self, span: &Span, decided_by: &Key) -> KvResult<()> {
+        self.inner.fence(span, decided_by).await
     }
 
-    fn note_wait(&self, waited: Duration) {
-        self.inner.note_wait(waited);
+    async fn pass_fences(&self, span: &Span, schema_at: Timestamp) -> KvResult<()> {
+        self.inner.pass_fences(span, schema_at).await
     }
 
-    fn newest_met(&self) -> Timestamp {
-        self.inner.newest_met()
+    async fn is_alone(&self) -> KvResult<bool> {
+        self.inner.is_alone().await
     }
 
-    async fn commit(&self) -> KvResult<CommitReceipt> {
-        self.inner.commit().await
+    async fn reach_leaders(&self) -> KvResult<()> {
+        self.inner.reach_leaders().await
+    }
+}
+
+/// The fast paths serve whole single-row statements, never a part of this one.
+impl KvNoWait for Unseen {
+    fn try_get(&self, _key: &Key) -> Option<PointRead> {
+        None
     }
 
-    async fn rollback(&self) {
-        self.inner.rollback().await;
+    fn try_begin_writing(&self) -> Option<Timestamp> {
+        None
+    }
+
+    fn try_lock(&self, _key: &Key, _mode: LockMode) -> Option<Value> {
+        None
+    }
+
+    fn try_claim(&self, _key: &Key) -> Option<Timestamp> {
+        None
     }
 }
 
@@ -337,9 +285,9 @@ mod tests {
             before.commit().await.unwrap();
         }
         let txn = store.begin(TxnOptions::default()).await.unwrap();
-        txn.begin_statement().await.unwrap();
+        txn.begin_statement(StatementMode::Strong).await.unwrap();
         txn.put(key("c"), value("3")).unwrap();
-        txn.begin_statement().await.unwrap();
+        txn.begin_statement(StatementMode::Strong).await.unwrap();
         Unseen::new(txn)
     }
 
@@ -410,7 +358,7 @@ mod tests {
         txn.delete(key("b")).unwrap();
         txn.put(key("b"), value("20")).unwrap();
         scanned(&txn, ReadAt::Snapshot).await;
-        txn.begin_statement().await.unwrap();
+        txn.begin_statement(StatementMode::Strong).await.unwrap();
         assert_eq!(scanned(&*txn.inner, ReadAt::Snapshot).await, "b=20 c=3 d=41");
     }
 
@@ -422,7 +370,7 @@ mod tests {
         scanned(&txn, ReadAt::Snapshot).await;
         txn.commit().await.unwrap();
         let later = store.begin(TxnOptions::default()).await.unwrap();
-        later.begin_statement().await.unwrap();
+        later.begin_statement(StatementMode::Strong).await.unwrap();
         assert_eq!(scanned(&*later, ReadAt::Snapshot).await, "a=10 b=2 c=3");
     }
 

@@ -13,7 +13,7 @@ use crate::exec::statistics::activity::Changes;
 use crate::exec::table_code::{IndexCode, TableCode};
 use catalog::keys::IndexEntry;
 use catalog::rows::Lineage;
-use core_domain::{Key, ReadAt};
+use core_domain::{Key, ReadAt, SavepointKind};
 use datum::Datum;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -39,7 +39,10 @@ pub(crate) struct ReadMark {
 
 impl ReadMark {
     pub fn now(ctx: &ExecContext) -> Self {
-        Self { place: ctx.txn.mark(), nested_writes: ctx.nested_writes() }
+        Self {
+            place: ctx.txn.savepoint(SavepointKind::Position).0,
+            nested_writes: ctx.nested_writes(),
+        }
     }
 }
 
@@ -79,7 +82,7 @@ impl<'a> Writer<'a> {
     async fn refuse_stale_rows(&self, rows: Vec<(&Key, &Row)>, verb: &str) -> SqlResult<()> {
         rows.iter().try_for_each(|(key, _)| self.refuse_stale(key, verb))?;
         let ctx = self.ctx;
-        if !ctx.txn.has_sent_ahead()
+        if !ctx.txn.summary().has_spilled
             || self.read_at_mark.is_none_or(|mark| mark.nested_writes == ctx.nested_writes())
         {
             return Ok(());
@@ -126,7 +129,7 @@ impl<'a> Writer<'a> {
             inserted.push(row.map_err(|error| self.blame(at, error))?);
         }
         effects.rows_written(self, inserted.iter().map(|row| (None, row))).await?;
-        self.ctx.txn.relieve().await?;
+        self.ctx.txn.spill().await?;
         Ok(inserted)
     }
 
@@ -168,7 +171,7 @@ impl<'a> Writer<'a> {
         if unconfirmed.is_full() {
             self.settle(unconfirmed).await?;
         }
-        self.ctx.txn.relieve().await?;
+        self.ctx.txn.spill().await?;
         effects.rows_written(self, placed.iter().map(|place| (None, &place.row))).await
     }
 
@@ -339,7 +342,7 @@ impl<'a> Writer<'a> {
                 }
             }
         }
-        self.ctx.txn.relieve().await?;
+        self.ctx.txn.spill().await?;
         self.ctx.count_changes(&self.code, Changes::updated(changes.len()));
         effects.rows_written(self, changes.iter().map(|c| (Some(&c.old), &c.new))).await?;
         for change in &*changes {
@@ -389,7 +392,7 @@ impl<'a> Writer<'a> {
         for (key, _) in rows {
             self.ctx.host.current_rows().note_move(key, None, &*self.ctx.txn);
         }
-        self.ctx.txn.relieve().await?;
+        self.ctx.txn.spill().await?;
         self.ctx.count_changes(&self.code, Changes::deleted(rows.len()));
         for (_, row) in rows {
             effects.row_changed(self, row, None)?;

@@ -8,7 +8,7 @@ use crate::server::peers::Question;
 use catalog::virtual_tables::{ConflictInfo, ProvisionalInfo};
 use catalog::{Catalog, Rights};
 use core_domain::{
-    ConsistencyLevel, KvTransaction, ReadAt, ReadWish, Timestamp, TxnOptions, Value,
+    ConsistencyLevel, KvTransaction, ReadAt, ReadWish, StatementMode, Timestamp, TxnOptions, Value,
 };
 use datum::TypeContext;
 use serde::Serialize;
@@ -140,7 +140,7 @@ impl Server {
                 staleness_max: None,
                 wait_max: READ_TIMEOUT,
             };
-            txn.begin_reading(&wish, &[record::span()]).await?;
+            txn.begin_statement(StatementMode::Read(&wish, &[record::span()])).await?;
             let all = record::conflicts(&*txn).await?;
             Ok((txn, all))
         };

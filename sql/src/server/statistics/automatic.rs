@@ -15,7 +15,7 @@ use crate::exec::statistics::activity::{Next, Priority};
 use crate::exec::statistics::sample::{Request, Sample};
 use catalog::TableDescriptor;
 use catalog::keys::RowKeys;
-use core_domain::{ScanOptions, ScanPage, Span, TableId, TxnOptions};
+use core_domain::{ScanOptions, ScanPage, Span, StatementMode, TableId, TxnOptions};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -121,7 +121,7 @@ impl StatisticsService {
 
     async fn read_page(&self, span: &Span, options: ScanOptions) -> SqlResult<ScanPage> {
         let txn = self.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
-        txn.begin_statement().await?;
+        txn.begin_statement(StatementMode::Strong).await?;
         Ok(txn.scan(span, options).await?)
     }
 }

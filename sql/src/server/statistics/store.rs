@@ -9,8 +9,8 @@ use catalog::Catalog;
 use catalog::statistics::{Analysis, stored};
 use catalog::temporary::is_temporary_storage;
 use core_domain::{
-    ConsistencyLevel, DomainEvent, KvTransaction, LockMode, LockedValue, ReadAt, ReadWish,
-    ScanOptions, TableId, Timestamp, TxnOptions, WaitPolicy,
+    ConsistencyLevel, DomainEvent, KvReads, LockMode, LockedValue, ReadAt, ReadWish, ScanOptions,
+    StatementMode, TableId, Timestamp, TxnOptions, WaitPolicy,
 };
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -73,7 +73,7 @@ impl StatisticsService {
 
     async fn write(&self, analysis: &Analysis) -> SqlResult<()> {
         let txn = self.kv.begin(TxnOptions::default()).await?;
-        txn.begin_writing().await?;
+        txn.begin_statement(StatementMode::Write).await?;
         let writes = stored::encode(analysis);
         let keys = writes.each_ref().map(|(key, _)| key.clone());
         let locked = txn.lock(&keys, LockMode::Exclusive, WaitPolicy::Wait(None)).await?;
@@ -101,7 +101,11 @@ impl StatisticsService {
 
     async fn load(&self, level: ConsistencyLevel) -> SqlResult<()> {
         let txn = self.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
-        txn.begin_reading(&ReadWish { level, ..ReadWish::default() }, &[stored::stamps()]).await?;
+        txn.begin_statement(StatementMode::Read(
+            &ReadWish { level, ..ReadWish::default() },
+            &[stored::stamps()],
+        ))
+        .await?;
         let is_newer = |(table, at): &(TableId, Timestamp)| {
             self.cache.committed(*table).is_none_or(|known| known.sampled_at < *at)
         };
@@ -144,7 +148,7 @@ impl StatisticsService {
         orphans.sort_unstable();
         for batch in orphans.chunks(BATCH_TABLES) {
             let txn = self.kv.begin(TxnOptions::default()).await?;
-            txn.begin_writing().await?;
+            txn.begin_statement(StatementMode::Write).await?;
             let keys = batch.iter().flat_map(|t| [stored::stamp_key(*t), stored::record_key(*t)]);
             let keys: Vec<_> = keys.collect();
             let wait = WaitPolicy::Wait(Some(WRITE_TIMEOUT));
@@ -161,7 +165,7 @@ impl StatisticsService {
     }
 }
 
-async fn stamps(txn: &dyn KvTransaction) -> SqlResult<Vec<(TableId, Timestamp)>> {
+async fn stamps(txn: &dyn KvReads) -> SqlResult<Vec<(TableId, Timestamp)>> {
     let (mut stamps, mut rest) = (Vec::new(), Some(stored::stamps()));
     while let Some(span) = rest {
         let page = txn.scan(&span, ScanOptions::default()).await?;

@@ -19,7 +19,7 @@ use crate::session::transaction::Block;
 use crate::settings::{Actor, Delegate, Effective, Restriction, RoutineSettings, join_values};
 use catalog::routine::{Language, RoutineDescriptor, Volatility};
 use catalog::{Catalog, Oid};
-use core_domain::{KvTransaction, StatementState};
+use core_domain::{KvStatements, StatementState};
 use datum::TypeContext;
 use planner::{CteId, Variables};
 use std::collections::HashMap;
@@ -334,7 +334,7 @@ impl Session {
     }
 
     /// A statement has taken a snapshot. In a read-only routine, the later ones keep it.
-    pub(in crate::session) fn fix_view(&mut self, kv: &dyn KvTransaction, catalog: &Arc<Catalog>) {
+    pub(in crate::session) fn fix_view(&mut self, kv: &dyn KvStatements, catalog: &Arc<Catalog>) {
         if let Some(at) = self.outermost_read_only() {
             self.routines.frames[at]
                 .own_view

@@ -8,7 +8,8 @@ use super::faults::{Fault, FaultyTransport};
 use cluster::{MemoryNetwork, Probe};
 use core_domain::record::FORMAT;
 use core_domain::{
-    ClusterVersion, Key, KvStore, Live, NodeState, Randomness, ScanOptions, Span, TxnOptions, Value,
+    ClusterVersion, Key, KvStore, Live, NodeState, Randomness, ScanOptions, Span, StatementMode,
+    TimestampOracle, TxnOptions, Value,
 };
 use node::registry::ClusterRecord;
 use node::{Components, Config, Host, NoHost, Node};
@@ -138,7 +139,7 @@ impl Database {
     /// What `span` holds now, whether or not the catalog refers to it.
     pub async fn stored(&self, span: Span) -> Vec<(Key, Value)> {
         let txn = self.kv.begin(TxnOptions::default()).await.unwrap();
-        txn.begin_statement().await.unwrap();
+        txn.begin_statement(StatementMode::Strong).await.unwrap();
         let (mut rows, mut rest) = (Vec::new(), Some(span));
         while let Some(span) = rest {
             let page = txn.scan(&span, ScanOptions::default()).await.unwrap();

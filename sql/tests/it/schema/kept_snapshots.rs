@@ -1,7 +1,7 @@
 //! A kept snapshot meets a newer schema: the statement gives the snapshot's answer, or fails.
 
 use crate::harness::{Client, Database};
-use core_domain::KvStore;
+use core_domain::TimestampOracle;
 
 const SETUP: &str = "
     create table ping (id int primary key);

@@ -9,7 +9,7 @@ pub mod seeds;
 use cluster::{MemoryNetwork, Peer, Transport};
 use core_domain::{
     Clock, Key, KvResult, KvStore, KvTransaction, LockMode, LockedValue, NodeId, RangeId, Span,
-    SystemClock, TxnOptions, Value, WaitPolicy,
+    StatementMode, SystemClock, TxnOptions, Value, WaitPolicy,
 };
 use parking_lot::Mutex;
 use query::{PeerList, SendTuning, TxnCoordinator};
@@ -313,13 +313,13 @@ pub fn number(value: &Option<Value>) -> i64 {
 
 pub async fn begin(kv: &TxnCoordinator) -> Arc<dyn KvTransaction> {
     let txn = kv.begin(TxnOptions::default()).await.unwrap();
-    txn.begin_statement().await.unwrap();
+    txn.begin_statement(StatementMode::Strong).await.unwrap();
     txn
 }
 
 pub async fn put(kv: &TxnCoordinator, rows: &[(&str, &str)]) -> KvResult<()> {
     let txn = kv.begin(TxnOptions::default()).await?;
-    txn.begin_statement().await?;
+    txn.begin_statement(StatementMode::Strong).await?;
     for (k, v) in rows {
         txn.lock(&[key(k)], LockMode::Exclusive, WAIT).await?;
         txn.put(key(k), value(v))?;

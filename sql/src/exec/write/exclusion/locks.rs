@@ -11,7 +11,7 @@
 
 use crate::error::SqlResult;
 use crate::exec::context::ExecContext;
-use core_domain::{Key, KvError, LockMode, WaitPolicy};
+use core_domain::{Key, KvError, LockMode, SavepointKind, WaitPolicy};
 use planner::access::inverted::{Interval, TermKeys};
 use std::collections::BTreeMap;
 
@@ -43,7 +43,7 @@ impl IntervalLocks {
 
     /// Takes two requests if all are free. Otherwise it waits in key order, so that two callers cannot deadlock.
     pub async fn acquire(&self, ctx: &ExecContext) -> SqlResult<()> {
-        let before = ctx.txn.savepoint_of_locks();
+        let before = ctx.txn.savepoint(SavepointKind::Locks);
         if self.try_all(LockMode::Share, ctx).await?
             && self.try_all(LockMode::Exclusive, ctx).await?
         {

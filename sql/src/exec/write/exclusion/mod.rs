@@ -22,7 +22,7 @@ use crate::exec::inverted::{ExclusionKey, rows_in};
 use crate::exec::relational::Kept;
 use crate::exec::table_code::{IndexCode, TableCode};
 use catalog::{ConstraintDescriptor, IndexId, Oid};
-use core_domain::{Key, KvError, LockMode, LockedValue, ReadAt, WaitPolicy};
+use core_domain::{Key, KvError, LockMode, LockedValue, ReadAt, SavepointKind, WaitPolicy};
 use datum::Datum;
 use locks::IntervalLocks;
 use parking_lot::Mutex;
@@ -144,7 +144,7 @@ impl Writer<'_> {
                 return Err(super::violation::deferrable_arbiter());
             }
             let Some(values) = index.exclusion_key(row, &ctx.eval())? else { continue };
-            let before = *before.get_or_insert_with(|| ctx.txn.savepoint_of_locks());
+            let before = *before.get_or_insert_with(|| ctx.txn.savepoint(SavepointKind::Locks));
             let (checker, new) =
                 (Checker { ctx, code, index }, [KeyedRow { key: Key::default(), values }]);
             if let Some((_, other)) = Box::pin(checker.lock_and_search(&new)).await? {
@@ -223,7 +223,7 @@ impl Checker<'_> {
     ) -> SqlResult<Option<(&'r KeyedRow, KeyedRow)>> {
         let (txn, locks) = (&self.ctx.txn, self.locks_for(rows));
         loop {
-            let before = txn.savepoint_of_locks();
+            let before = txn.savepoint(SavepointKind::Locks);
             locks.acquire(self.ctx).await?;
             let Some((row, other)) = self.first_conflict(rows).await? else { return Ok(None) };
             match txn.claim(from_ref(&other.key), LockMode::Unchanged, WaitPolicy::NoWait).await {
@@ -249,10 +249,10 @@ impl Checker<'_> {
     }
 
     fn locks_for(&self, rows: &[KeyedRow]) -> IntervalLocks {
-        let txn = &self.ctx.txn;
+        let txn = self.ctx.txn.summary();
         let is_small = rows.len() <= INTERVAL_ROWS_MAX
-            && txn.buffered_bytes() <= INTERVAL_BYTES_MAX
-            && !txn.has_sent_ahead();
+            && txn.buffered_bytes <= INTERVAL_BYTES_MAX
+            && !txn.has_spilled;
         let mut locks = IntervalLocks::default();
         for KeyedRow { values, .. } in rows {
             let interval = values.interval.filter(|_| is_small).unwrap_or(Interval::ALL);

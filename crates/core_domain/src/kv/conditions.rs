@@ -1,0 +1,56 @@
+//! What a commit depends on besides the transaction's own keys: the schema, locked tables and the leaders of its ranges.
+
+use crate::error::KvResult;
+use crate::key::{Key, Span};
+use crate::read_set::ReadSpan;
+use crate::time::Timestamp;
+use async_trait::async_trait;
+use std::sync::Arc;
+
+#[async_trait]
+pub trait KvCommitConditions: Send + Sync {
+    /// The commit fails with the error of `check`, even if nothing was written. A provisional commit checks nothing.
+    fn check_at_commit(&self, check: Arc<dyn CommitCheck>);
+
+    /// The commit scans `rows`, and fails with `Conflict` if another transaction has written them since their timestamp.
+    /// A provisional commit checks nothing.
+    fn require_unchanged(&self, rows: ReadSpan);
+
+    /// Blocks other commits in `span` until this transaction ends. If it commits, transactions that began earlier stay
+    /// refused. Later reads see all that others have committed there. `decided_by` is a key that this transaction writes if
+    /// it changes the schema. A cluster of one node needs no fence, and gets none.
+    ///
+    /// # Errors
+    /// `Unavailable`: a range has no leader.
+    async fn fence(&self, span: &Span, decided_by: &Key) -> KvResult<()>;
+
+    /// Exempts the transaction from the fences of schema changes up to `schema_at`, although it began before them. It must
+    /// follow a schema at least that new, and not have written in `span`. A split or a leader change may end the exemption.
+    ///
+    /// # Errors
+    /// `Unavailable`: a range has no leader.
+    async fn pass_fences(&self, span: &Span, schema_at: Timestamp) -> KvResult<()>;
+
+    /// Whether the cluster has one node. If so, no other joins until the transaction ends.
+    ///
+    /// # Errors
+    /// `Unavailable`: the system range has no leader.
+    async fn is_alone(&self) -> KvResult<bool>;
+
+    /// Checks that each range of the commit has a leader. Call it before taking a lock that many transactions wait for.
+    ///
+    /// # Errors
+    /// `Unavailable`: one has none.
+    async fn reach_leaders(&self) -> KvResult<()>;
+}
+
+/// Something outside its own keys that a transaction relies on. Whatever could break it must advance the
+/// [schema epoch](super::TimestampOracle::catalog_changed) first.
+#[async_trait]
+pub trait CommitCheck: Send + Sync {
+    /// Fails unless it has held until `at`, a timestamp that was allocated just now. The transaction then commits before
+    /// the epoch passes `at`, or this is called again.
+    ///
+    /// The transaction may have prewritten its keys, so this must not read them or wait for a lock.
+    async fn verify(&self, at: Timestamp) -> KvResult<()>;
+}
