@@ -211,6 +211,7 @@ impl Session {
             bytes_max: usize::try_from(room).ok()?,
         })?;
         facts.keep();
+        drop(telemetry::trace::span("single-row path"));
         let (tag, changes) = write.statement.effect();
         if write.statement.looks_up() {
             code.key_usage.count_lookup(true);

@@ -1,6 +1,8 @@
 //! Single-row statements take the store's fast paths, and fall back when they would have to wait.
 
 use crate::harness::{Client, Database};
+use std::time::Instant;
+use telemetry::trace::{self, Recorder};
 
 const READ: &str = "select n from t where id = 1";
 const UPDATE: &str = "update t set n = n + 1 where id = 1";
@@ -13,22 +15,37 @@ async fn with_one_row() -> (Database, Client) {
     (db, client)
 }
 
-/// What `run` answers, and whether it did without ordinary execution.
-async fn run(client: &mut Client, sql: &str) -> (String, bool) {
+/// Checks how the answer begins, and tells whether the statement did without ordinary execution.
+async fn is_fast(client: &mut Client, sql: &str, expected: &str) -> bool {
     let before = client.executed;
-    (client.run(sql).await, client.executed == before)
+    let answer = client.run(sql).await;
+    assert!(answer.starts_with(expected), "{sql}: {answer}");
+    client.executed == before
 }
 
-async fn is_fast(client: &mut Client, sql: &str, expected: &str) -> bool {
-    let (answer, is_fast) = run(client, sql).await;
-    assert!(answer.starts_with(expected), "{sql}: {answer}");
-    is_fast
+/// Checks the answer, and counts its spans with each of these names.
+async fn count_spans<const N: usize>(
+    statement: impl Future<Output = String>,
+    expected: &str,
+    names: [&str; N],
+) -> [usize; N] {
+    let recorder = Recorder::new("statement", 1, Instant::now(), 1000);
+    assert_eq!(trace::within(Some(recorder.root().clone()), statement).await, expected);
+    let spans = recorder.finish();
+    names.map(|name| spans.iter().filter(|span| span.name == name).count())
 }
 
 #[tokio::test]
 async fn read_by_key_needs_no_transaction() {
     let (_db, mut client) = with_one_row().await;
     assert!(is_fast(&mut client, READ, "10\nSELECT 1").await);
+
+    // Ordinary execution, as after a read that would have had to wait. A LIMIT takes it off the fast path.
+    for (sql, commits) in [(READ, 0), (&format!("{READ} limit 1"), 1)] {
+        let prepared = client.prepare(sql).await;
+        let executing = client.execute(&prepared, &[]);
+        assert_eq!(count_spans(executing, "10\nSELECT 1", ["commit"]).await, [commits], "{sql}");
+    }
 }
 
 #[tokio::test]
@@ -179,14 +196,16 @@ async fn statements_of_a_loop_take_the_fast_paths() {
         select n into v from t where id = i / i;
         update t set n = v + i where id = i / i;
         end loop; end $$";
-    assert_eq!(client.run(block).await, "DO");
+    let [writes, requests] = count_spans(client.run(block), "DO", ["single-row path", "get"]).await;
+    assert!(writes == 5 && requests <= 1, "{writes} fast writes, {requests} ordinary reads");
     assert_eq!(client.run(READ).await, "25\nSELECT 1");
 }
 
 #[tokio::test]
 async fn insert_outside_a_block_claims_its_key_on_the_fast_path() {
     let (db, mut client) = with_one_row().await;
-    assert_eq!(client.run("insert into t values (2, 20) returning n").await, "20\nINSERT 0 1");
+    let inserting = client.run("insert into t values (2, 20) returning n");
+    assert_eq!(count_spans(inserting, "20\nINSERT 0 1", ["single-row path"]).await, [1]);
     let answer = db.connect().await.run("insert into t values (2, 21)").await;
     assert!(answer.starts_with("ERROR 23505"), "{answer}");
 }
