@@ -1,6 +1,6 @@
 //! Sessions of other nodes: seen, cancelled and ended from each.
 
-use crate::harness::Database;
+use crate::harness::{Database, until};
 use crate::locks::waiting;
 use std::time::Duration;
 
@@ -81,11 +81,11 @@ async fn a_node_that_does_not_answer_is_named_once_a_statement() {
     c.expect(&[
         (
             "select pid = pg_backend_pid(), pg_blocking_pids(pid) from pg_stat_activity",
-            "t|{}\nSELECT 1\nWARNING: the sessions of node 2 are not shown: it is silent",
+            "t|{}\nSELECT 1\nWARNING: the sessions of node 2 are not shown: 127.0.0.1:2 is unreachable: cut off",
         ),
         (
             "select pg_cancel_backend((2 << 22) + 1)",
-            "f\nSELECT 1\nWARNING: could not send signal to process 8388609: it is silent",
+            "f\nSELECT 1\nWARNING: could not send signal to process 8388609: 127.0.0.1:2 is unreachable: cut off",
         ),
     ])
     .await;
@@ -97,11 +97,25 @@ async fn ranges_are_shown_wherever_their_replicas_are() {
     nodes[3].kill();
     let mut c = nodes[1].connect().await;
     c.expect(&[
-        ("select range_id, leader_node from shanghai.ranges order by 1", "1|1\n2|2\n3|3\nSELECT 3"),
         (
-            "select node_id, ranges, leaders from shanghai.nodes where ranges > 0 order by 1",
-            "1|1|1\n2|1|1\n3|1|1\nSELECT 3",
+            "select range_id, leader_node from shanghai.ranges where range_id < 3 order by 1",
+            "1|1\n2|1\nSELECT 2",
+        ),
+        ("select node_id, ranges = leaders from shanghai.nodes where ranges > 0", "1|t\nSELECT 1"),
+        ("alter system set rebalance_replicas = on", "ALTER SYSTEM"),
+        (
+            "create table t (id int primary key) with (replica_localities = 'node=3')",
+            "CREATE TABLE",
         ),
     ])
     .await;
+    let of_table = "select leader_node, voters from shanghai.ranges where table_name = 't'";
+    let of_node = "select from shanghai.nodes where node_id = 3 and ranges > 0 and leaders > 0";
+    for node in &nodes[..3] {
+        until("the table's range is shown on node 3", async || {
+            let mut c = node.connect().await;
+            c.run(of_table).await == "3|{3}\nSELECT 1" && c.run(of_node).await == "\nSELECT 1"
+        })
+        .await;
+    }
 }

@@ -320,18 +320,18 @@ async fn tables_and_indexes_are_split_where_they_are_told() {
     let starts = c
         .run(
             "select start_key, table_name from shanghai.ranges \
-             where start_key like '/shanghai/%'",
+             where start_key like '/shanghai/%' order by start_key collate \"C\"",
         )
         .await;
     assert_eq!(
         starts.lines().collect::<Vec<_>>(),
         [
+            "/shanghai/t/t_c/2024-02-01|t",
+            "/shanghai/t/t_c/NULL|t",
             "/shanghai/t/t_pkey/10|t",
             "/shanghai/t/t_pkey/20|t",
             "/shanghai/t/t_pkey/30/x|t",
             "/shanghai/t/t_pkey/40|t",
-            "/shanghai/t/t_c/2024-02-01|t",
-            "/shanghai/t/t_c/NULL|t",
             "/shanghai/u|u",
             "SELECT 7"
         ]

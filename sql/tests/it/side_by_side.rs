@@ -93,7 +93,7 @@ async fn unrelated_changes_neither_wait_nor_fail() {
                 &format!("{first}; reset role; {second}; create table later (n int)"),
             )
             .await;
-            let mut fresh = db.another_node().connect().await;
+            let mut fresh = db.copy().connect().await;
             assert_eq!(
                 random::dump(&mut fresh).await,
                 random::dump(&mut serial).await,
@@ -156,7 +156,7 @@ async fn a_related_change_waits_and_is_planned_again() {
         succeeds(&mut a, "commit").await;
         let answer = waiter.await.unwrap();
         assert!(answer.starts_with(expected), "{first} | {second}: {answer}");
-        random::check_stored_catalog(&db).await;
+        random::check_stored_catalog(&db, &db.copy()).await;
     }
 }
 
@@ -211,7 +211,7 @@ async fn ddl_from_before_the_version_rose_keeps_the_whole_catalog_locked() {
     succeeds(&mut a, "create table z (n int); commit").await;
     assert_eq!(waiter.await.unwrap(), "CREATE TABLE");
     succeeds(&mut a, "select from x, y, z").await;
-    random::check_stored_catalog(&db).await;
+    random::check_stored_catalog(&db, &db.copy()).await;
 }
 
 /// The node that has not heard of the new version takes no object locks. That is also the effect of a lost lock.
@@ -228,6 +228,6 @@ async fn a_change_that_ignores_the_locks_fails_their_holder() {
         let answer = a.run(next).await;
         assert!(answer.starts_with("ERROR 40001"), "{next}: {answer}");
         succeeds(&mut a, "rollback; create table y (n int)").await;
-        random::check_stored_catalog(&late).await;
+        random::check_stored_catalog(&late, &late.another_node()).await;
     }
 }

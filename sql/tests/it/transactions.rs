@@ -400,7 +400,7 @@ async fn a_nearly_full_disk_refuses_rows_and_takes_what_makes_room() {
     c.run("create table u (id int)").await;
     c.run("insert into t values (1, 1), (2, 2), (3, 3); insert into u values (1)").await;
     db.set_disk_nearly_full(true).await;
-    let refused = "ERROR 53100: no space left on device";
+    let refused = "ERROR 53100: could not extend the data directory: no space left on device";
     c.expect(&[
         ("insert into t values (4, 4)", refused),
         ("update t set n = 9", refused),

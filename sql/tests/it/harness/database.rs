@@ -2,6 +2,9 @@
 //!
 //! The first node of a cluster has the only replica of every range, so a busy machine causes no election. The nodes that join
 //! reach the data through the network. A cluster runs until its last [`Database`] and [`Client`] are dropped.
+//!
+//! Sessions run on the test's runtime, and so do the tasks that they spawn. Starting a node blocks the calling thread, so a
+//! test that starts one beside open sessions needs a runtime with worker threads.
 
 use super::Client;
 use super::faults::{Fault, FaultyTransport};
@@ -20,11 +23,11 @@ use sql::{ConnectParams, Server, SpillSpace, SqlError};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use storage::{CachedEngine, CrashEngine, Marks, Space};
+use storage::{CachedEngine, Cf, CrashEngine, Engine, IterOptions, Marks, Space, WriteBatch};
 use testkit::overtime;
-use tokio::runtime::Handle;
 
 /// What all nodes of a cluster are started with.
+#[derive(Clone)]
 pub struct Options {
     pub query_bytes_max: usize,
     pub spill: Option<SpillSpace>,
@@ -46,7 +49,6 @@ pub struct Database {
     /// What this node knows of the cluster version. The other nodes do not learn of a rise.
     pub version: ClusterVersion,
     id: u64,
-    runtime: Handle,
     engine: Arc<CachedEngine<CrashEngine>>,
     fault: Arc<Mutex<Option<Fault>>>,
     cluster: Arc<Cluster>,
@@ -69,8 +71,7 @@ impl Database {
             cluster_version: FORMAT,
         };
         change(&mut options);
-        let cluster = Cluster { options, network: Arc::default(), nodes: Mutex::default() };
-        Arc::new(cluster).start(1, CrashEngine::new())
+        Cluster::new(options).start(1, CrashEngine::new())
     }
 
     /// The nodes of a new cluster, in the order of their ids.
@@ -90,6 +91,7 @@ impl Database {
 
     /// Ends the node as a crash would.
     pub fn kill(&self) {
+        self.inject(Fault::Killed);
         let node = self.cluster.nodes.lock().insert(self.id, None);
         drop(node);
     }
@@ -98,6 +100,23 @@ impl Database {
     pub fn restart(&self) -> Self {
         self.kill();
         self.cluster.start(self.id, self.engine.inner().crash(0))
+    }
+
+    /// A separate cluster, started on a copy of this node's engine: it knows only what is stored. The node must be alone in its
+    /// cluster.
+    pub fn copy(&self) -> Self {
+        let (snapshot, mut batch) = (self.engine.snapshot(), WriteBatch::new());
+        for cf in Cf::ALL {
+            let mut cursor = snapshot.iter(cf, IterOptions::default());
+            cursor.seek_to_first();
+            while let Some((key, value)) = cursor.entry() {
+                batch.put(cf, key.to_vec(), value.to_vec());
+                cursor.next();
+            }
+        }
+        let engine = CrashEngine::new();
+        engine.write(batch, true).unwrap();
+        Cluster::new(self.cluster.options.clone()).start(self.id, engine.crash(0))
     }
 
     pub async fn connect(&self) -> Client {
@@ -111,9 +130,8 @@ impl Database {
             options: options.to_owned(),
             ..ConnectParams::default()
         };
-        let session = super::spawning_on(self.runtime.clone(), self.server.connect(params)).await?;
-        let (runtime, _cluster) = (self.runtime.clone(), Some(self.cluster.clone()));
-        Ok(Client { session, executed: 0, runtime, _cluster })
+        let session = self.server.connect(params).await?;
+        Ok(Client { session, executed: 0, _cluster: Some(self.cluster.clone()) })
     }
 
     /// It replaces the previous one.
@@ -189,6 +207,10 @@ pub async fn until(what: &str, holds: impl AsyncFn() -> bool) {
 }
 
 impl Cluster {
+    fn new(options: Options) -> Arc<Self> {
+        Arc::new(Self { options, network: Arc::default(), nodes: Mutex::default() })
+    }
+
     /// Blocks until the node serves SQL, and all running nodes know each other.
     fn start(self: &Arc<Self>, id: u64, engine: CrashEngine) -> Database {
         let engine = Arc::new(CachedEngine::new(engine));
@@ -216,15 +238,15 @@ impl Cluster {
         let Components { identity, server, coordinator, .. } = node.components();
         assert_eq!(identity.node.0, id);
         let (server, kv) = (server.clone(), coordinator.clone());
-        let runtime = node.runtime().handle().clone();
         self.nodes.lock().insert(id, Some(node));
         self.await_gossip();
-        Database { server, kv, version, id, runtime, engine, fault, cluster: self.clone() }
+        Database { server, kv, version, id, engine, fault, cluster: self.clone() }
     }
 
     fn config(&self, id: u64) -> Config {
         let mut config = Config {
             join: if id == 1 { Vec::new() } else { vec![address(1)] },
+            locality: format!("node={id}").parse().unwrap(),
             binary_version: self.options.cluster_version,
             query_bytes_max: self.options.query_bytes_max,
             ..Config::default()

@@ -23,6 +23,8 @@ pub enum Fault {
     CutOffAfter(Choice),
     /// The other nodes hear none of this node's events.
     LoseEvents,
+    /// Nothing leaves the node, also after another has taken its address.
+    Killed,
 }
 
 pub struct FaultyTransport {
@@ -64,16 +66,18 @@ impl Transport for FaultyTransport {
     ) -> Result<Bytes, TransportError> {
         let is_chosen = |choice: Choice| request_of(service, &payload).as_ref().is_some_and(choice);
         let timed_out = || TransportError::TimedOut { address: address.to_owned(), after: timeout };
+        let refused = || TransportError::Unreachable {
+            address: address.to_owned(),
+            reason: "refused by the test".into(),
+        };
         let fault = *self.fault.lock();
         match fault {
             Some(Fault::Lose(choice)) if is_chosen(choice) => {
                 tokio::time::sleep(timeout).await;
                 Err(timed_out())
             }
-            Some(Fault::Refuse(choice)) if is_chosen(choice) => Err(TransportError::Unreachable {
-                address: address.to_owned(),
-                reason: "refused by the test".into(),
-            }),
+            Some(Fault::Refuse(choice)) if is_chosen(choice) => Err(refused()),
+            Some(Fault::Killed) => Err(refused()),
             Some(Fault::CutOffAfter(choice)) if is_chosen(choice) => {
                 self.inner.call(address, service, payload, testkit::overtime::LIMIT).await?;
                 self.network.cut_off(self.local_address());

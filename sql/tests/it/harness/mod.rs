@@ -12,37 +12,25 @@ pub use faults::Fault;
 use datum::text;
 use sql::{Outcome, Prepared, Row, Session, SqlError};
 use std::sync::Arc;
-use tokio::runtime::Handle;
-
-/// The tasks that `future` spawns go to `runtime`, and so end with its node.
-async fn spawning_on<T>(runtime: Handle, future: impl Future<Output = T>) -> T {
-    let mut future = Box::pin(future);
-    std::future::poll_fn(|context| {
-        let _entered = runtime.enter();
-        future.as_mut().poll(context)
-    })
-    .await
-}
 
 pub struct Client {
     pub session: Session,
     /// How many statements of simple queries took no fast path.
     pub executed: usize,
-    runtime: Handle,
     /// Keeps the nodes running. It is the last field, so that the session ends first.
     _cluster: Option<Arc<database::Cluster>>,
 }
 
 impl Client {
-    /// For a server that runs on the test's own runtime.
+    /// For a server that the test has built itself.
     pub fn of(session: Session) -> Self {
-        Self { session, executed: 0, runtime: Handle::current(), _cluster: None }
+        Self { session, executed: 0, _cluster: None }
     }
 
     /// A simple query; answers everything that comes back, one line each.
     pub async fn run(&mut self, sql: &str) -> String {
         let mut lines = Vec::new();
-        let result = spawning_on(self.runtime.clone(), self.simple(sql, &mut lines)).await;
+        let result = self.simple(sql, &mut lines).await;
         for notice in self.session.take_notices() {
             lines.push(format!("{}: {}", notice.severity.as_str(), notice.message));
         }
@@ -120,7 +108,7 @@ impl Client {
 
     /// COPY ... FROM STDIN with its data, in chunks of `chunk` bytes.
     pub async fn copy(&mut self, sql: &str, data: &str, chunk: usize) -> String {
-        match spawning_on(self.runtime.clone(), self.try_copy(sql, data, chunk)).await {
+        match self.try_copy(sql, data, chunk).await {
             Ok(tag) => tag,
             Err(error) => {
                 let context = error.context.clone().unwrap_or_default();
@@ -155,11 +143,10 @@ impl Client {
         let values = values.map(|(ty, text)| text::parse(&ty.clone().into(), text, &types));
         let values = values.collect::<Result<Vec<_>, _>>().unwrap();
         let mut lines = Vec::new();
-        let result = spawning_on(self.runtime.clone(), async {
-            let outcome = self.session.execute(prepared, values).await?;
-            self.outcome(outcome, &mut lines).await
-        })
-        .await;
+        let result = match self.session.execute(prepared, values).await {
+            Ok(outcome) => self.outcome(outcome, &mut lines).await,
+            Err(error) => Err(error),
+        };
         if let Err(error) = result {
             lines.push(show_error(&error));
         }

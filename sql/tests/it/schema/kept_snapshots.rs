@@ -182,6 +182,7 @@ async fn every_kept_snapshot_reads_what_it_had_or_fails() {
             (format!("{repeatable}; set transaction snapshot '{before}'"), true),
         ];
         let (elsewhere, mut readers) = (db.another_node(), Vec::new());
+        let mut early_readers = Vec::new();
         for (begin, is_past) in beginnings {
             readers.push((reader(&db, &begin).await, begin.clone(), is_past));
             readers.push((
@@ -189,8 +190,20 @@ async fn every_kept_snapshot_reads_what_it_had_or_fails() {
                 format!("elsewhere, {begin}"),
                 is_past,
             ));
+            if !is_past {
+                early_readers.push((reader(&elsewhere, &begin).await, begin));
+            }
         }
         succeed(&mut changer, change).await;
+        // The other node may not have heard of the change yet. Then it uses the snapshot's own schema.
+        for (mut reader, begin) in early_readers {
+            let answer = reader.run(query).await;
+            if answer != right && !(matches!(then, Fails) && answer.starts_with("ERROR 40001")) {
+                wrong
+                    .push(format!("early, {begin}; {query} after {change}: {answer}, not {right}"));
+            }
+        }
+        succeed(&mut elsewhere.connect().await, "table ping").await;
         for (mut reader, begin, is_past) in readers {
             let expected = match (then, is_past) {
                 (Reads, _) | (ReadsUnlessPast, false) => right.as_str(),

@@ -84,8 +84,9 @@ pub async fn dump(client: &mut Client) -> String {
     answer
 }
 
-/// The stored catalog loads, has no name twice and no dangling reference, and all of its stored text binds.
-pub async fn check_stored_catalog(db: &Database) {
+/// The stored catalog loads, has no name twice and no dangling reference, and all of its stored text binds. `fresh` has
+/// just been started on the same data.
+pub async fn check_stored_catalog(db: &Database, fresh: &Database) {
     let records = db.stored(persistence::span()).await;
     let catalog = Catalog::load(records).unwrap().unwrap();
     let (mut names, mut uses) = (HashSet::new(), Vec::new());
@@ -115,7 +116,7 @@ pub async fn check_stored_catalog(db: &Database) {
         assert!(catalog.relation(ty.schema, &ty.name).is_none_or(|own| own.columns().is_empty()));
         uses.push(format!("explain select null::{}", qualified(ty.schema, &ty.name)));
     }
-    let mut fresh = db.another_node().connect().await;
+    let mut fresh = fresh.connect().await;
     for query in DANGLING {
         fresh.expect(&[(query, "SELECT 0")]).await;
     }
@@ -172,7 +173,7 @@ async fn change_at_random(mut client: Client, mut random: Random) -> usize {
     committed
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn concurrent_random_ddl_leaves_a_sound_catalog() {
     let first = std::env::var("SHANGHAI_SEED").map_or(1, |seed| seed.parse().unwrap());
     let seeds = if std::env::var_os("SHANGHAI_SOAK").is_some() { 300 } else { 6 };
@@ -187,7 +188,7 @@ async fn concurrent_random_ddl_leaves_a_sound_catalog() {
                 sessions.spawn(change_at_random(db.connect().await, random));
             }
             committed += sessions.join_all().await.into_iter().sum::<usize>();
-            check_stored_catalog(&db).await;
+            check_stored_catalog(&db, &db.copy()).await;
         }
         assert!(committed > 50, "{committed} statements have committed");
     }
