@@ -8,7 +8,7 @@ const READ: &str = "select n from t where id = 1";
 const UPDATE: &str = "update t set n = n + 1 where id = 1";
 
 async fn with_one_row() -> (Database, Client) {
-    let db = Database::new();
+    let db = Database::for_fast_paths();
     let mut client = db.connect().await;
     client.run("create table t (id int primary key, n int)").await;
     client.run("insert into t values (1, 10)").await;
@@ -147,7 +147,7 @@ const STATEMENTS: [(&str, bool); 43] = [
 #[tokio::test(flavor = "multi_thread")]
 async fn fast_paths_answer_and_write_as_ordinary_execution_does() {
     let (mut fast, mut ordinary) =
-        (Database::new().connect().await, Database::new().connect().await);
+        (Database::for_fast_paths().connect().await, Database::for_fast_paths().connect().await);
     for (client, isolation) in [(&mut fast, "read committed"), (&mut ordinary, "repeatable read")] {
         for statement in SCHEMA.split(';') {
             assert!(!client.run(statement).await.contains("ERROR"), "{statement}");

@@ -31,7 +31,6 @@ async fn who_blocks_whom_is_seen_and_ended_from_any_node() {
     assert_eq!(waiter.await.unwrap().1, "DELETE 1");
 }
 
-/// On one thread, so that the background task announces a run of changed claims once.
 #[tokio::test]
 async fn locks_on_many_tables_take_few_calls_and_still_wait_for_other_nodes() {
     const PARTITIONS: usize = 100;
@@ -49,6 +48,7 @@ async fn locks_on_many_tables_take_few_calls_and_still_wait_for_other_nodes() {
     }
     changer.expect(&[("commit", "COMMIT"), ("create index on t (v)", "CREATE INDEX")]).await;
     let count = nodes[0].calls("sql") + nodes[1].calls("sql");
+    println!("{count} calls");
     assert!((1..PARTITIONS).contains(&count), "{count} calls");
 
     writer.expect(&[("begin", "BEGIN"), ("insert into p50 values (50, 0)", "INSERT 0 1")]).await;

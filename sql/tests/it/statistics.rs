@@ -126,7 +126,7 @@ async fn analyze_reports_what_it_did_and_what_it_could_not_store() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_kind_of_write_leads_to_an_automatic_analysis() {
-    let db = Database::new();
+    let db = Database::for_fast_paths();
     let mut c = db.connect().await;
     for table in ["inserted", "copied", "one_by_one", "upserted"] {
         let key = if table == "one_by_one" { "" } else { "primary key" };

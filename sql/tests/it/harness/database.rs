@@ -11,8 +11,8 @@ use super::faults::{Fault, FaultyTransport};
 use cluster::{MemoryNetwork, Probe};
 use core_domain::record::FORMAT;
 use core_domain::{
-    ClusterVersion, Key, KvStore, Live, NodeState, Randomness, ScanOptions, Span, StatementMode,
-    TimestampOracle, TxnOptions, Value,
+    Clock, ClusterVersion, Key, KvStore, Live, NodeState, Randomness, ScanOptions, Span,
+    StatementMode, TimestampOracle, TxnOptions, Value,
 };
 use node::registry::ClusterRecord;
 use node::{Components, Config, Host, NoHost, Node};
@@ -33,6 +33,7 @@ pub struct Options {
     pub spill: Option<SpillSpace>,
     /// It stays until the test raises [`Database::version`].
     pub cluster_version: u32,
+    pub is_wall_clock_stopped: bool,
 }
 
 pub(super) struct Cluster {
@@ -69,9 +70,16 @@ impl Database {
             query_bytes_max: node::QUERY_BYTES_DEFAULT,
             spill: None,
             cluster_version: FORMAT,
+            is_wall_clock_stopped: false,
         };
         change(&mut options);
         Cluster::new(options).start(1, CrashEngine::new())
+    }
+
+    /// Every few seconds the oracle must reserve more timestamps, and one statement leaves the fast path for that. This
+    /// node's wall clock stands still, so that never happens.
+    pub fn for_fast_paths() -> Self {
+        Self::with(|options| options.is_wall_clock_stopped = true)
     }
 
     /// The nodes of a new cluster, in the order of their ids.
@@ -218,6 +226,10 @@ impl Cluster {
         let (fault, address) = (Arc::<Mutex<_>>::default(), address(id));
         let adjust = |parts: &mut node::Parts| {
             parts.engine = engine.clone();
+            if self.options.is_wall_clock_stopped {
+                let wall_ms = parts.clock.wall_ms();
+                parts.clock = Arc::new(StoppedWallClock { inner: parts.clock.clone(), wall_ms });
+            }
             parts.host = Arc::new(Spilling(self.options.spill.clone()));
             parts.transport = Arc::new(FaultyTransport {
                 inner: parts.transport.clone(),
@@ -274,6 +286,21 @@ impl Cluster {
             assert!(began.elapsed() < overtime::LIMIT, "the nodes have not met");
             std::thread::sleep(Duration::from_millis(2));
         }
+    }
+}
+
+struct StoppedWallClock {
+    inner: Arc<dyn Clock>,
+    wall_ms: u64,
+}
+
+impl Clock for StoppedWallClock {
+    fn monotonic(&self) -> Duration {
+        self.inner.monotonic()
+    }
+
+    fn wall_ms(&self) -> u64 {
+        self.wall_ms
     }
 }
 
