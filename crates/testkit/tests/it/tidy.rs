@@ -74,7 +74,8 @@ fn the_crate_map_is_the_workspaces() {
     let architecture = fs::read_to_string(root().join("ARCHITECTURE.md")).unwrap();
     let crates = crates();
     let mut drawn = BTreeMap::new();
-    for line in architecture.lines().filter(|line| line.starts_with("| `")) {
+    let map = architecture.split("\n## ").find(|section| section.starts_with("Crate map")).unwrap();
+    for line in map.lines().filter(|line| line.starts_with("| `")) {
         let cells: Vec<&str> = line.split('|').map(str::trim).collect();
         let edges: BTreeSet<String> = cells[3]
             .split(", ")
