@@ -1,5 +1,6 @@
 //! psql and pgbench as child processes: what a user's own tools see.
 
+use crate::postgres::BIN_DIR;
 use std::path::Path;
 use std::process::{Command, Output};
 
@@ -18,7 +19,10 @@ impl Server {
         for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("PG")) {
             command.env_remove(name);
         }
+        // Debian's programs in /usr/bin are a Perl script, which costs several times as much as a query.
+        let path = format!("{BIN_DIR}:{}", std::env::var("PATH").unwrap_or_default());
         command
+            .env("PATH", path)
             .env("PGHOST", "127.0.0.1")
             .env("PGPORT", self.port.to_string())
             .env("PGUSER", &self.user)

@@ -8,6 +8,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
+pub(crate) const BIN_DIR: &str = "/usr/lib/postgresql/15/bin";
+
 /// A running server that never syncs, because only its answers matter. Stopped when dropped.
 pub struct Postgres {
     child: Child,
@@ -86,7 +88,7 @@ impl Drop for Postgres {
 }
 
 fn bin_dir() -> PathBuf {
-    let dir = PathBuf::from("/usr/lib/postgresql/15/bin");
+    let dir = PathBuf::from(BIN_DIR);
     assert!(dir.join("postgres").exists(), "PostgreSQL 15 is missing: run make setup");
     dir
 }
