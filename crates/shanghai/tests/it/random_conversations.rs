@@ -14,11 +14,13 @@ use tokio::task::{JoinSet, block_in_place};
 const AT_ONCE: usize = 12;
 
 /// Seeds that are left out, since two sessions race in PostgreSQL.
-const RACES: [(&str, u64); 2] = [
+const RACES: [(&str, u64); 3] = [
     // COMMIT closes a circle, and ends a savepoint by which the other begins to wait anew: either may give way.
     ("long", 362),
     // Two ON CONFLICT wait for one row, and there is no queue for that.
     ("short", 144),
+    // The same for an ON CONFLICT and a plain INSERT.
+    ("short", 18),
 ];
 
 #[tokio::test(flavor = "multi_thread")]
