@@ -112,7 +112,7 @@ pub struct CatalogUpdate {
     pub validations: Vec<Validation>,
     /// Nothing reaches these keys once the transaction has committed: `KvWrites::drop_span`.
     pub dropped_spans: Vec<Span>,
-    /// Table groups that want a range of their own: `KvStore::split_at(Key::group_start(group))`.
+    /// Table groups that want a range of their own: `RangeAdmin::split_at(Key::group_start(group))`.
     pub new_groups: Vec<u32>,
 }
 

@@ -107,7 +107,7 @@ impl Key {
         self.is_system() && self.0[1..].starts_with(CATALOG_PATH.as_bytes())
     }
 
-    /// Whether a commit with this primary key advances the [schema epoch](crate::KvStore::catalog_changed).
+    /// Whether a commit with this primary key advances the [schema epoch](crate::TimestampOracle::catalog_changed).
     pub fn advances_epoch(&self) -> bool {
         self.is_catalog() || self.is_system() && self.0[1..].starts_with(EPOCH_PATH.as_bytes())
     }
