@@ -189,3 +189,15 @@ async fn an_index_entry_whose_row_has_another_value_is_in_the_way() {
     ])
     .await;
 }
+
+/// PostgreSQL refuses it, but released programs may rely on it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deferrable_key_is_an_arbiter_while_it_is_immediate() {
+    let database = Database::new();
+    let mut client = database.connect().await;
+    client.run("create table badge (n int unique deferrable); insert into badge values (1)").await;
+    let insert = "insert into badge values (1), (2) on conflict (n) do nothing";
+    assert_eq!(client.run(insert).await, "INSERT 0 1");
+    client.run("begin; set constraints all deferred").await;
+    assert!(client.run(insert).await.starts_with("ERROR 55000"));
+}

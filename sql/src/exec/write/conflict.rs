@@ -12,7 +12,6 @@ use crate::exec::oltp::passes;
 use crate::exec::outcome::Row;
 use crate::exec::relational::Kept;
 use crate::exec::row_subqueries::RowEvaluator;
-use catalog::Oid;
 use catalog::rows::Lineage;
 use catalog::table::{IndexId, ROWS_INDEX};
 use core_domain::{
@@ -65,7 +64,10 @@ async fn insert_group<'a>(
     modifier.read_at_mark = modifier.read_at_mark.map(|_| ReadMark::now(modifier.ctx));
     let (writer, rules) = (&modifier.writer(&leaf), modifier.rules_of(&leaf)?);
     let mut ground = Ground::new(plan, writer, clause);
-    let deferrable = ground.first_deferrable_arbiter();
+    let mut arbiters = writer.code.indexes.iter().filter(|index| ground.covers(index.index.id));
+    if arbiters.any(|index| writer.deferred_constraint(index).is_some()) {
+        return Err(super::violation::deferrable_arbiter());
+    }
     let mut placed = writer.place(rows, &rules.get()).await?;
     writer.defer_all(&mut placed)?;
     ground.prepare(&placed.iter().collect::<Vec<_>>()).await?;
@@ -81,18 +83,13 @@ async fn insert_group<'a>(
         if ground.in_the_way(&place, &ground.occupied)?.is_none() && !ground.holds(&place) {
             ground.prepare(&[&place]).await?;
         }
-        let obstacle = ground.in_the_way(&place, &ground.occupied)?;
-        if obstacle.is_none()
-            && matches!(clause.action, ConflictAction::Nothing)
-            && writer.is_excluded(&place.row, ground.indexes.as_deref()).await?
-        {
-            continue;
-        }
-        if deferrable.is_some_and(|index| !ground.conflicts_before(&place, index)) {
-            return Err(super::violation::deferrable_arbiter());
-        }
-        match (obstacle, &clause.action) {
+        match (ground.in_the_way(&place, &ground.occupied)?, &clause.action) {
             (None, action) => {
+                if matches!(action, ConflictAction::Nothing)
+                    && writer.is_excluded(&place.row, ground.indexes.as_deref()).await?
+                {
+                    continue;
+                }
                 writer.refuse_duplicate(&place, &ground.occupied)?;
                 if matches!(action, ConflictAction::Update { .. }) {
                     touched.note(place.key.clone())?;
@@ -408,24 +405,6 @@ impl<'a> Ground<'a> {
 
     fn covers(&self, index: IndexId) -> bool {
         self.indexes.as_ref().is_none_or(|list| list.contains(&index))
-    }
-
-    /// The lowest OID among the indexes of DEFERRABLE keys that are arbiters.
-    fn first_deferrable_arbiter(&self) -> Option<Oid> {
-        let table = &self.writer.code.table;
-        let deferrable = table.constraints.iter().filter(|constraint| constraint.deferrable);
-        let indexes = deferrable.filter_map(|constraint| table.index(constraint.index()?));
-        indexes.filter(|index| index.unique && self.covers(index.id)).map(|index| index.oid).min()
-    }
-
-    /// Whether `place` conflicts in an arbiter with a lower OID than `index`. PostgreSQL tries the arbiters in that order,
-    /// and refuses a deferrable one only when it reaches it.
-    fn conflicts_before(&self, place: &Placed, index: Oid) -> bool {
-        let table = &self.writer.code.table;
-        self.arbiters(place).iter().any(|key| {
-            let arbiter = key.index().and_then(|id| table.index_by_id(id));
-            self.occupied.get(key).is_some() && arbiter.is_some_and(|arbiter| arbiter.oid < index)
-        })
     }
 
     /// What `occupied` has in the way of `place`.

@@ -24,7 +24,7 @@ use std::sync::Arc;
 
 impl Writer<'_> {
     /// The constraint of `index`, if it is deferred now. One that a foreign key refers to never is.
-    fn deferred_constraint(&self, index: &IndexCode) -> Option<u32> {
+    pub(super) fn deferred_constraint(&self, index: &IndexCode) -> Option<u32> {
         if !index.is_deferrable {
             return None;
         }
