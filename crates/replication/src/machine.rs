@@ -319,15 +319,17 @@ impl MachineState {
 
     fn stage(&self, staged: &mut Staged, entry: Entry) -> Result<Applied> {
         let id = entry.log_id;
+        // A failure at apply recurs on every replica and at every restart. So these messages do not start with the rule, and
+        // stop only this range's Raft group, not the process.
         assert!(
             staged.state.applied.is_none_or(|applied| applied.index < id.index),
-            "rule 7: {} applied again after {:?}",
+            "at apply, rule 7: {} applied again after {:?}",
             id,
             staged.state.applied
         );
         assert!(
             staged.right.is_none() && staged.merge.is_none() && staged.checksum.is_none(),
-            "rules 9, 10 and 17: entry {id} of {} follows a split, a merge or a checksum in one batch",
+            "at apply, rules 9, 10 and 17: entry {id} of {} follows a split, a merge or a checksum in one batch",
             self.range
         );
         staged.state.applied = Some(id);
@@ -604,7 +606,7 @@ fn assert_successor(old: &RangeDescriptor, new: &RangeDescriptor) {
         (&old.span, &old.replicas, old.generation) == (&new.span, &new.replicas, new.generation);
     assert!(
         (is_same || new.generation > old.generation) && new.span.start == old.span.start,
-        "rule 8: {old:?} would become {new:?}"
+        "at apply, rule 8: {old:?} would become {new:?}"
     );
 }
 
