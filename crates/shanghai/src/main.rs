@@ -124,6 +124,8 @@ fn start(options: config::Options) -> anyhow::Result<()> {
     let outcome = runtime.block_on(serve::run(config, log_filter.clone()));
     // Dropping the runtime cancels background work, and the tasks that await it would log that as a failure.
     log_filter.set("off").map_err(anyhow::Error::msg)?;
+    // A task that is still running on a blocking thread panics at its next timer.
+    std::panic::set_hook(Box::new(|_| {}));
     outcome
 }
 
