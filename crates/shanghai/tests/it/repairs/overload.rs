@@ -235,10 +235,15 @@ fn unplanned_elections(nodes: &[NodeProcess]) -> f64 {
 
 /// No node is suspected or loses a leadership while `load` runs.
 fn assert_stays_healthy(nodes: &[NodeProcess], load: impl FnOnce()) {
-    let before = unplanned_elections(nodes);
+    // A transfer is counted and logged at different moments, and the first ranges of a new cluster may still be electing.
+    let mut before = f64::NAN;
+    eventually("the elections have settled", || {
+        sleep(Duration::from_millis(500));
+        let now = unplanned_elections(nodes);
+        std::mem::replace(&mut before, now) == now
+    });
     let logged: Vec<usize> = nodes.iter().map(|node| node.log().len()).collect();
     load();
-    // A transfer is counted and logged at different moments.
     eventually("there was no election", || unplanned_elections(nodes) <= before);
     for (node, from) in nodes.iter().zip(logged) {
         let log = &node.log()[from..];
