@@ -122,8 +122,9 @@ pub async fn check_stored_catalog(db: &Database, fresh: &Database) {
     }
     for query in uses {
         let answer = fresh.run(&query).await;
-        // One session alone can define a view by itself.
-        assert!(!answer.contains("ERROR") || answer.contains("ERROR 42P17"), "{query}: {answer}");
+        // One session alone can define a policy or a view by itself.
+        let is_cycle = answer.contains("ERROR 42P17") || answer.contains("ERROR 54001");
+        assert!(!answer.contains("ERROR") || is_cycle, "{query}: {answer}");
     }
     assert_eq!(dump(&mut db.connect().await).await, dump(&mut fresh).await);
 }
