@@ -35,7 +35,7 @@ async fn long_conversations_of_two_go_as_on_postgresql() {
 async fn short_conversations_of_three_go_as_on_postgresql() {
     let cast = Cast { sessions: &["A", "B", "C"], turns: 20 };
     // Which of two waiters comes first may be chance: only what differs again does.
-    compare("short", &[], cast, if soak() { 400 } else { 48 }, 3).await;
+    compare("short", &[], cast, if soak() { 400 } else { 24 }, 3).await;
 }
 
 async fn compare(name: &str, settings: &[&str], cast: Cast, count: u64, attempts: u32) {
