@@ -68,12 +68,14 @@ pub use error::{Notice, Severity, SqlError, SqlResult};
 pub use exec::outcome::{
     ColumnDesc, CopyFormat, CopyIn, CopyOut, Outcome, Row, RowSource, RowStream,
 };
-pub use exec::relational::SpillSpace;
+pub use exec::relational::{QUERY_BYTES_DEFAULT, SpillSpace};
 pub use exec::stored_row::{Field, StoredRow};
 pub use monitor::{Metrics, Totals, TraceSink};
 pub use notify::Notification;
 pub use server::catalog_copy::CatalogCopy;
 pub use server::guarantees::{StatementCount, WaitCount};
-pub use server::{ClusterView, ConnectParams, NoCluster, Server, ServerConfig};
+pub use server::{
+    ClusterView, ConnectParams, NoCluster, Server, ServerConfig, TRANSACTION_BYTES_DEFAULT,
+};
 pub use session::prepared::{Prepared, Statement};
 pub use session::{Answer, Measurement, Session, Start, TransactionStatus};

@@ -4,15 +4,10 @@ use cluster::{Probe, Transport};
 use core_domain::record::FORMAT;
 use core_domain::{Clock, Live, Locality};
 use sql::settings::system::NodeSettings;
-use sql::{SpillSpace, TraceSink};
+use sql::{QUERY_BYTES_DEFAULT, SpillSpace, TRANSACTION_BYTES_DEFAULT, TraceSink};
 use std::io;
 use std::sync::Arc;
 use storage::{Engine, Space};
-
-/// The default of `query_memory` on a machine with ample memory.
-pub const QUERY_BYTES_DEFAULT: usize = 1 << 30;
-/// The same for `transaction_memory`.
-pub const TRANSACTION_BYTES_DEFAULT: usize = 256 << 20;
 
 /// The spawner and the source of randomness are the node's [`Runtime`](crate::Runtime).
 pub struct Parts {

@@ -56,7 +56,7 @@ mod view;
 mod watch;
 
 pub use components::Components;
-pub use config::{Config, Host, NoHost, Parts, QUERY_BYTES_DEFAULT, TRANSACTION_BYTES_DEFAULT};
+pub use config::{Config, Host, NoHost, Parts};
 pub use runtime::Runtime;
 
 /// A running node. Dropping it kills it, as a crash of its process would: every task ends, and no other node is told.

@@ -102,8 +102,8 @@ impl Memory {
             block_cache: share(engine.block_cache_bytes) + (spare / BLOCK_CACHE_SHARE) as usize,
             row_cache: share(ROW_CACHE_BYTES_DEFAULT),
             memtables: share(engine.memtable_bytes_max),
-            queries: share(node::QUERY_BYTES_DEFAULT),
-            transaction: share(node::TRANSACTION_BYTES_DEFAULT),
+            queries: share(sql::QUERY_BYTES_DEFAULT),
+            transaction: share(sql::TRANSACTION_BYTES_DEFAULT),
         }
     }
 }

@@ -80,6 +80,9 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+/// The default of `transaction_memory` on a machine with ample memory.
+pub const TRANSACTION_BYTES_DEFAULT: usize = 256 << 20;
+
 /// What a server is told at its start.
 pub struct ServerConfig {
     pub node: NodeId,
@@ -113,8 +116,8 @@ impl ServerConfig {
             events: Arc::new(LocalEvents::new(node, clock)),
             plan_cache_entries_max: 4096,
             settings: NodeSettings::default(),
-            query_bytes_max: memory::QUERY_BYTES_MAX,
-            transaction_bytes_max: 256 << 20,
+            query_bytes_max: memory::QUERY_BYTES_DEFAULT,
+            transaction_bytes_max: TRANSACTION_BYTES_DEFAULT,
             spill: None,
             traces: None,
         }

@@ -17,8 +17,8 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, OnceLock};
 
-/// Bytes of rows kept by statements at one time, if no server says otherwise.
-pub const QUERY_BYTES_MAX: usize = 1 << 30;
+/// The default of `query_memory` on a machine with ample memory.
+pub const QUERY_BYTES_DEFAULT: usize = 1 << 30;
 
 /// Spill files that one sort or aggregate has open while it merges; more runs are merged in several passes.
 pub(super) const SPILL_FILES_OPEN_MAX: usize = 16;
@@ -35,7 +35,7 @@ const LARGE_SORT_SHARE: usize = 16;
 
 /// What all [`Kept`] have reserved.
 static KEPT_BYTES: AtomicUsize = AtomicUsize::new(0);
-static BYTES_MAX: AtomicUsize = AtomicUsize::new(QUERY_BYTES_MAX);
+static BYTES_MAX: AtomicUsize = AtomicUsize::new(QUERY_BYTES_DEFAULT);
 static SPILL: OnceLock<SpillSpace> = OnceLock::new();
 
 /// Where sorts and aggregates write what does not fit in memory.
@@ -267,7 +267,7 @@ mod tests {
     #[test]
     fn rows_are_counted_until_they_are_let_go() {
         let row = vec![Datum::bytea(vec![0; 1 << 20])];
-        let rows = vec![row; QUERY_BYTES_MAX >> 20];
+        let rows = vec![row; QUERY_BYTES_DEFAULT >> 20];
         let error = Kept::new().rows_once(&rows).unwrap_err();
         assert_eq!(error.sqlstate, "53200");
         let kept = Kept::new();

@@ -42,8 +42,8 @@ mod widths;
 pub(crate) use batch::sort_key;
 pub(crate) use group_state::{CallShape, GroupState};
 pub(crate) use grouping::shape_of;
-pub use memory::SpillSpace;
 pub(crate) use memory::{Computed, Kept, batch_bytes_max, row_bytes};
+pub use memory::{QUERY_BYTES_DEFAULT, SpillSpace};
 
 use crate::exec::rows::{Batch, Input, Operator, QueryContext};
 use async_trait::async_trait;

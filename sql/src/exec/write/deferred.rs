@@ -234,12 +234,12 @@ pub(crate) async fn check(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::exec::relational::memory::QUERY_BYTES_MAX;
+    use crate::exec::relational::memory::QUERY_BYTES_DEFAULT;
 
     #[test]
     fn what_memory_has_refused_can_be_put_off_after_a_return_to_a_savepoint() {
         let others = Kept::new();
-        others.bytes(QUERY_BYTES_MAX).unwrap();
+        others.bytes(QUERY_BYTES_DEFAULT).unwrap();
         let mut deferred = Deferred::default();
         let put_off = |deferred: &mut Deferred| {
             let values = vec![Datum::text("v".repeat(10_000))];

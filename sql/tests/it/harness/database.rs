@@ -67,7 +67,7 @@ impl Database {
 
     pub fn with(change: impl FnOnce(&mut Options)) -> Self {
         let mut options = Options {
-            query_bytes_max: node::QUERY_BYTES_DEFAULT,
+            query_bytes_max: sql::QUERY_BYTES_DEFAULT,
             spill: None,
             cluster_version: FORMAT,
             is_wall_clock_stopped: false,
