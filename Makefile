@@ -62,8 +62,7 @@ check: setup-tests
 ## test: everything CI checks
 test: setup-tests
 	cargo fmt --all --check
-	scripts/lint
-	cargo nextest run --workspace --tests --no-fail-fast --test-threads $$((2 * $$(nproc)))
+	scripts/test-and-lint
 
 ## fuzz: the four targets of crates/properties under cargo-fuzz, FUZZ_SECONDS (600) each, two at a time
 fuzz:
