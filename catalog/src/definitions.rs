@@ -7,6 +7,7 @@ use crate::change::name::qualified_calls;
 use crate::deparse::Names;
 use crate::relation::Dependency;
 use crate::routine::RoutineDescriptor;
+use crate::snapshot::references::Reference;
 use crate::table::{ColumnId, ConstraintKind, TableDescriptor};
 use crate::trigger::TriggerDescriptor;
 use crate::types::{TypeDescriptor, TypeKind};
@@ -42,8 +43,8 @@ pub enum Context<'a> {
 /// Prints a definition as PostgreSQL would; the flag asks for few parentheses. `None` if it does not bind.
 pub type Printer = fn(&Catalog, Names<'_>, Definition<'_>, bool) -> Option<String>;
 
-/// Binds a definition in a database, and returns the routines that it calls and the constraints that it relies on.
-/// `None` if it does not bind.
+/// Binds a definition in a database, and returns the routines that it calls, the constraints that it relies on, and the
+/// objects that its constants name. `None` if it does not bind.
 pub type CallFinder = fn(&Catalog, Oid, Definition<'_>) -> Option<Vec<Oid>>;
 
 /// Which of an object's definitions.
@@ -303,8 +304,19 @@ impl Catalog {
         let sql = definition.sql.to_ascii_lowercase();
         let finder = finder.filter(|_| sql.contains("group") || sql.contains("constraint"));
         let mut used = finder.and_then(|find| find(self, database, definition)).unwrap_or_default();
-        used.retain(|oid| self.routine(*oid).is_none());
+        used.retain(|oid| self.referrers(Reference::Part(*oid)).next().is_some());
         used
+    }
+
+    /// What `finder` returns for a definition that has a quoted constant. Others are not bound, and return nothing.
+    pub(crate) fn objects_used(
+        &self,
+        database: Oid,
+        definition: Definition<'_>,
+        finder: Option<CallFinder>,
+    ) -> Vec<Oid> {
+        let finder = finder.filter(|_| definition.sql.contains('\''));
+        finder.and_then(|find| find(self, database, definition)).unwrap_or_default()
     }
 
     /// Every definition in a database, with the OID of its table, view, domain or routine.

@@ -356,7 +356,8 @@ impl CatalogChange {
         while at < order.len() {
             let object = order[at];
             at += 1;
-            for (dependent, edge) in dependents(&self.catalog, object, self.call_finder) {
+            let all = dependents(&self.catalog, self.database, object, self.call_finder);
+            for (dependent, edge) in all {
                 match found.get(&dependent) {
                     None => {
                         found.insert(dependent, edge);

@@ -1,5 +1,6 @@
 //! The edges of the dependency graph, found in the descriptors when a DROP needs them.
 
+use super::constants::constant_users;
 use super::dependency::{Edge, Object};
 use super::name::mentions_column;
 use super::routine::routine_users;
@@ -13,6 +14,7 @@ use crate::{
 /// The objects that cannot exist without `object`.
 pub(super) fn dependents(
     catalog: &Catalog,
+    database: Oid,
     object: Object,
     finder: Option<CallFinder>,
 ) -> Vec<(Object, Edge)> {
@@ -67,6 +69,9 @@ pub(super) fn dependents(
         | Object::Attribute(..)
         | Object::DomainCheck(..)
         | Object::Policy(..) => {}
+    }
+    for user in constant_users(catalog, database, object, finder) {
+        add(user, Edge::Normal);
     }
     out
 }

@@ -18,6 +18,7 @@
 
 mod collation;
 mod column;
+mod constants;
 mod constraint;
 mod definition;
 mod definitions;

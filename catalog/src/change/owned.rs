@@ -2,6 +2,7 @@
 //!
 //! Both commands reach the session's database, and databases themselves.
 
+use super::constants::naming;
 use super::dependency::Object;
 use super::{CatalogChange, DropBehavior, TypeChange};
 use crate::bootstrap::BOOTSTRAP_ROLE;
@@ -89,8 +90,16 @@ impl CatalogChange {
                 format!("target of {}", self.describe(Object::Policy(table.oid, own.oid))),
             )
         });
+        let name = self.catalog.role(role).map_or("", |own| &own.name);
+        let constants = self.catalog.databases().flat_map(|database| {
+            let users = naming(&self.catalog, database.oid, role, name, self.call_finder);
+            users
+                .into_iter()
+                .map(|user| (database.oid, format!("named in {}", self.describe(user))))
+        });
         for (database, line) in types
             .chain(policies)
+            .chain(constants)
             .chain(extensions.map(|own| (own.database, format!("owner of extension {}", own.name))))
         {
             if database == self.database { lines.push(line) } else { elsewhere += 1 }

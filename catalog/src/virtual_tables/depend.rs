@@ -4,7 +4,7 @@ use super::constraints::constrained;
 use super::relations::{default_oid, rule_oid, stored};
 use super::row::Row;
 use super::{VirtualContext, VirtualTable, class, partitions, policies, triggers, types};
-use crate::definitions::Place;
+use crate::definitions::{Definition, Place};
 use crate::extension::Extension;
 use crate::index_method::operator_classes;
 use crate::{Catalog, ColumnId, Dependency, Oid, Relation, Securable};
@@ -106,7 +106,8 @@ fn routine_edges(catalog: &Catalog, database: Oid, edges: &mut Vec<Depends>) {
     }
 }
 
-/// From defaults, checks, views and other stored text to the routines that they call and the keys that they rely on.
+/// From defaults, checks, views and other stored text to the routines that they call, the keys that they rely on, and the
+/// relations that their constants name.
 fn call_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<Depends>) {
     for (holder, place, definition) in catalog.definitions_of(context.database) {
         let (class, caller) = match place {
@@ -124,6 +125,10 @@ fn call_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<Depen
         edges.extend(
             keys.into_iter().map(|oid| ((class, caller, 0), (class::CONSTRAINT, oid, 0), b'n')),
         );
+        let named = relations_named(catalog, context, holder, place, definition);
+        edges.extend(
+            named.into_iter().map(|oid| ((class, caller, 0), (class::RELATION, oid, 0), b'n')),
+        );
         // `routine_edges` has the calls of a body.
         if place == Place::Body {
             continue;
@@ -133,6 +138,31 @@ fn call_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<Depen
             called.into_iter().map(|oid| ((class, caller, 0), (class::PROC, oid, 0), b'n')),
         );
     }
+}
+
+/// The stored relations in a definition's `regclass` constants, except its holder and the sequences of a column's default.
+fn relations_named(
+    catalog: &Catalog,
+    context: &VirtualContext,
+    holder: Oid,
+    place: Place,
+    definition: Definition<'_>,
+) -> Vec<Oid> {
+    let column = match place {
+        Place::Default(id) => catalog.table(holder).and_then(|table| table.column(id)),
+        _ => None,
+    };
+    let sequences = column.map_or(&[][..], |own| &own.default_sequences);
+    // This spares binding the default of every serial column.
+    if definition.sql.matches("regclass").count() <= sequences.len() {
+        return Vec::new();
+    }
+    let mut used = catalog.objects_used(context.database, definition, context.call_finder);
+    used.retain(|oid| {
+        let is_stored = !matches!(catalog.relation_by_oid(*oid), None | Some(Relation::Virtual(_)));
+        is_stored && *oid != holder && !sequences.contains(oid)
+    });
+    used
 }
 
 fn trigger_and_policy_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<Depends>) {

@@ -73,7 +73,13 @@ impl RestoreTask {
         let snapshot = &Snapshot::read(destination, &chain, &parts, self.at).await?;
         let (selection, search_path) = (self.selection.clone(), self.search_path.clone());
         let is_own = snapshot.cluster == export::cluster_name(&run.server);
-        let source = &Source::new(&snapshot.catalog, &selection, &search_path, is_own)?;
+        let source = &Source::new(
+            &snapshot.catalog,
+            &selection,
+            &search_path,
+            is_own,
+            planner::objects_used,
+        )?;
         let reservation = &match self.reservation.clone() {
             Some(reservation) => reservation,
             None => self.reserve(run, snapshot, source).await?,

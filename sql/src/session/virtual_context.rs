@@ -98,7 +98,7 @@ impl Facts {
         let named = |name| ctx.named.as_ref().filter(|_| table.name == name);
         Ok(VirtualContext {
             printer: Some(planner::print_definition),
-            call_finder: Some(planner::routines_called),
+            call_finder: Some(planner::objects_used),
             prepared: named("pg_prepared_statements").map_or_else(Vec::new, |n| n.prepared.clone()),
             cursors: named("pg_cursors").map_or_else(Vec::new, |n| n.cursors.clone()),
             events,

@@ -10,6 +10,20 @@ use sql::Outcome;
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_role_or_an_array_element_that_a_constant_names_cannot_be_dropped() {
+    let mut c = Database::new().connect().await;
+    c.run(
+        "create role r; create table t (); create view v as select 'r'::regrole, '{t}'::regclass[]",
+    )
+    .await;
+    for drop in ["drop role r", "drop table t"] {
+        let answer = c.run(drop).await;
+        assert!(answer.starts_with("ERROR 2BP01") && answer.contains("view v"), "{answer}");
+    }
+    c.expect(&[("drop view v", "DROP VIEW"), ("drop role r", "DROP ROLE")]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn indexes_and_constraints_are_built_over_existing_rows() {
     let mut c = Database::new().connect().await;
     c.expect(&[

@@ -12,19 +12,24 @@ use super::{Object, Source};
 use crate::bootstrap::BOOTSTRAP_ROLE;
 use crate::change::CatalogChange;
 use crate::change::dependents::dependents;
-use crate::definitions::{Context, Definition};
+use crate::definitions::{CallFinder, Context, Definition};
 use crate::{Catalog, CatalogError, ColumnId, Oid, Result, TableDescriptor, ViewDescriptor};
 use std::collections::BTreeSet;
 
 /// A warning names so many objects.
 const NAMED_MAX: usize = 10;
 
-/// `roots`, and all that dropping them would drop.
-pub(super) fn closure(catalog: &Catalog, roots: &[Object]) -> Vec<Object> {
-    let (mut found, mut open) = (BTreeSet::new(), roots.to_vec());
-    while let Some(object) = open.pop() {
+/// `roots`, which each come with their database, and all that dropping them would drop.
+pub(super) fn closure(
+    catalog: &Catalog,
+    roots: impl Iterator<Item = (Oid, Object)>,
+    finder: CallFinder,
+) -> Vec<Object> {
+    let (mut found, mut open) = (BTreeSet::new(), Vec::from_iter(roots));
+    while let Some((database, object)) = open.pop() {
         if found.insert(object) {
-            open.extend(dependents(catalog, object, None).into_iter().map(|(own, _)| own));
+            let all = dependents(catalog, database, object, Some(finder));
+            open.extend(all.into_iter().map(|(own, _)| (database, own)));
         }
     }
     found.into_iter().collect()

@@ -29,6 +29,7 @@ pub use sequences::NumberedColumn;
 use super::CatalogChange;
 use super::dependency::Object;
 use crate::bootstrap::BOOTSTRAP_ROLE;
+use crate::definitions::CallFinder;
 use crate::{
     Catalog, CatalogError, DatabaseDescriptor, FIRST_NORMAL_OID, Oid, Relation, Result,
     TableDescriptor, persistence,
@@ -127,6 +128,7 @@ impl<'a> Source<'a> {
         selection: &'a Selection,
         search_path: &[String],
         is_same_cluster: bool,
+        finder: CallFinder,
     ) -> Result<Self> {
         let database = |name: &str| {
             let missing = || {
@@ -166,7 +168,8 @@ impl<'a> Source<'a> {
                 named.push(Object::Schema(schema.oid));
             }
         }
-        let dependents = dependents::closure(catalog, &named);
+        let roots = databases.iter().map(|database| database.oid).zip(named.iter().copied());
+        let dependents = dependents::closure(catalog, roots, finder);
         for object in dependents.iter().filter(|_| selection.cascades()) {
             if let Object::Relation(oid) = object {
                 tables.extend(catalog.table(*oid));

@@ -78,7 +78,7 @@ impl SchemaChange {
         ctx: &ExecContext,
     ) -> SqlResult<Self> {
         let mut change = begin(first_oid, ctx);
-        change.find_calls_with(planner::routines_called);
+        change.find_calls_with(planner::objects_used);
         if plan.is_local() {
             change.keep_in_session(ids);
         }
@@ -126,7 +126,7 @@ impl SchemaChange {
         ctx: &ExecContext,
     ) -> SqlResult<SchemaLocks> {
         let mut change = begin(first_oid, ctx);
-        change.find_calls_with(planner::routines_called);
+        change.find_calls_with(planner::objects_used);
         change.always_cascade();
         change::apply(plan, &mut change, ctx)?;
         Ok(SchemaLocks::of_change(before, &change.finish().catalog.without_temporary(), first_oid))

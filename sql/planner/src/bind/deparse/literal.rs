@@ -4,6 +4,7 @@ use super::expr::{Parent, Shape, Text};
 use super::{Printer, Style};
 use crate::ast::{Expr as Ast, ExprKind, TypeName};
 use crate::error::{PlanError, Result};
+use datum::defined::ARRAY_OID_OFFSET;
 use datum::{Category, ColumnType, Datum, SqlType, TypeContext, codec};
 
 impl Printer<'_> {
@@ -161,6 +162,16 @@ impl Printer<'_> {
     pub(super) fn output(&self, value: &Datum, ty: &SqlType) -> Option<String> {
         let fixed = TypeContext::default();
         let types = if self.style == Style::Stored { &fixed } else { self.resolver.ctx.types };
+        if let Datum::Oid(oid) = value
+            && ty.is_reg()
+        {
+            let is_array = *ty == SqlType::Regtype && *oid >= ARRAY_OID_OFFSET;
+            self.notes.named.borrow_mut().insert(if is_array {
+                oid - ARRAY_OID_OFFSET
+            } else {
+                *oid
+            });
+        }
         match (ty, value) {
             (SqlType::Regclass, Datum::Oid(oid)) => self.names.relation(self.catalog, *oid),
             (SqlType::Regtype, Datum::Oid(oid)) => {

@@ -399,16 +399,22 @@ pub fn respell_definition(
 }
 
 /// A [`catalog::definitions::CallFinder`].
-pub fn routines_called(
+pub fn objects_used(
     catalog: &Catalog,
     database: Oid,
     definition: Definition<'_>,
 ) -> Option<Vec<Oid>> {
-    let called = |_: &Binder<'_>, _: Tree<'_>, notes: &Notes| {
-        let routines = notes.routines.values().map(|(oid, _)| *oid);
-        Ok(routines.chain(notes.constraints.iter().copied()).collect::<BTreeSet<_>>())
+    let used = |binder: &Binder<'_>, tree: Tree<'_>, notes: &Notes| {
+        // Only the printer visits each constant with its final type. Old text may bind and yet have no stored form.
+        if definition.sql.contains('\'') {
+            _ = binder.print(tree, notes, catalog, Names::qualifying(database), Style::Stored);
+        }
+        let mut used: BTreeSet<Oid> = notes.named.take();
+        used.extend(notes.routines.values().map(|(oid, _)| *oid));
+        used.extend(notes.constraints.iter().copied());
+        Ok(used)
     };
-    let all = with_bound(catalog, database, definition, &TypeContext::default(), called).ok()?;
+    let all = with_bound(catalog, database, definition, &TypeContext::default(), used).ok()?;
     Some(all.into_iter().flatten().collect())
 }
 

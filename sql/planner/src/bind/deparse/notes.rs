@@ -6,7 +6,8 @@ use crate::bind::scope::{Scope, ScopeTable};
 use catalog::Oid;
 use datum::ColumnType;
 use expr::Expr;
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::mem::{Discriminant, discriminant};
 
 /// Positions are those of the text, since the binder copies parts of the tree.
@@ -19,6 +20,8 @@ pub(in crate::bind) struct Notes {
     pub collations: HashMap<Pos, Oid>,
     /// Those that ON CONFLICT names, and the primary keys that GROUP BY relies on.
     pub constraints: Vec<Oid>,
+    /// The objects that constants of `regclass` and the like name. The printer adds them.
+    pub(super) named: RefCell<BTreeSet<Oid>>,
     pub types: HashMap<Pos, ColumnType>,
     /// The columns behind each `*`. Missing if their names do not tell them apart.
     pub(super) stars: HashMap<Pos, Vec<ColumnSource>>,

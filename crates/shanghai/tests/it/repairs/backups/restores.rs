@@ -207,6 +207,7 @@ const SHOP: &str = "CREATE ROLE clerk LOGIN; CREATE ROLE keeper LOGIN; CREATE SC
     CREATE TRIGGER pass INSTEAD OF INSERT ON top FOR EACH ROW EXECUTE FUNCTION sales.pass();
     CREATE FUNCTION sales.small(int) RETURNS bool IMMUTABLE RETURN $1 < 9; ALTER TABLE orders ADD CHECK (sales.small(customer));
     ALTER TABLE orders ENABLE ROW LEVEL SECURITY; GRANT SELECT ON orders TO clerk;
+    CREATE VIEW by_constant AS SELECT 'sales.customers'::regclass, 'sales.names'::regtype;
     CREATE POLICY named ON orders TO clerk USING (customer IN (SELECT id FROM sales.names));
     CREATE POLICY own ON sales.customers USING (id IN (SELECT id FROM sales.names))";
 
