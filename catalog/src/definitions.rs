@@ -308,14 +308,13 @@ impl Catalog {
         used
     }
 
-    /// What `finder` returns for a definition that has a quoted constant. Others are not bound, and return nothing.
+    /// What `finder` returns for a definition; nothing if it does not bind.
     pub(crate) fn objects_used(
         &self,
         database: Oid,
         definition: Definition<'_>,
         finder: Option<CallFinder>,
     ) -> Vec<Oid> {
-        let finder = finder.filter(|_| definition.sql.contains('\''));
         finder.and_then(|find| find(self, database, definition)).unwrap_or_default()
     }
 

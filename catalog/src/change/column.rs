@@ -317,10 +317,7 @@ impl CatalogChange {
             Ok(())
         })?;
         match sequence {
-            Some(sequence) => {
-                self.remove_relation(sequence);
-                Ok(())
-            }
+            Some(sequence) => self.drop_relations(&[sequence], super::DropBehavior::Restrict),
             None => {
                 let what =
                     format!("column \"{column}\" of relation \"{name}\" is not an identity column");

@@ -3,74 +3,88 @@
 //! Stored text holds the object's name, not its OID, so the text would no longer bind if the object were dropped.
 
 use super::dependency::Object;
+use super::name::has_in_literal;
 use super::type_users::definition_owner;
 use crate::definitions::CallFinder;
 use crate::extension::Extension;
 use crate::virtual_tables::types::by_oid;
 use crate::{Catalog, Oid};
 
-/// The objects of `database` with a constant that names `object`, or an index that is a part of it.
-pub(super) fn constant_users(
-    catalog: &Catalog,
-    database: Oid,
-    object: Object,
-    finder: Option<CallFinder>,
-) -> Vec<Object> {
-    let index = |oid: Oid| catalog.index(oid).map(|(_, index)| (oid, &*index.name));
-    let named = match object {
-        Object::Schema(oid) => catalog.schema_name(oid).map(|name| (oid, name)),
-        Object::Type(oid) => catalog.defined_type(oid).map(|own| (oid, &*own.name)),
-        Object::Routine(oid) => catalog.routine(oid).map(|own| (oid, &*own.name)),
-        Object::Index(oid) => index(oid),
-        Object::Constraint(table, oid) => {
-            catalog.table(table).and_then(|table| index(table.constraint(oid)?.index()?))
-        }
-        Object::Relation(oid) => {
-            let Some(relation) = catalog.relation_by_oid(oid) else { return Vec::new() };
-            let indexes = catalog.table(oid).into_iter().flat_map(|table| &table.indexes);
-            let all = indexes.map(|own| (own.oid, &*own.name)).chain([(oid, relation.name())]);
-            return all
-                .flat_map(|(oid, name)| naming(catalog, database, oid, name, finder))
-                .collect();
-        }
-        Object::Extension(oid) => {
-            let extension = catalog.extension(oid).and_then(|own| Extension::named(&own.name));
-            let names: Vec<&str> = extension.into_iter().flat_map(Extension::members).collect();
-            let is_member = |oid: Oid| by_oid(oid).is_some_and(|ty| names.contains(&ty.name));
-            return users(catalog, database, &names, is_member, finder);
-        }
-        Object::Column(..)
-        | Object::Default(..)
-        | Object::Attribute(..)
-        | Object::DomainCheck(..)
-        | Object::Collation(_)
-        | Object::Trigger(..)
-        | Object::Policy(..) => None,
-    };
-    named.map_or_else(Vec::new, |(oid, name)| naming(catalog, database, oid, name, finder))
+/// Searches the definitions of one database.
+pub(super) struct Constants<'a> {
+    pub catalog: &'a Catalog,
+    pub database: Oid,
+    pub finder: Option<CallFinder>,
 }
 
-/// The objects of `database` with a constant for the object that has this OID and name.
-pub(super) fn naming(
-    catalog: &Catalog,
-    database: Oid,
-    oid: Oid,
-    name: &str,
-    finder: Option<CallFinder>,
-) -> Vec<Object> {
-    users(catalog, database, &[name], |used| used == oid, finder)
-}
+impl Constants<'_> {
+    /// The objects with a constant that names `object`, or an index that is a part of it.
+    pub fn users_of(&self, object: Object) -> Vec<Object> {
+        let catalog = self.catalog;
+        let users = match object {
+            Object::Schema(oid) => {
+                catalog.schema_name(oid).map(|name| self.naming(oid, None, name))
+            }
+            Object::Type(oid) => {
+                catalog.defined_type(oid).map(|own| self.naming(oid, Some(own.schema), &own.name))
+            }
+            Object::Routine(oid) => {
+                catalog.routine(oid).map(|own| self.naming(oid, Some(own.schema), &own.name))
+            }
+            Object::Relation(oid) | Object::Index(oid) => {
+                let indexes = catalog.table(oid).into_iter().flat_map(|table| &table.indexes);
+                let all = indexes.map(|index| index.oid).chain([oid]);
+                Some(all.filter_map(|oid| self.naming_relation(oid)).flatten().collect())
+            }
+            Object::Constraint(table, oid) => catalog
+                .table(table)
+                .and_then(|table| self.naming_relation(table.constraint(oid)?.index()?)),
+            Object::Extension(oid) => self.naming_type_of_extension(oid),
+            Object::Column(..)
+            | Object::Default(..)
+            | Object::Attribute(..)
+            | Object::DomainCheck(..)
+            | Object::Collation(_)
+            | Object::Trigger(..)
+            | Object::Policy(..) => None,
+        };
+        users.unwrap_or_default()
+    }
 
-fn users(
-    catalog: &Catalog,
-    database: Oid,
-    names: &[&str],
-    is_it: impl Fn(Oid) -> bool,
-    finder: Option<CallFinder>,
-) -> Vec<Object> {
-    let candidates = catalog.mentioning(database, names.iter().copied()).definitions().into_iter();
-    candidates
-        .filter(|(.., text)| catalog.objects_used(database, *text, finder).into_iter().any(&is_it))
-        .map(|(holder, place, _)| definition_owner(catalog, holder, place))
-        .collect()
+    /// The objects with a constant for the object that has this OID and name. A schema or a role has no `schema`.
+    pub fn naming(&self, oid: Oid, schema: Option<Oid>, name: &str) -> Vec<Object> {
+        self.search(schema, &[name], |used| used == oid)
+    }
+
+    fn naming_relation(&self, oid: Oid) -> Option<Vec<Object>> {
+        let relation = self.catalog.relation_by_oid(oid)?;
+        Some(self.naming(oid, Some(relation.schema()), relation.name()))
+    }
+
+    fn naming_type_of_extension(&self, oid: Oid) -> Option<Vec<Object>> {
+        let own = self.catalog.extension(oid)?;
+        let names: Vec<&str> = Extension::named(&own.name)?.members().collect();
+        let is_member = |oid: Oid| by_oid(oid).is_some_and(|ty| names.contains(&ty.name));
+        Some(self.search(Some(own.schema), &names, is_member))
+    }
+
+    /// Binds only the definitions that have one of `names` in a literal.
+    fn search(
+        &self,
+        schema: Option<Oid>,
+        names: &[&str],
+        is_it: impl Fn(Oid) -> bool,
+    ) -> Vec<Object> {
+        let Self { catalog, database, finder } = *self;
+        let schema = schema.and_then(|oid| catalog.schema_name(oid));
+        let mut found = catalog.mentioning(database, names.iter().copied()).definitions();
+        found.retain(|(.., text)| {
+            names.iter().any(|name| has_in_literal(text.sql, schema, name))
+                && catalog.objects_used(database, *text, finder).into_iter().any(&is_it)
+        });
+        found
+            .into_iter()
+            .map(|(holder, place, _)| definition_owner(catalog, holder, place))
+            .collect()
+    }
 }

@@ -1,6 +1,6 @@
 //! The edges of the dependency graph, found in the descriptors when a DROP needs them.
 
-use super::constants::constant_users;
+use super::constants::Constants;
 use super::dependency::{Edge, Object};
 use super::name::mentions_column;
 use super::routine::routine_users;
@@ -70,7 +70,8 @@ pub(super) fn dependents(
         | Object::DomainCheck(..)
         | Object::Policy(..) => {}
     }
-    for user in constant_users(catalog, database, object, finder) {
+    let constants = Constants { catalog, database, finder };
+    for user in constants.users_of(object) {
         add(user, Edge::Normal);
     }
     out

@@ -183,19 +183,53 @@ pub(crate) struct QualifiedName {
 
 /// Also those in the literals that name objects, such as `'s.t'::regclass`.
 pub(crate) fn qualified_names(sql: &str) -> Vec<QualifiedName> {
-    let tokens = significant_tokens(sql);
-    let mut names = dotted_pairs(&tokens, false);
-    for (at, token) in tokens.iter().enumerate() {
-        let Token::String(literal) = token else { continue };
-        let word = |at: usize| tokens.get(at).and_then(Token::identifier).unwrap_or_default();
-        let is_cast = tokens.get(at + 1).is_some_and(|next| next.text() == ":")
-            && word(at + if word(at + 3) == "pg_catalog" { 5 } else { 3 }).starts_with("reg");
-        if is_cast || at >= 2 && word(at - 2) == "nextval" {
-            let text = literal.trim_matches('\'').replace("''", "'");
-            names.extend(dotted_pairs(&significant_tokens(&text), true));
-        }
+    let mut names = dotted_pairs(&significant_tokens(sql), false);
+    for (_, text) in object_constants(sql) {
+        names.extend(dotted_pairs(&significant_tokens(&text), true));
     }
     names
+}
+
+/// The names in the constants of type `ty`, which is `regnamespace` or `regrole`.
+pub(crate) fn unqualified_constants(sql: &str, ty: &str) -> Vec<String> {
+    let names =
+        |text: &str| significant_tokens(text).iter().filter_map(Token::identifier).collect();
+    let constants = object_constants(sql).into_iter().filter(|(own, _)| own == ty);
+    constants.flat_map(|(_, text)| -> Vec<String> { names(&text) }).collect()
+}
+
+/// The type and the text of each literal that is cast to `regclass` or the like, or is the argument of `nextval`.
+fn object_constants(sql: &str) -> Vec<(String, String)> {
+    let (tokens, mut constants) = (significant_tokens(sql), Vec::new());
+    let word = |at: usize| tokens.get(at).and_then(Token::identifier).unwrap_or_default();
+    for (at, token) in tokens.iter().enumerate() {
+        let Token::String(literal) = token else { continue };
+        let is_cast = tokens.get(at + 1).is_some_and(|next| next.text() == ":");
+        let ty = word(at + if word(at + 3) == "pg_catalog" { 5 } else { 3 });
+        let text = || literal.trim_matches('\'').replace("''", "'");
+        if is_cast && ty.starts_with("reg") {
+            constants.push((ty, text()));
+        } else if at >= 2 && word(at - 2) == "nextval" {
+            constants.push(("regclass".to_owned(), text()));
+        }
+    }
+    constants
+}
+
+/// Whether a literal has `name`, either bare or after `schema`. It ignores case and quotes, so it errs towards yes.
+pub(super) fn has_in_literal(sql: &str, schema: Option<&str>, name: &str) -> bool {
+    let plain = |text: &str| text.replace(['\'', '"', '\\'], "").to_lowercase();
+    let (name, prefix) = (plain(name), format!("{}.", plain(schema.unwrap_or_default())));
+    let is_word = |c: char| c.is_alphanumeric() || c == '_';
+    let mut literals = Tokens { rest: sql }.filter(|token| matches!(token, Token::String(_)));
+    literals.any(|literal| {
+        let text = plain(literal.text());
+        let mut places = (0..=text.len()).filter_map(|at| text.split_at_checked(at));
+        places.any(|(before, rest)| {
+            rest.strip_prefix(&name).is_some_and(|after| !after.starts_with(is_word))
+                && (before.ends_with(&prefix) || !before.ends_with(|c| c == '.' || is_word(c)))
+        })
+    })
 }
 
 fn significant_tokens(text: &str) -> Vec<Token<'_>> {

@@ -2,7 +2,7 @@
 //!
 //! Both commands reach the session's database, and databases themselves.
 
-use super::constants::naming;
+use super::constants::Constants;
 use super::dependency::Object;
 use super::{CatalogChange, DropBehavior, TypeChange};
 use crate::bootstrap::BOOTSTRAP_ROLE;
@@ -92,7 +92,9 @@ impl CatalogChange {
         });
         let name = self.catalog.role(role).map_or("", |own| &own.name);
         let constants = self.catalog.databases().flat_map(|database| {
-            let users = naming(&self.catalog, database.oid, role, name, self.call_finder);
+            let (catalog, finder) = (&self.catalog, self.call_finder);
+            let users =
+                Constants { catalog, database: database.oid, finder }.naming(role, None, name);
             users
                 .into_iter()
                 .map(|user| (database.oid, format!("named in {}", self.describe(user))))

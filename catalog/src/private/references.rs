@@ -3,7 +3,7 @@
 //! These are the edges of `change/dependents.rs` in the other direction, and those to roles. A role must not come to lock
 //! an object that it has only spelled in a string or an alias.
 
-use crate::change::name::{QualifiedName, qualified_names};
+use crate::change::name::{QualifiedName, qualified_names, unqualified_constants};
 use crate::definitions::Definition;
 use crate::extension::Extension;
 use crate::persistence::ObjectKey;
@@ -39,6 +39,12 @@ pub(super) fn new_references(
     // With other types, the same text may call other overloads.
     let is_retyped = object.holder().is_some_and(|oid| is_retyped(oid, before, after));
     for text in new.texts.iter().filter(|text| is_retyped || !old.texts.contains(*text)) {
+        for name in unqualified_constants(text, "regnamespace") {
+            open.extend(after.schema_oid(new.database, &name));
+        }
+        for name in unqualified_constants(text, "regrole") {
+            open.extend(after.role_named(&name).map(|role| role.oid));
+        }
         for QualifiedName { schema, name, is_certain } in qualified_names(text) {
             let Some(schema) = after.schema_named(new.database, &schema) else { continue };
             open.push(schema.oid);

@@ -78,7 +78,6 @@ impl SchemaChange {
         ctx: &ExecContext,
     ) -> SqlResult<Self> {
         let mut change = begin(first_oid, ctx);
-        change.find_calls_with(planner::objects_used);
         if plan.is_local() {
             change.keep_in_session(ids);
         }
@@ -126,7 +125,6 @@ impl SchemaChange {
         ctx: &ExecContext,
     ) -> SqlResult<SchemaLocks> {
         let mut change = begin(first_oid, ctx);
-        change.find_calls_with(planner::objects_used);
         change.always_cascade();
         change::apply(plan, &mut change, ctx)?;
         Ok(SchemaLocks::of_change(before, &change.finish().catalog.without_temporary(), first_oid))
@@ -194,7 +192,10 @@ impl SchemaChange {
 }
 
 fn begin(first_oid: u32, ctx: &ExecContext) -> CatalogChange {
-    ctx.catalog.numbering_from(first_oid).change(ctx.database, change::owner_of(ctx), &ctx.schemas)
+    let (catalog, owner) = (ctx.catalog.numbering_from(first_oid), change::owner_of(ctx));
+    let mut change = catalog.change(ctx.database, owner, &ctx.schemas);
+    change.find_calls_with(planner::objects_used);
+    change
 }
 
 fn in_progress(message: String, index: &str) -> SqlError {

@@ -149,7 +149,7 @@ impl Printer<'_> {
         let Some(output) = output else {
             return if is_cast { self.labelled(text, to) } else { quoted(text) };
         };
-        let needs_type = to.ty == SqlType::Regclass
+        let needs_type = element.as_ref().unwrap_or(&to.ty).is_reg()
             || element.as_ref().unwrap_or(&to.ty).category() == Category::DateTime;
         match self.style {
             Style::Stored if is_cast || needs_type => self.labelled(&output, to),
