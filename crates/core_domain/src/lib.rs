@@ -4,6 +4,8 @@
 //! key.rs          Key, Span, the keyspace's top-level layout
 //! time.rs         Timestamp (oracle time), Clock, cluster time
 //! scope.rs        NodeScope: the cluster time and the random numbers of one node
+//! blocking.rs     blocking work: on threads, or as tasks of a simulated node
+//! hash.rs         hash tables for hot paths
 //! timeline.rs     Timeline: which timestamp belongs to which time, pure
 //! id.rs           NodeId, RangeId, ReplicaId, TxnId, LogSequenceNumber, ...
 //! consistency.rs  ConsistencyLevel, IsolationLevel, Guarantee (the receipt)
@@ -23,25 +25,33 @@
 //! event.rs        DomainEvent, EventBus: what nodes tell each other
 //! live.rs         Live: a configuration value that can change at run time
 //! planted.rs      bugs that tests put in to try their checkers
+//! limits.rs       limits that a simulation shrinks
+//! probes.rs       places that a simulation should reach
+//! listed.rs       declares the enums of those three
 //! ```
 //!
 //! Invariants, as absences: nothing here touches a disk or a network; only `time.rs` reads the wall
 //! clock; nothing here knows SQL, Raft or RocksDB; there is no second definition of any of these words
 //! elsewhere.
 
+pub mod blocking;
 pub mod consistency;
 pub mod dropped;
 pub mod error;
 pub mod event;
 pub mod handoff;
+pub mod hash;
 pub mod history;
 pub mod id;
 pub mod key;
 pub mod kv;
+pub mod limits;
+mod listed;
 pub mod live;
 pub mod node;
 pub mod placement;
 pub mod planted;
+pub mod probes;
 pub mod read_set;
 pub mod record;
 pub mod scan;

@@ -4,52 +4,80 @@
 //! this crate has debug assertions, as in tests. `make build` turns them off and checks that the binary
 //! has no switch. A cargo feature would make `cargo build` and `cargo test` compile every crate twice.
 
-/// What is left out, each a rule of protocol.md.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(u8)]
-pub enum PlantedBug {
-    /// Reads at a leader leave `max_ts` alone (rule 1).
-    ReadsRaiseNothing = 1,
-    /// A rollback leaves no marker (rule 4).
-    RollbackLeavesNoMarker,
-    /// Apply takes commands of any generation (rule 8).
-    ApplyIgnoresGeneration,
-    /// Commit and prewrite believe locks that may be lost (rule 3).
-    CommitTrustsLocks,
-    /// A transaction with spans to validate commits asynchronously (rule 5).
-    AsyncCommitWhileValidating,
-    /// The oracle draws without asking whether it still leads (rule 12).
-    OracleTrustsItsLease,
-    /// The log writer acknowledges before its sync (rule 13).
-    AcknowledgedUnsynced,
-    /// What was written ahead of a commit is taken for committed.
-    OpenVersionsAreSeen,
-    /// A part of a large transaction that arrives again is written again.
-    LateCopiesWin,
-    /// The right half of a split does not know what became of large transactions.
-    SplitForgetsRecords,
-    /// Garbage collection drops tombstones above older versions (rule 16).
-    TombstoneDroppedEarly,
-    /// A leader closes a timestamp whatever is still in flight below it (rule 18).
-    ClosesOverFlights,
-    /// A replica serves a closed timestamp before it has applied what belongs below it (rule 18).
-    ServesBeforeApplied,
-    /// Causal reads leave out what their session's token names.
-    TokenIsIgnored,
-    /// A leader trusts its lease for ever (rule 11).
-    LeasesNeverLapse,
-    /// A node numbers two hints alike (rule 19).
-    DotsAreReused,
-    /// The transaction that drains a hint does not say so (rule 19).
-    DrainedWithoutProgress,
-    /// A hint that cannot be drained is not waited for (rule 19).
-    GapsAreSkipped,
-    /// Who follows an old schema may write beside whoever changes it (rule 22).
-    FencesAreOpen,
-    /// The leader of a merged range does not read the right range's intents (rule 10).
-    MergeForgetsIntents,
-    /// A merged range keeps the left range's closed timestamp, although the right one's is lower (rule 10).
-    MergeKeepsLeftClosed,
+use crate::listed::listed_enum;
+
+listed_enum! {
+    /// What is left out, each a rule of protocol.md.
+    pub enum PlantedBug {
+        /// Reads at a leader leave `max_ts` alone (rule 1).
+        ReadsRaiseNothing,
+        /// A rollback leaves no marker (rule 4).
+        RollbackLeavesNoMarker,
+        /// Apply takes commands of any generation (rule 8).
+        ApplyIgnoresGeneration,
+        /// Commit and prewrite believe locks that may be lost (rule 3).
+        CommitTrustsLocks,
+        /// A transaction with spans to validate commits asynchronously (rule 5).
+        AsyncCommitWhileValidating,
+        /// The oracle draws without asking whether it still leads (rule 12).
+        OracleTrustsItsLease,
+        /// The log writer acknowledges before its sync (rule 13).
+        AcknowledgedUnsynced,
+        /// What was written ahead of a commit is taken for committed.
+        OpenVersionsAreSeen,
+        /// A part of a large transaction that arrives again is written again.
+        LateCopiesWin,
+        /// The right half of a split does not know what became of large transactions.
+        SplitForgetsRecords,
+        /// Garbage collection drops tombstones above older versions (rule 16).
+        TombstoneDroppedEarly,
+        /// A leader closes a timestamp whatever is still in flight below it (rule 18).
+        ClosesOverFlights,
+        /// A replica serves a closed timestamp before it has applied what belongs below it (rule 18).
+        ServesBeforeApplied,
+        /// Causal reads leave out what their session's token names.
+        TokenIsIgnored,
+        /// A leader trusts its lease for ever (rule 11).
+        LeasesNeverLapse,
+        /// A node numbers two hints alike (rule 19).
+        DotsAreReused,
+        /// The transaction that drains a hint does not say so (rule 19).
+        DrainedWithoutProgress,
+        /// A hint that cannot be drained is not waited for (rule 19).
+        GapsAreSkipped,
+        /// Who follows an old schema may write beside whoever changes it (rule 22).
+        FencesAreOpen,
+        /// The leader of a merged range does not read the right range's intents (rule 10).
+        MergeForgetsIntents,
+        /// A merged range keeps the left range's closed timestamp, although the right one's is lower (rule 10).
+        MergeKeepsLeftClosed,
+        /// A commit notices a lost lock only if its key has a newer version (rule 3).
+        LostLocksAreIgnored,
+        /// A transaction without writes commits although it has lost its locks (rule 3).
+        ReadersCommitWithLostLocks,
+        /// A kept snapshot is compared with the tables that a statement names, but not with their partitions.
+        PartitionsAreNotCompared,
+        /// A causal or eventual snapshot may be older than the schema that its statement uses.
+        NewSchemaMeetsOldSnapshot,
+        /// A transaction that changes the schema itself does not prove its table locks (rule 22).
+        OwnChangeProvesNothing,
+        /// Any other transaction does not prove its table locks (rule 22).
+        TableLocksProveNothing,
+        /// A SERIALIZABLE transaction commits although a table that it has read was truncated (rule 22).
+        TruncatedReadsAreValid,
+        /// A node goes on with its block of values after a sequence has restarted.
+        SequenceBlocksOutliveRestarts,
+        /// A read by key that finds no row adds nothing to the causal token (rule 20).
+        TokenForgetsDeletions,
+        /// The engine goes on after a failed write, behind a hole in its log. The simulator's disk reads this switch.
+        FailedWriteIsIgnored,
+        /// A node that returns with an empty disk does not outrank its predecessor in gossip.
+        WipedNodeStaysUnseen,
+        /// A second cluster among the same founders is not reported.
+        RivalsGoUnnoticed,
+        /// A connection that has reached the wrong node is never dialed again.
+        WrongConnectionsAreKept,
+    }
 }
 
 pub use switch::*;
@@ -64,12 +92,12 @@ mod switch {
 
     /// Turns `bug` on for the rest of the process.
     pub fn plant(bug: PlantedBug) {
-        PLANTED_BUG.store(bug as u8, Ordering::Relaxed);
+        PLANTED_BUG.store(bug as u8 + 1, Ordering::Relaxed);
     }
 
     /// Whether a test has turned `bug` on.
     pub fn is_planted(bug: PlantedBug) -> bool {
-        PLANTED_BUG.load(Ordering::Relaxed) == bug as u8
+        PLANTED_BUG.load(Ordering::Relaxed) == bug as u8 + 1
     }
 }
 

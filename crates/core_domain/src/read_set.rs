@@ -14,6 +14,7 @@
 //! transactional, and the catalog is protected by its own locks.
 
 use crate::key::{Key, SYSTEM_PREFIX, Span, TABLE_KEY_HEADER};
+use crate::limits::Limit;
 use crate::time::Timestamp;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -62,7 +63,7 @@ impl ReadSet {
         }
         self.bytes += start.len() + extent.end.len();
         self.spans.insert(start, extent);
-        if self.spans.len() > READ_SPANS_MAX || self.bytes > BYTES_MAX {
+        if self.spans.len() > Limit::ReadSpans.of(READ_SPANS_MAX) || self.bytes > BYTES_MAX {
             self.coarsen();
         }
     }
@@ -98,7 +99,9 @@ impl ReadSet {
     /// Joins neighbours in pairs, those of one index first, until half the room is free.
     fn coarsen(&mut self) {
         let mut across = false;
-        while self.spans.len() > READ_SPANS_MAX / 2 || self.bytes > BYTES_MAX / 2 {
+        while self.spans.len() > Limit::ReadSpans.of(READ_SPANS_MAX) / 2
+            || self.bytes > BYTES_MAX / 2
+        {
             let before = self.spans.len();
             if before == 1 {
                 return;

@@ -1,17 +1,20 @@
-//! The state that each node has once, and that code in every layer reads: cluster time and the source of randomness.
+//! The state that each node has once, and that code in every layer reads: cluster time, the source of randomness, and in a
+//! simulation the scheduler.
 //!
 //! Several nodes can run in one process. Each thread of a node's runtime is bound to that node's [`NodeScope`], so a task finds
 //! its node's state without a parameter. A thread that is bound to no node uses a default scope, which the process shares.
 
+use crate::blocking::Scheduler;
 use rand::distr::uniform::{SampleRange, SampleUniform};
 use rand::distr::{Distribution, StandardUniform};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use std::cell::Cell;
 use std::sync::atomic::AtomicI64;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-static DEFAULT: NodeScope = NodeScope { cluster_base: AtomicI64::new(0), seeded: None };
+static DEFAULT: NodeScope =
+    NodeScope { cluster_base: AtomicI64::new(0), seeded: None, scheduler: None };
 
 thread_local! {
     static CURRENT: Cell<&'static NodeScope> = const { Cell::new(&DEFAULT) };
@@ -31,15 +34,16 @@ pub struct NodeScope {
     /// Cluster time minus monotonic time, in microseconds. Zero until it is set.
     pub(crate) cluster_base: AtomicI64,
     seeded: Option<Mutex<StdRng>>,
+    pub(crate) scheduler: Option<Arc<dyn Scheduler>>,
 }
 
 impl NodeScope {
-    pub fn new(randomness: Randomness) -> Self {
+    pub fn new(randomness: Randomness, scheduler: Option<Arc<dyn Scheduler>>) -> Self {
         let seeded = match randomness {
             Randomness::System => None,
             Randomness::Seeded(seed) => Some(Mutex::new(StdRng::seed_from_u64(seed))),
         };
-        Self { cluster_base: AtomicI64::new(0), seeded }
+        Self { cluster_base: AtomicI64::new(0), seeded, scheduler }
     }
 
     /// Makes this the scope of the calling thread, and returns the previous one.

@@ -8,8 +8,10 @@
 //! runtime, so that hot paths reach them without counting references.
 
 use admission::Controller;
+use core_domain::blocking::Scheduler;
 use core_domain::{NodeScope, Randomness};
 use std::io;
+use std::sync::Arc;
 use tokio::runtime::{Builder, Handle};
 
 /// Binding and evaluating recurse. The depth is bounded, but the frames are large.
@@ -31,11 +33,23 @@ impl Runtime {
     /// # Errors
     /// The operating system has refused a resource.
     pub fn new(builder: &mut Builder, randomness: Randomness) -> io::Result<Self> {
+        Self::build(builder.enable_all(), NodeScope::new(randomness, None))
+    }
+
+    /// A runtime without threads or sockets. It runs only within [`block_on`](Self::block_on), and its clock skips ahead whenever
+    /// all its tasks wait.
+    ///
+    /// # Errors
+    /// As [`new`](Self::new).
+    pub fn simulated(seed: u64, scheduler: Arc<dyn Scheduler>) -> io::Result<Self> {
+        let scope = NodeScope::new(Randomness::Seeded(seed), Some(scheduler));
+        Self::build(Builder::new_current_thread().enable_time().start_paused(true), scope)
+    }
+
+    fn build(builder: &mut Builder, scope: NodeScope) -> io::Result<Self> {
         let controller: &'static Controller = Box::leak(Box::default());
-        let scope = Box::leak(Box::new(NodeScope::new(randomness)));
-        let locals = Locals { controller: Some(controller), scope };
+        let locals = Locals { controller: Some(controller), scope: Box::leak(Box::new(scope)) };
         let tokio = builder
-            .enable_all()
             .thread_stack_size(STACK_BYTES)
             .max_blocking_threads(BLOCKING_THREADS_MAX)
             .on_thread_start(move || {

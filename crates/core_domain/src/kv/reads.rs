@@ -5,6 +5,7 @@ use crate::consistency::ConsistencyLevel;
 use crate::error::KvResult;
 use crate::id::{NodeId, TxnId};
 use crate::key::{Key, Span, Value};
+use crate::limits::Limit;
 use crate::scan::{Pushdown, SpansPage};
 use crate::time::Timestamp;
 use async_trait::async_trait;
@@ -103,7 +104,12 @@ pub struct ScanOptions {
 
 impl Default for ScanOptions {
     fn default() -> Self {
-        Self { read_at: ReadAt::Snapshot, reverse: false, rows_max: usize::MAX, bytes_max: 1 << 20 }
+        Self {
+            read_at: ReadAt::Snapshot,
+            reverse: false,
+            rows_max: usize::MAX,
+            bytes_max: Limit::ScanPageBytes.of(1 << 20),
+        }
     }
 }
 

@@ -1,0 +1,81 @@
+//! Limits that a simulation shrinks, so that the paths behind them are taken with little data.
+//!
+//! ```text
+//! keys >= Limit::CommitPartKeys.of(PART_KEYS_MAX)
+//! ```
+//!
+//! The constant stays with its code. Like a [planted bug](crate::planted), the switch holds for the whole process, and exists only
+//! when this crate has debug assertions.
+
+use crate::listed::listed_enum;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+listed_enum! {
+    pub enum Limit {
+        /// Keys of an asynchronous commit.
+        AsyncCommitKeys,
+        /// Keys in one request of a commit.
+        CommitPartKeys,
+        /// Bytes from which a transaction is large.
+        LargeTransactionBytes,
+        /// Keys in one part of a large transaction.
+        LargePartKeys,
+        /// Bytes that a large transaction buffers.
+        SpillBytes,
+        /// Spans that a SERIALIZABLE transaction tracks before it merges them.
+        ReadSpans,
+        /// Bytes in one page of a scan.
+        ScanPageBytes,
+        /// Tombstones in a row that a leader remembers for later scans.
+        DeadKeys,
+        /// A range's proposals that overlap.
+        EntriesInFlight,
+        /// Bytes of a Raft log that are kept in memory.
+        LogTailBytes,
+        /// Bytes in one message of a snapshot.
+        SnapshotChunkBytes,
+        /// Versions in one page of a backup or a checksum.
+        ExportPageSteps,
+        /// Values in the first block that a node takes from a sequence.
+        SequenceBlock,
+        /// Rows in one transaction of a concurrent index build.
+        BackfillRows,
+    }
+}
+
+/// One bit for each [`Limit`].
+static SHRUNK: AtomicU64 = AtomicU64::new(0);
+
+impl Limit {
+    /// `normal`, unless the limit is shrunk.
+    #[inline(always)]
+    pub fn of(self, normal: usize) -> usize {
+        match cfg!(debug_assertions) && SHRUNK.load(Ordering::Relaxed) & (1 << self as u8) != 0 {
+            true => self.small(),
+            false => normal,
+        }
+    }
+
+    pub fn shrink(self) {
+        SHRUNK.fetch_or(1 << self as u8, Ordering::Relaxed);
+    }
+
+    fn small(self) -> usize {
+        match self {
+            Self::AsyncCommitKeys => 3,
+            Self::CommitPartKeys => 2,
+            Self::LargeTransactionBytes => 2048,
+            Self::LargePartKeys => 5,
+            Self::SpillBytes => 1024,
+            Self::ReadSpans => 2,
+            Self::ScanPageBytes => 200,
+            Self::DeadKeys => 3,
+            Self::EntriesInFlight => 1,
+            Self::LogTailBytes => 512,
+            Self::SnapshotChunkBytes => 4096,
+            Self::ExportPageSteps => 50,
+            Self::SequenceBlock => 2,
+            Self::BackfillRows => 3,
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! Named places that a simulation should reach. A workload that reaches nothing passes too, so the simulator counts them.
+//!
+//! ```text
+//! CodeProbe::MergeMetIntent.reach_if(!intents.is_empty());
+//! ```
+//!
+//! The counts belong to the process. Like a [planted bug](crate::planted), a probe does nothing unless this crate has debug assertions.
+
+use crate::listed::listed_enum;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+listed_enum! {
+    pub enum CodeProbe {
+        /// A commit over several ranges was one entry.
+        CommitInOneLog,
+        /// Keys moved, or the schema epoch advanced, during a commit.
+        CommitPlannedAgain,
+        /// A coordinator could not learn how its commit ended.
+        CommitOutcomeUnknown,
+        /// A transaction committed asynchronously.
+        AsyncCommit,
+        /// A transaction committed in two phases.
+        TwoPhaseCommit,
+        /// A commit needed a later timestamp.
+        CommitPushed,
+        /// A split or a merge moved the primary key between the two phases.
+        PrimaryMovedAfterPrewrite,
+        /// A coordinator tried to roll back, and its transaction had committed.
+        RollbackFoundCommit,
+        /// A leader knew of a later schema epoch than the commit had verified.
+        CommitRefusedByEpoch,
+        /// A SERIALIZABLE transaction pushed another above its timestamp.
+        ValidationPushedIntent,
+        /// Another node finished an abandoned asynchronous commit.
+        AsyncCommitRecovered,
+        /// Another node rolled back an abandoned asynchronous commit.
+        AsyncCommitRolledBack,
+        /// No node was running the transaction of an intent.
+        OrphanIntent,
+        /// A leader freed the locks of a transaction that no node runs.
+        OrphanLock,
+        /// The detector chose a deadlock victim.
+        DistributedDeadlock,
+        /// A leader transfer carried locks.
+        LocksHandedOver,
+        /// A commit no longer held a lock.
+        CommitFoundLockLost,
+        /// The same, in a transaction without writes.
+        ReaderFoundLockLost,
+        /// A part of a large transaction arrived twice.
+        LargePartRepeated,
+        /// A split met the record of a large transaction, or a fence.
+        SplitCopiedRecord,
+        /// A replica applied a merge.
+        RangesMerged,
+        /// The right range's leader had an intent at a merge.
+        MergeMetIntent,
+        /// A split, a merge or a change of replicas overtook a command.
+        StaleGenerationAtApply,
+        /// A replica was filled from a snapshot.
+        SnapshotInstalled,
+        /// A node emptied replicas, to rebuild them.
+        DamagedReplicaEmptied,
+        /// Garbage collection removed a deleted row.
+        TombstoneCollected,
+        /// A call reached another node than its caller meant.
+        CallMisdirected,
+        /// A merge of provisional writes failed, and was put off.
+        ProvisionalWriteWaited,
+        /// A kept snapshot did not fit a changed schema.
+        SnapshotRefusedSchema,
+        /// A statement met a table lock that its node had not been told of.
+        RecordedLockAwaited,
+    }
+}
+
+static COUNTS: [AtomicU64; CodeProbe::ALL.len()] = [const { AtomicU64::new(0) }; _];
+
+impl CodeProbe {
+    #[inline(always)]
+    pub fn reach(self) {
+        self.reach_if(true);
+    }
+
+    #[inline(always)]
+    pub fn reach_if(self, condition: bool) {
+        if cfg!(debug_assertions) && condition {
+            COUNTS[self as usize].fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    pub fn count(self) -> u64 {
+        COUNTS[self as usize].load(Ordering::Relaxed)
+    }
+}
