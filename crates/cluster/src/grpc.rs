@@ -8,7 +8,7 @@
 //!
 //! Each cluster numbers its nodes and ranges from one, and a node may listen where another cluster's did: calls from
 //! one cluster to another are refused. So are calls that reach another node than the one that they were meant for
-//! (`identities.rs`), and calls between nodes whose versions are too far apart (`method.rs`). A connection to the wrong node
+//! (`../identities.rs`), and calls between nodes whose versions are too far apart (`../versions.rs`). A connection to the wrong node
 //! is dialed again, which resolves its name again.
 //!
 //! With a cluster secret or certificates, connections use mutual TLS, and calls in clear text are refused (`admission.rs`).
@@ -18,25 +18,25 @@
 mod admission;
 mod calls;
 mod codec;
-mod identities;
+mod headers;
 mod method;
 mod parts;
 mod service;
 mod traced;
 
-pub use identities::ForeignContact;
-
-use crate::formation::{HELLO_SERVICE, Identity};
+use crate::formation::Identity;
+use crate::identities::{
+    FOREIGN, ForeignContact, Identities, MISDIRECTED, PARTED, REDIAL_INTERVAL,
+};
 use crate::listener::BoundedListener;
 use crate::transport::{Handler, Transport, TransportError};
+use crate::versions::{self, Versions};
 use admission::{Admission, Connector, NEEDS_CREDENTIALS};
 use async_trait::async_trait;
 use bytes::Bytes;
 use calls::CallStream;
 use core_domain::{ClusterVersion, NodeId};
 use futures::StreamExt;
-use identities::{Identities, Introduction};
-use method::Versions;
 use parking_lot::RwLock;
 use parts::Window;
 use service::NodeService;
@@ -59,19 +59,9 @@ const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Calls that a server hears of together with their end. Above it, it breaks the connection, and every
 /// call on it; a network that was cut for a second brings more than the 20 that are the default.
 const GIVEN_UP_CALLS_MAX: usize = 10_000;
-/// A connection to the wrong node is kept so long, or each refused call would cost a handshake.
-const REDIAL_INTERVAL: Duration = Duration::from_millis(500);
-const MISDIRECTED: &str = "another node answers at this address";
-const FOREIGN: &str = "the called node belongs to another cluster";
-const PARTED: &str = "`shanghai recover` gave one of the two nodes up for lost. That node can only join with an empty data directory";
 
 type HandlerMap = RwLock<HashMap<&'static str, Arc<dyn Handler>>>;
 type Handlers = Arc<HandlerMap>;
-
-/// Whether a call was refused for `reason` because the node that answered is not the member that the caller meant.
-pub fn is_refusal_by_stranger(reason: &str) -> bool {
-    [FOREIGN, PARTED, MISDIRECTED].contains(&reason)
-}
 
 /// A node's end of the cluster's network.
 pub struct GrpcTransport {
@@ -108,7 +98,8 @@ impl GrpcTransport {
         tls: Option<Arc<tls::NodeTls>>,
         version: ClusterVersion,
     ) -> Arc<Self> {
-        let (handlers, peers, identities) = Default::default();
+        let (handlers, peers) = Default::default();
+        let identities = Arc::new(Identities::new(local_address.clone(), version.clone()));
         let call_seconds = metrics::latency_by(
             "shanghai_peer_call_duration_seconds",
             "Time until another node answered a call, by service.",
@@ -131,10 +122,6 @@ impl GrpcTransport {
         };
         transport.serve_traced_calls(0);
         Arc::new(transport)
-    }
-
-    pub fn metrics(&self) -> Vec<MetricFamily> {
-        metrics::collect(&[&self.call_seconds, &self.call_failures])
     }
 
     fn serve_traced_calls(&self, node: u64) {
@@ -176,7 +163,6 @@ impl GrpcTransport {
                 admission: self.admission.clone(),
                 handlers: self.handlers.clone(),
                 identities: self.identities.clone(),
-                local_address: self.local_address.as_str().into(),
                 version: self.version.clone(),
                 stopping,
             })
@@ -248,10 +234,9 @@ impl GrpcTransport {
             FOREIGN | MISDIRECTED => self.admission.warn_of_wrong_node(address, reason),
             _ => return,
         }
-        if reason == FOREIGN {
-            self.identities.note(service, ForeignContact::Refusal { address: address.to_owned() });
+        if self.identities.note_refusal(address, service, reason) || reason == NEEDS_CREDENTIALS {
+            peer.is_wrong.store(true, Ordering::Relaxed);
         }
-        peer.is_wrong.store(true, Ordering::Relaxed);
     }
 }
 
@@ -279,11 +264,7 @@ impl PeerConnection {
             return stream.clone();
         }
         let (channel, window) = (self.channel.clone(), self.window.clone());
-        let introduction = match service {
-            // Without a cluster id, a greeting is answered by the nodes of other clusters too.
-            HELLO_SERVICE => Introduction::default(),
-            _ => identities.introduction(address),
-        };
+        let introduction = identities.introduction(address, service);
         let stream = CallStream::open(channel, window, address, service, introduction, versions);
         streams.insert(service, stream.clone());
         stream
@@ -325,9 +306,12 @@ impl Transport for GrpcTransport {
         self.handlers.write().insert(service, handler);
     }
 
+    fn metrics(&self) -> Vec<MetricFamily> {
+        metrics::collect(&[&self.call_seconds, &self.call_failures])
+    }
+
     fn belongs_to(&self, identity: &Identity) {
-        self.identities.own.write().assume(identity);
-        self.identities.remember(&self.local_address, Some(identity.node));
+        self.identities.assume(identity);
         self.serve_traced_calls(identity.node.0);
         // Streams that are open do not say so.
         self.peers.read().values().for_each(|peer| peer.streams.write().clear());
@@ -338,7 +322,7 @@ impl Transport for GrpcTransport {
     }
 
     fn set_joined_founders(&self, founders: BTreeSet<NodeId>) {
-        self.identities.own.write().joined = founders;
+        self.identities.set_joined_founders(founders);
     }
 
     fn foreign_contacts(&self, service: &str) -> Vec<ForeignContact> {
@@ -380,7 +364,7 @@ fn classify(address: &str, status: &Status, own: Versions) -> TransportError {
         },
         // Only a node of format 1 does not know the method.
         Code::Unimplemented => {
-            let reason = method::mismatch(method::UNNUMBERED_FORMAT, own.active);
+            let reason = versions::mismatch(method::UNNUMBERED_FORMAT, own.active);
             TransportError::Refused { address: address.into(), reason }
         }
         _ => lost(address),

@@ -3,6 +3,8 @@
 //! ```text
 //! transport.rs   bytes between named services: the trait
 //! grpc.rs        the real one
+//! identities.rs  refuses calls that were meant for another node or cluster
+//! versions.rs    which releases work together
 //! listener.rs    a port with a bounded number of connections
 //! handshake.rs   TLS and clear text on one port
 //! memory.rs      one within a process, for tests
@@ -24,12 +26,14 @@ pub mod formation;
 pub mod grpc;
 pub mod handshake;
 pub mod health;
+pub mod identities;
 pub mod listener;
 pub mod membership;
 pub mod memory;
 pub mod phi;
 pub mod rivals;
 pub mod transport;
+pub mod versions;
 
 pub use events::Events;
 pub use formation::{Greeter, Hello, Identity, Step};

@@ -10,8 +10,9 @@
 //! may be the one without the data, and both sides may have to say so.
 
 use crate::formation::{Hello, Identity, greet};
-use crate::grpc::{ForeignContact, GrpcTransport};
+use crate::identities::ForeignContact;
 use crate::{Transport, discovery};
+use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{ClusterId, NodeId};
 use futures::future::join_all;
 use parking_lot::RwLock;
@@ -101,9 +102,11 @@ impl fmt::Display for Clash {
 
 impl Rivals {
     /// Watches from now on, if the identity has a cluster id.
-    pub fn watch(transport: Arc<GrpcTransport>, criteria: Criteria) -> Arc<Self> {
+    pub fn watch(transport: Arc<dyn Transport>, criteria: Criteria) -> Arc<Self> {
         let rivals = Arc::<Self>::default();
-        if let Some(own) = criteria.identity.cluster {
+        if let Some(own) = criteria.identity.cluster
+            && !is_planted(PlantedBug::RivalsGoUnnoticed)
+        {
             tokio::spawn(rivals.clone().follow(transport, own, criteria));
         }
         rivals
@@ -116,7 +119,7 @@ impl Rivals {
 
     async fn follow(
         self: Arc<Self>,
-        transport: Arc<GrpcTransport>,
+        transport: Arc<dyn Transport>,
         own: ClusterId,
         criteria: Criteria,
     ) {
@@ -124,7 +127,7 @@ impl Rivals {
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
             let contacts = transport.foreign_contacts(criteria.service).into_iter();
-            let judged = contacts.map(|contact| criteria.judge(&transport, own, contact));
+            let judged = contacts.map(|contact| criteria.judge(&*transport, own, contact));
             let mut clashes: Vec<Clash> = join_all(judged).await.into_iter().flatten().collect();
             clashes.retain(|clash| clash.rival != own && !criteria.ignored.contains(&clash.rival));
             // The first of each rival is the most telling: the longer text has a port.
@@ -146,7 +149,7 @@ impl Rivals {
 impl Criteria {
     async fn judge(
         &self,
-        transport: &GrpcTransport,
+        transport: &dyn Transport,
         own: ClusterId,
         contact: ForeignContact,
     ) -> Option<Clash> {

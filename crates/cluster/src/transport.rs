@@ -1,13 +1,14 @@
 //! Bytes from one node's service to another's.
 
 use crate::formation::Identity;
-use crate::grpc::ForeignContact;
+use crate::identities::ForeignContact;
 use async_trait::async_trait;
 use bytes::Bytes;
 use core_domain::{ClusterVersion, NodeId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
+use telemetry::metrics::MetricFamily;
 use thiserror::Error;
 
 /// Why a call got no answer.
@@ -31,8 +32,8 @@ pub trait Handler: Send + Sync + 'static {
     async fn handle(&self, payload: Bytes) -> Result<Bytes, String>;
 }
 
-/// Calls between nodes, addressed by `host:port`. Two implementations: gRPC, and the
-/// network in memory of the tests.
+/// Calls between nodes, addressed by `host:port`. The implementations are gRPC, the
+/// tests' network in memory, and the simulator's.
 #[async_trait]
 pub trait Transport: Send + Sync + 'static {
     /// The address at which others reach this node.
@@ -65,6 +66,10 @@ pub trait Transport: Send + Sync + 'static {
 
     /// Serves `service` from now on. A second registration replaces the first.
     fn register(&self, service: &'static str, handler: Arc<dyn Handler>);
+
+    fn metrics(&self) -> Vec<MetricFamily> {
+        Vec::new()
+    }
 
     /// From now on calls between this node and those of other clusters are refused, as far as its own is known. This method and
     /// the following ones do nothing in a network that has only one cluster.

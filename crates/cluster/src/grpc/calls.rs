@@ -9,11 +9,11 @@
 //! A call that is given up is not sent any more, or ends its handler, as does the end of the stream.
 
 use super::codec::{Frame, FrameCodec, HEAD_BYTES, Kind};
-use super::identities::Introduction;
-use super::method::Versions;
 use super::parts::{Incoming, Outgoing, Window};
 use super::{Handlers, MESSAGE_BYTES_MAX, classify, lost, unreachable};
+use crate::identities::Introduction;
 use crate::transport::TransportError;
+use crate::versions::Versions;
 use bytes::Bytes;
 use futures::{FutureExt, Stream, StreamExt};
 use parking_lot::Mutex;

@@ -3,14 +3,12 @@
 use super::admission::{Admission, NEEDS_CREDENTIALS};
 use super::calls::{SERVICE_HEADER, answer_calls};
 use super::codec::{Frame, FrameCodec};
-use super::identities::{Identities, Introduction};
-use super::method::Versions;
 use super::parts::Window;
-use super::{FOREIGN, Handlers, MESSAGE_BYTES_MAX, MISDIRECTED, PARTED, REDIAL_INTERVAL};
-use crate::formation::HELLO_SERVICE;
+use super::{Handlers, MESSAGE_BYTES_MAX};
 use crate::handshake::Accepted;
+use crate::identities::{Arrival, Identities, Introduction, REDIAL_INTERVAL};
 use crate::listener::Closer;
-use crate::membership::{GOSSIP_SERVICE, INCARNATION_SERVICE};
+use crate::versions::Versions;
 use core_domain::ClusterVersion;
 use futures::stream::BoxStream;
 use std::pin::Pin;
@@ -22,9 +20,6 @@ use tonic::body::Body;
 use tonic::codegen::http;
 use tonic::transport::server::Connected;
 use tonic::{Request, Response, Status, Streaming};
-
-/// By these a node finds out which node is at an address, so any member answers them.
-const DISCOVERY_SERVICES: [&str; 3] = [HELLO_SERVICE, GOSSIP_SERVICE, INCARNATION_SERVICE];
 
 /// What all streams of an accepted connection share.
 #[derive(Clone)]
@@ -56,7 +51,6 @@ pub(super) struct NodeService {
     pub admission: Arc<Admission>,
     pub handlers: Handlers,
     pub identities: Arc<Identities>,
-    pub local_address: Arc<str>,
     pub version: ClusterVersion,
     pub stopping: CancellationToken,
 }
@@ -110,48 +104,20 @@ struct CallsMethod {
 impl CallsMethod {
     /// Why a call on `stream` reaches no handler. This node's identity may become known while the stream is open.
     fn refusal(&self, stream: &Introduction, service: &str) -> Option<String> {
-        let NodeService { identities, version, .. } = &self.service;
-        // First, so that a second cluster is noticed even if it was founded by a later release.
-        let mistake = self.mistake(stream, service);
-        if let Some(reason) = Versions::of(version).refusal(self.versions) {
-            return Some(reason);
-        }
-        if let Some(reason) = mistake {
+        let call = Arrival {
+            introduction: stream,
+            versions: self.versions,
+            service,
+            dialed: &self.dialed,
+            from: self.caller.peer.ip(),
+        };
+        self.service.identities.refusal(&call, || {
             if stream.caller.keeps_wrong_connections()
                 && self.caller.accepted.elapsed() >= REDIAL_INTERVAL
             {
                 self.caller.closer.close();
             }
-            if reason != MISDIRECTED || !DISCOVERY_SERVICES.contains(&service) {
-                return Some(reason.to_owned());
-            }
-        }
-        if self.versions.active > version.active()
-            && stream.caller.is_member_with(&identities.own.read())
-        {
-            // Before the call is handled: it may bring records that an earlier binary cannot read.
-            return version.raise(self.versions.active).err();
-        }
-        None
-    }
-
-    /// Why this is not the node that the caller wants.
-    fn mistake(&self, stream: &Introduction, service: &str) -> Option<&'static str> {
-        let NodeService { identities, local_address, .. } = &self.service;
-        let (is_node, is_foreign, is_parted) = {
-            let own = identities.own.read();
-            (own.is_node(), stream.caller.is_foreign_to(&own), stream.caller.is_parted_from(&own))
-        };
-        if is_foreign || !is_node {
-            identities.note_call(service, self.caller.peer.ip(), &stream.caller);
-        }
-        if is_foreign {
-            Some(FOREIGN)
-        } else if is_parted {
-            Some(PARTED)
-        } else {
-            identities.is_misdirected(stream, &self.dialed, local_address).then_some(MISDIRECTED)
-        }
+        })
     }
 }
 

@@ -9,6 +9,7 @@ use super::{Event, Membership, PACKET_TIMEOUT};
 use crate::transport::{Handler, Transport, TransportError};
 use async_trait::async_trait;
 use bytes::Bytes;
+use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{NodeId, record};
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
@@ -44,7 +45,7 @@ impl Handler for IncarnationService {
 pub(super) async fn stay_ahead(membership: Arc<Membership>, transport: Arc<dyn Transport>) {
     let question = Question { node: membership.me.node, address: membership.me.address.clone() };
     let question = Bytes::from(record::encode(&question));
-    loop {
+    while !is_planted(PlantedBug::WipedNodeStaysUnseen) {
         let _ = tokio::time::timeout(ASK_INTERVAL, membership.may_be_outranked.notified()).await;
         let peers = membership.addresses_up();
         let ask = |peer| {

@@ -1,37 +1,35 @@
-//! The cluster and node ids at both ends of a stream.
+//! The cluster ids, node ids and versions at both ends of a call, for any transport.
 //!
-//! A name may lead to the wrong machine for a while, and a connection outlives the answer of DNS. So each stream begins
-//! with these headers, and the called node compares them with its own identity:
-//!
-//! | Header | Content |
-//! |---|---|
-//! | `cluster` | The caller's cluster id, in hexadecimal digits |
-//! | `founders` | The addresses that founded the caller's cluster |
-//! | `recovery` | The caller's recovery number |
-//! | `node` | The caller's node id |
-//! | `joined` | The founders that the caller has seen as members |
-//! | `to` | The node that the caller expects at the address that it dialed |
-//!
-//! A node of format 7 sends only the first three, and ignores the others. For such a caller, the called node looks up the
-//! dialed address itself, which HTTP/2 carries as `:authority`.
+//! A name may lead to the wrong machine for a while, and a connection outlives the answer of DNS. So the caller sends an
+//! [`Introduction`] and its [`Versions`], and the called node compares them with its own. The transport replaces a connection that
+//! has reached the wrong node.
 
-use crate::formation::Identity;
+use crate::formation::{HELLO_SERVICE, Identity};
+use crate::membership::{GOSSIP_SERVICE, INCARNATION_SERVICE};
 use crate::rivals::lacks_a_founder;
-use core_domain::{ClusterId, NodeId};
+use crate::versions::Versions;
+use core_domain::planted::{PlantedBug, is_planted};
+use core_domain::probes::CodeProbe;
+use core_domain::{ClusterId, ClusterVersion, NodeId};
 use parking_lot::{Mutex, RwLock};
 use std::collections::{BTreeSet, HashMap};
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
-use tonic::metadata::MetadataMap;
 
-const CLUSTER_HEADER: &str = "cluster";
-const FOUNDERS_HEADER: &str = "founders";
-const RECOVERY_HEADER: &str = "recovery";
-const NODE_HEADER: &str = "node";
-const JOINED_HEADER: &str = "joined";
-const TO_HEADER: &str = "to";
+/// A connection to the wrong node is kept so long, or each refused call would cost a handshake.
+pub const REDIAL_INTERVAL: Duration = Duration::from_millis(500);
+pub(crate) const MISDIRECTED: &str = "another node answers at this address";
+pub(crate) const FOREIGN: &str = "the called node belongs to another cluster";
+pub(crate) const PARTED: &str = "`shanghai recover` gave one of the two nodes up for lost. That node can only join with an empty data directory";
+/// By these a node finds out which node is at an address, so any member answers them.
+const DISCOVERY_SERVICES: [&str; 3] = [HELLO_SERVICE, GOSSIP_SERVICE, INCARNATION_SERVICE];
 const CONTACT_AGE_MAX: Duration = Duration::from_secs(10);
 const CONTACTS_MAX: usize = 100;
+
+/// Whether a call was refused for `reason` because the node that answered is not the member that the caller meant.
+pub fn is_refusal_by_stranger(reason: &str) -> bool {
+    [FOREIGN, PARTED, MISDIRECTED].contains(&reason)
+}
 
 /// A recent contact with a cluster that this node is no member of.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -44,9 +42,11 @@ pub enum ForeignContact {
 }
 
 /// What a node knows of itself and of its peers.
-#[derive(Default)]
-pub(super) struct Identities {
-    pub own: RwLock<Kin>,
+pub struct Identities {
+    /// The address that this node advertises.
+    address: String,
+    version: ClusterVersion,
+    own: RwLock<Kin>,
     /// The node at each address. `None` for a member whose id is not known.
     expected: RwLock<HashMap<String, Option<NodeId>>>,
     /// With the service that was called.
@@ -56,24 +56,103 @@ pub(super) struct Identities {
 /// A node and its cluster, as far as they are known. The founders are known before the cluster id is, and may have
 /// founded another cluster before.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Kin {
-    cluster: Option<ClusterId>,
-    founders: Option<String>,
-    recovery: Option<u64>,
-    node: Option<NodeId>,
+pub(crate) struct Kin {
+    pub cluster: Option<ClusterId>,
+    pub founders: Option<String>,
+    pub recovery: Option<u64>,
+    pub node: Option<NodeId>,
     /// The founders that are known to have learned the cluster id.
     pub joined: BTreeSet<NodeId>,
 }
 
-/// The headers of one stream.
+/// The caller, and the node that it expects to reach.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Introduction {
-    pub caller: Kin,
-    pub to: Option<NodeId>,
+pub struct Introduction {
+    pub(crate) caller: Kin,
+    pub(crate) to: Option<NodeId>,
+}
+
+/// What the called node knows of a call before it reads the payload.
+pub struct Arrival<'a> {
+    pub introduction: &'a Introduction,
+    /// The caller's.
+    pub versions: Versions,
+    pub service: &'a str,
+    /// The address by which the caller has reached this node.
+    pub dialed: &'a str,
+    pub from: IpAddr,
 }
 
 impl Identities {
-    pub fn introduction(&self, address: &str) -> Introduction {
+    pub fn new(address: String, version: ClusterVersion) -> Self {
+        let (own, expected, contacts) = Default::default();
+        Self { address, version, own, expected, contacts }
+    }
+
+    pub fn assume(&self, identity: &Identity) {
+        self.own.write().assume(identity);
+        self.remember(&self.address, Some(identity.node));
+    }
+
+    pub fn set_joined_founders(&self, founders: BTreeSet<NodeId>) {
+        self.own.write().joined = founders;
+    }
+
+    /// Why the call must reach no handler. `on_mistake` is called if the caller wants another node.
+    pub fn refusal(&self, call: &Arrival<'_>, on_mistake: impl FnOnce()) -> Option<String> {
+        // First, so that a second cluster is noticed even if it was founded by a later release.
+        let mistake = self.mistake(call);
+        if let Some(reason) = Versions::of(&self.version).refusal(call.versions) {
+            return Some(reason);
+        }
+        if let Some(reason) = mistake {
+            CodeProbe::CallMisdirected.reach_if(reason == MISDIRECTED);
+            on_mistake();
+            if reason != MISDIRECTED || !DISCOVERY_SERVICES.contains(&call.service) {
+                return Some(reason.to_owned());
+            }
+        }
+        if call.versions.active > self.version.active()
+            && call.introduction.caller.is_member_with(&self.own.read())
+        {
+            // Before the call is handled: it may bring records that an earlier binary cannot read.
+            return self.version.raise(call.versions.active).err();
+        }
+        None
+    }
+
+    /// Why this is not the node that the caller wants.
+    fn mistake(&self, call: &Arrival<'_>) -> Option<&'static str> {
+        let caller = &call.introduction.caller;
+        let (is_node, is_foreign, is_parted) = {
+            let own = self.own.read();
+            (own.is_node(), caller.is_foreign_to(&own), caller.is_parted_from(&own))
+        };
+        if is_foreign || !is_node {
+            self.note_call(call.service, call.from, caller);
+        }
+        if is_foreign {
+            Some(FOREIGN)
+        } else if is_parted {
+            Some(PARTED)
+        } else {
+            self.is_misdirected(call.introduction, call.dialed).then_some(MISDIRECTED)
+        }
+    }
+
+    /// A call of `service` at `address` was refused. Returns whether its connection has reached the wrong node.
+    pub fn note_refusal(&self, address: &str, service: &str, reason: &str) -> bool {
+        if reason == FOREIGN {
+            self.note(service, ForeignContact::Refusal { address: address.to_owned() });
+        }
+        is_refusal_by_stranger(reason) && !is_planted(PlantedBug::WrongConnectionsAreKept)
+    }
+
+    pub fn introduction(&self, address: &str, service: &str) -> Introduction {
+        if service == HELLO_SERVICE {
+            // Without a cluster id, a greeting is answered by the nodes of other clusters too.
+            return Introduction::default();
+        }
         let to = self.expected.read().get(address).copied().flatten();
         Introduction { caller: self.own.read().clone(), to }
     }
@@ -90,26 +169,32 @@ impl Identities {
         expected.insert(address.to_owned(), Some(node)) != Some(Some(node))
     }
 
-    /// Whether a stream that was dialed as `dialed` has reached this node, which advertises `own`, by mistake.
-    pub fn is_misdirected(&self, stream: &Introduction, dialed: &str, own: &str) -> bool {
+    /// Whether a stream that was dialed as `dialed` has reached this node by mistake.
+    fn is_misdirected(&self, stream: &Introduction, dialed: &str) -> bool {
         let Some(node) = self.own.read().node else { return false };
         match stream.to {
             Some(meant) => meant != node,
-            None => dialed != own && stream.caller.is_node() && self.expects_other(dialed, node),
+            None => {
+                dialed != self.address
+                    && stream.caller.is_node()
+                    && self.expects_other(dialed, node)
+            }
         }
     }
 
     /// Whether a new connection to `dialed` may reach another node than `node`, which advertises `advertised`.
     pub fn should_redial(&self, dialed: &str, node: NodeId, advertised: &str) -> bool {
         let is_name = dialed.parse::<SocketAddr>().is_err();
-        dialed != advertised && (is_name || self.expects_other(dialed, node))
+        dialed != advertised
+            && (is_name || self.expects_other(dialed, node))
+            && !is_planted(PlantedBug::WrongConnectionsAreKept)
     }
 
     fn expects_other(&self, address: &str, node: NodeId) -> bool {
         self.expected.read().get(address).is_some_and(|expected| *expected != Some(node))
     }
 
-    pub fn note_call(&self, service: &str, from: IpAddr, caller: &Kin) {
+    fn note_call(&self, service: &str, from: IpAddr, caller: &Kin) {
         if let (Some(cluster), Some(founders)) = (caller.cluster, &caller.founders) {
             let is_newer = {
                 let own = self.own.read();
@@ -124,7 +209,7 @@ impl Identities {
         }
     }
 
-    pub fn note(&self, service: &str, contact: ForeignContact) {
+    fn note(&self, service: &str, contact: ForeignContact) {
         let (mut contacts, contact) = (self.contacts.lock(), (service.to_owned(), contact));
         contacts.retain(|_, at| at.elapsed() < CONTACT_AGE_MAX);
         if contacts.len() < CONTACTS_MAX || contacts.contains_key(&contact) {
@@ -188,39 +273,5 @@ impl Kin {
     /// Whether one of the two was given up for lost when the other was recovered.
     pub fn is_parted_from(&self, other: &Self) -> bool {
         self.recovery.zip(other.recovery).is_some_and(|(own, theirs)| own != theirs)
-    }
-}
-
-impl Introduction {
-    pub fn write(&self, headers: &mut MetadataMap) {
-        let Self { caller, to } = self;
-        let joined: Vec<String> = caller.joined.iter().map(|node| node.0.to_string()).collect();
-        for (name, value) in [
-            (CLUSTER_HEADER, caller.cluster.map(|ClusterId(id)| format!("{id:x}"))),
-            (FOUNDERS_HEADER, caller.founders.clone()),
-            (RECOVERY_HEADER, caller.recovery.map(|recovery| recovery.to_string())),
-            (NODE_HEADER, caller.node.map(|node| node.0.to_string())),
-            (JOINED_HEADER, (!joined.is_empty()).then(|| joined.join(","))),
-            (TO_HEADER, to.map(|node| node.0.to_string())),
-        ] {
-            // Addresses are ASCII.
-            if let Some(value) = value.and_then(|value| value.parse().ok()) {
-                headers.insert(name, value);
-            }
-        }
-    }
-
-    pub fn read(headers: &MetadataMap) -> Self {
-        let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
-        let node = |digits: &str| digits.parse().ok().map(NodeId);
-        let cluster = text(CLUSTER_HEADER).and_then(|id| u128::from_str_radix(id, 16).ok());
-        let caller = Kin {
-            cluster: cluster.map(ClusterId),
-            founders: text(FOUNDERS_HEADER).map(str::to_owned),
-            recovery: text(RECOVERY_HEADER).and_then(|number| number.parse().ok()),
-            node: text(NODE_HEADER).and_then(node),
-            joined: text(JOINED_HEADER).unwrap_or_default().split(',').filter_map(node).collect(),
-        };
-        Self { caller, to: text(TO_HEADER).and_then(node) }
     }
 }
