@@ -16,6 +16,7 @@
 //! `expr::work`); code that is about to run long without any calls [`release_worker`] first.
 
 use admission::Meter;
+use core_domain::blocking::suspendable;
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::pin::pin;
@@ -65,7 +66,7 @@ impl Drop for Polling {
 pub async fn supervised<F: Future>(future: F) -> F::Output {
     let mut future = pin!(future);
     if Handle::current().runtime_flavor() != RuntimeFlavor::MultiThread {
-        return future.await;
+        return suspendable(future).await;
     }
     let mut meter = Meter::new(admission::controller());
     poll_fn(|context| {

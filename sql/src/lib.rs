@@ -62,6 +62,7 @@ pub mod server;
 pub mod session;
 pub mod settings;
 
+pub use backup::Bucket;
 pub use backups::schedule::BackupStatus;
 pub use cpu::{release_worker, supervised};
 pub use error::{Notice, Severity, SqlError, SqlResult};

@@ -11,7 +11,7 @@
 //! ../dashboard/  the dashboard's HTML, CSS and JavaScript, embedded in the binary
 //! ```
 //!
-//! Invariants, as absences: no other crate depends on this one except the binary; nothing that is only read here needs a
+//! Invariants, as absences: no other crate depends on this one except the binary and the simulator; nothing that is only read here needs a
 //! quorum; nothing here changes state except through `sql::Server`.
 
 pub mod http;
@@ -22,5 +22,5 @@ mod node;
 pub mod otlp;
 pub mod status;
 
+pub use self::node::Node;
 pub use memory::{MemoryLimit, memory_limit};
-pub use node::Node;

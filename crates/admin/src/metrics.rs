@@ -135,7 +135,7 @@ fn samples(node: &Node) -> Vec<Metric> {
         Metric::gauge(
             "shanghai_cluster_version",
             "The cluster version, as this node has recorded it.",
-            f64::from(cluster::Transport::cluster_version(&*node.transport).active()),
+            f64::from(node.transport.cluster_version().active()),
         ),
         Metric::gauge(
             "shanghai_backup_age_seconds",
@@ -241,7 +241,7 @@ fn machine(node: &Node) -> Vec<Metric> {
             node.server.max_connections() as f64,
         ),
     ];
-    if let Some(space) = storage::space_of(&node.data_dir) {
+    if let Some(space) = node.host.disk_space() {
         let help = "Bytes in use on the data directory's file system.";
         metrics.push(Metric::gauge("shanghai_disk_used_bytes", help, space.used as f64));
         let help = "Bytes available on the data directory's file system.";

@@ -5,6 +5,7 @@ use crate::destination::Destination;
 use crate::error::{BackupError, Result};
 use crate::manifest::DataFile;
 use bytes::Bytes;
+use core_domain::blocking::spawn_blocking;
 use core_domain::history::{ExportedVersion, Versions};
 use core_domain::{Key, Timestamp, Value};
 use zstd::zstd_safe;
@@ -46,7 +47,7 @@ impl DataWriter {
             self.current.first_key = first.key.as_slice().to_vec();
         }
         self.current.raw_bytes += page.len() as u64;
-        let compressing = tokio::task::spawn_blocking(move || {
+        let compressing = spawn_blocking(move || {
             let frame = zstd::bulk::compress(&page, COMPRESSION_LEVEL)?;
             let last = Versions(page).last().unwrap_or(Ok(first)).map_err(std::io::Error::other)?;
             Ok((frame, last))

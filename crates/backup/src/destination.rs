@@ -5,6 +5,7 @@
 use crate::error::{BackupError, Result};
 use crate::{bucket, folder};
 use bytes::Bytes;
+use core_domain::blocking::spawn_blocking;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
@@ -25,6 +26,9 @@ const DELETED_AT_ONCE: usize = 16;
 const LEVELS_MAX: usize = 2;
 /// A server may quote them in its error.
 const SECRETS: [&str; 3] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"];
+
+/// A store that stands in for an S3 server.
+pub type Bucket = Arc<dyn ObjectStore>;
 
 #[derive(Clone)]
 pub struct Destination {
@@ -66,11 +70,20 @@ impl Destination {
     /// # Errors
     /// The URL or the environment is wrong.
     pub fn open(url: &str) -> Result<Self> {
+        Self::open_with(url, None)
+    }
+
+    /// As [`open`](Self::open). An `s3:` URL leads to `bucket`, if there is one.
+    ///
+    /// # Errors
+    /// Those of `open`.
+    pub fn open_with(url: &str, bucket: Option<Bucket>) -> Result<Self> {
         let (url, root) = parse(url)?;
         let folder = url.to_file_path().ok().filter(|_| url.scheme() == "file");
-        let store: Arc<dyn ObjectStore> = match folder {
-            Some(_) => Arc::new(LocalFileSystem::new().with_automatic_cleanup(false)),
-            None => {
+        let store: Arc<dyn ObjectStore> = match (&folder, bucket) {
+            (Some(_), _) => Arc::new(LocalFileSystem::new().with_automatic_cleanup(false)),
+            (None, Some(bucket)) => bucket,
+            (None, None) => {
                 let name = url.host_str().unwrap_or_default();
                 Arc::new(bucket::open(name, |error| access(url.as_str(), error))?)
             }
@@ -218,7 +231,7 @@ impl Destination {
         work: impl FnOnce(PathBuf) -> std::io::Result<T> + Send + 'static,
     ) -> Result<T> {
         let Some(folder) = self.folder.clone() else { return Ok(T::default()) };
-        let done = tokio::task::spawn_blocking(|| work(folder)).await;
+        let done = spawn_blocking(|| work(folder)).await;
         done.map_err(|error| self.failure(&error))?.map_err(|error| self.failure(&error))
     }
 

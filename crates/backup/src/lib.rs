@@ -29,7 +29,7 @@ mod verify;
 pub use chain::{Chain, Link, Part};
 pub use check::{Checker, Finding, Pace, Unpaced};
 pub use data::{DataWriter, Rows};
-pub use destination::Destination;
+pub use destination::{Bucket, Destination};
 pub use error::{BackupError, Result};
 pub use manifest::{DataFile, Manifest};
 pub use verify::{Verdict, verify};

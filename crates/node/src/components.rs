@@ -4,9 +4,9 @@
 //! start ─▶ declare_ready ─▶ ... ─▶ declare_draining ─▶ the caller ends sessions and moves leaders ─▶ stop
 //! ```
 
-use crate::{identity, others};
+use crate::{Host, identity, others};
 use anyhow::Result;
-use cluster::{Identity, Membership};
+use cluster::{Identity, Membership, Transport};
 use core_domain::NodeState;
 use query::TxnCoordinator;
 use replication::Store;
@@ -21,6 +21,8 @@ pub struct Components {
     pub coordinator: Arc<TxnCoordinator>,
     pub membership: Arc<Membership>,
     pub server: Arc<sql::Server>,
+    pub transport: Arc<dyn Transport>,
+    pub host: Arc<dyn Host>,
     /// Whether clients must give passwords.
     pub requires_passwords: bool,
 }

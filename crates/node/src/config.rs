@@ -3,8 +3,9 @@
 use cluster::{Probe, Transport};
 use core_domain::record::FORMAT;
 use core_domain::{Clock, Live, Locality};
+use replication::Tuning;
 use sql::settings::system::NodeSettings;
-use sql::{QUERY_BYTES_DEFAULT, SpillSpace, TRANSACTION_BYTES_DEFAULT, TraceSink};
+use sql::{Bucket, QUERY_BYTES_DEFAULT, SpillSpace, TRANSACTION_BYTES_DEFAULT, TraceSink};
 use std::io;
 use std::sync::Arc;
 use storage::{Engine, Space};
@@ -44,6 +45,11 @@ pub trait Host: Send + Sync + 'static {
     /// # Errors
     /// The filter does not parse.
     fn set_log_filter(&self, filter: &str) -> Result<(), String>;
+
+    /// The store behind every `s3:` URL. `None`: the server that the environment names.
+    fn bucket(&self) -> Option<Bucket> {
+        None
+    }
 
     /// Kills the node, because an older copy of it is running.
     fn kill_node(&self);
@@ -103,6 +109,8 @@ pub struct Config {
     /// The default of `transaction_memory`.
     pub transaction_bytes_max: usize,
     pub traces: Option<TraceSink>,
+    /// `accept_data_loss` and the node's settings replace the fields that they have too.
+    pub raft: Tuning,
 }
 
 impl Default for Config {
@@ -123,6 +131,7 @@ impl Default for Config {
             query_bytes_max: QUERY_BYTES_DEFAULT,
             transaction_bytes_max: TRANSACTION_BYTES_DEFAULT,
             traces: None,
+            raft: Tuning::default(),
         }
     }
 }

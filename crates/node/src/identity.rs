@@ -14,6 +14,7 @@ use crate::version1;
 use anyhow::Result;
 use cluster::Identity;
 use cluster::rivals::{History, HistoryReader};
+use core_domain::blocking::spawn_blocking;
 use core_domain::{NodeId, record};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -99,7 +100,7 @@ pub fn save_cluster(engine: &dyn Engine, record: &ClusterRecord) -> Result<()> {
 /// A node that has lost its write-ahead log must still know its identity, and that it is not alone.
 pub async fn flush(engine: &Arc<dyn Engine>) {
     let engine = engine.clone();
-    if let Ok(Err(error)) = tokio::task::spawn_blocking(move || engine.flush()).await {
+    if let Ok(Err(error)) = spawn_blocking(move || engine.flush()).await {
         tracing::warn!(%error, "failed to flush this node's identity");
     }
 }

@@ -6,7 +6,7 @@ use crate::registry;
 use anyhow::Result;
 use cluster::discovery::{self, Resolved};
 use cluster::formation::HELLO_SERVICE;
-use cluster::grpc::ForeignContact;
+use cluster::identities::ForeignContact;
 use cluster::{Greeter, Identity, Step, Transport};
 use core_domain::{ClusterId, NodeId};
 use replication::RAFT_SERVICE;

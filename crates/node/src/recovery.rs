@@ -5,6 +5,7 @@ use anyhow::{Context, Result};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{Handler, Membership, Transport};
+use core_domain::blocking::block_in_place;
 use core_domain::{ClusterId, Feature, NodeId, RangeId, Span, TimestampOracle, record};
 use query::TxnCoordinator;
 use replication::Store;
@@ -115,7 +116,7 @@ impl RecoveryService {
         match request {
             Request::Survey => return Ok(record::encode(&self.survey().await?).into()),
             Request::Begin { recovery, survivors } => {
-                tokio::task::block_in_place(|| self.begin(recovery, &survivors))?
+                block_in_place(|| self.begin(recovery, &survivors))?
             }
             Request::Promote(range) => self.store.promote(range, address).await?,
             Request::Discard(range) => self.store.discard(range).await?,

@@ -3,6 +3,7 @@
 use crate::config::Host;
 use crate::identity;
 use core_domain::Live;
+use core_domain::blocking::spawn_blocking;
 use placement::{GcTuning, PlacementTuning};
 use query::SendTuning;
 use sql::settings::system::{NodeSettings, SystemSettings};
@@ -67,9 +68,8 @@ impl Knobs {
             let (current, engine) = (settings.borrow_and_update().clone(), engine.clone());
             self.set(&current);
             engine.resize_block_cache(current.number::<usize>("cache_memory") << 10);
-            let saving = tokio::task::spawn_blocking(move || {
-                identity::save_settings(&*engine, current.cluster())
-            });
+            let saving =
+                spawn_blocking(move || identity::save_settings(&*engine, current.cluster()));
             if let Ok(Err(error)) = saving.await {
                 tracing::warn!(
                     "failed to save the cluster's settings for this node's next start: {error:#}"

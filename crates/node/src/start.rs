@@ -25,6 +25,7 @@ use cluster::{
     Events, Greeter, INCARNATIONS_PER_START, Identity, Member, Membership, Peer, Probe, discovery,
 };
 use core_domain::key::TABLE_PREFIX;
+use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::time::{cluster_micros, machine_micros};
 use core_domain::{EventBus, Key, KvStore, LocalEvents, NodeId, NodeState, RangeId, Span};
 use placement::Attraction;
@@ -76,7 +77,18 @@ impl Components {
         let requires_passwords = startup.requires_passwords(&record);
         let KvLayers { store, evaluator, coordinator, .. } = kv;
         let identity = startup.saved.identity;
-        Ok(Self { identity, store, evaluator, coordinator, membership, server, requires_passwords })
+        let Parts { transport, host, .. } = startup.parts;
+        Ok(Self {
+            identity,
+            store,
+            evaluator,
+            coordinator,
+            membership,
+            server,
+            transport,
+            host,
+            requires_passwords,
+        })
     }
 }
 
@@ -165,7 +177,7 @@ impl Startup {
         let tuning = Tuning {
             accept_data_loss: self.config.accept_data_loss,
             snapshot_bytes_per_second: self.knobs.snapshot_bytes_per_second.clone(),
-            ..Tuning::default()
+            ..self.config.raft.clone()
         };
         let opening = Store::open(
             engine.clone(),
@@ -254,7 +266,10 @@ impl Startup {
             locality: self.config.locality.clone(),
             state: NodeState::Joining,
             // Also at the first start: the node that had this address before counted by the clock.
-            incarnation: self.saved.incarnation.max(unix_seconds()) * INCARNATIONS_PER_START,
+            incarnation: match is_planted(PlantedBug::WipedNodeStaysUnseen) {
+                true => self.saved.incarnation,
+                false => self.saved.incarnation.max(unix_seconds()),
+            } * INCARNATIONS_PER_START,
         };
         let mut seeds =
             [&founders[..], &self.join, &self.config.join, &self.others.addresses].concat();
@@ -430,6 +445,7 @@ impl Startup {
             transaction_bytes_max: self.config.transaction_bytes_max,
             spill: self.parts.host.prepare_spill_space(),
             traces: self.config.traces.clone(),
+            bucket: self.parts.host.bucket(),
         };
         let server = sql::Server::new(kv.coordinator.clone(), config);
         catalog_copy::start(&server, kv.coordinator.clone(), kv.store.clone());

@@ -14,7 +14,7 @@ use anyhow::{Result, anyhow};
 use async_trait::async_trait;
 use bytes::Bytes;
 use catalog::virtual_tables::VersionInfo;
-use cluster::grpc::is_refusal_by_stranger;
+use cluster::identities::is_refusal_by_stranger;
 use cluster::{Handler, Membership, Peer, Transport, TransportError};
 use core_domain::{ClusterVersion, KvStore, NodeId, NodeState, record};
 use futures::future::join_all;

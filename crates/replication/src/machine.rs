@@ -27,7 +27,9 @@ use crate::records::RangeRecords;
 use crate::snapshot::{self, LiveSnapshot, SnapshotData, StagedSnapshot};
 use bytes::Bytes;
 use checksum::Checksums;
+use core_domain::blocking::spawn_blocking;
 use core_domain::planted::{PlantedBug, is_planted};
+use core_domain::probes::CodeProbe;
 use core_domain::{
     Generation, Key, LogSequenceNumber, NodeId, RangeId, ReplicaId, Span, Timestamp, TxnId,
 };
@@ -373,6 +375,7 @@ impl MachineState {
                 self.range
             )));
         }
+        CodeProbe::StaleGenerationAtApply.reach_if(command.generation != current);
         if command.generation != current && !is_planted(PlantedBug::ApplyIgnoresGeneration) {
             return Ok(Applied::StaleGeneration { current });
         }
@@ -556,6 +559,7 @@ impl MachineState {
             SnapshotData::Live(live) => self.stage_live(&live)?,
         };
         assert_eq!(staged.descriptor.range, self.range, "rule 13: a snapshot of another range");
+        CodeProbe::SnapshotInstalled.reach();
         let before = self.state.read().descriptor.span.clone();
         {
             let mut slots = self.registry.lock();
@@ -670,7 +674,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
     ) -> io::Result<()> {
         // It rewrites a whole range: what else runs on this thread must not wait for it.
         let (machine, meta) = (self.clone(), meta.clone());
-        let installing = tokio::task::spawn_blocking(move || machine.0.install(&meta, snapshot));
+        let installing = spawn_blocking(move || machine.0.install(&meta, snapshot));
         installing.await.map_err(io::Error::other)?.map_err(io_error)
     }
 

@@ -24,6 +24,7 @@ use crate::log::format::{self, Tag};
 use crate::log::group::read_record;
 use crate::raft_types::{LogId, SnapshotMeta, StoredMembership};
 use bytes::{BufMut, Bytes, BytesMut};
+use core_domain::limits::Limit;
 use core_domain::{RangeId, Span};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -123,7 +124,7 @@ impl LiveSnapshot {
         let mut iter = self.reader.iter(cf, options);
         iter.seek_to_first();
         while iter.valid() {
-            if *bytes >= CHUNK_BYTES_MAX {
+            if *bytes >= Limit::SnapshotChunkBytes.of(CHUNK_BYTES_MAX) {
                 return Ok(Some(iter.key().to_vec()));
             }
             *bytes += iter.key().len() + iter.value().len();

@@ -41,6 +41,7 @@ use crate::snapshot;
 use crate::tuning::Tuning;
 use bytes::Bytes;
 use cluster::{Peer, Transport};
+use core_domain::blocking::spawn_blocking;
 use core_domain::{Key, LogSequenceNumber, NodeId, RangeId, ReplicaId, Span};
 use openraft::LogIdOptionExt;
 use parking_lot::{Mutex, RwLock};
@@ -285,7 +286,7 @@ impl Store {
             replica.stop().await;
         }
         let writer = self.writer.clone();
-        let stopped = tokio::task::spawn_blocking(move || writer.stop()).await;
+        let stopped = spawn_blocking(move || writer.stop()).await;
         if let Err(error) = stopped {
             tracing::warn!(%error, "the Raft log writer did not stop cleanly");
         }

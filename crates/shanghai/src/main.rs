@@ -10,7 +10,6 @@
 //! demo.rs       three nodes with sample data
 //! data_dir.rs   the directory's permissions; what follows from lost writes
 //! format.rs     the directory's format number
-//! health_sources.rs  the registry and the node's causes, for the cluster's health
 //! decommission.rs  a node leaves for good
 //! recover.rs    the survivors of a lost majority become a cluster
 //! operator.rs   what those two commands share
@@ -29,7 +28,6 @@ mod data_dir;
 mod decommission;
 mod demo;
 mod format;
-mod health_sources;
 mod host;
 mod operator;
 mod recover;

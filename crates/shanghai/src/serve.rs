@@ -7,12 +7,12 @@
 use crate::budget::Budget;
 use crate::config::Config;
 use crate::credentials::{self, Credentials};
+use crate::data_dir;
 use crate::host::Process;
 use crate::shutdown::{self, Signals};
-use crate::{data_dir, health_sources};
 use admin::logging::LogFilter;
 use anyhow::{Context, Result};
-use cluster::{BoundedListener, GrpcTransport, Transport};
+use cluster::{BoundedListener, GrpcTransport};
 use core_domain::{ClusterVersion, SystemClock};
 use node::{Components, Parts};
 use sql::settings::system::NodeSettings;
@@ -66,7 +66,7 @@ async fn serve(
     ));
 
     let parts = Parts {
-        transport: transport.clone(),
+        transport,
         engine,
         clock: Arc::new(SystemClock::default()),
         host: Arc::new(Process { data_dir: config.data_dir.clone(), log_filter }),
@@ -80,7 +80,8 @@ async fn serve(
             return Ok(());
         }
     };
-    watched.start(admin_node(config, &started, transport), started.requires_passwords);
+    let node = admin::Node::watch(&started, config.join.clone(), config.ignored_clusters.clone());
+    watched.start(node, started.requires_passwords);
     let clients = WireConfig {
         authentication: match started.requires_passwords {
             true => Authentication::Scram,
@@ -160,27 +161,7 @@ fn node_config(config: &Config, budget: &Budget, traces: Option<sql::TraceSink>)
         query_bytes_max: budget.memory.queries,
         transaction_bytes_max: budget.memory.transaction,
         traces,
-    }
-}
-
-/// What the HTTP port reports on.
-fn admin_node(config: &Config, started: &Components, transport: Arc<GrpcTransport>) -> admin::Node {
-    let (engine, identity) = (started.store.engine(), started.identity.clone());
-    admin::Node {
-        store: started.store.clone(),
-        evaluator: started.evaluator.clone(),
-        coordinator: started.coordinator.clone(),
-        membership: started.membership.clone(),
-        rivals: health_sources::rivals(transport.clone(), engine.clone(), identity, config),
-        roster: health_sources::roster_reader(
-            started.coordinator.clone(),
-            engine.clone(),
-            transport.cluster_version().clone(),
-        ),
-        causes: health_sources::causes,
-        transport,
-        server: started.server.clone(),
-        data_dir: config.data_dir.clone(),
+        raft: Default::default(),
     }
 }
 

@@ -35,7 +35,10 @@ impl Families {
                     Arc::make_mut(&mut self.0[*cf as usize]).remove(key);
                 }
                 BatchOp::DeleteRange { cf, start, end } => {
-                    Arc::make_mut(&mut self.0[*cf as usize]).retain(|k, _| k < start || k >= end);
+                    if start < end {
+                        let family = Arc::make_mut(&mut self.0[*cf as usize]);
+                        family.extract_if(start.clone()..end.clone(), |_, _| true).for_each(drop);
+                    }
                 }
             }
         }
@@ -73,7 +76,16 @@ impl CrashEngine {
         for batch in &state.unsynced[..kept] {
             survivor.apply(batch);
         }
-        let survived = State { visible: survivor.clone(), durable: survivor, ..State::default() };
+        Self::holding(survivor)
+    }
+
+    /// A copy of what is synced now. This engine goes on.
+    pub fn copy_synced(&self) -> Self {
+        Self::holding(self.state.read().durable.clone())
+    }
+
+    fn holding(families: Families) -> Self {
+        let survived = State { visible: families.clone(), durable: families, ..State::default() };
         let survivor = Self { state: RwLock::new(survived), ..Self::default() };
         survivor.garbage.load(&survivor).expect("what was synced is whole");
         survivor

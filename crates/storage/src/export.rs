@@ -12,11 +12,12 @@ use crate::keyspace::{
 };
 use crate::mvcc::seen;
 use core_domain::history::{Export, ExportPage, pack};
+use core_domain::limits::Limit;
 use core_domain::{Span, Timestamp};
 
 const PAGE_BYTES: usize = 1 << 20;
 /// A page also ends after so many steps of the cursor, which bounds the time of a call.
-const PAGE_STEPS: u64 = 20_000;
+const PAGE_STEPS: usize = 20_000;
 /// The cursor takes this many steps before a seek is cheaper.
 const STEPS_BEFORE_SEEK: u64 = 8;
 
@@ -42,7 +43,7 @@ pub fn export(
         let length = decode_key_into(stored, &mut key)?;
         from.clear();
         from.extend_from_slice(&stored[..length]);
-        if cursor.steps >= PAGE_STEPS {
+        if cursor.steps >= Limit::ExportPageSteps.of(PAGE_STEPS) as u64 {
             break Some(version_timestamp(stored));
         }
         if let Some(changed) = &mut changed {

@@ -35,9 +35,10 @@ use crate::keyspace::{
     SUFFIX, end_of_family, has_suffix, span_bounds, txn_timestamp, version_timestamp,
 };
 use crate::mvcc;
+use core_domain::hash::HashMap;
 use core_domain::planted::{PlantedBug, is_planted};
+use core_domain::probes::CodeProbe;
 use core_domain::{Span, Timestamp, TxnId};
-use hashbrown::HashMap;
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -392,6 +393,7 @@ fn gather(
             deleting |= first_below && tombstone;
             let hides = first_below || !is_planted(PlantedBug::TombstoneDroppedEarly);
             if deleting && hides {
+                CodeProbe::TombstoneCollected.reach();
                 batch.delete(Cf::Data, at.to_vec());
             }
         }

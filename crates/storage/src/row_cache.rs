@@ -18,8 +18,9 @@ use crate::engine::{BatchOp, Cf};
 use crate::keyspace::version_timestamp;
 use crate::mvcc::{Version, decode_version};
 use bytes::Bytes;
+use core_domain::hash::FastState;
 use core_domain::{Timestamp, TxnId};
-use hashbrown::{DefaultHashBuilder, HashTable};
+use hashbrown::HashTable;
 use parking_lot::Mutex;
 use std::hash::BuildHasher;
 use std::ops::Range;
@@ -48,7 +49,7 @@ pub struct RowCache {
     /// Per shard: how many writes are between their begin and their end, and how many have ended.
     /// Changed under the shard's lock.
     states: Box<[AtomicU64]>,
-    hasher: DefaultHashBuilder,
+    hasher: FastState,
     bytes_per_shard_max: usize,
 }
 
@@ -101,7 +102,7 @@ impl RowCache {
         Self {
             shards: (0..SHARDS).map(|_| Mutex::default()).collect(),
             states: (0..SHARDS).map(|_| AtomicU64::new(0)).collect(),
-            hasher: DefaultHashBuilder::default(),
+            hasher: FastState::default(),
             bytes_per_shard_max: bytes_max / SHARDS,
         }
     }

@@ -9,6 +9,7 @@
 //! value   format version, 1; postcard of timestamps by table: they have all hints that are not here any more
 //! ```
 
+use core_domain::blocking::spawn_blocking;
 use core_domain::token::Dot;
 use core_domain::{Hint, HintChange, Key, KvError, KvResult, Seen, TableId, Timestamp, Value};
 use serde::Serialize;
@@ -96,7 +97,7 @@ impl HintDisk {
     /// A disk that stalls must not stall whoever has nothing to do with it.
     async fn write(&self, batch: WriteBatch, sync: bool) -> KvResult<()> {
         let engine = self.0.clone();
-        let written = tokio::task::spawn_blocking(move || engine.write(batch, sync));
+        let written = spawn_blocking(move || engine.write(batch, sync));
         Ok(written.await.map_err(|error| KvError::Internal(error.to_string()))??)
     }
 }

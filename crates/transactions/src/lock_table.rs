@@ -22,9 +22,9 @@ pub(crate) mod deadlock;
 mod golden;
 pub(crate) mod hand_over;
 
+use core_domain::hash::{HashMap, HashSet};
 use core_domain::{Key, LockMode, Span, Timestamp, TxnId};
 use deadlock::{Victim, WaitEdge};
-use hashbrown::{HashMap, HashSet};
 use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -271,7 +271,7 @@ impl LockTable {
     fn closes_a_circle(&self, txn: TxnId, key: &Key, mode: LockMode) -> bool {
         let Some(locks) = self.keys.get(key) else { return false };
         let mut open: Vec<TxnId> = locks.blockers(txn, mode, usize::MAX).collect();
-        let mut seen = HashSet::new();
+        let mut seen = HashSet::default();
         while let Some(other) = open.pop() {
             if other == txn {
                 return true;
@@ -332,7 +332,7 @@ impl LockTable {
             .entry(txn)
             .and_modify(|holdings| holdings.expires = holdings.expires.max(expires))
             .or_insert_with(|| Holdings {
-                keys: HashSet::new(),
+                keys: HashSet::default(),
                 waits: Vec::new(),
                 expires,
                 first_epoch: Timestamp::ZERO,

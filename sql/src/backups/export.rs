@@ -65,7 +65,7 @@ impl BackupTask {
 
     pub async fn carry_out(self, run: &Run) -> SqlResult<()> {
         let (server, destination) =
-            (&run.server, Destination::open(&self.url)?.with_patience(Run::PATIENCE));
+            (&run.server, run.server.open_destination(&self.url)?.with_patience(Run::PATIENCE));
         destination.check_is_lasting().await?;
         if let Some(link) = self.writing {
             link.remove_unfinished(&destination).await?;
@@ -112,13 +112,18 @@ impl BackupTask {
         persistently(succeed).await.map(drop)
     }
 
-    pub async fn clean_up(&self, txn: &dyn KvTransaction, error: &SqlError) -> SqlResult<()> {
+    pub async fn clean_up(
+        &self,
+        server: &Server,
+        txn: &dyn KvTransaction,
+        error: &SqlError,
+    ) -> SqlResult<()> {
         if self.new_hold.is_some()
             && store::lock_record(txn, &hold_key(&self.url)).await? == self.new_hold
         {
             txn.delete(hold_key(&self.url))?;
         }
-        if let (Some(link), Ok(destination)) = (self.writing, Destination::open(&self.url)) {
+        if let (Some(link), Ok(destination)) = (self.writing, server.open_destination(&self.url)) {
             // The destination may be what has failed. Files without a manifest do no harm, and go with their chain.
             tokio::spawn(async move { link.remove_unfinished(&destination).await });
         }

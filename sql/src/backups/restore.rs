@@ -55,7 +55,7 @@ pub(crate) struct RestoreTask {
 
 impl RestoreTask {
     pub async fn carry_out(mut self, run: &Run) -> SqlResult<()> {
-        let destination = Destination::open(&self.url)?.with_patience(Run::PATIENCE);
+        let destination = run.server.open_destination(&self.url)?.with_patience(Run::PATIENCE);
         let restored = self.restore(run, &destination).await;
         if let Err(error) = &restored {
             chains::note_bad_file(&run.server, &destination, Some(self.chain), error).await;

@@ -13,6 +13,8 @@ pub(crate) mod resets;
 use crate::error::{SqlError, SqlResult};
 use catalog::keys::SequenceState;
 use catalog::{Catalog, SequenceDescriptor};
+use core_domain::limits::Limit;
+use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{
     KvReads, KvResult, KvStore, KvTransaction, ReadAt, StatementMode, Timestamp, TxnOptions,
     WaitPolicy,
@@ -145,7 +147,8 @@ impl Sequences {
     /// Brings a sequence's block up to `epoch`, or drops it. `resets` were read in that epoch or later.
     fn renew_block(&self, oid: u32, resets: Resets, epoch: Timestamp) {
         let mut blocks = self.blocks.lock();
-        match blocks.get_mut(&oid).filter(|block| block.origin.resets == resets) {
+        let is_kept = is_planted(PlantedBug::SequenceBlocksOutliveRestarts);
+        match blocks.get_mut(&oid).filter(|block| block.origin.resets == resets || is_kept) {
             Some(block) => block.origin.epoch = block.origin.epoch.max(epoch),
             None => drop(blocks.remove(&oid)),
         }
@@ -180,7 +183,7 @@ impl Sequences {
         }
         let (count, size_next) = match self.blocks.lock().get(&sequence.oid) {
             Some(block) => (block.size_next, (block.size_next * 2).min(BLOCK_MAX)),
-            None => (BLOCK, BLOCK),
+            None => (Limit::SequenceBlock.of(BLOCK), BLOCK),
         };
         let (mut values, origin) = loop {
             let fetched = self.fetch(sequence, count).await;

@@ -30,7 +30,9 @@ use crate::settings::UNPRIVILEGED;
 use catalog::Resolution;
 use catalog::bootstrap::SHANGHAI_DATABASE;
 use catalog::conflict::{Conflict, Verdict};
+use core_domain::blocking::suspendable;
 use core_domain::planted::{PlantedBug, is_planted};
+use core_domain::probes::CodeProbe;
 use core_domain::token::Dot;
 use core_domain::{
     DomainEvent, HandOff, Hint, HintChange, Key, KvLocks, KvReads, KvTransaction, LockMode,
@@ -60,7 +62,7 @@ const BATCH_BYTES_MAX: u64 = 1 << 20;
 impl Server {
     /// Brings provisional writes into their tables until the server is dropped.
     pub fn drain_hand_off(self: &Arc<Self>) {
-        tokio::spawn(run(Arc::downgrade(self)));
+        tokio::spawn(suspendable(run(Arc::downgrade(self))));
     }
 
     /// A session of the server's own, in the database whose tables are in `group`. It has no role, and so no privilege
@@ -135,6 +137,7 @@ impl Server {
                     continue;
                 }
                 Err(error) => {
+                    CodeProbe::ProvisionalWriteWaited.reach();
                     tracing::debug!(dot = %batch[0].dot, %error, "provisional writes wait");
                     if !is_planted(PlantedBug::GapsAreSkipped) {
                         stuck.insert(origin(batch[0]));

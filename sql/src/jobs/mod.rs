@@ -134,7 +134,7 @@ impl Task {
         error: &SqlError,
     ) -> SqlResult<()> {
         match self {
-            Self::Backup(backup) => backup.clean_up(txn, error).await,
+            Self::Backup(backup) => backup.clean_up(server, txn, error).await,
             Self::Restore(restore) => restore.clean_up(txn),
             Self::Index(index) => index.clean_up(server, txn).await,
         }

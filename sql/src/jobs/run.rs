@@ -4,6 +4,7 @@ use super::pacer::Pacer;
 use super::{Failure, Job, Progress, Status, cancelled, store};
 use crate::error::{About, SqlError, SqlResult};
 use crate::server::Server;
+use core_domain::blocking::suspendable;
 use core_domain::{DomainEvent, KvTransaction};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -42,7 +43,7 @@ impl Run {
         }
         // Its own task, so that a panic fails the job instead of starting it again.
         let (run, mut working) = (Arc::new(run), tokio::task::JoinSet::new());
-        working.spawn(run.clone().work());
+        working.spawn(suspendable(run.clone().work()));
         let outcome = working.join_next().await.and_then(Result::ok);
         if let Err(error) =
             outcome.unwrap_or_else(|| Err(SqlError::internal("the job has crashed")))

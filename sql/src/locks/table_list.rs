@@ -4,7 +4,7 @@
 //! partitions holds thousands, so the locks after the first few are also kept in a set.
 
 use super::table_records::TableLock;
-use hashbrown::HashSet;
+use core_domain::hash::HashSet;
 use std::ops::Deref;
 
 const SEARCHED_MAX: usize = 16;

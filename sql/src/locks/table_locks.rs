@@ -34,8 +34,8 @@ use crate::exec::limits::Limits;
 use crate::server::Server;
 use crate::session::SessionCore;
 use catalog::temporary::is_temporary;
+use core_domain::hash::{HashMap, HashSet};
 use core_domain::{ReadSpan, Timestamp, TxnId};
-use hashbrown::{HashMap, HashSet};
 use parking_lot::Mutex;
 use planner::TableLockMode;
 use std::sync::Arc;
@@ -195,7 +195,7 @@ impl TableGuards {
         if locks.len() < BATCH_LOCKS_MIN || self.server.table_locks.peers.is_learning() {
             return;
         }
-        let (server, owner, mut seen) = (self.server.clone(), self.owner, HashSet::new());
+        let (server, owner, mut seen) = (self.server.clone(), self.owner, HashSet::default());
         let mut new = locks.to_vec();
         new.retain(|lock| {
             self.needs_claim(lock.0, lock.1) && !self.held.contains(lock) && seen.insert(*lock)

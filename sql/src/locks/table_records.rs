@@ -13,13 +13,13 @@
 //! commit (rule 3). So any transaction may remove a grant, and the grants of a crashed node need no timer of their own.
 
 use crate::error::{SqlError, SqlResult};
+use core_domain::hash::HashMap;
 use core_domain::history::{Export, Versions};
 use core_domain::key::EPOCH_PATH;
 use core_domain::{
     Key, KvError, KvResult, KvStore, KvTransaction, LockMode, LockedValue, Span, Timestamp, TxnId,
     TxnOptions, WaitPolicy, record,
 };
-use hashbrown::HashMap;
 use parking_lot::RwLock;
 use planner::TableLockMode;
 use serde::{Deserialize, Serialize};

@@ -69,7 +69,7 @@ struct Entry {
 }
 
 pub(crate) struct Statements {
-    shards: [Mutex<hashbrown::HashMap<StatementKey, Entry>>; SHARDS],
+    shards: [Mutex<core_domain::hash::HashMap<StatementKey, Entry>>; SHARDS],
     evictions: AtomicU64,
     reset_at: AtomicI64,
 }
@@ -92,7 +92,7 @@ impl Statements {
         }
     }
 
-    fn shard(&self, key: &StatementKey) -> &Mutex<hashbrown::HashMap<StatementKey, Entry>> {
+    fn shard(&self, key: &StatementKey) -> &Mutex<core_domain::hash::HashMap<StatementKey, Entry>> {
         let mixed = key.id.cast_unsigned() ^ u64::from(key.role ^ key.database);
         &self.shards[(mixed % SHARDS as u64) as usize]
     }
@@ -143,7 +143,7 @@ impl Statements {
     }
 }
 
-fn evict(shard: &mut hashbrown::HashMap<StatementKey, Entry>) {
+fn evict(shard: &mut core_domain::hash::HashMap<StatementKey, Entry>) {
     let mut weights: Vec<_> = shard.iter().map(|(key, entry)| (entry.weight, *key)).collect();
     weights.sort_unstable_by_key(|(weight, _)| *weight);
     for (_, key) in &weights[..weights.len() / 10] {
@@ -190,7 +190,7 @@ impl Counts {
 /// Adds up the reports of several nodes. The statements that took most time come first.
 pub(crate) fn merge(reports: Vec<StatementsReport>) -> StatementsInfo {
     let mut info = StatementsInfo::default();
-    let mut sums = hashbrown::HashMap::<StatementKey, (Arc<str>, Counts)>::new();
+    let mut sums = core_domain::hash::HashMap::<StatementKey, (Arc<str>, Counts)>::default();
     for report in reports {
         info.evictions += report.evictions;
         info.reset_at = info.reset_at.max(report.reset_at);

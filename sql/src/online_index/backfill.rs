@@ -11,6 +11,7 @@ use crate::error::SqlResult;
 use crate::exec::write::violation;
 use crate::jobs::{Progress, Run, Task, persistently, store};
 use catalog::keys::IndexEntry;
+use core_domain::limits::Limit;
 use core_domain::{
     Key, KvError, KvTransaction, LockMode, LockedValue, ScanOptions, Span, Value, WaitPolicy,
 };
@@ -53,7 +54,7 @@ pub(super) async fn fill(task: &mut IndexTask, run: &Run) -> SqlResult<()> {
         Some(checkpoint) => checkpoint,
         None => count_rows(task, run).await?,
     };
-    let (mut rows_max, mut saved) = (BATCH_ROWS_MIN, Instant::now());
+    let (mut rows_max, mut saved) = (Limit::BackfillRows.of(BATCH_ROWS_MIN), Instant::now());
     while let Some(span) = checkpoint.rest.clone() {
         let began = Instant::now();
         let options =
@@ -99,7 +100,8 @@ async fn count_rows(task: &IndexTask, run: &Run) -> SqlResult<Checkpoint> {
 
 fn next_size(rows: usize, took: Duration) -> usize {
     let factor = (BATCH_TIME.as_secs_f64() / took.as_secs_f64()).min(1.5);
-    ((rows as f64 * factor) as usize).clamp(BATCH_ROWS_MIN, BATCH_ROWS_MAX)
+    ((rows as f64 * factor) as usize)
+        .clamp(Limit::BackfillRows.of(BATCH_ROWS_MIN), Limit::BackfillRows.of(BATCH_ROWS_MAX))
 }
 
 /// Writes the entries of those `rows` that are free, after waiting for `busy`.

@@ -15,7 +15,7 @@
 use catalog::persistence::ObjectKey;
 use catalog::{Catalog, Oid, Securable, TableDescriptor};
 use core_domain::Timestamp;
-use hashbrown::HashMap;
+use core_domain::hash::HashMap;
 
 #[derive(Default)]
 pub(crate) struct ChangeTimes {

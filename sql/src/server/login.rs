@@ -10,6 +10,7 @@ use crate::settings::Actor;
 use crate::settings::system::SystemSettings;
 use catalog::bootstrap::{self, BOOTSTRAP_ROLE};
 use catalog::{Catalog, DatabaseDescriptor, Oid, Privileges, RoleDescriptor, Securable};
+use core_domain::blocking::spawn_blocking;
 use datum::keywords::quote_identifier;
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -144,10 +145,7 @@ impl Server {
             // It takes as long, so that the time does not tell which roles exist.
             None => verifier("unknown role").ok().and(None),
         };
-        self.check_password(user, Some(address), async {
-            tokio::task::spawn_blocking(check).await.ok()?
-        })
-        .await
+        self.check_password(user, Some(address), async { spawn_blocking(check).await.ok()? }).await
     }
 
     /// Gives the bootstrap role its password, unless the catalog has ever been changed. Returns whether the role has a

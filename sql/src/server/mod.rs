@@ -102,6 +102,8 @@ pub struct ServerConfig {
     pub spill: Option<SpillSpace>,
     /// Where traces are exported to, if anywhere.
     pub traces: Option<TraceSink>,
+    /// The store behind every `s3:` URL. `None`: the server that the environment names.
+    pub bucket: Option<backup::Bucket>,
 }
 
 impl ServerConfig {
@@ -120,6 +122,7 @@ impl ServerConfig {
             transaction_bytes_max: TRANSACTION_BYTES_DEFAULT,
             spill: None,
             traces: None,
+            bucket: None,
         }
     }
 }
@@ -321,6 +324,10 @@ impl Server {
             None => Vec::new(),
         }));
         server
+    }
+
+    pub(crate) fn open_destination(&self, url: &str) -> backup::Result<backup::Destination> {
+        backup::Destination::open_with(url, self.config.bucket.clone())
     }
 
     /// The open transactions of this node that have written something.

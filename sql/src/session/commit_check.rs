@@ -22,7 +22,9 @@ use crate::exec::context::ExecContext;
 use crate::locks::table_proofs::Requester;
 use crate::session::prepared::VersionedPlan;
 use catalog::Catalog;
-use core_domain::{CommitCheck, ConsistencyLevel, KvTransaction, Timestamp};
+use core_domain::planted::{PlantedBug, is_planted};
+use core_domain::probes::CodeProbe;
+use core_domain::{CommitCheck, ConsistencyLevel, IsolationLevel, KvTransaction, Timestamp};
 use planner::Plan;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -98,6 +100,7 @@ impl Session {
 
     fn has_unproved_locks(&self, at: Timestamp) -> bool {
         at > self.txn.tables_proved_at
+            && !is_planted(PlantedBug::OwnChangeProvesNothing)
             && self.txn.guards.as_ref().is_some_and(|guards| guards.relies_before(at))
     }
 
@@ -117,6 +120,7 @@ impl Session {
         let requester = Requester { server: &server, txn, core: &core, limits, may_wait };
         let guards = self.txn.guards(&server, txn.id().0);
         let waited = guards.outwait_recorded(at, requester).await?;
+        CodeProbe::RecordedLockAwaited.reach_if(waited.is_some());
         match waited {
             None => guards.rely(at),
             Some(true) => self.reload_catalog().await.map(drop)?,
@@ -146,6 +150,11 @@ impl Session {
     pub(super) async fn add_commit_checks(&self) -> SqlResult<()> {
         let Some(kv) = self.txn.kv.as_deref() else { return Ok(()) };
         self.check_sequences_at_commit(kv);
+        if is_planted(PlantedBug::TruncatedReadsAreValid)
+            && self.txn.isolation == IsolationLevel::Serializable
+        {
+            return Ok(());
+        }
         self.check_definitions_at_commit(kv)?;
         // A standalone query commits at its snapshot, for which the advisory locks are proved already.
         if self.core.advisory.is_in_use() && (kv.summary().has_writes || self.txn.is_explicit()) {
@@ -155,6 +164,12 @@ impl Session {
     }
 
     async fn check_tables_at_commit(&self, kv: &dyn KvTransaction) -> SqlResult<()> {
+        if is_planted(match self.txn.catalog {
+            Some(_) => PlantedBug::OwnChangeProvesNothing,
+            None => PlantedBug::TableLocksProveNothing,
+        }) {
+            return Ok(());
+        }
         let Some(guards) = &self.txn.guards else { return Ok(()) };
         let Some(check) = guards.check(kv.id()) else { return Ok(()) };
         if kv.summary().has_writes || self.txn.has_locked_tables || guards.holds_more_than_reads() {

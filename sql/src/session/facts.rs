@@ -60,7 +60,7 @@ impl From<SqlError> for ExprError {
 
 /// Runs a future to its end on this worker thread, which the runtime replaces meanwhile.
 pub(super) fn block_on<T>(future: impl Future<Output = T>) -> T {
-    let output = tokio::task::block_in_place(|| tokio::runtime::Handle::current().block_on(future));
+    let output = core_domain::blocking::block_on(future);
     crate::cpu::end_wait();
     output
 }

@@ -7,7 +7,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::outcome::{ColumnDesc, Outcome, Row, RowStream};
 use crate::jobs::{Job, Task, persistently, store};
 use crate::server::Server;
-use backup::{BackupError, Chain, Checker, Destination, Finding, Unpaced, format_time};
+use backup::{BackupError, Chain, Checker, Finding, Unpaced, format_time};
 use catalog::bootstrap::BOOTSTRAP_ROLE;
 use catalog::change::restore::Selection;
 use core_domain::{AuditKind, Feature, Timestamp};
@@ -58,7 +58,7 @@ impl Session {
                 Vec::new()
             }
             JobPlan::Backup { url, is_full, is_detached } => {
-                let destination = Destination::open(url)?;
+                let destination = self.server.open_destination(url)?;
                 // A wrong bucket or key fails now. The job would wait minutes for it to become right.
                 self.within_limits(async { Ok(Chain::newest(&destination).await?) }).await?;
                 let task = Task::Backup(BackupTask::new(destination.url().to_owned(), *is_full));
@@ -113,7 +113,7 @@ impl Session {
         if selection.cascades() {
             self.server.require_feature(Feature::RestoredDependents)?;
         }
-        let destination = Destination::open(url)?;
+        let destination = self.server.open_destination(url)?;
         let (chain, at) = match as_of {
             Some(text) => self.chain_at(&destination, text).await?,
             None => {
@@ -234,7 +234,7 @@ fn describe(selection: &Selection) -> String {
 }
 
 async fn show_backups(server: &Server, url: &str) -> SqlResult<Vec<Row>> {
-    let (destination, mut rows) = (Destination::open(url)?, Vec::new());
+    let (destination, mut rows) = (server.open_destination(url)?, Vec::new());
     for chain in Chain::all(&destination).await? {
         let timeline = chain.timeline(&destination, now_micros()).await?;
         let time =

@@ -111,9 +111,9 @@ use crate::server::Server;
 use crate::settings::registry::at;
 use crate::settings::{Actor, Effective};
 use catalog::DatabaseDescriptor;
+use core_domain::hash::HashMap;
 use core_domain::{CausalToken, Guarantee, Timestamp};
 use datum::{SqlType, TypeContext};
-use hashbrown::HashMap;
 use parking_lot::Mutex;
 use portal::Portal;
 use std::borrow::Cow;
@@ -220,9 +220,9 @@ impl Session {
             txn: Transaction::default(),
             temporary: None,
             footprint: temporary::Footprint::default(),
-            prepared: HashMap::new(),
-            cursors: HashMap::new(),
-            portals: HashMap::new(),
+            prepared: HashMap::default(),
+            cursors: HashMap::default(),
+            portals: HashMap::default(),
             portals_bound: 0,
             portals_undone: 0..0,
             open_stream: None,

@@ -27,6 +27,7 @@ use crate::exec::outcome::{Outcome, Row, RowStream};
 use crate::exec::point::{PointKey, Source, is_self_contained};
 use crate::exec::table_code::TableCode;
 use crate::session::prepared::{Prepared, VersionedPlan};
+use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{ConsistencyLevel, Guarantee, Key, PointRead, ReadWish};
 use datum::{Datum, TypeContext};
 use expr::EvalContext;
@@ -249,7 +250,9 @@ impl Session {
             ..Guarantee::default()
         };
         // A row that TRUNCATE or DROP has removed leaves no version.
-        self.saw(read.seen.max(self.schema_since(plan)));
+        if row.is_some() || !is_planted(PlantedBug::TokenForgetsDeletions) {
+            self.saw(read.seen.max(self.schema_since(plan)));
+        }
         Some(row)
     }
 

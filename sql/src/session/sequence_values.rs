@@ -16,6 +16,7 @@ use crate::server::Server;
 use async_trait::async_trait;
 use catalog::keys::SequenceState;
 use catalog::{Oid, SequenceDescriptor};
+use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{
     CommitCheck, ConsistencyLevel, Feature, KvError, KvResult, KvTransaction, Timestamp, TxnId,
 };
@@ -119,7 +120,10 @@ impl Session {
     pub(super) fn check_sequences_at_commit(&self, txn: &dyn KvTransaction) {
         let mut origins = std::mem::take(&mut self.core.sequence_use.lock().origins);
         origins.retain(|(oid, _)| !self.txn.at_commit.changed_sequences.contains(oid));
-        if !origins.is_empty() && txn.summary().has_writes {
+        if !origins.is_empty()
+            && txn.summary().has_writes
+            && !is_planted(PlantedBug::SequenceBlocksOutliveRestarts)
+        {
             let server = self.server.clone();
             let counts_setval = txn.options().isolation.keeps_snapshot();
             let check = SequenceCheck { server, txn: txn.id(), origins, counts_setval };

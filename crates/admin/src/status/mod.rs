@@ -3,6 +3,7 @@
 //! ```text
 //! report.rs   what one node says of itself
 //! roster.rs   the nodes that the registry expects
+//! sources.rs  reads the registry, and the causes that the node's layers report
 //! survey.rs   the reports of all nodes, and which nodes gave none
 //! health.rs   a survey ─▶ healthy, degraded or unavailable, and why (pure)
 //! placement.rs  whether a range meets its placement rule (pure)
@@ -17,18 +18,19 @@ mod history;
 mod placement;
 mod report;
 mod roster;
+mod sources;
 mod survey;
 
 pub use health::{Cause, Disk, Health, NodeHealth, Status};
 pub(crate) use history::Series;
 pub(crate) use report::{RangeReport, ReplicaDetail, Report};
-pub use roster::{Roster, RosterReader};
 pub(crate) use survey::Survey;
 
 use crate::node::{Node, now_ms};
 use async_trait::async_trait;
 use bytes::Bytes;
-use cluster::{Handler, Transport};
+use cluster::Handler;
+use core_domain::blocking::block_in_place;
 use core_domain::{Span, record};
 use history::{History, SAMPLE_INTERVAL_MS, Sample};
 use parking_lot::Mutex;
@@ -58,8 +60,8 @@ struct Question {
     samples_after: u64,
 }
 
-pub(crate) struct ClusterStatus {
-    pub node: Node,
+pub struct ClusterStatus {
+    pub(crate) node: Node,
     reporter: Reporter,
     roster: Arc<RosterCopy>,
     history: Mutex<History>,
@@ -97,8 +99,11 @@ impl<T: Clone> Cached<T> {
 impl ClusterStatus {
     /// Answers other nodes and takes samples from now on.
     pub fn start(node: Node) -> Arc<Self> {
+        let (engine, version) = (node.store.engine(), node.transport.cluster_version());
+        let roster =
+            sources::roster_reader(node.coordinator.clone(), engine.clone(), version.clone());
         let status = Arc::new(Self {
-            roster: RosterCopy::start(node.roster.clone()),
+            roster: RosterCopy::start(roster),
             node,
             reporter: Reporter::new(),
             history: Mutex::default(),
@@ -152,13 +157,13 @@ impl ClusterStatus {
     }
 
     /// Also returns the nodes whose latest samples are missing.
-    pub async fn history(&self) -> (Series, Vec<u64>) {
+    pub(crate) async fn history(&self) -> (Series, Vec<u64>) {
         let survey = self.survey(false).await;
         let heard = survey.nodes.iter().filter(|node| node.is_heard).map(|node| node.id);
         (self.history.lock().series(heard, now_ms()), survey.unheard())
     }
 
-    pub async fn survey(&self, wants_detail: bool) -> Arc<Survey> {
+    pub(crate) async fn survey(&self, wants_detail: bool) -> Arc<Survey> {
         let survey = async { Arc::new(self.ask_all(wants_detail).await) };
         self.surveys[usize::from(wants_detail)].get(SURVEY_AGE_MAX, survey).await
     }
@@ -210,7 +215,7 @@ impl ClusterStatus {
     fn report(&self, wants_detail: bool) -> Report {
         match wants_detail {
             // It asks the engine for the size of each replica.
-            true => tokio::task::block_in_place(|| self.reporter.report(&self.node, true)),
+            true => block_in_place(|| self.reporter.report(&self.node, true)),
             false => self.reporter.report(&self.node, false),
         }
     }

@@ -99,7 +99,7 @@ impl Reporter {
     }
 
     pub fn report(&self, node: &Node, wants_detail: bool) -> Report {
-        let space = storage::space_of(&node.data_dir);
+        let space = node.host.disk_space();
         let ranges =
             node.store.groups().into_iter().map(|replica| self.range(&replica, wants_detail));
         Report {
@@ -119,7 +119,7 @@ impl Reporter {
             // A replica that waits for its first snapshot knows nothing of its range.
             ranges: ranges.filter(|range| !range.voters.is_empty()).collect(),
             supplement: Supplement {
-                causes: (node.causes)(node),
+                causes: super::sources::causes(node),
                 behind: node.store.groups().iter().filter_map(|it| voters_behind(it)).collect(),
                 is_draining: self.is_draining.load(Ordering::Acquire),
             },

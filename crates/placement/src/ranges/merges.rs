@@ -21,6 +21,7 @@ use crate::replicas::ReplicaMover;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::Handler;
+use core_domain::blocking::spawn_blocking;
 use core_domain::{Key, KvResult, NodeId, RangeId, Timestamp, record};
 use parking_lot::Mutex;
 use replication::{Leadership, RangeDescriptor, Replica, ReplicationError, SYSTEM_RANGE};
@@ -28,7 +29,6 @@ use serde::{Deserialize, Serialize};
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
-use tokio::task::spawn_blocking;
 use transactions::{Group, RangeRequest};
 
 /// A call is the [`record`] of an [`Offer`], and its answer that of whether the ranges were merged.

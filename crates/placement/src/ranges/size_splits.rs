@@ -9,9 +9,9 @@
 
 use crate::boundaries::Boundaries;
 use core_domain::Key;
+use core_domain::blocking::spawn_blocking;
 use replication::{Leadership, Replica, SYSTEM_RANGE};
 use std::sync::{Arc, Weak};
-use tokio::task::spawn_blocking;
 
 /// Of so many rounds, ranges at rest take part in one.
 const ROUNDS_AT_REST: u32 = 12;

@@ -18,6 +18,7 @@ use crate::pool::NodePool;
 use crate::pool::usage::SURVEY_INTERVAL;
 use crate::replicas::pins::{PLACEMENT_SERVICE, Pins, PlacementService, Request};
 use cluster::Peer;
+use core_domain::blocking::spawn_blocking;
 use core_domain::{NodeId, NodeState};
 use replication::Replica;
 use replication::membership::Progress;
@@ -76,7 +77,7 @@ pub(crate) async fn survey(mover: Weak<ReplicaMover>) {
         let seconds = std::mem::replace(&mut sampled, Instant::now()).elapsed().as_secs_f64();
         let own = mover.pool.clone();
         // After a panic, the samples from before stay.
-        let _ = tokio::task::spawn_blocking(move || own.take_samples(round, seconds)).await;
+        let _ = spawn_blocking(move || own.take_samples(round, seconds)).await;
         let request = Request::Report;
         let asked: Vec<_> = others
             .iter()

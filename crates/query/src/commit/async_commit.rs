@@ -11,7 +11,9 @@
 
 use crate::commit::phases::{Commit, Failure, PART_BYTES_MAX, Part};
 use crate::commit::release::{Leftover, Touched, release};
+use core_domain::limits::Limit;
 use core_domain::planted::{PlantedBug, is_planted};
+use core_domain::probes::CodeProbe;
 use core_domain::{Key, KvError, Timestamp};
 use futures::FutureExt;
 use std::sync::atomic::Ordering;
@@ -42,7 +44,7 @@ impl Commit {
             && self.context.oracle.catalog_changed() <= Timestamp(self.txn.0)
             && (2..=PARTS_MAX).contains(&parts.len())
             && !self.is_partly_replicated(parts)
-            && keys <= KEYS_MAX
+            && keys <= Limit::AsyncCommitKeys.of(KEYS_MAX)
             && bytes <= PART_BYTES_MAX;
         self.asynchronous.store(goes, Ordering::Relaxed);
         goes
@@ -62,6 +64,7 @@ impl Commit {
         };
         match prewritten {
             Ok(at) => {
+                CodeProbe::AsyncCommit.reach();
                 self.context.registry.begin_finishing(self.txn, at);
                 tokio::spawn(self.clone().finish_async(parts, at, touched));
                 Ok(at)

@@ -20,6 +20,7 @@ use crate::commit::outcome_wait::OutcomeWait;
 use crate::commit::phases::{Commit, Failure};
 use crate::routing::sender::surprise;
 use core_domain::key::TABLE_KEY_HEADER;
+use core_domain::limits::Limit;
 use core_domain::{
     Key, KvError, KvResult, RangeId, Span, Timestamp, TxnId, TxnStatus, Value, WaitPolicy,
 };
@@ -97,7 +98,8 @@ impl Bulk {
         state.open_bytes += bytes;
         let write = |(key, value)| Write { key, value: Some(value), seen: None };
         state.open.extend(rows.into_iter().map(write));
-        Ok(state.open_bytes >= PART_BYTES || state.open.len() >= PART_KEYS_MAX)
+        Ok(state.open_bytes >= PART_BYTES
+            || state.open.len() >= Limit::LargePartKeys.of(PART_KEYS_MAX))
     }
 
     /// Empties the open part. Returns its rows, and how they wait for locks.
@@ -203,7 +205,7 @@ pub(crate) fn next_part(writes: &mut Peekable<impl Iterator<Item = Write>>) -> V
     let mut bytes = size(&first);
     let mut part = vec![first];
     while bytes < PART_BYTES
-        && part.len() < PART_KEYS_MAX
+        && part.len() < Limit::LargePartKeys.of(PART_KEYS_MAX)
         && let Some(write) = writes.next_if(|write| index_of(&write.key) == index_of(&part[0].key))
     {
         bytes += size(&write);

@@ -10,6 +10,7 @@
 //! A stream of schema changes could keep the second loop from ending, so a commit falls back to two phases.
 
 use crate::commit::phases::{Commit, Failure};
+use core_domain::probes::CodeProbe;
 use core_domain::{CommitCheck, KvResult, Timestamp};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -41,6 +42,7 @@ impl Checks {
 
     /// A leader has answered `EpochAdvanced`: the commit begins again.
     pub fn note_refusal(&self) -> Failure {
+        CodeProbe::CommitRefusedByEpoch.reach();
         self.refusals.fetch_add(1, Ordering::Relaxed);
         Failure::Moved
     }

@@ -23,6 +23,8 @@ use crate::routing::request_kinds::row_bytes;
 use crate::routing::sender::surprise;
 use crate::waits::FenceWait;
 use admission::wait_limit;
+use core_domain::limits::Limit;
+use core_domain::probes::CodeProbe;
 use core_domain::{
     Key, KvError, KvResult, RangeId, ReadSpan, Timestamp, TxnId, TxnStatus, WaitLimit,
 };
@@ -75,7 +77,7 @@ impl Part {
     fn is_full(&self, more: usize) -> bool {
         self.bytes > 0
             && (self.bytes + more > PART_BYTES_MAX
-                || self.writes.len() + self.locked.len() >= PART_KEYS_MAX)
+                || self.writes.len() + self.locked.len() >= Limit::CommitPartKeys.of(PART_KEYS_MAX))
     }
 }
 
@@ -373,6 +375,7 @@ impl Commit {
         let committed = self.decide_validated(prewritten, decide).await;
         match committed {
             Ok(at) => {
+                CodeProbe::TwoPhaseCommit.reach();
                 let others: Vec<Part> = parts.into_iter().skip(1).collect();
                 let many = others.len() > BACKGROUND_PARTS_MAX;
                 let resolved = tokio::spawn(self.clone().resolve(others, Outcome::Committed(at)));
@@ -406,6 +409,7 @@ impl Commit {
                 Err(Failure::Pushed { above })
                     if self.reads.is_empty() || redraws < REDRAWS_MAX =>
                 {
+                    CodeProbe::CommitPushed.reach();
                     min_commit = min_commit.max(above.next());
                     redraws += 1;
                 }
@@ -482,6 +486,7 @@ impl Commit {
         loop {
             match self.decide(&descriptor, request.clone(), started).await {
                 Err(Failure::Moved) => {
+                    CodeProbe::PrimaryMovedAfterPrewrite.reach();
                     // The intents moved along: decide at the primary alone, the rest is resolved.
                     let located = self.context.sender.locate(&self.primary).await;
                     descriptor = located.map_err(|error| self.failure(error))?;
@@ -519,6 +524,7 @@ impl Commit {
         let request = RangeRequest::Rollback { txn, primary: primary.clone() };
         match self.context.sender.at_key(&primary, request).await {
             Ok(RangeResponse::Status(TxnStatus::Committed(at))) => {
+                CodeProbe::RollbackFoundCommit.reach();
                 tokio::spawn(self.clone().resolve(parts.to_vec(), Outcome::Committed(at)));
                 Ok(at)
             }

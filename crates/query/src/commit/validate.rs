@@ -18,6 +18,7 @@
 use crate::commit::phases::{Commit, Failure, Part};
 use crate::intents::resolver::by_transaction;
 use crate::routing::sender::surprise;
+use core_domain::probes::CodeProbe;
 use core_domain::{Key, KvError, KvResult, ReadSpan, Span, Timestamp, TxnId, TxnStatus};
 use replication::RangeDescriptor;
 use std::time::Duration;
@@ -113,6 +114,7 @@ impl Commit {
                     return Err(Failure::No(KvError::Conflict { key, other: txn }));
                 }
                 Pushed::Above => {
+                    CodeProbe::ValidationPushedIntent.reach();
                     passed.push(txn);
                     continue;
                 }

@@ -39,6 +39,7 @@ use crate::timestamp::oracle_client::OracleClient;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::Handler;
+use core_domain::blocking::spawn_blocking;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::token::Dot;
 use core_domain::{
@@ -335,7 +336,7 @@ impl HandOffLog {
         }
         // First: after a restart, no snapshot here may lack what is not laid on top any more.
         let sender = self.sender.clone();
-        let saved = tokio::task::spawn_blocking(move || sender.save_closed()).await;
+        let saved = spawn_blocking(move || sender.save_closed()).await;
         saved.map_err(|error| KvError::Internal(error.to_string()))??;
         let forgotten = {
             let mut state = self.state.lock();

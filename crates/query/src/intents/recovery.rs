@@ -4,6 +4,7 @@
 
 use crate::intents::resolver::IntentResolver;
 use crate::routing::sender::surprise;
+use core_domain::probes::CodeProbe;
 use core_domain::{Key, KvError, KvResult, Timestamp, TxnId, TxnStatus};
 use transactions::{RangeError, RangeRequest, RangeResponse, kv_error};
 
@@ -18,10 +19,14 @@ impl IntentResolver {
     ) -> KvResult<TxnStatus> {
         let request = match self.settle_secondaries(txn, secondaries, min_commit).await? {
             Some(commit) => {
+                CodeProbe::AsyncCommitRecovered.reach();
                 let (primary, keys) = (primary.clone(), Vec::new());
                 RangeRequest::CommitPrimary { txn, primary, commit, keys }
             }
-            None => RangeRequest::Rollback { txn, primary: primary.clone() },
+            None => {
+                CodeProbe::AsyncCommitRolledBack.reach();
+                RangeRequest::Rollback { txn, primary: primary.clone() }
+            }
         };
         match self.sender.at_key(primary, request).await {
             Ok(RangeResponse::Committed(at)) => Ok(TxnStatus::Committed(at)),

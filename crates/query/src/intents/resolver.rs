@@ -4,6 +4,7 @@
 use crate::registry::TxnRegistry;
 use crate::routing::sender::RangeSender;
 use crate::timestamp::oracle_client::OracleClient;
+use core_domain::probes::CodeProbe;
 use core_domain::{Key, KvError, KvResult, Span, Timestamp, TxnId, TxnStatus};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -46,6 +47,7 @@ impl IntentResolver {
             // A schema change may take minutes, and be waited for by many.
             let may_ask = attempt.is_multiple_of(4) && !primary.is_catalog();
             if may_ask && now >= seen.plus(TXN_QUIET) && self.is_orphan(txn).await {
+                CodeProbe::OrphanIntent.reach();
                 seen = Timestamp::ZERO;
             }
             let request = RangeRequest::QueryTxn { txn, primary: primary.clone(), seen, now };

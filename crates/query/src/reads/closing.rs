@@ -14,6 +14,7 @@ use crate::timestamp::oracle_client::OracleClient;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::Handler;
+use core_domain::blocking::spawn_blocking;
 use core_domain::{NodeId, RangeId, Timestamp};
 use parking_lot::Mutex;
 use placement::{Quiescence, Roll, RollAnswer, SILENCE, Vitals};
@@ -172,7 +173,7 @@ async fn save(timestamps: Weak<ClosedTimestamps>) {
             continue;
         }
         // It waits for the disk.
-        let saved = tokio::task::spawn_blocking(move || timestamps.sender.save_closed()).await;
+        let saved = spawn_blocking(move || timestamps.sender.save_closed()).await;
         if let Ok(Err(error)) = saved {
             tracing::warn!(%error, "failed to persist closed timestamps");
         }

@@ -14,9 +14,10 @@
 use crate::commit::checks::Checks;
 use crate::commit::phases::{Commit, Failure, Part};
 use crate::commit::release::release;
-use crate::txn::large::BULK_BYTES_MIN;
+use crate::txn::large::large_bytes_min;
 use crate::txn::state::tracks_reads;
 use crate::txn::transaction::Transaction;
+use core_domain::probes::CodeProbe;
 use core_domain::{
     CommitReceipt, Key, KvError, KvResult, KvTransaction, RangeId, ReadSpan, Span, Timestamp,
     TxnStatus,
@@ -53,7 +54,7 @@ impl Transaction {
             "rule 19: the provisional {} commits through Raft",
             self.id()
         );
-        let large = self.state.lock().buffer.bytes() > BULK_BYTES_MIN;
+        let large = self.state.lock().buffer.bytes() > large_bytes_min();
         if large {
             self.go_bulk();
         }
@@ -116,6 +117,7 @@ impl Transaction {
                 }
                 Ok(parts) => match Box::pin(commit.one_log(parts)).await {
                     Some(Ok(timestamp)) => {
+                        CodeProbe::CommitInOneLog.reach();
                         self.release_except(parts).await;
                         return Ok(CommitReceipt::at(timestamp));
                     }
@@ -133,13 +135,16 @@ impl Transaction {
                     self.release_except(&[]).await;
                     return Ok(CommitReceipt::at(timestamp));
                 }
-                Err(Failure::Moved | Failure::Pushed { .. }) => {}
+                Err(Failure::Moved | Failure::Pushed { .. }) => {
+                    CodeProbe::CommitPlannedAgain.reach()
+                }
                 Err(Failure::No(error)) => {
                     self.remember_rollback();
                     self.release_except(&[]).await;
                     return Err(error);
                 }
                 Err(Failure::Unknown) => {
+                    CodeProbe::CommitOutcomeUnknown.reach();
                     // Locks stay until they expire: the commit may yet be applied.
                     self.end();
                     self.context.registry.remember_unresolved(self.id(), commit.primary);

@@ -8,8 +8,8 @@
 //! Advisory locks need no witness, because their renewals name the epoch of the grant.
 
 use crate::txn::transaction::Transaction;
+use core_domain::hash::HashSet;
 use core_domain::{Key, KvError, KvResult, LockMode, Span};
-use hashbrown::HashSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The keys for which a request may still be on its way.

@@ -12,11 +12,12 @@ use crate::routing::sender::surprise;
 use crate::txn::duplicate_locks::LockRequest;
 use crate::txn::state::TxnState;
 use crate::txn::transaction::Transaction;
+use core_domain::hash::HashMap;
+use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{
     Key, KvError, KvResult, LockMode, LockedValue, ReadSpan, SavepointId, Span, Timestamp, TxnId,
     WaitPolicy,
 };
-use hashbrown::HashMap;
 use replication::RangeDescriptor;
 use std::time::Instant;
 use transactions::{RangeRequest, RangeResponse};
@@ -57,7 +58,7 @@ impl TxnState {
         &mut self,
         savepoint: SavepointId,
     ) -> (Vec<Key>, Vec<(Key, LockMode)>) {
-        let mut before = HashMap::new();
+        let mut before = HashMap::default();
         while let Some(step) = self.lock_steps.pop_if(|step| step.savepoint >= savepoint) {
             // The oldest step of a key is what counts.
             before.insert(step.key, step.before);
@@ -343,7 +344,8 @@ impl Transaction {
     /// # Errors
     /// `LockLost`. The caller releases the rest.
     pub(crate) async fn release_if_held(&self) -> KvResult<()> {
-        if !self.context.sender.sends_epoch() {
+        if !self.context.sender.sends_epoch() || is_planted(PlantedBug::ReadersCommitWithLostLocks)
+        {
             return Ok(());
         }
         let mut all: Vec<(Key, LockMode)> = {

@@ -8,6 +8,7 @@ use crate::commit::primary::{Redundancy, first_replicated};
 use crate::txn::state::TxnState;
 use crate::txn::transaction::Transaction;
 use core_domain::kv::insert_by_locks;
+use core_domain::limits::Limit;
 use core_domain::{
     CommitReceipt, Key, KvError, KvResult, LockMode, ReadAt, Span, Timestamp, TxnId, Value,
     WaitPolicy,
@@ -17,13 +18,17 @@ use std::time::Instant;
 use transactions::{BulkPart, LockedKey, Write};
 
 /// From so many bytes on, a commit writes ahead: it fits into no single entry.
-pub(crate) const BULK_BYTES_MIN: u64 = 1 << 20;
+const BULK_BYTES_MIN: usize = 1 << 20;
 /// A statement that holds as much in buffer and locks goes on ahead: the disk works meanwhile.
 const EARLY_BYTES: u64 = 16 << 20;
 /// Once parts are sent, the buffer is sent whenever it holds as much.
-const SPILL_BYTES: u64 = 4 << 20;
+const SPILL_BYTES: usize = 4 << 20;
 /// Beside its bytes, what a buffered write or a lock costs in memory.
 const ENTRY_BYTES: u64 = 160;
+
+pub(super) fn large_bytes_min() -> u64 {
+    Limit::LargeTransactionBytes.of(BULK_BYTES_MIN) as u64
+}
 
 impl Transaction {
     /// From how many bytes on it writes ahead: not before it must, while somebody may want to go back to
@@ -71,7 +76,7 @@ impl Transaction {
         let bytes_max = self.memory_bytes_max();
         if self.is_sending() {
             let bytes = self.state.lock().buffer.bytes();
-            if bytes >= SPILL_BYTES.min(bytes_max) {
+            if bytes >= (Limit::SpillBytes.of(SPILL_BYTES) as u64).min(bytes_max) {
                 self.spill().await?;
             }
             return Ok(());
@@ -93,7 +98,7 @@ impl Transaction {
             if rows.is_empty() {
                 return Ok(None);
             }
-            let small = buffered + (bytes as u64) < self.bulk_from(BULK_BYTES_MIN);
+            let small = buffered + (bytes as u64) < self.bulk_from(large_bytes_min());
             if small {
                 return insert_by_locks(self, rows, wait).await;
             }

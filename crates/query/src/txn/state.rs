@@ -5,12 +5,12 @@ use crate::commit::release::Touched;
 use crate::txn::duplicate_locks::Duplicates;
 use crate::txn::held_locks::{HeldLock, LockStep};
 use crate::txn::schema_change::Fenced;
+use core_domain::hash::HashMap;
 use core_domain::token::Dot;
 use core_domain::{
     ConsistencyLevel, Guarantee, IsolationLevel, Key, RangeId, ReadSet, ReadSpan, ReadWish,
     SavepointId, Seen, Timestamp, TxnOptions, WriteBuffer,
 };
-use hashbrown::HashMap;
 use placement::Epoch;
 use std::sync::Arc;
 use std::time::Instant;
@@ -70,13 +70,13 @@ impl TxnState {
             snapshot: options.as_of,
             pinned: None,
             buffer: WriteBuffer::default(),
-            locked: HashMap::new(),
+            locked: HashMap::default(),
             lock_steps: Vec::new(),
             lock_calls: 0,
             duplicates: None,
             remote_calls: 0,
             newest_met: Timestamp::ZERO,
-            touched: HashMap::new(),
+            touched: HashMap::default(),
             sent_upto: 0,
             may_return_to: None,
             reads: tracks_reads(options).then(Box::default),
@@ -90,7 +90,7 @@ impl TxnState {
             by_quorum: false,
             near: None,
             hints: None,
-            looked: HashMap::new(),
+            looked: HashMap::default(),
             known_hints: Vec::new(),
             guarantee: Guarantee::default(),
         }

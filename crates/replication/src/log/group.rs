@@ -13,6 +13,7 @@ use crate::log::format::{self, Tag};
 use crate::log::writer::{LogWriter, Request};
 use crate::raft_types::{Entry, LogId, TypeConfig, Vote};
 use core_domain::RangeId;
+use core_domain::limits::Limit;
 use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{EntryPayload, LogIdOptionExt, OptionalSend, RaftLogReader};
@@ -257,7 +258,7 @@ impl GroupLog {
 impl Tail {
     /// Forgets written entries beyond the budget, oldest first.
     fn evict(&mut self) {
-        while self.bytes > TAIL_BYTES_MAX
+        while self.bytes > Limit::LogTailBytes.of(TAIL_BYTES_MAX)
             && self.truncations_queued == 0
             && let Some(entry) = self.entries.front()
             && Some(entry.index()) <= self.written

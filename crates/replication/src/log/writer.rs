@@ -1,4 +1,4 @@
-//! The thread that writes and syncs the logs of every range of a node.
+//! The thread that writes and syncs the logs of every range of a node. A simulated node has a task in its place.
 
 #[cfg(test)]
 mod golden;
@@ -6,6 +6,7 @@ mod golden;
 use crate::log::format;
 use crate::log::group::GroupLog;
 use crate::raft_types::{Entry, LogId, TypeConfig, Vote};
+use core_domain::blocking::{self, Scheduler};
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{LogSequenceNumber, RangeId};
 use openraft::entry::RaftEntry;
@@ -18,7 +19,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use storage::{Cf, Engine, StorageError, WriteBatch};
 use telemetry::metrics::{self, Histogram};
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 
 /// Sees what the writer does, in order: for tests that must prove an order.
 pub trait LogTrace: Send + Sync + 'static {
@@ -96,6 +97,8 @@ pub struct LogWriter {
 struct Queue {
     waiting: Mutex<Waiting>,
     arrived: Condvar,
+    /// In place of `arrived`, if the writer is a task.
+    task: Option<Notify>,
     pace: Mutex<Pace>,
 }
 
@@ -139,7 +142,12 @@ impl Queue {
         waiting.announced -= usize::from(was_announced);
         waiting.requests.push(request);
         if waiting.requests.len() == 1 || (was_announced && waiting.announced == 0) {
-            self.arrived.notify_one();
+            match &self.task {
+                Some(task) => task.notify_one(),
+                None => {
+                    self.arrived.notify_one();
+                }
+            }
         }
     }
 
@@ -165,7 +173,8 @@ impl Queue {
 
 impl LogWriter {
     pub fn start(engine: Arc<dyn Engine>, trace: Arc<dyn LogTrace>) -> io::Result<Arc<Self>> {
-        let queue = Arc::new(Queue::default());
+        let scheduler = blocking::scheduler();
+        let queue = Arc::new(Queue { task: scheduler.map(|_| Notify::new()), ..Queue::default() });
         let sync_seconds = metrics::latency(
             "shanghai_log_fsync_duration_seconds",
             "Time of each fsync of the Raft log.",
@@ -176,8 +185,16 @@ impl LogWriter {
         );
         let worker =
             Worker { queue: queue.clone(), engine, trace, sync_seconds: sync_seconds.clone() };
-        let thread = std::thread::Builder::new().name("raft-log".into()).spawn(|| worker.run())?;
-        let (unrest, thread) = (AtomicU64::new(0), Mutex::new(Some(thread)));
+        let thread = match scheduler {
+            Some(scheduler) => {
+                tokio::spawn(worker.run_as_task(scheduler));
+                None
+            }
+            None => {
+                Some(std::thread::Builder::new().name("raft-log".into()).spawn(|| worker.run())?)
+            }
+        };
+        let (unrest, thread) = (AtomicU64::new(0), Mutex::new(thread));
         Ok(Arc::new(Self { queue, unrest, thread, sync_seconds, round_seconds }))
     }
 
@@ -255,44 +272,86 @@ struct Worker {
     sync_seconds: Histogram,
 }
 
+/// The requests that share one write and one sync.
+struct Round {
+    requests: Vec<Request>,
+    /// A request to stop has followed them.
+    is_last: bool,
+    /// When their batch was written.
+    written: Result<Instant, StorageError>,
+}
+
+impl Round {
+    fn needs_sync(&self) -> bool {
+        self.requests.iter().any(|request| !matches!(request, Request::Purge { .. }))
+            && !is_planted(PlantedBug::AcknowledgedUnsynced)
+    }
+}
+
 impl Worker {
     fn run(self) {
         loop {
             self.queue.await_some(ANNOUNCED_WITHIN);
-            if !self.round(self.queue.take()) {
+            if !self.end_round(self.begin_round()) {
                 return self.queue.close();
             }
         }
     }
 
-    /// Carries out all that waits; whether to go on.
-    fn round(&self, mut requests: Vec<Request>) -> bool {
+    /// Other tasks run, and the node may crash, between a write and its sync.
+    async fn run_as_task(self, scheduler: &dyn Scheduler) {
+        let arrived = self.queue.task.as_ref().expect("the queue of a task has one");
+        loop {
+            arrived.notified().await;
+            if std::mem::take(&mut self.queue.waiting.lock().announced) > 0 {
+                tokio::task::yield_now().await;
+            }
+            let round = self.begin_round();
+            if round.needs_sync() {
+                tokio::time::sleep(scheduler.sync_delay()).await;
+            }
+            if !self.end_round(round) {
+                return self.queue.close();
+            }
+        }
+    }
+
+    /// Writes all that waits, as one batch.
+    fn begin_round(&self) -> Round {
+        let mut requests = self.queue.take();
         let stop = requests.iter().position(|request| matches!(request, Request::Stop));
         if let Some(at) = stop {
             requests.truncate(at);
         }
         self.queue.pace.lock().began = Some(Instant::now());
-        let written = self.write(&requests);
-        self.queue.pace.lock().end();
-        match written {
-            Ok(is_synced) => {
-                requests.into_iter().for_each(|request| self.acknowledge(request, is_synced))
-            }
-            Err(error) => {
-                self.trace.disk_failed(&error);
-                return false; // Dropping the requests tells those who wait that nothing is known.
-            }
-        }
-        stop.is_none()
+        let written = self.write(&requests).map(|()| Instant::now());
+        Round { requests, is_last: stop.is_some(), written }
     }
 
-    /// One batch for all, then one sync if any of them needs it. Returns whether it has synced.
-    fn write(&self, requests: &[Request]) -> Result<bool, StorageError> {
+    /// Syncs and acknowledges the round. Returns whether the writer goes on.
+    fn end_round(&self, round: Round) -> bool {
+        let is_synced = round.written.clone().and_then(|written| match round.needs_sync() {
+            true => self.sync(&round.requests, written).map(|()| true),
+            false => Ok(false),
+        });
+        self.queue.pace.lock().end();
+        match is_synced {
+            Ok(is_synced) => {
+                round.requests.into_iter().for_each(|request| self.acknowledge(request, is_synced));
+                !round.is_last
+            }
+            // Dropping the requests tells their senders that the outcome is unknown.
+            Err(error) => {
+                self.trace.disk_failed(&error);
+                false
+            }
+        }
+    }
+
+    fn write(&self, requests: &[Request]) -> Result<(), StorageError> {
         let mut batch = WriteBatch::new();
-        let mut sync = false;
         for request in requests {
             request.stage(&mut batch);
-            sync |= !matches!(request, Request::Purge { .. } | Request::Stop);
         }
         stage_positions(requests, &mut batch);
         if !batch.is_empty() {
@@ -301,20 +360,20 @@ impl Worker {
         for request in requests {
             self.mark_written(request);
         }
-        if sync && !is_planted(PlantedBug::AcknowledgedUnsynced) {
-            let began = Instant::now();
-            self.engine.sync_wal()?;
-            let ended = Instant::now();
-            self.sync_seconds.observe((ended - began).as_secs_f64());
-            for request in requests {
-                if let Request::Append { log, .. } = request {
-                    *log.last_sync.lock() = Some(began..ended);
-                }
+        Ok(())
+    }
+
+    fn sync(&self, requests: &[Request], began: Instant) -> Result<(), StorageError> {
+        self.engine.sync_wal()?;
+        let ended = Instant::now();
+        self.sync_seconds.observe((ended - began).as_secs_f64());
+        for request in requests {
+            if let Request::Append { log, .. } = request {
+                *log.last_sync.lock() = Some(began..ended);
             }
-            self.trace.synced();
-            return Ok(true);
         }
-        Ok(false)
+        self.trace.synced();
+        Ok(())
     }
 
     fn mark_written(&self, request: &Request) {

@@ -3,6 +3,7 @@
 use crate::command::ChecksumRequest;
 use crate::error::{ReplicationError, Result, storage_error};
 use crate::records::RangeRecords;
+use core_domain::blocking::spawn_thread;
 use core_domain::history::Export;
 use core_domain::{Span, Timestamp, TxnId};
 use parking_lot::Mutex;
@@ -63,7 +64,7 @@ impl Checksums {
         let (engine, pinned, is_stopped) =
             (engine.clone(), engine.snapshot(), self.is_stopped.clone());
         // Not one of the runtime's blocking threads, which a shutdown would wait for.
-        let spawned = std::thread::Builder::new().name("checksum".into()).spawn(move || {
+        let spawned = spawn_thread("checksum", move || {
             let is_wanted = || !result.is_closed() && !is_stopped.load(Ordering::Acquire);
             let state = match compute(&*pinned, records, span, request, is_wanted) {
                 _ if engine.garbage().threshold() > request.at => {

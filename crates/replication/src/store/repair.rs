@@ -22,6 +22,8 @@ use crate::network::message::{Envelope, Message, Reply, Soundness};
 use crate::replica::Leadership;
 use crate::snapshot;
 use crate::store::Store;
+use core_domain::blocking::spawn_blocking;
+use core_domain::probes::CodeProbe;
 use core_domain::{NodeId, RangeId, ReplicaId, Span};
 use futures::future::join_all;
 use futures::{StreamExt, stream};
@@ -239,6 +241,7 @@ impl Store {
                 self.set_damaged(range, error);
             }
         }
+        CodeProbe::DamagedReplicaEmptied.reach();
         self.repairs.replaced.fetch_add(ids.len() as u64, Ordering::Relaxed);
         let range = ids.keys().next().copied().filter(|_| ids.len() == 1);
         self.report_repair(
@@ -285,7 +288,7 @@ impl Store {
 
     async fn replace_database(&self, records: WriteBatch) -> Result<()> {
         let engine = self.engine().clone();
-        let replaced = tokio::task::spawn_blocking(move || engine.replace(&records)).await;
+        let replaced = spawn_blocking(move || engine.replace(&records)).await;
         replaced
             .map_err(|error| ReplicationError::Storage(error.to_string()))?
             .map_err(storage_error)?;

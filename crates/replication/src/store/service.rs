@@ -10,6 +10,7 @@ use crate::store::Store;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::Handler;
+use core_domain::blocking::spawn_blocking;
 use core_domain::{Generation, RangeId, ReplicaId};
 use openraft::storage::Snapshot;
 use std::sync::{Arc, Weak};
@@ -248,7 +249,7 @@ async fn install(
 async fn refuse(store: &Arc<Store>, staged: &StagedSnapshot) -> Option<String> {
     let StagedSnapshot { id, chunks, descriptor } = staged;
     let (engine, range, id) = (store.engine().clone(), descriptor.range, *id);
-    let counting = tokio::task::spawn_blocking(move || snapshot::count_staged(&*engine, range, id));
+    let counting = spawn_blocking(move || snapshot::count_staged(&*engine, range, id));
     match counting.await {
         Ok(Ok(found)) if found == *chunks => {}
         Ok(Ok(found)) => return Some(format!("{found} of {chunks} chunks arrived")),

@@ -42,6 +42,7 @@ use crate::state::concluded::Concluded;
 use crate::state::gate::Admission;
 use crate::state::hidden::{Hidden, Met, Stage, fates};
 use core_domain::planted::{PlantedBug, is_planted};
+use core_domain::probes::CodeProbe;
 use core_domain::{Generation, Key, KvError, LockMode, Span, Timestamp, TxnId, WaitPolicy};
 use replication::EngineOp;
 use std::collections::HashSet;
@@ -216,6 +217,7 @@ impl Committer<'_> {
                     return Ok(Step::Answer(RangeResponse::Present { key: write.key.clone() }));
                 }
                 if mark.sequence >= part.sequence && !is_planted(PlantedBug::LateCopiesWin) {
+                    CodeProbe::LargePartRepeated.reach();
                     // This is a copy: it was written, and maybe changed since.
                     continue;
                 }

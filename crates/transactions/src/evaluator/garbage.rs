@@ -1,6 +1,7 @@
 //! Garbage collection in this node's engine (rule 16).
 
 use super::Evaluator;
+use core_domain::blocking::spawn_blocking;
 use core_domain::{KvError, KvResult, Timestamp};
 use std::sync::Weak;
 use std::time::Duration;
@@ -26,7 +27,7 @@ impl Evaluator {
     /// Of the disk.
     pub async fn raise_marks(&self, marks: Marks) -> KvResult<()> {
         let engine = self.node.engine.clone();
-        let raised = tokio::task::spawn_blocking(move || gc::raise(&*engine, marks)).await;
+        let raised = spawn_blocking(move || gc::raise(&*engine, marks)).await;
         raised.map_err(|error| KvError::Internal(error.to_string()))?.map_err(KvError::from)
     }
 
@@ -36,7 +37,7 @@ impl Evaluator {
     /// Of the disk, or what is damaged on it.
     pub async fn collect_garbage(&self) -> KvResult<u64> {
         let engine = self.node.engine.clone();
-        let collected = tokio::task::spawn_blocking(move || gc::collect(&*engine)).await;
+        let collected = spawn_blocking(move || gc::collect(&*engine)).await;
         collected.map_err(|error| KvError::Internal(error.to_string()))?.map_err(KvError::from)
     }
 }

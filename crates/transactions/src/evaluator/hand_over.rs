@@ -20,6 +20,7 @@ use crate::lock_table::hand_over::HeldLocks;
 use crate::request::RangeError;
 use crate::state::gate::Offer;
 use core_domain::RangeId;
+use core_domain::probes::CodeProbe;
 use replication::{Leadership, RangeDescriptor};
 use std::sync::Arc;
 use std::time::Duration;
@@ -81,6 +82,7 @@ impl Evaluator {
     pub fn take_over(&self, descriptor: &RangeDescriptor, held: HeldLocks, serial: u64) {
         let HeldLocks { term, holders } = held;
         let (offer, is_empty) = (Offer { term, serial }, holders.is_empty());
+        CodeProbe::LocksHandedOver.reach_if(!is_empty);
         let take = || {
             self.node.locks.lock().take_over(&descriptor.span, holders, self.node.clock.monotonic())
         };

@@ -5,6 +5,7 @@ use crate::lock_table::TXN_EXPIRY;
 use crate::lock_table::deadlock::{Victim, WaitEdge};
 use crate::node_state::NodeState;
 use core_domain::TxnId;
+use core_domain::probes::CodeProbe;
 use std::sync::Weak;
 
 impl Evaluator {
@@ -15,6 +16,7 @@ impl Evaluator {
 
     /// Ends the wait of a deadlock victim, if it still waits.
     pub fn give_way(&self, victim: &Victim) {
+        CodeProbe::DistributedDeadlock.reach();
         self.node.locks.lock().give_way(victim);
     }
 
@@ -30,6 +32,7 @@ impl Evaluator {
         let mut locks = self.node.locks.lock();
         if locks.quiet_holders(quiet_since).contains(&txn) {
             tracing::warn!(%txn, "released the locks of a transaction that no node runs");
+            CodeProbe::OrphanLock.reach();
             locks.release(txn);
         }
     }

@@ -32,6 +32,7 @@ use crate::request::{RangeError, RangeResponse, check_span};
 use crate::state::fences::record_key;
 use crate::state::gate::Admission;
 use crate::state::intents::refuse;
+use core_domain::blocking::spawn_blocking;
 use core_domain::{Key, KvError, Span, Timestamp, TxnId};
 use replication::{Applied, Command, EngineOp};
 use std::collections::HashSet;
@@ -121,7 +122,7 @@ impl Locker<'_> {
             return Ok(false);
         }
         let (engine, here) = (self.node.engine.clone(), span.clone());
-        let found = tokio::task::spawn_blocking(move || writers(&*engine, &here, open)).await;
+        let found = spawn_blocking(move || writers(&*engine, &here, open)).await;
         let found = found.map_err(|error| KvError::Internal(error.to_string()))??;
         for other in &found {
             tracing::info!(%txn, %other, "aborting a large transaction that blocks a schema change");

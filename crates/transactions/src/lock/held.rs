@@ -10,6 +10,7 @@ use crate::lock_table::Standing;
 use crate::request::{LockedKey, RangeError, RangeResponse, Write, check_keys};
 use crate::state::gate::GateState;
 use core_domain::planted::{PlantedBug, is_planted};
+use core_domain::probes::CodeProbe;
 use core_domain::{Key, KvError, KvResult, LockMode, Span, TxnId};
 
 impl Locker<'_> {
@@ -42,7 +43,10 @@ impl Locker<'_> {
                 }
             }
         }
-        Ok(lost.filter(|_| !is_planted(PlantedBug::CommitTrustsLocks)))
+        CodeProbe::CommitFoundLockLost.reach_if(lost.is_some());
+        let is_ignored = is_planted(PlantedBug::CommitTrustsLocks)
+            || is_planted(PlantedBug::LostLocksAreIgnored);
+        Ok(lost.filter(|_| !is_ignored))
     }
 
     /// The commit of a transaction that wrote nothing. Once `locks` are found held, all its locks in `release` are freed.
@@ -67,6 +71,7 @@ impl Locker<'_> {
             if !self.still(&admission).await? {
                 continue;
             }
+            CodeProbe::ReaderFoundLockLost.reach_if(lost.is_some());
             return match (lost, &release) {
                 (Some((key, _)), _) => Err(KvError::LockLost { key: key.clone() }.into()),
                 (None, Some(span)) => {

@@ -15,8 +15,8 @@
 //! that held at one and the same instant are looked at. A wait that is broken off and begun again has
 //! another ticket and is another edge. Memory only: a new leader has it all after two reports.
 
+use core_domain::hash::{HashMap, HashSet};
 use core_domain::{Key, LockMode, NodeId, TxnId};
-use hashbrown::{HashMap, HashSet};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -132,8 +132,8 @@ impl WaitGraph {
         // The latest instant up to which everybody's edges are confirmed.
         let confirmed = self.nodes.values().filter_map(|reporter| reporter.confirmed);
         let Some(instant) = confirmed.min() else { return Vec::new() };
-        let mut edges: HashMap<TxnId, Vec<TxnId>> = HashMap::new();
-        let mut waiters: HashMap<TxnId, Duration> = HashMap::new();
+        let mut edges: HashMap<TxnId, Vec<TxnId>> = HashMap::default();
+        let mut waiters: HashMap<TxnId, Duration> = HashMap::default();
         for reporter in self.nodes.values() {
             for ((ticket, waiter, holder), since) in &reporter.since {
                 if *since <= instant {
@@ -171,7 +171,7 @@ impl WaitGraph {
 
 /// Takes out whoever waits for nobody that waits, again and again: mostly nothing is left.
 fn trim_to_circles(edges: &mut HashMap<TxnId, Vec<TxnId>>) {
-    let mut behind: HashMap<TxnId, Vec<TxnId>> = HashMap::new();
+    let mut behind: HashMap<TxnId, Vec<TxnId>> = HashMap::default();
     for (waiter, holders) in edges.iter() {
         for holder in holders {
             behind.entry(*holder).or_default().push(*waiter);
@@ -203,7 +203,7 @@ fn leads_back(
 ) -> bool {
     let turn = |txn: TxnId| waiters.get(&txn).map(|since| (*since, txn));
     let mut open = vec![from];
-    let mut seen = HashSet::new();
+    let mut seen = HashSet::default();
     while let Some(txn) = open.pop() {
         if txn == victim {
             return true;

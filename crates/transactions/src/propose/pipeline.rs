@@ -21,6 +21,7 @@ use super::convoy::{Convoys, LATE_MAX, Seat};
 use super::flight::Flight;
 use crate::group::Group;
 use core_domain::Generation;
+use core_domain::limits::Limit;
 use futures::FutureExt;
 use parking_lot::Mutex;
 use replication::{Applied, Command, EngineOp, ReplicationError};
@@ -181,7 +182,7 @@ impl Pump {
     pub fn depart(&self, seat: &Seat) {
         let mut queue = self.queue.lock();
         queue.hurry();
-        if queue.urgent == 0 || queue.under_way >= ENTRIES_MAX {
+        if queue.urgent == 0 || queue.under_way >= Limit::EntriesInFlight.of(ENTRIES_MAX) {
             return;
         }
         if queue.waiting.iter().any(|one| one.stands_on(&[]) == Some(true)) {
@@ -193,7 +194,7 @@ impl Pump {
 
     /// Proposes batch after batch until nothing urgent waits. `seat`: of the first.
     fn start(&self, queue: &mut Queue, mut seat: Option<Seat>) {
-        if queue.under_way >= ENTRIES_MAX {
+        if queue.under_way >= Limit::EntriesInFlight.of(ENTRIES_MAX) {
             return;
         }
         queue.under_way += 1;

@@ -5,6 +5,7 @@ use crate::request::{RangeError, RangeResponse, check_span};
 use crate::state::hidden::fates;
 use crate::state::intents::refuse;
 use core_domain::KvError;
+use core_domain::blocking::spawn_blocking;
 use core_domain::history::Export;
 
 impl Reader<'_> {
@@ -29,7 +30,7 @@ impl Reader<'_> {
             refuse(met)?;
             let (engine, export) = (self.node.engine.clone(), export.clone());
             let oldest = export.after.unwrap_or(at);
-            let read = tokio::task::spawn_blocking(move || {
+            let read = spawn_blocking(move || {
                 let index = engine.change_index().zip(export.after);
                 let changed =
                     index.and_then(|(index, after)| index.changed(view.stored_above(after), at));

@@ -6,6 +6,7 @@ use crate::request::{RangeError, RangeResponse, ScanRequest, check_span};
 use crate::state::gate::Admission;
 use crate::state::hidden::fates;
 use crate::state::intents::refuse;
+use core_domain::limits::Limit;
 use core_domain::{PageBuilder, Span, SpansPage, TxnId};
 use storage::SpanReader;
 use storage::gc::Run;
@@ -117,8 +118,9 @@ impl Reader<'_> {
     fn note_steps(&self, admission: &Admission, stepped: Stepped, moment: Option<u64>) {
         let garbage = self.engine().garbage();
         garbage.count_steps(stepped.versions);
-        let Some(run) = stepped.run.filter(|run| run.tombstones >= DEAD_KEYS_MIN) else { return };
-        if stepped.versions < DEAD_KEYS_MIN {
+        let keys_min = Limit::DeadKeys.of(DEAD_KEYS_MIN as usize) as u64;
+        let Some(run) = stepped.run.filter(|run| run.tombstones >= keys_min) else { return };
+        if stepped.versions < keys_min {
             return;
         }
         if run.tombstones >= GARBAGE_KEYS_MIN {

@@ -26,6 +26,7 @@ use crate::propose::flight::{Flight, Flights};
 use crate::propose::pipeline::Pipeline;
 use crate::request::{RangeError, RangeResponse};
 use core_domain::planted::{PlantedBug, is_planted};
+use core_domain::probes::CodeProbe;
 use core_domain::{Generation, RangeId, Span, Timestamp, TxnId};
 use parking_lot::Mutex;
 use replication::RangeDescriptor;
@@ -270,8 +271,10 @@ impl Gate {
         led_in: Option<u64>,
         locks: &Mutex<LockTable>,
     ) {
+        CodeProbe::RangesMerged.reach();
         let (has_locks, max_ts, undrawn) = {
             let mut right = right.state.lock();
+            CodeProbe::MergeMetIntent.reach_if(!right.intents.is_empty_in(right_span));
             (right.locked.take().is_some(), right.max_ts, right.undrawn)
         };
         right.lose(locks);

@@ -29,9 +29,10 @@ use super::gate::GateState;
 use crate::propose::flight::Flight;
 use crate::record::Outcome;
 use crate::request::{ForeignIntent, RangeError};
+use core_domain::hash::HashMap;
 use core_domain::planted::{PlantedBug, is_planted};
+use core_domain::probes::CodeProbe;
 use core_domain::{Key, KvError, LockMode, Span, Timestamp, TxnId};
-use hashbrown::HashMap;
 use replication::EngineOp;
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -119,7 +120,7 @@ fn records(beside: Key) -> IterOptions {
 
 /// All records of the range that begins at `start`.
 pub(crate) fn load(reader: &dyn EngineReader, start: &Key) -> Result<HiddenMap, KvError> {
-    let mut map = HiddenMap::new();
+    let mut map = HiddenMap::default();
     let mut cursor = reader.iter(Cf::Txn, records(start.next()));
     cursor.seek_to_first();
     while cursor.valid() {
@@ -171,6 +172,7 @@ pub(crate) fn copy_records(
         cursor.seek_to_first();
         while cursor.valid() {
             if is_record(cursor.value()) {
+                CodeProbe::SplitCopiedRecord.reach();
                 let (_, txn) = keyspace::decode_txn_key(cursor.key())?;
                 let key = keyspace::txn_key(to.as_ref(), txn);
                 batch.put(Cf::Txn, key, cursor.value().to_vec());

@@ -7,8 +7,8 @@ use expr::{EvalContext, Expr};
 use planner::SortKey;
 use std::cmp::Ordering;
 
-pub(super) type KeyMap<V> = hashbrown::HashMap<Vec<u8>, V>;
-pub(super) type KeySet = hashbrown::HashSet<Vec<u8>>;
+pub(super) type KeyMap<V> = core_domain::hash::HashMap<Vec<u8>, V>;
+pub(super) type KeySet = core_domain::hash::HashSet<Vec<u8>>;
 
 /// What an entry of a hash table takes beside its key's bytes.
 pub(super) const ENTRY_BYTES: usize = 64;

@@ -25,6 +25,8 @@ use catalog::temporary::is_temporary;
 use catalog::types::TypeKind;
 use catalog::{Catalog, ColumnDescriptor, FIRST_NORMAL_OID, IndexState, Oid, TableDescriptor};
 use core_domain::Timestamp;
+use core_domain::planted::{PlantedBug, is_planted};
+use core_domain::probes::CodeProbe;
 use datum::SqlType;
 use planner::{DdlPlan, Plan, Planned, RelationUse, TableLockMode};
 use std::collections::BTreeSet;
@@ -33,6 +35,9 @@ use std::sync::Arc;
 impl Session {
     /// From this timestamp on, the objects that `plan` depends on have been as it was planned.
     pub(in crate::session) fn schema_since(&self, plan: &VersionedPlan) -> Timestamp {
+        if is_planted(PlantedBug::NewSchemaMeetsOldSnapshot) {
+            return Timestamp::ZERO;
+        }
         *plan.since.get_or_init(|| {
             let reads_system = plan.planned.uses.iter().any(|own| own.relation < FIRST_NORMAL_OID);
             // What the bodies of routines depend on is not known before they run. Functions such as `to_regclass` show the
@@ -301,7 +306,9 @@ impl<'a> Comparison<'a> {
             shared_tables.iter().filter_map(|(oid, mode)| Some((self.now.table(*oid)?, *mode)));
         let (mut seen, mut reduced) = (BTreeSet::new(), Vec::new());
         for (table, mode) in shared.chain(named.map(|own| (own, TableLockMode::AccessShare))) {
-            if !is_stored(table.oid) || !seen.insert(table.oid) {
+            let is_skipped =
+                is_planted(PlantedBug::PartitionsAreNotCompared) && table.parent().is_some();
+            if is_skipped || !is_stored(table.oid) || !seen.insert(table.oid) {
                 continue;
             }
             let old = self.then.table(table.oid);
@@ -380,6 +387,7 @@ impl<'a> Comparison<'a> {
     }
 
     fn refusal(&self, kind: &str, name: &str) -> SqlError {
+        CodeProbe::SnapshotRefusedSchema.reach();
         if self.is_past {
             return SqlError::unsupported("AS OF SYSTEM TIME before a change of a table's schema")
                 .with_detail(format!("{kind} \"{name}\" has changed since then."));

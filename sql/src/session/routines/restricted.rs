@@ -11,7 +11,7 @@ use crate::session::named::NamedStatement;
 use crate::session::portal::Portal;
 use crate::settings::registry::at;
 use crate::settings::{Restriction, restricted};
-use hashbrown::HashMap;
+use core_domain::hash::HashMap;
 use planner::{Plan, Planned, SessionPlan, TxnPlan};
 use std::mem::take;
 

@@ -111,8 +111,7 @@ impl Node {
     }
 
     fn round(&mut self) -> String {
-        let requests = self.worker.queue.take();
-        self.worker.round(requests);
+        self.worker.end_round(self.worker.begin_round());
         self.settle();
         std::mem::take(&mut *self.events.0.lock())
     }

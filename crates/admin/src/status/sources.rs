@@ -1,20 +1,18 @@
 //! What the cluster's health is told by the node and its registry.
 
-use crate::config::Config;
-use admin::status::{Cause, Roster, RosterReader, Status};
+use super::roster::{Roster, RosterReader};
+use super::{Cause, Status};
+use crate::node::Node;
 use anyhow::{Context, Result};
-use cluster::rivals::{Clash, Criteria, Rivals};
-use cluster::{GrpcTransport, Identity};
+use cluster::rivals::Clash;
 use core_domain::{CLOCK_OFFSET_MAX, ClusterVersion, Feature, KvStore, NodeId};
-use node::identity::{self, history_reader};
-use node::registry;
-use replication::RAFT_SERVICE;
+use node::{identity, registry};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use storage::Engine;
 
 /// What this node has to report beyond its ranges and its load. It runs for every survey, and does no I/O.
-pub fn causes(node: &admin::Node) -> Vec<Cause> {
+pub(super) fn causes(node: &Node) -> Vec<Cause> {
     let mut causes = Vec::new();
     causes.extend(node.rivals.clashes().iter().map(clash_cause));
     causes.extend(clock_cause(node));
@@ -23,7 +21,7 @@ pub fn causes(node: &admin::Node) -> Vec<Cause> {
 }
 
 /// `clock_offset`, if the machine's clock is too far from cluster time.
-fn clock_cause(node: &admin::Node) -> Option<Cause> {
+fn clock_cause(node: &Node) -> Option<Cause> {
     let offset = node.evaluator.cluster_clock()?.offset_seconds();
     if offset.abs() <= CLOCK_OFFSET_MAX.as_secs_f64() {
         return None;
@@ -36,7 +34,7 @@ fn clock_cause(node: &admin::Node) -> Option<Cause> {
 }
 
 /// The causes for health: decommissions that cannot finish, as far as the replicas on `node` show.
-fn decommission_causes(node: &admin::Node) -> Vec<Cause> {
+fn decommission_causes(node: &Node) -> Vec<Cause> {
     let pool = &node.coordinator.placement().pool;
     let leaving = pool.leaving();
     if leaving.is_empty() {
@@ -62,27 +60,7 @@ fn clash_cause(clash: &Clash) -> Cause {
     Cause { status, ..Cause::new("cluster_id_clash", clash.to_string(), advice) }
 }
 
-/// Starts to watch for a second cluster among the nodes of `--join`.
-pub fn rivals(
-    transport: Arc<GrpcTransport>,
-    engine: Arc<dyn Engine>,
-    identity: Identity,
-    config: &Config,
-) -> Arc<Rivals> {
-    let (join, ignored) = (config.join.clone(), config.ignored_clusters.clone());
-    Rivals::watch(
-        transport,
-        Criteria {
-            identity,
-            service: RAFT_SERVICE,
-            join,
-            history: history_reader(&engine),
-            ignored,
-        },
-    )
-}
-
-pub fn roster_reader(
+pub(super) fn roster_reader(
     kv: Arc<dyn KvStore>,
     engine: Arc<dyn Engine>,
     version: ClusterVersion,
