@@ -16,7 +16,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use tls::{Presented, ServerStream};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
 
 /// With this many bytes waiting, rows wait until they have left.
@@ -59,6 +59,7 @@ pub enum Stream {
     /// With the certificate that the client has seen.
     Tls(Box<ServerStream<TcpStream>>, Arc<Presented>),
     Unix(UnixStream),
+    Memory(DuplexStream),
 }
 
 impl Stream {
@@ -67,7 +68,7 @@ impl Stream {
         let _ = match self {
             Stream::Plain(stream) => stream.peek(&mut [0]).await.map(drop),
             Stream::Unix(stream) => stream.readable().await,
-            Stream::Tls(..) => Ok(()),
+            Stream::Tls(..) | Stream::Memory(_) => Ok(()),
         };
     }
 }
@@ -119,7 +120,7 @@ impl Channel {
     pub fn end_point_hash(&self) -> Option<&[u8]> {
         match &self.stream {
             Stream::Tls(_, presented) => presented.end_point_hash.as_deref(),
-            Stream::Plain(_) | Stream::Unix(_) => None,
+            Stream::Plain(_) | Stream::Unix(_) | Stream::Memory(_) => None,
         }
     }
 
@@ -135,7 +136,7 @@ impl Channel {
             Stream::Plain(_) => {
                 Err(ReadFailure::Garbage("received unencrypted data after SSL request".into()))
             }
-            Stream::Tls(..) | Stream::Unix(_) => {
+            Stream::Tls(..) | Stream::Unix(_) | Stream::Memory(_) => {
                 Err(ReadFailure::Garbage("invalid SSL request within TLS".into()))
             }
         }
@@ -256,6 +257,7 @@ impl AsyncRead for Stream {
             Stream::Plain(stream) => Pin::new(stream).poll_read(context, buffer),
             Stream::Tls(stream, _) => Pin::new(stream).poll_read(context, buffer),
             Stream::Unix(stream) => Pin::new(stream).poll_read(context, buffer),
+            Stream::Memory(stream) => Pin::new(stream).poll_read(context, buffer),
         }
     }
 }
@@ -270,6 +272,7 @@ impl AsyncWrite for Stream {
             Stream::Plain(stream) => Pin::new(stream).poll_write(context, bytes),
             Stream::Tls(stream, _) => Pin::new(stream).poll_write(context, bytes),
             Stream::Unix(stream) => Pin::new(stream).poll_write(context, bytes),
+            Stream::Memory(stream) => Pin::new(stream).poll_write(context, bytes),
         }
     }
 
@@ -278,6 +281,7 @@ impl AsyncWrite for Stream {
             Stream::Plain(stream) => Pin::new(stream).poll_flush(context),
             Stream::Tls(stream, _) => Pin::new(stream).poll_flush(context),
             Stream::Unix(stream) => Pin::new(stream).poll_flush(context),
+            Stream::Memory(stream) => Pin::new(stream).poll_flush(context),
         }
     }
 
@@ -286,6 +290,7 @@ impl AsyncWrite for Stream {
             Stream::Plain(stream) => Pin::new(stream).poll_shutdown(context),
             Stream::Tls(stream, _) => Pin::new(stream).poll_shutdown(context),
             Stream::Unix(stream) => Pin::new(stream).poll_shutdown(context),
+            Stream::Memory(stream) => Pin::new(stream).poll_shutdown(context),
         }
     }
 }

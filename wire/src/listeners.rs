@@ -1,4 +1,4 @@
-//! Where clients arrive: a TCP port, and optionally a Unix socket.
+//! Where clients arrive: a TCP port, and optionally a Unix socket. A simulated node gets streams in memory instead.
 
 use crate::channel::Stream;
 use std::fmt;
@@ -8,15 +8,22 @@ use std::net::SocketAddr;
 use std::os::unix::fs::{FileTypeExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use tokio::io::DuplexStream;
 use tokio::net::{TcpListener, UnixListener};
+use tokio::sync::{Mutex, mpsc};
 
 /// After `accept` failed (no file descriptor left): wait for some to come back.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 pub struct Listeners {
-    tcp: TcpListener,
+    port: Port,
     /// Its file is removed when this is dropped.
     unix: Option<(UnixListener, PathBuf)>,
+}
+
+enum Port {
+    Tcp(TcpListener),
+    Memory(Mutex<mpsc::UnboundedReceiver<(DuplexStream, SocketAddr)>>),
 }
 
 /// A client's address; `None` on the Unix socket.
@@ -34,7 +41,28 @@ impl fmt::Display for Peer {
 
 impl From<TcpListener> for Listeners {
     fn from(tcp: TcpListener) -> Self {
-        Self { tcp, unix: None }
+        Self { port: Port::Tcp(tcp), unix: None }
+    }
+}
+
+/// Each item is the server's end of a new connection, and the client's address.
+impl From<mpsc::UnboundedReceiver<(DuplexStream, SocketAddr)>> for Listeners {
+    fn from(clients: mpsc::UnboundedReceiver<(DuplexStream, SocketAddr)>) -> Self {
+        Self { port: Port::Memory(Mutex::new(clients)), unix: None }
+    }
+}
+
+impl Port {
+    async fn accept(&self) -> io::Result<(Stream, SocketAddr)> {
+        match self {
+            Self::Tcp(tcp) => {
+                tcp.accept().await.map(|(stream, peer)| (Stream::Plain(stream), peer))
+            }
+            Self::Memory(clients) => match clients.lock().await.recv().await {
+                Some((stream, peer)) => Ok((Stream::Memory(stream), peer)),
+                None => std::future::pending().await,
+            },
+        }
     }
 }
 
@@ -45,7 +73,8 @@ impl Listeners {
     /// # Errors
     /// Of the file system; another server listens there.
     pub fn listen_in(&mut self, directory: &Path) -> io::Result<()> {
-        let path = directory.join(format!(".s.PGSQL.{}", self.tcp.local_addr()?.port()));
+        let Port::Tcp(tcp) = &self.port else { return Err(io::ErrorKind::Unsupported.into()) };
+        let path = directory.join(format!(".s.PGSQL.{}", tcp.local_addr()?.port()));
         let is_socket =
             fs::symlink_metadata(&path).is_ok_and(|found| found.file_type().is_socket());
         let is_refused = |error: io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
@@ -68,7 +97,7 @@ impl Listeners {
                 }
             };
             let accepted = tokio::select! {
-                accepted = self.tcp.accept() => accepted.map(|(stream, peer)| (Stream::Plain(stream), Peer(Some(peer)))),
+                accepted = self.port.accept() => accepted.map(|(stream, peer)| (stream, Peer(Some(peer)))),
                 accepted = local => accepted.map(|(stream, _)| (Stream::Unix(stream), Peer(None))),
             };
             match accepted {

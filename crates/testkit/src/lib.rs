@@ -15,6 +15,7 @@
 //! check/            what was recorded, judged: cycles, linearizability, totals
 //! random.rs         random numbers that a seed decides
 //! conversation.rs   several sessions interleaved by a script or a seed, against either server
+//! protocol.rs       the client's side of PostgreSQL's protocol
 //! simple_client.rs  a session that keeps command tags
 //! ```
 //!
@@ -32,6 +33,7 @@ pub mod node_process;
 pub mod overtime;
 pub mod pki;
 pub mod postgres;
+pub mod protocol;
 pub mod random;
 pub mod simple_client;
 pub mod slt;
