@@ -6,6 +6,7 @@ use core_domain::{Key, KvStore, RangeAdmin, Timestamp, TimestampOracle, TxnId, T
 use replication::SYSTEM_RANGE;
 use std::time::Duration;
 use transactions::{AsyncPrewrite, RangeRequest, RangeResponse, Write};
+use virtual_time::{apply, simulated};
 
 /// The prewrite of one of a transaction's two keys.
 fn prewrite(txn: TxnId, floor: Timestamp, keys: [&str; 2], at: usize) -> RangeRequest {
@@ -29,7 +30,7 @@ async fn nothing_is_left_behind(cluster: &Cluster) {
     tokio::time::timeout(Duration::from_secs(3), quiet).await.expect("nothing is left behind");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(simulated!)]
 async fn a_commit_over_ranges_is_there_when_it_is_acknowledged() {
     // On a node that is alone it would be one entry of one log.
     let cluster = Cluster::start(&[1, 2, 3]).await;
@@ -54,7 +55,7 @@ async fn a_commit_over_ranges_is_there_when_it_is_acknowledged() {
     nothing_is_left_behind(&cluster).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(simulated!)]
 async fn others_finish_what_a_dead_coordinator_began() {
     let cluster = Cluster::start(&[1]).await;
     let kv = cluster.kv(1);
@@ -103,7 +104,7 @@ async fn others_finish_what_a_dead_coordinator_began() {
 
 /// A part is concluded as soon as all prewrites are there, whatever becomes of the others. What it
 /// wrote may be overwritten before anybody asks.
-#[tokio::test(flavor = "multi_thread")]
+#[apply(simulated!)]
 async fn one_concluded_part_is_enough_to_know_that_all_are_committed() {
     let cluster = Cluster::start(&[1]).await;
     let kv = cluster.kv(1);

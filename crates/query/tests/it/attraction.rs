@@ -4,8 +4,9 @@ use crate::support::*;
 use placement::Attraction;
 use replication::SYSTEM_RANGE;
 use std::time::{Duration, Instant};
+use virtual_time::{apply, simulated};
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(simulated!)]
 async fn the_leaders_come_to_the_node_that_asks_and_no_update_fails() {
     let cluster = Cluster::start(&[1, 2, 3]).await;
     for range in [SYSTEM_RANGE, DATA_RANGE] {

@@ -11,6 +11,7 @@ use query::TxnCoordinator;
 use replication::SYSTEM_RANGE;
 use std::sync::Arc;
 use std::time::Duration;
+use virtual_time::{apply, simulated};
 
 fn row(n: u32) -> (Key, Value) {
     (key(&format!("row{n:07}")), value(&format!("{n:0100}")))
@@ -283,7 +284,7 @@ async fn one_that_the_disk_has_no_room_for_is_refused_and_leaves_nothing() {
 }
 
 /// A split while parts are on their way, and between the last part and the commit.
-#[tokio::test(flavor = "multi_thread")]
+#[apply(simulated!)]
 async fn a_large_transaction_over_ranges_is_all_there_or_not_at_all() {
     let (_cluster, kv) = cluster().await;
     put(&kv, &[("z", "1")]).await.unwrap();
@@ -327,7 +328,7 @@ async fn a_large_transaction_over_ranges_is_all_there_or_not_at_all() {
 }
 
 /// The node dies with a large transaction open, and with one just committed.
-#[tokio::test(flavor = "multi_thread")]
+#[apply(simulated!)]
 async fn after_a_restart_what_was_committed_is_there_and_the_rest_goes() {
     let mut cluster = Cluster::start(&[1]).await;
     let kv = cluster.kv(1);
@@ -349,7 +350,7 @@ async fn after_a_restart_what_was_committed_is_there_and_the_rest_goes() {
 }
 
 /// Three nodes: the leader moves while the transaction is open, then it dies.
-#[tokio::test(flavor = "multi_thread")]
+#[apply(simulated!)]
 async fn a_change_of_leader_in_the_middle_loses_nothing() {
     let mut cluster = Cluster::start(&[1, 2, 3]).await;
     cluster.transfer(SYSTEM_RANGE, 1).await;
@@ -408,7 +409,7 @@ async fn coordinator_dies(split: bool, delay: Duration) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(simulated!)]
 async fn a_large_commit_whose_coordinator_dies_is_whole_or_gone() {
     for delay in [0, 2, 5, 20].map(Duration::from_millis) {
         tokio::join!(coordinator_dies(false, delay), coordinator_dies(true, delay));
@@ -476,7 +477,7 @@ async fn a_large_serializable_transaction_commits_unless_what_it_read_has_change
 }
 
 /// Each has found empty what the other one fills.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[apply(simulated!)]
 async fn large_serializable_transactions_have_no_write_skew() {
     let cluster = Cluster::start(&[1, 2, 3]).await;
     let (here, there) = (cluster.kv(1), cluster.kv(2));

@@ -4,9 +4,10 @@ use crate::support::*;
 use core_domain::{KvStore, ReadWish};
 use query::{DIRECTORY_SERVICE, RANGE_SERVICE, SendTuning};
 use std::time::Duration;
+use virtual_time::{apply, simulated};
 
 /// The table's replicas are on the last nodes, which a search through all nodes would ask last.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn a_node_among_twenty_finds_a_range_in_a_few_calls() {
     let tuning =
         SendTuning { unavailable_timeout: Duration::from_secs(30).into(), ..Default::default() };

@@ -12,6 +12,7 @@ use query::TxnCoordinator;
 use replication::SYSTEM_RANGE;
 use std::time::{Duration, Instant};
 use storage::Cf;
+use virtual_time::{apply, simulated};
 
 /// Long beside what a busy machine takes for a report.
 const SILENCE_MAX: Duration = Duration::from_millis(1500);
@@ -73,7 +74,7 @@ async fn until_gone(cluster: &Cluster, tuning: &GcTuning) {
     assert_eq!(get(&kv, "z").await.as_deref(), Some("1"));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn what_was_dropped_stays_for_a_reader_elsewhere_and_then_goes_from_all_nodes() {
     let cluster = Cluster::start(&[1, 2, 3]).await;
     cluster.transfer(SYSTEM_RANGE, 1).await;
@@ -98,7 +99,7 @@ async fn what_was_dropped_stays_for_a_reader_elsewhere_and_then_goes_from_all_no
     until_gone(&cluster, &tuning).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn another_node_erases_what_the_one_that_died_has_left() {
     let mut cluster = Cluster::start(&[1, 2, 3]).await;
     cluster.transfer(SYSTEM_RANGE, 1).await;
@@ -112,7 +113,7 @@ async fn another_node_erases_what_the_one_that_died_has_left() {
 }
 
 /// Its readers would take the table for empty.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn a_node_that_has_not_heard_refuses_old_snapshots_once_the_rows_are_gone() {
     let cluster = Cluster::start(&[1, 2, 3]).await;
     for range in [SYSTEM_RANGE, DATA_RANGE] {

@@ -8,6 +8,7 @@ use replication::SYSTEM_RANGE;
 use std::time::{Duration, Instant};
 use testkit::random::Random;
 use transactions::TXN_EXPIRY;
+use virtual_time::{apply, simulated};
 
 /// Everything acknowledged is there after a crash that lost unsynced bytes.
 #[tokio::test(flavor = "multi_thread")]
@@ -35,7 +36,7 @@ async fn acknowledged_commits_survive_crashes() {
 }
 
 /// A client of a node that leads nothing, then the death of each node in turn.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[apply(simulated!)]
 async fn any_node_serves_and_writes_go_on_after_one_is_lost() {
     let mut cluster = Cluster::start(&[1, 2, 3]).await;
     for (id, name) in [(1, "a"), (2, "b"), (3, "c")] {
@@ -72,7 +73,7 @@ async fn any_node_serves_and_writes_go_on_after_one_is_lost() {
 }
 
 /// Without a majority the answer is quick, and names what is missing.
-#[tokio::test(flavor = "multi_thread")]
+#[apply(simulated!)]
 async fn a_minority_refuses_quickly() {
     let mut cluster = Cluster::start(&[1, 2, 3]).await;
     put(&cluster.kv(1), &[("a", "1")]).await.unwrap();
@@ -87,7 +88,7 @@ async fn a_minority_refuses_quickly() {
 }
 
 /// The locks of a node that is gone are free before they expire.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[apply(simulated!)]
 async fn locks_of_a_dead_node_are_soon_free() {
     let cluster = Cluster::start(&[1, 2, 3]).await;
     put(&cluster.kv(1), &[("a", "1")]).await.unwrap();
@@ -114,7 +115,7 @@ async fn locks_of_a_dead_node_are_soon_free() {
 }
 
 /// An advisory lock is all there is to it, so a change of leader must not lose it.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[apply(simulated!)]
 async fn advisory_locks_outlive_their_leader_or_their_holder_hears_of_it() {
     let cluster = Cluster::start(&[1, 2, 3]).await;
     put(&cluster.kv(1), &[("a", "1")]).await.unwrap();
@@ -153,7 +154,7 @@ async fn advisory_locks_outlive_their_leader_or_their_holder_hears_of_it() {
 }
 
 /// Two ranges led by two nodes: neither lock table sees the circle.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[apply(simulated!)]
 async fn a_deadlock_through_two_nodes_is_broken_also_after_the_detector_moved() {
     let cluster = Cluster::start(&[1, 2, 3]).await;
     put(&cluster.kv(1), &[("a", "1"), ("z", "1")]).await.unwrap();
@@ -188,7 +189,7 @@ async fn a_deadlock_through_two_nodes_is_broken_also_after_the_detector_moved() 
 }
 
 /// A queue is no circle, however long it lasts and however often its members change.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[apply(simulated!)]
 async fn waiters_in_no_circle_are_left_alone() {
     let cluster = Cluster::start(&[1, 2, 3]).await;
     put(&cluster.kv(1), &[("a", "0"), ("z", "0")]).await.unwrap();
@@ -274,7 +275,7 @@ async fn a_rollback_is_told_at_every_node() {
 }
 
 /// Links fail between two nodes, too.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[apply(simulated!)]
 async fn a_leader_that_one_node_does_not_reach_is_asked_by_way_of_another() {
     let mut cluster = Cluster::start(&[1, 2, 3]).await;
     for range in [SYSTEM_RANGE, DATA_RANGE] {
@@ -294,7 +295,7 @@ async fn a_leader_that_one_node_does_not_reach_is_asked_by_way_of_another() {
 }
 
 /// Its own replica never hears of that election, and goes on naming the leader before.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[apply(simulated!)]
 async fn a_lock_is_waited_for_at_a_new_leader_that_is_out_of_reach() {
     let mut cluster = Cluster::start(&[1, 2, 3]).await;
     for range in [SYSTEM_RANGE, DATA_RANGE] {
@@ -341,7 +342,7 @@ async fn a_node_without_replicas_soon_finds_the_next_leader() {
 }
 
 /// Who has changed a row may have read others under its lock.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[apply(simulated!)]
 async fn a_change_whose_lock_was_lost_is_not_committed() {
     let mut cluster = Cluster::start(&[1, 2, 3]).await;
     for range in [SYSTEM_RANGE, DATA_RANGE] {

@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::{Cf, Engine, IterOptions, keyspace};
+use virtual_time::{apply, simulated};
 
 const SILENCE_MAX: Duration = Duration::from_millis(300);
 
@@ -115,7 +116,7 @@ async fn the_marks_outlive_a_crash() {
     assert_eq!(fresh, marks);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn a_nearly_full_disk_keeps_no_past() {
     let cluster = Cluster::start(&[1]).await;
     let kv = cluster.kv(1);
@@ -158,7 +159,7 @@ async fn collect_beyond(cluster: &Cluster, then: Timestamp, tuning: &GcTuning) {
     panic!("the threshold does not move");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn a_silent_node_is_refused_rather_than_answered_wrongly() {
     // Long beside what a busy machine takes for a report.
     let silence_max = Duration::from_millis(1500);
@@ -318,7 +319,7 @@ async fn told(txn: &Arc<dyn KvTransaction>) -> BTreeMap<String, usize> {
 }
 
 /// What large transactions wrote is dated before their commit: no threshold may go by that.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn what_large_transactions_wrote_is_kept_and_hides_nothing_too_early() {
     let all = |text: &str, but: usize| (text.to_owned(), LARGE as usize - but);
     let mut cluster = Cluster::start(&[1]).await;

@@ -9,6 +9,7 @@ use replication::{Leadership, SYSTEM_RANGE};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
+use virtual_time::{apply, simulated};
 
 const INTERVAL: Duration = Duration::from_millis(50);
 const ATTRACTION: Attraction = Attraction { interval: INTERVAL, rounds: 2, requests_min: 5 };
@@ -47,7 +48,7 @@ async fn until(what: &str, cluster: &Cluster, mut is_so: impl FnMut(&[usize]) ->
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[apply(simulated!)]
 async fn leaders_that_nobody_attracts_are_spread_and_then_stay() {
     let cluster = seven_ranges().await;
     cluster
@@ -66,7 +67,7 @@ async fn leaders_that_nobody_attracts_are_spread_and_then_stay() {
     until("they stay where they are", &cluster, rests).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[apply(simulated!)]
 async fn a_silent_leader_is_succeeded_when_its_lease_lapses() {
     let ids = [1, 2, 3];
     let (lease, timeout_min) = (Duration::from_secs(2), Duration::from_millis(1900));

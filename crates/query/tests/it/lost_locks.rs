@@ -13,6 +13,7 @@ use std::slice::from_ref;
 use std::sync::Arc;
 use std::time::Duration;
 use transactions::{RangeError, RangeRequest, RangeResponse};
+use virtual_time::{apply, simulated};
 
 const MODES: [LockMode; 3] = [LockMode::KeyShare, LockMode::Share, LockMode::Exclusive];
 
@@ -94,7 +95,7 @@ async fn commit_under_a_lock(cluster: &Cluster, writes: Writes, lock: (&str, Loc
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn a_lost_lock_fails_every_kind_of_commit_with_or_without_a_row() {
     use Writes::*;
     for ids in [&[1][..], &[1, 2, 3]] {
@@ -208,7 +209,7 @@ async fn locks_without_rows_survive_transfers_splits_and_merges() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn a_commit_without_writes_checks_and_releases_its_locks_in_one_request() {
     let cluster = two_ranges(&[1, 2, 3]).await;
     cluster.transfer(DATA_RANGE, 1).await;
@@ -338,7 +339,7 @@ async fn a_commit_fails_once_its_advisory_lock_was_granted_again() {
 }
 
 /// The first holder is no coordinator's transaction, so it has no heartbeats and no timer.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn a_new_leader_restores_no_advisory_lock_that_another_session_has_had() {
     let cluster = two_ranges(&[1, 2, 3]).await;
     cluster.transfer(SYSTEM_RANGE, 1).await;

@@ -13,6 +13,7 @@ use replication::{Applied, Body, Command, RangeDescriptor, Replica, SYSTEM_RANGE
 use std::time::{Duration, Instant};
 use storage::Cf;
 use transactions::{RangeError, RangeRequest, RangeResponse, Write};
+use virtual_time::{apply, simulated};
 
 /// Rows `a` and `z`, in two ranges that may merge at `m`. Returns the right range's id too.
 async fn two_ranges(ids: &[u64], tuning: SendTuning) -> (Cluster, RangeId) {
@@ -55,7 +56,7 @@ async fn freeze_by_hand(left: &Replica, right: &Replica) -> BoundaryCommand {
     BoundaryCommand::Merge { right: RangeDescriptor { generation, ..(*before).clone() }, freeze }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn a_merge_keeps_rows_locks_and_outcomes_and_survives_a_crash_of_all_nodes() {
     let (mut cluster, right) = two_ranges(&[1, 2, 3], SendTuning::default()).await;
     cluster.transfer(DATA_RANGE, 1).await;
@@ -185,7 +186,7 @@ async fn a_boundary_stays_until_all_its_owners_are_unsplit() {
     assert_rows(&cluster, 1).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn neighbors_merge_by_themselves_only_once_they_are_small_and_cold() {
     let tuning = SendTuning {
         size_check_interval: Duration::from_millis(100),
@@ -215,7 +216,7 @@ async fn neighbors_merge_by_themselves_only_once_they_are_small_and_cold() {
     assert_rows(&cluster, 1).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn a_range_whose_merge_was_interrupted_thaws_and_refuses_the_late_merge() {
     let (mut cluster, right) = two_ranges(&[1, 2, 3], SendTuning::default()).await;
     cluster.transfer(DATA_RANGE, 1).await;
@@ -234,7 +235,7 @@ async fn a_range_whose_merge_was_interrupted_thaws_and_refuses_the_late_merge() 
     assert!(get(&cluster.kv(2), "y").await.is_some());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn a_snapshot_replaces_a_replica_that_missed_its_removal_and_the_merge() {
     let (mut cluster, right) = two_ranges(&[1, 2, 3], SendTuning::default()).await;
     cluster.add(4).await;
@@ -254,7 +255,7 @@ async fn a_snapshot_replaces_a_replica_that_missed_its_removal_and_the_merge() {
     assert_eq!(get(&cluster.kv(3), "y").await.as_deref(), Some("3"));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn a_leader_that_missed_the_end_of_its_range_is_passed_by_and_deleted() {
     let (mut cluster, right) = two_ranges(&[1, 2, 3], SendTuning::default()).await;
     cluster.add(4).await;
@@ -274,7 +275,7 @@ async fn a_leader_that_missed_the_end_of_its_range_is_passed_by_and_deleted() {
 }
 
 /// The merge is proposed by hand, because a leader would wait for the replica on node 3 to confirm the freeze.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn a_replica_that_lacks_the_frozen_data_is_rebuilt_from_a_snapshot() {
     let (mut cluster, right) = two_ranges(&[1, 2, 3], SendTuning::default()).await;
     cluster.transfer(DATA_RANGE, 1).await;
@@ -313,7 +314,7 @@ async fn a_replica_that_lacks_the_frozen_data_is_rebuilt_from_a_snapshot() {
 }
 
 /// A search names no keys, so only its generation tells node 4 that the range it remembers has split.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn a_search_for_an_outcome_finds_a_range_that_split_off_unnoticed() {
     let (mut cluster, _) = two_ranges(&[1, 2, 3], SendTuning::default()).await;
     cluster.add(4).await;

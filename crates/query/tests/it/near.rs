@@ -16,6 +16,7 @@ use testkit::check::causal::{Seen, Sessions, check};
 use testkit::workload::Load;
 use testkit::workload::causal::{self, Causal, Token};
 use transactions::{Closing, Group};
+use virtual_time::{apply, simulated};
 
 const INTERVAL: Duration = Duration::from_millis(20);
 /// Far above the CPU time of a local read, and below every timeout that a read could wait for.
@@ -124,7 +125,7 @@ async fn a_token_above_the_ceiling_does_not_fail_a_provisional_writer() {
 }
 
 /// A commit may be one ahead of all that was drawn. A causal read at it, by its token, must not put the next one further ahead.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[apply(simulated!)]
 async fn a_token_puts_no_commit_out_of_strong_readers_sight() {
     use transactions::{RangeRequest, RangeResponse, Write};
     let cluster = closing_cluster().await;
@@ -160,7 +161,7 @@ async fn a_token_puts_no_commit_out_of_strong_readers_sight() {
 }
 
 /// The oracle goes on, the tables have lost two of their three replicas.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[apply(simulated!)]
 async fn who_has_no_replica_reads_what_the_last_one_still_serves() {
     let mut cluster = Cluster::start_apart(&[3, 4, 5], &[1, 2, 3], impatient()).await;
     cluster.close_timestamps(INTERVAL);
@@ -184,7 +185,7 @@ async fn who_has_no_replica_reads_what_the_last_one_still_serves() {
 }
 
 /// Neither has this node a replica, nor does it reach one.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[apply(simulated!)]
 async fn who_reaches_no_replica_is_refused_in_time() {
     // One call that nobody answers takes long, three in a row longer than is allowed.
     let tuning = SendTuning { call_timeout: Duration::from_secs(1), ..impatient() };
@@ -211,7 +212,7 @@ async fn who_reaches_no_replica_is_refused_in_time() {
 }
 
 /// The table of design.md §6 without provisional writes: level × side × read or write.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[apply(simulated!)]
 async fn each_level_keeps_its_promise_on_both_sides_of_a_cut() {
     let cluster = closing_cluster().await;
     let (minority, majority) = (cluster.kv(3), cluster.kv(1));
@@ -270,7 +271,7 @@ async fn each_level_keeps_its_promise_on_both_sides_of_a_cut() {
 }
 
 /// All plugs are pulled, and one node comes back.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[apply(simulated!)]
 async fn a_node_that_is_started_alone_serves_what_it_had_and_vouches_for_no_age() {
     let mut cluster = closing_cluster().await;
     // What is closed is written down once a second, and synced with the next entry.
@@ -315,7 +316,7 @@ async fn a_node_that_is_started_alone_serves_what_it_had_and_vouches_for_no_age(
 }
 
 /// Its leader leads on, but the coordinator of a transaction died between prewrite and commit.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[apply(simulated!)]
 async fn intents_of_the_dead_do_not_hold_time_back_for_long() {
     use transactions::{RangeRequest, Write};
     let cluster = closing_cluster().await;
@@ -423,12 +424,12 @@ async fn close_by_hand(cluster: &Cluster, at: u64) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[apply(simulated!)]
 async fn serving_before_the_entry_is_applied_forgets_a_write() {
     catch(PlantedBug::ServesBeforeApplied, |bug| hop(true, bug)).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[apply(simulated!)]
 async fn a_token_that_is_ignored_forgets_a_write() {
     catch(PlantedBug::TokenIsIgnored, |bug| hop(false, bug)).await;
 }

@@ -25,6 +25,7 @@ use testkit::check::register::{self, Action, RegisterRecorder};
 use testkit::check::{AnomalyKind, History, Model, Outcome, Recorder, Running};
 use testkit::workload::registers;
 use transactions::{Group, Outcome as Decided, RangeRequest, RangeResponse, Write};
+use virtual_time::{apply, simulated};
 
 /// What the schedules keep without a bug, whatever level their transactions ask for.
 const MODEL: Model = Model::STRICT_SERIALIZABLE;
@@ -238,13 +239,13 @@ async fn lose_locks(bug: Option<PlantedBug>, lists: &[u64]) -> History {
     recorder.history()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[apply(simulated!)]
 async fn commits_that_trust_lost_locks_lose_an_append() {
     let schedule = |bug| lose_locks(bug, &[LEFT]);
     catch(PlantedBug::CommitTrustsLocks, AnomalyKind::LostAppend, schedule).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[apply(simulated!)]
 async fn prewrites_that_trust_lost_locks_lose_an_append() {
     let schedule = |bug| lose_locks(bug, &[LEFT, RIGHT]);
     catch(PlantedBug::CommitTrustsLocks, AnomalyKind::LostAppend, schedule).await;
@@ -460,7 +461,7 @@ async fn stale_reads(bug: Option<PlantedBug>) -> Vec<register::NotLinearizable> 
     register::check(&recorder.operations())
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[apply(simulated!)]
 async fn an_oracle_that_trusts_its_lease_serves_stale_reads() {
     assert_eq!(stale_reads(None).await, []);
     let found = stale_reads(Some(PlantedBug::OracleTrustsItsLease)).await;

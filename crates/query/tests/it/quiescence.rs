@@ -9,6 +9,7 @@ use core_domain::{
 use query::{SendTuning, TxnCoordinator};
 use replication::SYSTEM_RANGE;
 use std::time::{Duration, Instant};
+use virtual_time::{apply, simulated};
 
 const INTERVAL: Duration = Duration::from_millis(20);
 /// Longer than the lease and the heartbeats of these clusters.
@@ -49,7 +50,7 @@ async fn look(kv: &TxnCoordinator) -> (String, Guarantee) {
     (String::from_utf8(found.to_vec()).unwrap(), txn.statement().guarantee)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[apply(simulated!)]
 async fn a_range_at_rest_sends_nothing_and_followers_read_what_is_new() {
     let cluster = at_rest().await;
     // Its leader leads nothing else.
@@ -94,7 +95,7 @@ async fn resumes(kv: &TxnCoordinator) -> Duration {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[apply(simulated!)]
 async fn a_range_whose_leader_dies_at_rest_has_another_soon() {
     let mut cluster = at_rest().await;
     tokio::time::sleep(QUIET).await;
@@ -115,7 +116,7 @@ async fn a_range_whose_leader_dies_at_rest_has_another_soon() {
     assert_eq!(get(&cluster.kv(2), "a").await.as_deref(), Some("2"));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[apply(simulated!)]
 async fn a_leader_that_is_restarted_at_once_leaves_nobody_asleep() {
     let mut cluster = at_rest().await;
     tokio::time::sleep(QUIET).await;
@@ -127,7 +128,7 @@ async fn a_leader_that_is_restarted_at_once_leaves_nobody_asleep() {
 }
 
 /// It does not know that it is deposed, and nobody tells it.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[apply(simulated!)]
 async fn a_leader_that_is_cut_off_at_rest_closes_nothing_above_its_successor() {
     let cluster = at_rest().await;
     cluster.net_cut(2);

@@ -22,6 +22,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use testkit::overtime;
 use transactions::TXN_EXPIRY;
+use virtual_time::{apply, simulated};
 
 /// Under a load that saturates the machine, shorter ones cause elections, which lose locks.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(300);
@@ -326,12 +327,12 @@ async fn locks_and_waiters_follow_their_keys_through_a_split() {
 }
 
 /// Whoever has locks in both halves holds them, and frees them, where either half is led by now.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[apply(simulated!)]
 async fn locks_live_and_end_where_the_right_half_went() {
     follow_the_right_half(Cluster::start(&[1, 2, 3]).await, 1).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[apply(simulated!)]
 async fn locks_of_a_node_without_replicas_live_where_the_right_half_went() {
     follow_the_right_half(Cluster::start_apart(&[4], &[1, 2, 3], impatient()).await, 4).await;
 }

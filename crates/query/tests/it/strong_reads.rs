@@ -12,6 +12,7 @@ use replication::SYSTEM_RANGE;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use transactions::{Group, RangeError, RangeRequest, RangeResponse};
+use virtual_time::{apply, simulated};
 
 async fn read_by_quorum(kv: &TxnCoordinator, k: &str) -> KvResult<(Option<String>, Guarantee)> {
     let txn = kv.begin(TxnOptions::default()).await?;
@@ -23,7 +24,7 @@ async fn read_by_quorum(kv: &TxnCoordinator, k: &str) -> KvResult<(Option<String
 }
 
 /// A leader that is cut off goes on for as long as its lease says; here that never ends.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[apply(simulated!)]
 async fn a_majority_does_not_confirm_what_a_broken_lease_lets_through() {
     let cluster = Cluster::start_tuned(&[1, 2, 3], impatient()).await;
     for range in [SYSTEM_RANGE, DATA_RANGE] {

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use transactions::{LockedKey, RangeRequest, RangeResponse, Write};
+use virtual_time::{apply, simulated};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_commit_is_seen_by_what_begins_after_it_and_not_before() {
@@ -265,7 +266,7 @@ async fn a_savepoint_gives_back_the_locks_taken_since() {
 }
 
 /// Two holders, one after the other, take longer together than one lock may be waited for.
-#[tokio::test(flavor = "multi_thread")]
+#[apply(simulated!)]
 async fn each_lock_of_a_request_has_its_own_time() {
     let cluster = Cluster::start(&[1]).await;
     let kv = cluster.kv(1);
@@ -421,7 +422,7 @@ async fn a_reader_finishes_what_a_dead_coordinator_had_decided() {
     assert_eq!(kv.txn_status(abandoned.txn).await.unwrap(), TxnStatus::Committed(commit));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(simulated!)]
 async fn an_undecided_transaction_of_a_dead_coordinator_is_rolled_back_and_stays_so() {
     let cluster = Cluster::start(&[1]).await;
     let abandoned = prewritten(&cluster).await;

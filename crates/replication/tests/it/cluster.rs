@@ -9,8 +9,9 @@ use replication::{Applied, Command, EngineOp, Leadership, ReplicationError, Tuni
 use std::sync::Arc;
 use std::time::Duration;
 use storage::{Cf, CrashEngine};
+use virtual_time::{apply, simulated};
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn a_range_outlives_its_leader_and_the_old_one_catches_up_by_snapshot() {
     let tuning = Tuning { log_entries_max: 40, ..tuning() };
     let mut cluster = Cluster::start(&[1, 2, 3], &[1, 2, 3], tuning).await;
@@ -35,7 +36,7 @@ async fn a_range_outlives_its_leader_and_the_old_one_catches_up_by_snapshot() {
         .await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn one_replica_becomes_three_and_survives_the_loss_of_the_first() {
     let mut cluster = Cluster::start(&[1, 2, 3], &[1], tuning()).await;
     for n in 0..50 {
@@ -53,7 +54,7 @@ async fn one_replica_becomes_three_and_survives_the_loss_of_the_first() {
     assert_eq!(contents(&*cluster.engines[&survivor]).len(), 51);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn a_lost_node_is_replaced_and_its_replica_goes_when_it_comes_back() {
     let mut cluster = Cluster::start(&[1, 2, 3, 4], &[1, 2, 3], tuning()).await;
     cluster.put(RANGE, "k", "v").await;
@@ -99,7 +100,7 @@ async fn on_a_wiped_disk_no_former_replica_comes_back() {
     assert!(wiped.group(RANGE).is_none());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn a_leader_that_is_cut_off_stops_serving_before_another_starts() {
     let cluster = Cluster::start(&[1, 2, 3], &[1, 2, 3], tuning()).await;
     let (old, replica) = cluster.leader(RANGE).await;
@@ -176,7 +177,7 @@ async fn leadership_moves_where_it_is_sent_and_callers_are_told_where() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn a_split_range_serves_both_halves_and_refuses_commands_from_before() {
     let mut cluster = Cluster::start(&[1, 2, 3], &[1, 2, 3], tuning()).await;
     for key in ["a", "z"] {
@@ -250,7 +251,7 @@ async fn a_right_half_is_led_at_once_though_its_first_leader_is_gone() {
 }
 
 /// The left half's log no longer has the split: its snapshot does not bring the right half.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn a_node_that_missed_a_split_gets_the_right_half_after_the_log_was_purged() {
     let tuning = Tuning { log_entries_max: 40, ..tuning() };
     let mut cluster = Cluster::start(&[1, 2, 3], &[1, 2, 3], tuning).await;
@@ -287,7 +288,7 @@ async fn a_node_that_missed_a_split_gets_the_right_half_after_the_log_was_purged
     assert!(get(&*cluster.engines[&right_leader], "x").is_some());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn a_quiet_range_answers_after_its_lease_lapsed() {
     let cluster = Cluster::start(&[1, 2, 3], &[1, 2, 3], tuning()).await;
     let (_, leader) = cluster.leader(RANGE).await;

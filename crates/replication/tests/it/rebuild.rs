@@ -8,6 +8,7 @@ use replication::{Applied, Leadership};
 use std::sync::Arc;
 use std::time::Duration;
 use storage::{Cf, CrashEngine, Engine, IterOptions, LogLoss, LossKind, WriteBatch};
+use virtual_time::{apply, simulated};
 
 /// Long enough for a lease to lapse and for several elections.
 const ELECTIONS: Duration = Duration::from_secs(4);
@@ -54,7 +55,7 @@ async fn is_rebuilt(cluster: &Cluster, node: u64, key: &str) {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn a_replica_that_lost_a_committed_entry_elects_no_leader_without_it() {
     let (mut cluster, [leader, damaged, behind]) = three().await;
     let older = copy_of(&*cluster.engines[&damaged]);
@@ -74,7 +75,7 @@ async fn a_replica_that_lost_a_committed_entry_elects_no_leader_without_it() {
     cluster.put(RANGE, "afterwards", "v").await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn a_replica_that_lost_its_vote_does_not_follow_the_deposed_leader() {
     let (mut cluster, [deposed, a, b]) = three().await;
     let copies = [a, b].map(|node| copy_of(&*cluster.engines[&node]));
@@ -102,7 +103,7 @@ async fn a_replica_that_lost_its_vote_does_not_follow_the_deposed_leader() {
     is_rebuilt(&cluster, damaged, "committed").await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn the_leader_restores_a_replica_that_vanished_from_its_node() {
     let mut cluster = Cluster::start(&[1, 2, 3], &[1], tuning()).await;
     cluster.put(RANGE, "early", "v").await;
@@ -127,7 +128,7 @@ async fn the_leader_restores_a_replica_that_vanished_from_its_node() {
 }
 
 /// The range still has its whole log, and the new leader has no acknowledgement from that node.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn a_leader_elected_after_a_replica_vanished_restores_it() {
     let (mut cluster, [emptied, ..]) = three().await;
     cluster.kill(emptied, 1).await;
@@ -166,7 +167,7 @@ async fn lose_everywhere(kind: LossKind) -> Cluster {
     cluster
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn after_torn_ends_everywhere_the_longest_log_wins_without_an_operator() {
     let cluster = lose_everywhere(LossKind::TornEnd).await;
     cluster.put(RANGE, "afterwards", "v").await;
@@ -176,7 +177,7 @@ async fn after_torn_ends_everywhere_the_longest_log_wins_without_an_operator() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn after_damage_everywhere_nothing_leads_and_each_node_says_why() {
     let cluster = lose_everywhere(LossKind::Damaged).await;
     for store in cluster.stores.values() {
@@ -187,7 +188,7 @@ async fn after_damage_everywhere_nothing_leads_and_each_node_says_why() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(simulated!)]
 async fn a_node_that_was_down_when_a_loss_was_accepted_acknowledges_nothing() {
     let (mut cluster, [down, damaged, behind]) = three().await;
     let older = copy_of(&*cluster.engines[&damaged]);
