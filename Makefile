@@ -21,7 +21,7 @@ OPTIMISED := $(foreach crate,$(CRATES),--config profile.dev.package.$(crate).opt
 # Planted bugs exist only where core_domain has debug assertions. The soak's tests need them.
 WITH_PLANTED_BUGS := --config profile.dev.package.core_domain.debug-assertions=true
 
-.PHONY: build release dist run demo demo-partition check test fuzz soak bench lint fmt bless setup setup-tests env
+.PHONY: build release dist run demo demo-partition check test sim fuzz soak bench lint fmt bless setup setup-tests env
 
 ## env: what to evaluate in a shell that calls cargo directly: eval $(make -s env)
 env:
@@ -38,7 +38,7 @@ setup-tests: setup
 
 ## build: the optimised binary; prints its path last
 build: setup
-	@cargo build --workspace $(OPTIMISED)
+	@cargo build --workspace --bin shanghai $(OPTIMISED)
 	@scripts/refuse-planted-bugs $(CARGO_TARGET_DIR)/debug/shanghai
 	@install -C -D $(CARGO_TARGET_DIR)/debug/shanghai $(BINARY)
 	@echo $(BINARY)
@@ -63,6 +63,12 @@ check: setup-tests
 test: setup-tests
 	cargo fmt --all --check
 	scripts/test-and-lint
+
+## sim: simulated clusters from new seeds, for ten minutes. SEED=7 replays one; ARGS=--help lists the options
+sim: setup
+	@cargo build --workspace --bin simulator $(OPTIMISED) $(WITH_PLANTED_BUGS)
+	@$(CARGO_TARGET_DIR)/debug/simulator $(if $(SEED),replay --seed $(SEED),$(if $(HUNT),hunt,search)) \
+		$(if $(SCHEDULE),--schedule $(SCHEDULE)) $(if $(PLANT),--plant $(PLANT)) $(ARGS)
 
 ## fuzz: the four targets of crates/properties under cargo-fuzz, FUZZ_SECONDS (600) each, two at a time
 fuzz:

@@ -1,0 +1,305 @@
+//! One run of a schedule.
+//!
+//! ```text
+//! the cluster forms ─▶ settings and tables ─▶ clients and faults ─▶ the faults end ─▶ the cluster must settle ─▶ checks
+//! ```
+
+use crate::faults::{self, Fault, Intervention};
+use crate::inspect::{self, Finding, eventually};
+use crate::schedule::{Client, Schedule};
+use crate::session::{self, Error, Session, require};
+use crate::timeline::{self, Failure, Log, now_ms};
+use crate::workloads::{self, AnyWorkload, Table};
+use crate::world::{World, sleep_ms};
+use core_domain::Timestamp;
+use core_domain::probes::CodeProbe;
+use core_domain::record::FORMAT;
+use futures::future::join_all;
+use serde::{Deserialize, Serialize};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use tracing_subscriber::filter::Targets;
+use virtual_time::fiber::Stacks;
+use virtual_time::system::processor_time;
+
+/// As a real node's threads have.
+const STACK_BYTES: usize = 32 << 20;
+/// A client that is later than this skips a step.
+const LATENESS_MS_MAX: u64 = 200;
+/// For settings and new tables to reach every node, before the first fault.
+const SETUP_NEWS_MS: u64 = 1000;
+const COMPACTION_INTERVAL_MS: u64 = 3000;
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Report {
+    pub failure: Option<Failure>,
+    /// Of all messages, disk writes and replies to clients, with their times.
+    pub hash: u64,
+    pub simulated_ms: u64,
+    /// While the clients ran.
+    pub load_ms: u64,
+    pub load_operations: u64,
+    pub load_processor_ms: u64,
+    /// For each workload and kind of fault: the operations that succeeded, and all.
+    pub operations: BTreeMap<String, (u64, u64)>,
+    pub probes: BTreeMap<CodeProbe, u64>,
+}
+
+/// Only once in a process. The timeline, as far as `log` selects it, goes to standard output.
+pub fn simulate(seed: u64, schedule: Schedule, log: Targets) -> anyhow::Result<Report> {
+    let stacks = Stacks::reserve();
+    let simulation = std::thread::Builder::new().stack_size(STACK_BYTES).spawn(move || {
+        let world = World::create(seed, schedule.cluster.clone(), stacks);
+        tracing::subscriber::set_global_default(Log(log))?;
+        let run = Rc::new(Run::new(world, schedule)?);
+        world.run(run.clone().perform());
+        let mut report = run.report.take();
+        report.probes = CodeProbe::ALL.iter().map(|probe| (*probe, probe.count())).collect();
+        Ok(Report {
+            failure: timeline::failure(),
+            hash: timeline::hash(),
+            simulated_ms: now_ms(),
+            ..report
+        })
+    })?;
+    simulation.join().map_err(|_| anyhow::anyhow!("the simulator has panicked"))?
+}
+
+struct Run {
+    world: &'static World,
+    schedule: Schedule,
+    workloads: BTreeMap<String, Box<dyn AnyWorkload>>,
+    tables: Rc<[Table]>,
+    report: RefCell<Report>,
+}
+
+impl Run {
+    fn new(world: &'static World, schedule: Schedule) -> anyhow::Result<Self> {
+        let load =
+            |(name, config): (&String, _)| Ok((name.clone(), workloads::load(name, config)?));
+        let workloads =
+            schedule.workloads.iter().map(load).collect::<anyhow::Result<BTreeMap<_, _>>>()?;
+        let tables = workloads.values().flat_map(|workload| workload.tables()).collect();
+        Ok(Self { world, schedule, workloads, tables, report: RefCell::default() })
+    }
+
+    async fn perform(self: Rc<Self>) {
+        let world = self.world;
+        tokio::task::spawn_local(compact_in_turns(world));
+        eventually("formation", async || inspect::replicas_are_complete(world)).await;
+        self.set_up().await;
+        sleep_ms(SETUP_NEWS_MS).await;
+        tracing::info!("the load begins");
+        let injected = faults::inject(world, self.schedule.faults.clone());
+        for (name, has_happened) in tokio::join!(self.load(), injected).1 {
+            self.count(&format!("fault {name}"), has_happened);
+        }
+        tracing::info!("the load and the faults have ended");
+        self.settle().await;
+    }
+
+    async fn set_up(&self) {
+        let settings = self.schedule.cluster.settings.iter();
+        let script = self.workloads.values().flat_map(|workload| workload.setup());
+        let script = script.chain(["CREATE TABLE visits (machine int)".to_owned()]);
+        let script = script
+            .chain(settings.map(|(name, value)| format!("ALTER SYSTEM SET {name} = '{value}'")));
+        let mut session = self.new_session(0, false);
+        for statement in script {
+            self.insist("set-up", &mut session, async |session| session.run(&statement).await)
+                .await;
+        }
+    }
+
+    async fn load(&self) {
+        let (began_ms, began) = (now_ms(), processor_time());
+        join_all(
+            (1..)
+                .zip(&self.schedule.clients)
+                .map(|(number, client)| self.be(client, number, began_ms)),
+        )
+        .await;
+        let mut report = self.report.borrow_mut();
+        report.load_ms = now_ms() - began_ms;
+        report.load_processor_ms = (processor_time() - began).as_millis() as u64;
+    }
+
+    async fn be(&self, client: &Client, number: usize, began_ms: u64) {
+        let (name, mut session) = (&client.workload, self.new_session(number, client.prepares));
+        let workload = &self.workloads[name];
+        for step in &client.steps {
+            let Some(wait_ms) = (began_ms + step.at_ms + LATENESS_MS_MAX).checked_sub(now_ms())
+            else {
+                continue;
+            };
+            sleep_ms(wait_ms.saturating_sub(LATENESS_MS_MAX)).await;
+            let outcome = match session.use_machine(step.machine).await {
+                Ok(()) => workload.run(&mut session, &step.operation).await,
+                Err(error) => Err(error),
+            };
+            session.end_block().await;
+            self.count(name, outcome.is_ok());
+            self.report.borrow_mut().load_operations += 1;
+            if let Err(error) = outcome
+                && !self.has_cause(&error)
+                && !workload.expects(&error)
+            {
+                fail_with(name, &error);
+            }
+        }
+    }
+
+    fn count(&self, name: &str, has_succeeded: bool) {
+        let mut report = self.report.borrow_mut();
+        let (succeeded, all) = report.operations.entry(name.to_owned()).or_default();
+        (*succeeded, *all) = (*succeeded + u64::from(has_succeeded), *all + 1);
+    }
+
+    /// Whether concurrency or this run's faults can explain an error in any statement.
+    fn has_cause(&self, error: &Error) -> bool {
+        let fills_disk = || self.schedule.has_fault(|fault| matches!(fault, Fault::FullDisk(_)));
+        error.is_transient() && (!error.is_one_of(&["53100"]) || fills_disk())
+    }
+
+    async fn settle(&self) {
+        let (world, session) = (self.world, &mut self.new_session(0, false));
+        eventually("recovery", async || inspect::replicas_are_complete(world)).await;
+        for nth in 0..world.machines().len() {
+            self.insist("availability", session, async |session| write_at(session, nth).await)
+                .await;
+        }
+        let ended = self.insist("availability", session, read_timestamp).await;
+        eventually("jobs", async || match patiently(session, unfinished_jobs).await {
+            Ok(jobs) if jobs.is_empty() => Ok(()),
+            found => Err(format!("{found:?}")),
+        })
+        .await;
+        eventually("leftovers", async || inspect::nothing_is_held(world, ended)).await;
+        for (name, workload) in &self.workloads {
+            self.insist(name, session, async |session| workload.verify(session).await).await;
+        }
+        for table in self.tables.iter() {
+            let verify = async |session: &mut Session| table.verify_and_drop_indexes(session).await;
+            for _ in 0..self.insist("indexes", session, verify).await {
+                self.count("index checks", true);
+            }
+        }
+        eventually("equal replicas", async || match patiently(session, compare_replicas).await {
+            Ok(unchecked) if unchecked.is_empty() => Ok(()),
+            Err(error @ Error::Violation(_)) => {
+                fail_with("equal replicas", &error);
+                Ok(())
+            }
+            found => Err(format!("{found:?}")),
+        })
+        .await;
+        eventually("health", async || is_healthy(world).await).await;
+        self.refuse_needless_repairs();
+    }
+
+    /// A periodic check rebuilds a replica that differs from the others, and would so hide it from the last comparison.
+    fn refuse_needless_repairs(&self) {
+        use Intervention::{DamageFile, DamageLog};
+        let damages =
+            |fault: &Fault| matches!(fault, Fault::Operator(DamageLog(_) | DamageFile { .. }));
+        if CodeProbe::DamagedReplicaEmptied.count() > 0 && !self.schedule.has_fault(damages) {
+            timeline::fail("repairs", "a replica was rebuilt, although no disk was damaged");
+        }
+    }
+
+    /// Repeats `work` until it succeeds. Only transient errors are forgiven.
+    async fn insist<T>(
+        &self,
+        kind: &str,
+        session: &mut Session,
+        work: impl AsyncFn(&mut Session) -> session::Result<T>,
+    ) -> T {
+        eventually(kind, async || {
+            let outcome = patiently(session, &work).await;
+            outcome
+                .inspect_err(|error| {
+                    if !error.is_transient() {
+                        fail_with(kind, error)
+                    }
+                })
+                .map_err(|error| error.to_string())
+        })
+        .await
+    }
+
+    fn new_session(&self, client: usize, prepares: bool) -> Session {
+        Session::new(self.world, client, self.tables.clone(), prepares)
+    }
+}
+
+/// Runs `work` on the first machine, without the seed's short timeouts.
+async fn patiently<T>(
+    session: &mut Session,
+    work: impl AsyncFn(&mut Session) -> session::Result<T>,
+) -> session::Result<T> {
+    session.use_machine(0).await?;
+    session.run("SET statement_timeout = '30s'; SET lock_timeout = 0").await?;
+    let outcome = work(session).await;
+    session.end_block().await;
+    outcome
+}
+
+fn fail_with(kind: &str, error: &Error) {
+    match error {
+        Error::Sql(report) => timeline::fail(&format!("{kind} with {}", report.sqlstate), error),
+        Error::Lost | Error::Violation(_) => timeline::fail(kind, error),
+    }
+}
+
+async fn compact_in_turns(world: &'static World) {
+    loop {
+        sleep_ms(world.draw() % COMPACTION_INTERVAL_MS + 1).await;
+        let machine = world.machine(world.draw() as usize);
+        if machine.process().is_some() && machine.pauses.get() == 0 {
+            machine.disk().compact();
+        }
+    }
+}
+
+async fn write_at(session: &mut Session, nth: usize) -> session::Result<()> {
+    session.use_machine(nth).await?;
+    session
+        .run(&format!("SET statement_timeout = '30s'; INSERT INTO visits VALUES ({nth})"))
+        .await
+        .map(drop)
+}
+
+async fn read_timestamp(session: &mut Session) -> session::Result<Timestamp> {
+    Ok(Timestamp(session.run("SELECT txid_current()").await?.number()?.cast_unsigned()))
+}
+
+async fn unfinished_jobs(session: &mut Session) -> session::Result<Vec<Vec<String>>> {
+    let query = "SELECT kind, status, description FROM shanghai.jobs WHERE finished_at IS NULL";
+    Ok(session.run(query).await?.rows)
+}
+
+/// The ranges that could not be compared.
+async fn compare_replicas(session: &mut Session) -> session::Result<Vec<Vec<String>>> {
+    let query =
+        "SELECT status, range_id, detail FROM shanghai.check_ranges() WHERE status <> 'consistent'";
+    let rows = session.run(query).await?.rows;
+    require!(rows.iter().all(|row| row[0] == "incomplete"), "replicas differ: {rows:?}");
+    Ok(rows)
+}
+
+/// Every node says so, and it is true. Conflicts and backups are the workloads' concern.
+async fn is_healthy(world: &World) -> Finding {
+    for machine in world.machines() {
+        let mut causes = inspect::health(machine).await?.causes;
+        causes.retain(|cause| cause.kind != "open_conflicts" && !cause.kind.starts_with("backup_"));
+        if let Some(cause) = causes.first() {
+            return Err(format!("m{} reports {}: {}", machine.index, cause.kind, cause.message));
+        }
+        let is_upgraded = world.machines().iter().all(|it| it.binary_version.get() == FORMAT);
+        if is_upgraded && machine.disk().0.lock().format != FORMAT {
+            return Err(format!("m{} has not raised its cluster version", machine.index));
+        }
+    }
+    inspect::replicas_are_complete(world)
+}

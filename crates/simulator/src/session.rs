@@ -1,0 +1,336 @@
+//! A client: it speaks PostgreSQL's protocol to the node of its choice, and knows only what it is told.
+
+use crate::timeline::{self, now_ms};
+use crate::workloads::Table;
+use crate::world::{Hold, Machine, Process, World, sleep_ms};
+use core_domain::{ConsistencyLevel, IsolationLevel};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::rc::Rc;
+use testkit::check::Outcome;
+use testkit::protocol::{self, Reply, Report};
+use tokio::io::DuplexStream;
+
+/// Longer than any `statement_timeout` plus the wait for an unknown outcome.
+const HANG_SECONDS: u64 = 60;
+/// Locks and leases lapse within it.
+const LONG_HOLD_MS: u64 = 3500;
+
+/// What faults and concurrency may cause in any statement (docs/transactions.md).
+const TRANSIENT: &[&str] =
+    &["40001", "40003", "40P01", "53100", "55P03", "57014", "57P01", "57P02", "58030", "72000"];
+
+pub type Result<T> = std::result::Result<T, Error>;
+
+#[derive(Debug)]
+pub enum Error {
+    /// There is no connection, or it has broken.
+    Lost,
+    Sql(Report),
+    /// An answer breaks a promise.
+    Violation(String),
+}
+
+impl Error {
+    pub fn is_transient(&self) -> bool {
+        matches!(self, Self::Lost) || self.is_one_of(TRANSIENT)
+    }
+
+    /// `sqlstates` may be prefixes, such as a class.
+    pub fn is_one_of(&self, sqlstates: &[&str]) -> bool {
+        matches!(self, Self::Sql(report) if sqlstates.iter().any(|own| report.sqlstate.starts_with(own)))
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Lost => f.write_str("the connection is lost"),
+            Self::Sql(report) => write!(f, "{report} {}", report.detail),
+            Self::Violation(what) => f.write_str(what),
+        }
+    }
+}
+
+/// Returns a violation unless the condition holds.
+macro_rules! require {
+    ($condition:expr, $($message:tt)+) => {
+        if !$condition {
+            return Err($crate::session::Error::Violation(format!($($message)+)));
+        }
+    };
+}
+
+pub(crate) use require;
+
+/// What a client knows after a statement that commits: COMMIT, or one outside a block.
+pub fn outcome_of<T>(result: &Result<T>) -> Outcome {
+    match result {
+        Ok(_) => Outcome::Committed,
+        Err(Error::Sql(report)) if report.sqlstate != "40003" && report.severity != "FATAL" => {
+            Outcome::Aborted
+        }
+        Err(_) => Outcome::Unknown,
+    }
+}
+
+/// Of the last statement of a query.
+#[derive(Debug, Default)]
+pub struct Answer {
+    /// NULL is the empty text.
+    pub rows: Vec<Vec<String>>,
+    pub tag: String,
+    pub notices: Vec<String>,
+}
+
+impl Answer {
+    /// The rows of a query whose columns are all integers.
+    pub fn numbers<const N: usize>(&self) -> Vec<[i64; N]> {
+        let number =
+            |text: &String| text.parse().unwrap_or_else(|_| panic!("not a number: {self:?}"));
+        self.rows.iter().map(|row| std::array::from_fn(|at| number(&row[at]))).collect()
+    }
+
+    /// The only value.
+    pub fn number(&self) -> Result<i64> {
+        require!(self.rows.len() == 1, "one row was expected: {self:?}");
+        Ok(self.numbers::<1>()[0][0])
+    }
+
+    pub fn count(&self) -> i64 {
+        self.tag.rsplit(' ').next().and_then(|count| count.parse().ok()).unwrap_or_default()
+    }
+}
+
+pub struct Session {
+    pub world: &'static World,
+    /// The client's number.
+    pub client: usize,
+    /// Of all workloads.
+    pub tables: Rc<[Table]>,
+    prepares: bool,
+    machine: usize,
+    /// By machine.
+    connections: BTreeMap<usize, Connection>,
+}
+
+struct Connection {
+    protocol: protocol::Connection<DuplexStream>,
+    process: &'static Process,
+    is_in_block: bool,
+    /// The names of the prepared statements, by their texts.
+    prepared: BTreeMap<String, String>,
+    parses: usize,
+    consistency: ConsistencyLevel,
+    token: String,
+    notifications: Vec<String>,
+}
+
+impl Session {
+    pub fn new(world: &'static World, client: usize, tables: Rc<[Table]>, prepares: bool) -> Self {
+        Self { world, client, tables, prepares, machine: 0, connections: BTreeMap::new() }
+    }
+
+    /// Later statements go to the `nth` machine, outside a transaction block and at `strong`.
+    pub async fn use_machine(&mut self, nth: usize) -> Result<()> {
+        let machine = self.world.machine(nth);
+        self.machine = machine.index;
+        self.connections.retain(|_, connection| !connection.process.ended.is_cancelled());
+        if !self.connections.contains_key(&self.machine) {
+            let process =
+                machine.process().filter(|_| self.world.admits_clients.get()).ok_or(Error::Lost)?;
+            let connection = Connection::new(process).ok_or(Error::Lost)?;
+            self.connections.insert(self.machine, connection);
+            self.receive("connect").await?;
+        }
+        self.set_consistency(ConsistencyLevel::Strong).await
+    }
+
+    /// Rolls back a block that an error has left open.
+    pub async fn end_block(&mut self) {
+        if self.connection().is_ok_and(|connection| connection.is_in_block)
+            && self.run("ROLLBACK").await.is_err()
+        {
+            self.disconnect();
+        }
+    }
+
+    /// Waits between two statements of a transaction. A fault may be waiting for that.
+    pub async fn hold(&self, ms: u64) {
+        if ms >= LONG_HOLD_MS {
+            self.world.long_hold.set(Hold { machine: self.machine, ends_ms: now_ms() + ms });
+        }
+        sleep_ms(ms).await;
+    }
+
+    pub fn disconnect(&mut self) {
+        self.connections.remove(&self.machine);
+    }
+
+    /// One or more statements, in the simple protocol.
+    pub async fn run(&mut self, sql: &str) -> Result<Answer> {
+        self.connection()?.protocol.query(sql);
+        self.receive(sql).await
+    }
+
+    /// One statement, with `$1` to `$9`.
+    pub async fn query(&mut self, sql: &str, parameters: &[i64]) -> Result<Answer> {
+        let values: Vec<String> = parameters.iter().map(i64::to_string).collect();
+        let inline = |sql: String, (number, value): (u32, &String)| {
+            sql.replace(&format!("${number}"), value)
+        };
+        let inlined = (1..).zip(&values).fold(sql.to_owned(), inline);
+        if !self.prepares {
+            return self.run(&inlined).await;
+        }
+        let connection = self.connection()?;
+        let name = connection.prepared.remove(sql).unwrap_or_else(|| {
+            connection.parses += 1;
+            let name = format!("s{}", connection.parses);
+            connection.protocol.parse(&name, sql);
+            name
+        });
+        connection.protocol.execute(&name, &values);
+        // After an error it is not known whether Parse has succeeded.
+        let answer = self.receive(&inlined).await?;
+        self.connection()?.prepared.insert(sql.to_owned(), name);
+        Ok(answer)
+    }
+
+    pub async fn copy(&mut self, sql: &str, rows: &str) -> Result<Answer> {
+        let protocol = &mut self.connection()?.protocol;
+        protocol.query(sql);
+        protocol.copy_data(rows);
+        self.receive(sql).await
+    }
+
+    /// Runs `body` in a transaction block, and commits if it succeeds.
+    pub async fn transaction<T>(
+        &mut self,
+        isolation: IsolationLevel,
+        body: impl AsyncFnOnce(&mut Self) -> Result<T>,
+    ) -> (Outcome, Result<T>) {
+        let begin = match isolation {
+            IsolationLevel::ReadCommitted => "BEGIN".to_owned(),
+            other => format!("BEGIN ISOLATION LEVEL {}", other.as_str()),
+        };
+        let done = match self.query(&begin, &[]).await {
+            Ok(_) => body(self).await,
+            Err(error) => Err(error),
+        };
+        if done.is_err() {
+            self.end_block().await;
+            return (Outcome::Aborted, done);
+        }
+        let committed = self.query("COMMIT", &[]).await;
+        (outcome_of(&committed), committed.and(done))
+    }
+
+    pub async fn set_consistency(&mut self, level: ConsistencyLevel) -> Result<()> {
+        if self.connection()?.consistency != level {
+            self.run(&format!("SET consistency = '{level}'")).await?;
+            self.connection()?.consistency = level;
+        }
+        Ok(())
+    }
+
+    /// As the server has last reported it.
+    pub fn token(&mut self) -> Result<String> {
+        Ok(self.connection()?.token.clone())
+    }
+
+    /// The payloads that have arrived since the last call.
+    pub fn take_notifications(&mut self) -> Result<Vec<String>> {
+        Ok(std::mem::take(&mut self.connection()?.notifications))
+    }
+
+    /// The snapshot of the last statement.
+    pub async fn read_timestamp(&mut self) -> Result<u64> {
+        let guarantee = self.run("SHOW last_guarantee").await?.rows.concat().concat();
+        let field = guarantee
+            .split(' ')
+            .find_map(|field| field.strip_prefix("read_timestamp=")?.parse().ok());
+        field.ok_or_else(|| Error::Violation(format!("no snapshot in {guarantee}")))
+    }
+
+    fn connection(&mut self) -> Result<&mut Connection> {
+        self.connections.get_mut(&self.machine).ok_or(Error::Lost)
+    }
+
+    async fn receive(&mut self, request: &str) -> Result<Answer> {
+        let (client, machine) = (self.client, self.machine);
+        tracing::debug!("c{client} > m{machine}: {request}");
+        let host = self.world.machine_by_index(machine);
+        let connection = self.connection()?;
+        let ended = &connection.process.ended;
+        let received = tokio::select! {
+            biased;
+            // First: what a process has sent in its last millisecond may follow its end.
+            () = ended.cancelled() => Err(Error::Lost),
+            received = connection.receive() => received,
+            () = run_for(host, HANG_SECONDS) => {
+                timeline::fail("a hang", format!("m{machine} does not answer {request}"));
+                Err(Error::Lost)
+            }
+        };
+        match &received {
+            Ok(answer) => tracing::debug!("c{client} < {} {:?}", answer.tag, answer.rows),
+            Err(error) => tracing::debug!("c{client} < {error}"),
+        }
+        if matches!(&received, Err(Error::Lost))
+            || matches!(&received, Err(Error::Sql(it)) if it.severity == "FATAL")
+        {
+            self.disconnect();
+        }
+        received
+    }
+}
+
+/// Waits for so many seconds in which `machine` is not paused.
+async fn run_for(machine: &Machine, mut seconds: u64) {
+    while seconds > 0 {
+        sleep_ms(1000).await;
+        seconds -= u64::from(machine.pauses.get() == 0);
+    }
+}
+
+impl Connection {
+    fn new(process: &'static Process) -> Option<Self> {
+        let mut protocol = protocol::Connection::new(process.connect()?);
+        protocol.start_up(&[("user", "shanghai"), ("database", "shanghai")]);
+        let (prepared, consistency, token, notifications) = Default::default();
+        Some(Self {
+            protocol,
+            process,
+            is_in_block: false,
+            prepared,
+            parses: 0,
+            consistency,
+            token,
+            notifications,
+        })
+    }
+
+    async fn receive(&mut self) -> Result<Answer> {
+        let (mut answer, mut rows, mut error) = (Answer::default(), Vec::new(), None);
+        while let Ok(reply) = self.protocol.reply().await {
+            timeline::record(&reply);
+            match reply {
+                Reply::Row(values) => {
+                    rows.push(values.into_iter().map(Option::unwrap_or_default).collect())
+                }
+                Reply::Tag(tag) => (answer.tag, answer.rows) = (tag, std::mem::take(&mut rows)),
+                Reply::Error(report) => error = Some(report),
+                Reply::Notice(report) => answer.notices.push(report.message),
+                Reply::Notification { payload, .. } => self.notifications.push(payload),
+                Reply::Parameter { name, value } if name == "causal_token" => self.token = value,
+                Reply::Ready(status) => {
+                    self.is_in_block = status != b'I';
+                    return error.map_or(Ok(answer), |report| Err(Error::Sql(report)));
+                }
+                Reply::Parameter { .. } | Reply::ProcessId(_) | Reply::Other(_) => {}
+            }
+        }
+        Err(error.filter(|report| report.severity == "FATAL").map_or(Error::Lost, Error::Sql))
+    }
+}

@@ -1,0 +1,260 @@
+//! Writers that try to break constraints, while other clients add and drop them. No snapshot may have a constraint together with a
+//! row that violates it.
+
+use super::table::{Layout, Shape, Table};
+use super::{Holds, ISOLATION_LEVELS, Workload};
+use crate::dice::Dice;
+use crate::schedule::ClusterPlan;
+use crate::session::{Result, Session, require};
+use core_domain::IsolationLevel;
+use serde::{Deserialize, Serialize};
+
+const BOOKINGS: i64 = 30;
+const ROOMS: i64 = 8;
+
+const SETUP: &str = "CREATE FUNCTION stamp() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN NEW.is_stamped := true; RETURN NEW; END $$;
+    CREATE TABLE bystander (id int PRIMARY KEY, note int)";
+
+const BOOK: &str = "INSERT INTO bookings VALUES ($1, $2, nullif($3::int, 0), int4range($4::int, $4::int + 3), false)
+    ON CONFLICT (id) DO UPDATE SET code = excluded.code, room = excluded.room, during = excluded.during, is_stamped = false";
+
+const PRESENT: &str = "SELECT conname FROM pg_constraint WHERE conrelid = 'bookings'::regclass
+    UNION ALL SELECT tgname FROM pg_trigger WHERE tgrelid = 'bookings'::regclass";
+
+#[derive(Serialize, Deserialize)]
+pub struct Constraints {
+    /// They are there at the start.
+    rules: Vec<Rule>,
+    /// Of the operations, so many in a hundred add or drop one.
+    change_percent: u64,
+    /// The same for writers that go on to change the schema themselves.
+    own_change_percent: u64,
+    layout: Layout,
+    holds: Holds,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Rule {
+    Check,
+    Unique,
+    DeferredUnique,
+    Exclusion,
+    ForeignKey,
+    CascadingKey,
+    DeferredKey,
+    Trigger,
+}
+
+#[derive(Serialize, Deserialize)]
+pub enum Operation {
+    /// Id, code, room and start.
+    Book {
+        values: [i64; 4],
+        isolation: IsolationLevel,
+        hold_ms: u64,
+        changes_schema: bool,
+    },
+    Cancel(i64),
+    OpenRoom(i64),
+    CloseRoom {
+        room: i64,
+        hold_ms: u64,
+    },
+    Add(Rule),
+    Drop(Rule),
+    Verify,
+}
+
+impl Rule {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Check => "small",
+            Self::Unique => "distinct_codes",
+            Self::DeferredUnique => "deferred_codes",
+            Self::Exclusion => "no_overlap",
+            Self::ForeignKey => "known_room",
+            Self::CascadingKey => "cascading_room",
+            Self::DeferredKey => "deferred_room",
+            Self::Trigger => "stamps",
+        }
+    }
+
+    fn addition(self) -> String {
+        let definition = match self {
+            Self::Check => "CHECK (code < 40)",
+            Self::Unique => "UNIQUE (code)",
+            Self::DeferredUnique => "UNIQUE (code) DEFERRABLE INITIALLY DEFERRED",
+            Self::Exclusion => "EXCLUDE USING gist (during WITH &&)",
+            Self::ForeignKey => "FOREIGN KEY (room) REFERENCES rooms",
+            Self::CascadingKey => "FOREIGN KEY (room) REFERENCES rooms ON DELETE CASCADE",
+            Self::DeferredKey => {
+                "FOREIGN KEY (room) REFERENCES rooms DEFERRABLE INITIALLY DEFERRED"
+            }
+            Self::Trigger => {
+                return "CREATE TRIGGER stamps BEFORE INSERT OR UPDATE ON bookings FOR EACH ROW EXECUTE FUNCTION stamp()".to_owned();
+            }
+        };
+        format!("ALTER TABLE bookings ADD CONSTRAINT {} {definition}", self.name())
+    }
+
+    fn removal(self) -> String {
+        match self {
+            Self::Trigger => "DROP TRIGGER IF EXISTS stamps ON bookings".to_owned(),
+            _ => format!("ALTER TABLE bookings DROP CONSTRAINT IF EXISTS {}", self.name()),
+        }
+    }
+
+    /// The ids of the rows that violate it, in a form that the planner cannot answer from the constraint.
+    fn violators(self) -> &'static str {
+        match self {
+            Self::Check => "SELECT id FROM bookings WHERE code + 0 >= 40",
+            Self::Unique | Self::DeferredUnique => {
+                "SELECT b.id FROM bookings a, bookings b WHERE a.id < b.id AND a.code + 0 = b.code + 0"
+            }
+            Self::Exclusion => {
+                "SELECT b.id FROM bookings a, bookings b WHERE a.id < b.id AND NOT isempty(a.during * b.during)"
+            }
+            Self::ForeignKey | Self::CascadingKey | Self::DeferredKey => {
+                "SELECT id FROM bookings WHERE room + 0 NOT IN (SELECT id FROM rooms)"
+            }
+            Self::Trigger => "SELECT id FROM bookings WHERE NOT is_stamped",
+        }
+    }
+}
+
+impl Workload for Constraints {
+    const NAME: &'static str = "constraints";
+    /// Violations, and a rule that exists already.
+    const EXPECTED: &'static [&'static str] = &["23", "42710", "42P07"];
+    type Operation = Operation;
+
+    fn choose(dice: &mut Dice, cluster: &ClusterPlan) -> Option<Self> {
+        let is_current = !cluster.starts_on_previous_release;
+        let layout = if is_current { Layout::choose(dice) } else { Layout::choose(dice).plain() };
+        let mut rules = vec![Rule::Check, Rule::Trigger];
+        if layout.shape != Shape::Partitioned {
+            rules.push(dice.pick(&[Rule::Unique, Rule::DeferredUnique]));
+            rules.extend(is_current.then_some(Rule::Exclusion));
+        }
+        rules.extend(
+            is_current
+                .then(|| dice.pick(&[Rule::ForeignKey, Rule::CascadingKey, Rule::DeferredKey])),
+        );
+        let kept = dice.pick(&rules);
+        rules.retain(|rule| *rule == kept || dice.chance(40));
+        let own_change_percent = if is_current { dice.pick(&[0, 0, 30]) } else { 0 };
+        Some(Self {
+            rules,
+            change_percent: dice.pick(&[0, 5, 20]),
+            own_change_percent,
+            layout,
+            holds: Holds::choose(dice),
+        })
+    }
+
+    fn operation(&self, dice: &mut Dice, _: u64) -> Operation {
+        if dice.chance(self.change_percent) {
+            let rule = dice.pick(&self.rules);
+            return if dice.chance(50) { Operation::Add(rule) } else { Operation::Drop(rule) };
+        }
+        let (room, hold_ms) = (1 + dice.key(ROOMS), self.holds.ms(dice));
+        match dice.within(1..=20) {
+            1..=3 => Operation::Verify,
+            4..=6 => Operation::Cancel(dice.key(BOOKINGS)),
+            7 | 8 => Operation::OpenRoom(room),
+            9 => Operation::CloseRoom { room, hold_ms },
+            _ => Operation::Book {
+                values: [dice.key(BOOKINGS), dice.key(60), dice.key(ROOMS + 1), dice.key(60)],
+                isolation: dice.pick(&ISOLATION_LEVELS),
+                changes_schema: dice.chance(self.own_change_percent),
+                hold_ms,
+            },
+        }
+    }
+
+    fn tables(&self) -> Vec<Table> {
+        let bookings = Table::new(
+            "bookings",
+            "code int, room bigint, during int4range, is_stamped bool",
+            BOOKINGS,
+            self.layout,
+        );
+        let rooms = Table::new("rooms", "floor int", ROOMS, self.layout)
+            .with_rows(format!("SELECT generate_series(1, {ROOMS}), 0"));
+        vec![bookings.irreplaceable(), rooms.irreplaceable()]
+    }
+
+    fn setup(&self) -> Vec<String> {
+        [SETUP.to_owned()]
+            .into_iter()
+            .chain(self.rules.iter().map(|rule| rule.addition()))
+            .collect()
+    }
+
+    async fn run(&self, session: &mut Session, operation: Operation) -> Result<()> {
+        match operation {
+            Operation::Book { values, isolation, hold_ms, changes_schema } => {
+                let body = async |session: &mut Session| {
+                    session.query(BOOK, &values).await?;
+                    session.hold(hold_ms).await;
+                    if changes_schema {
+                        session
+                            .run(&format!("ALTER TABLE bystander ALTER note SET DEFAULT {hold_ms}"))
+                            .await?;
+                    }
+                    Ok(())
+                };
+                session.transaction(isolation, body).await.1
+            }
+            Operation::Cancel(id) => {
+                session.query("DELETE FROM bookings WHERE id = $1", &[id]).await.map(drop)
+            }
+            Operation::OpenRoom(room) => session
+                .query("INSERT INTO rooms VALUES ($1, 0) ON CONFLICT DO NOTHING", &[room])
+                .await
+                .map(drop),
+            Operation::CloseRoom { room, hold_ms } => {
+                let body = async |session: &mut Session| {
+                    session.query("DELETE FROM rooms WHERE id = $1", &[room]).await?;
+                    session.hold(hold_ms).await;
+                    Ok(())
+                };
+                session.transaction(IsolationLevel::ReadCommitted, body).await.1
+            }
+            Operation::Add(rule) => {
+                let (violators, addition) = (rule.violators(), rule.addition());
+                let block = format!(
+                    "LOCK bookings; DELETE FROM bookings WHERE id IN ({violators}); {addition}"
+                );
+                session
+                    .transaction(IsolationLevel::ReadCommitted, async |session| {
+                        session.run(&block).await.map(drop)
+                    })
+                    .await
+                    .1
+            }
+            Operation::Drop(rule) => {
+                self.verify(session).await?;
+                session.run(&rule.removal()).await.map(drop)
+            }
+            Operation::Verify => self.verify(session).await,
+        }
+    }
+
+    async fn verify(&self, session: &mut Session) -> Result<()> {
+        let body = async |session: &mut Session| {
+            let present = match self.change_percent {
+                0 => self.rules.iter().map(|rule| rule.name().to_owned()).collect(),
+                _ => session.query(PRESENT, &[]).await?.rows.concat(),
+            };
+            for rule in
+                self.rules.iter().filter(|rule| present.iter().any(|name| name == rule.name()))
+            {
+                let ids = session.query(rule.violators(), &[]).await?.rows.concat();
+                require!(ids.is_empty(), "the bookings {ids:?} violate {}", rule.name());
+            }
+            Ok(())
+        };
+        session.transaction(IsolationLevel::RepeatableRead, body).await.1
+    }
+}

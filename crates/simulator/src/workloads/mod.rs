@@ -1,0 +1,274 @@
+//! What clients do, and what they must see. Each seed mixes a few workloads.
+//!
+//! | Workload | Promise |
+//! |---|---|
+//! | `lists.rs` | Each isolation level has only its own anomalies. |
+//! | `registers.rs` | Strong statements on one row are linearizable. |
+//! | `bank.rs` | Every snapshot, at every consistency level, has whole transactions. |
+//! | `causal.rs` | A session never loses what its token covers. |
+//! | `on_call.rs` | SERIALIZABLE has no write skew, also with TRUNCATE. |
+//! | `locks.rs` | Two holders of a row, table or advisory lock never both commit. |
+//! | `constraints.rs` | Constraints and triggers hold, also while they are added and dropped. |
+//! | `sequences.rs` | A sequence gives no value twice. |
+//! | `provisional.rs` | An acknowledged provisional write is merged exactly once. |
+//! | `notifications.rs` | A listener gets every notification, in commit order. |
+//! | `batches.rs` | A large transaction is atomic, and deleted rows stay deleted. |
+//!
+//! These work on the tables of the others, and must change none of their answers:
+//!
+//! | Workload | Promise |
+//! |---|---|
+//! | `ranges.rs` | Splits, merges and moves keep the replicas equal. |
+//! | `migrations.rs` | Schema changes keep the rows, and indexes equal their tables. |
+//! | `backups.rs` | A restore gives the rows of its moment. |
+
+mod backups;
+mod bank;
+mod batches;
+mod causal;
+mod constraints;
+mod lists;
+mod locks;
+mod migrations;
+mod notifications;
+mod on_call;
+mod provisional;
+mod ranges;
+mod registers;
+mod sequences;
+mod table;
+
+pub use table::Table;
+
+use crate::dice::Dice;
+use crate::schedule::{Client, ClusterPlan, Step};
+use crate::session::{Error, Result, Session};
+use anyhow::Context;
+use core_domain::{ConsistencyLevel, IsolationLevel};
+use futures::future::LocalBoxFuture;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::fmt::Display;
+
+/// The serialized fields of a workload are its configuration. What it records while it runs is `#[serde(skip)]`.
+trait Workload: Serialize + DeserializeOwned + 'static {
+    const NAME: &'static str;
+    /// The SQLSTATEs, or their classes, that its operations may get besides the transient ones. Any other fails the run.
+    const EXPECTED: &'static [&'static str] = &[];
+    /// One transaction, or a few statements that belong together. It must make sense whatever operations came before.
+    type Operation: Serialize + DeserializeOwned;
+
+    /// `None` if its promise does not hold in that cluster.
+    fn choose(dice: &mut Dice, cluster: &ClusterPlan) -> Option<Self>;
+
+    fn operation(&self, dice: &mut Dice, at_ms: u64) -> Self::Operation;
+
+    /// Makes the settings and limits likely without which it reaches little.
+    fn tune(&self, _dice: &mut Dice, _cluster: &mut ClusterPlan) {}
+
+    fn tables(&self) -> Vec<Table> {
+        Vec::new()
+    }
+
+    /// Statements to run after its tables were created.
+    fn setup(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    async fn run(&self, session: &mut Session, operation: Self::Operation) -> Result<()>;
+
+    /// After the cluster has settled. It is repeated after a transient error.
+    async fn verify(&self, _session: &mut Session) -> Result<()> {
+        Ok(())
+    }
+}
+
+/// Those with tables of their own. One that is listed twice is chosen twice as often.
+const OWNERS: &[Kind] = &[
+    Kind::of::<lists::Lists>(),
+    Kind::of::<lists::Lists>(),
+    Kind::of::<registers::Registers>(),
+    Kind::of::<bank::Bank>(),
+    Kind::of::<bank::Bank>(),
+    Kind::of::<causal::Causal>(),
+    Kind::of::<on_call::OnCall>(),
+    Kind::of::<locks::Locks>(),
+    Kind::of::<constraints::Constraints>(),
+    Kind::of::<sequences::Sequences>(),
+    Kind::of::<provisional::Provisional>(),
+    Kind::of::<notifications::Notifications>(),
+    Kind::of::<batches::Batches>(),
+];
+
+/// Those that work on the others' tables, and in how many of a hundred seeds.
+const CROSSERS: &[(u64, Kind)] = &[
+    (60, Kind::of::<ranges::Ranges>()),
+    (45, Kind::of::<migrations::Migrations>()),
+    (15, Kind::of::<backups::Backups>()),
+];
+
+/// A [`Workload`] whose operations are JSON.
+pub trait AnyWorkload {
+    fn config(&self) -> Value;
+    fn operation(&self, dice: &mut Dice, at_ms: u64) -> Value;
+    fn tune(&self, dice: &mut Dice, cluster: &mut ClusterPlan);
+    fn tables(&self) -> Vec<Table>;
+    fn setup(&self) -> Vec<String>;
+    fn expects(&self, error: &Error) -> bool;
+    fn run<'a>(
+        &'a self,
+        session: &'a mut Session,
+        operation: &Value,
+    ) -> LocalBoxFuture<'a, Result<()>>;
+    fn verify<'a>(&'a self, session: &'a mut Session) -> LocalBoxFuture<'a, Result<()>>;
+}
+
+struct Erased<W>(W);
+
+impl<W: Workload> AnyWorkload for Erased<W> {
+    fn config(&self) -> Value {
+        serde_json::to_value(&self.0).expect("plain data")
+    }
+
+    fn operation(&self, dice: &mut Dice, at_ms: u64) -> Value {
+        serde_json::to_value(self.0.operation(dice, at_ms)).expect("plain data")
+    }
+
+    fn tune(&self, dice: &mut Dice, cluster: &mut ClusterPlan) {
+        self.0.tune(dice, cluster);
+    }
+
+    fn tables(&self) -> Vec<Table> {
+        self.0.tables()
+    }
+
+    fn setup(&self) -> Vec<String> {
+        self.0.tables().iter().flat_map(Table::creation).chain(self.0.setup()).collect()
+    }
+
+    fn expects(&self, error: &Error) -> bool {
+        error.is_one_of(W::EXPECTED)
+    }
+
+    fn run<'a>(
+        &'a self,
+        session: &'a mut Session,
+        operation: &Value,
+    ) -> LocalBoxFuture<'a, Result<()>> {
+        let parsed = W::Operation::deserialize(operation);
+        Box::pin(self.0.run(session, parsed.unwrap_or_else(|error| panic!("{operation}: {error}"))))
+    }
+
+    fn verify<'a>(&'a self, session: &'a mut Session) -> LocalBoxFuture<'a, Result<()>> {
+        Box::pin(self.0.verify(session))
+    }
+}
+
+#[derive(Clone, Copy)]
+struct Kind {
+    name: &'static str,
+    choose: fn(&mut Dice, &ClusterPlan) -> Option<Box<dyn AnyWorkload>>,
+    load: fn(&Value) -> serde_json::Result<Box<dyn AnyWorkload>>,
+}
+
+impl Kind {
+    const fn of<W: Workload>() -> Self {
+        Self {
+            name: W::NAME,
+            choose: |dice, cluster| Some(Box::new(Erased(W::choose(dice, cluster)?))),
+            load: |config| Ok(Box::new(Erased(W::deserialize(config)?))),
+        }
+    }
+}
+
+pub fn load(name: &str, config: &Value) -> anyhow::Result<Box<dyn AnyWorkload>> {
+    let kind =
+        OWNERS.iter().chain(CROSSERS.iter().map(|(_, kind)| kind)).find(|kind| kind.name == name);
+    Ok((kind.with_context(|| format!("there is no workload {name}"))?.load)(config)?)
+}
+
+/// The configurations by their names, and the clients.
+pub fn choose(
+    root: &Dice,
+    cluster: &mut ClusterPlan,
+    duration_ms: u64,
+) -> (BTreeMap<String, Value>, Vec<Client>) {
+    let (mut dice, mut configs, mut clients) = (root.fork("mix"), BTreeMap::new(), Vec::new());
+    let mut add = |kind: Kind, dice: &mut Dice, count: u64, gap_ms_max: u64| {
+        let is_new = !configs.contains_key(kind.name);
+        let Some(workload) = (kind.choose)(dice, cluster).filter(|_| is_new) else { return false };
+        configs.insert(kind.name.to_owned(), workload.config());
+        workload.tune(dice, cluster);
+        for _ in 0..count {
+            let steps = steps(&*workload, dice, clients.len(), gap_ms_max, duration_ms);
+            clients.push(Client {
+                workload: kind.name.to_owned(),
+                prepares: dice.chance(50),
+                steps,
+            });
+        }
+        true
+    };
+    let mut wanted = dice.pick(&[1, 1, 2, 2, 3]);
+    while wanted > 0 {
+        let (kind, count, gap_ms_max) =
+            (dice.pick(OWNERS), dice.within(3..=5), dice.pick(&[60, 150, 400]));
+        wanted -= u32::from(add(kind, &mut dice, count, gap_ms_max));
+    }
+    for (percent, kind) in CROSSERS {
+        if dice.chance(*percent) {
+            let (count, gap_ms_max) = (dice.within(1..=2), dice.pick(&[600, 2000, 5000]));
+            add(*kind, &mut dice, count, gap_ms_max);
+        }
+    }
+    (configs, clients)
+}
+
+fn steps(
+    workload: &dyn AnyWorkload,
+    dice: &mut Dice,
+    home: usize,
+    gap_ms_max: u64,
+    duration_ms: u64,
+) -> Vec<Step> {
+    let (hop_percent, mut steps) = (dice.pick(&[0, 10, 100]), Vec::new());
+    let mut at_ms = dice.within(0..=gap_ms_max);
+    while at_ms < duration_ms {
+        let machine = if dice.chance(hop_percent) { dice.index(60) } else { home };
+        steps.push(Step { at_ms, machine, operation: workload.operation(dice, at_ms) });
+        at_ms += dice.within(1..=gap_ms_max);
+    }
+    steps
+}
+
+/// How long transactions stay open between their statements. Only one that outlasts a fault's timeouts meets a lapsed lock.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+struct Holds {
+    long_per_mille: u64,
+}
+
+impl Holds {
+    fn choose(dice: &mut Dice) -> Self {
+        Self { long_per_mille: dice.pick(&[0, 5, 30, 150]) }
+    }
+
+    fn ms(self, dice: &mut Dice) -> u64 {
+        match dice.within(0..=999) {
+            roll if roll < self.long_per_mille => dice.within(500..=8000),
+            ..300 => dice.scaled(1..=100),
+            _ => 0,
+        }
+    }
+}
+
+const ISOLATION_LEVELS: [IsolationLevel; 3] =
+    [IsolationLevel::ReadCommitted, IsolationLevel::RepeatableRead, IsolationLevel::Serializable];
+const CONSISTENCY_LEVELS: [ConsistencyLevel; 3] =
+    [ConsistencyLevel::Strong, ConsistencyLevel::Causal, ConsistencyLevel::Eventual];
+
+/// A violation, if a checker has found anything.
+fn none_of(findings: impl IntoIterator<Item = impl Display>) -> Result<()> {
+    findings.into_iter().next().map_or(Ok(()), |first| Err(Error::Violation(first.to_string())))
+}

@@ -1,0 +1,120 @@
+//! Splits, merges, leader transfers and changes of placement rules, on the other workloads' tables.
+
+use super::Workload;
+use super::table::{PARTITIONS, nth_table};
+use crate::dice::Dice;
+use crate::schedule::ClusterPlan;
+use crate::session::{Result, Session, require};
+use serde::{Deserialize, Serialize};
+
+#[derive(Serialize, Deserialize)]
+pub struct Ranges {
+    zones: usize,
+}
+
+#[derive(Serialize, Deserialize)]
+pub enum Operation {
+    Split {
+        table: usize,
+        per_mille: i64,
+    },
+    /// The ranges then merge, if the seed's `range_merge_delay` is short.
+    Unsplit {
+        table: usize,
+        part: i64,
+    },
+    TransferLeader {
+        range: usize,
+        voter: usize,
+    },
+    /// For `lasts_ms`.
+    Rule {
+        table: usize,
+        part: i64,
+        rule: String,
+        lasts_ms: u64,
+    },
+    CompareReplicas,
+}
+
+impl Workload for Ranges {
+    const NAME: &'static str = "ranges";
+    /// A range or a replica that is gone, or a transfer to a replica that is behind.
+    const EXPECTED: &'static [&'static str] = &["22023", "42704", "55000"];
+    type Operation = Operation;
+
+    fn choose(_: &mut Dice, cluster: &ClusterPlan) -> Option<Self> {
+        Some(Self { zones: cluster.zones })
+    }
+
+    fn operation(&self, dice: &mut Dice, _: u64) -> Operation {
+        let (table, part) = (dice.index(60), dice.key(PARTITIONS));
+        match dice.within(1..=20) {
+            1..=6 => Operation::Split { table, per_mille: dice.key(1000) },
+            7..=11 => Operation::Unsplit { table, part },
+            12..=18 => Operation::TransferLeader { range: dice.index(60), voter: dice.index(60) },
+            19 => {
+                let zone = format!("leader_localities = 'zone=z{}'", dice.index(self.zones));
+                let rule = dice.pick(&[zone, "replication_factor = 5".to_owned()]);
+                Operation::Rule { table, part, rule, lasts_ms: dice.scaled(100..=5000) }
+            }
+            _ => Operation::CompareReplicas,
+        }
+    }
+
+    fn tune(&self, dice: &mut Dice, cluster: &mut ClusterPlan) {
+        if dice.chance(60) {
+            cluster.settings.insert("range_merge_delay".to_owned(), "1s".to_owned());
+        }
+    }
+
+    async fn run(&self, session: &mut Session, operation: Operation) -> Result<()> {
+        match operation {
+            Operation::Split { table, per_mille } => {
+                let Some(table) = nth_table(session, table) else { return Ok(()) };
+                let (leaf, id) =
+                    (table.leaf(per_mille * PARTITIONS / 1000), table.id_bound * per_mille / 1000);
+                session.run(&format!("ALTER TABLE {leaf} SPLIT AT VALUES ({id})")).await?;
+            }
+            Operation::Unsplit { table, part } => {
+                let Some(table) = nth_table(session, table) else { return Ok(()) };
+                session.run(&format!("ALTER TABLE {} UNSPLIT ALL", table.leaf(part))).await?;
+            }
+            Operation::TransferLeader { range, voter } => {
+                let query = format!(
+                    "SELECT range_id, voters[1 + {voter} % cardinality(voters)] FROM shanghai.ranges WHERE cardinality(voters) > 1"
+                );
+                let ranges = session.run(&query).await?.numbers();
+                if let Some([range, node]) = ranges.get(range % ranges.len().max(1)) {
+                    session.run(&format!("ALTER RANGE {range} TRANSFER LEADER TO {node}")).await?;
+                }
+            }
+            Operation::Rule { table, part, rule, lasts_ms } => {
+                let Some(table) = nth_table(session, table) else { return Ok(()) };
+                session.run(&format!("ALTER TABLE {} SET ({rule})", table.leaf(part))).await?;
+                crate::world::sleep_ms(lasts_ms).await;
+                session.run(&reset(&table.leaf(part))).await?;
+            }
+            Operation::CompareReplicas => {
+                let query = "SELECT * FROM shanghai.check_ranges() WHERE status IN ('inconsistent', 'rebuilding')";
+                let differing = session.run(query).await?.rows;
+                require!(differing.is_empty(), "replicas differ: {differing:?}");
+            }
+        }
+        Ok(())
+    }
+
+    /// A cluster with a rule that it cannot meet is not healthy.
+    async fn verify(&self, session: &mut Session) -> Result<()> {
+        for table in session.tables.clone().iter() {
+            for part in 0..PARTITIONS {
+                session.run(&reset(&table.leaf(part))).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn reset(table: &str) -> String {
+    format!("ALTER TABLE {table} RESET (replication_factor, leader_localities)")
+}

@@ -1,0 +1,101 @@
+//! No value of a sequence is given twice, and after TRUNCATE ... RESTART IDENTITY none from before is stored.
+
+use super::table::{Layout, Table};
+use super::{CONSISTENCY_LEVELS, Holds, ISOLATION_LEVELS, Workload};
+use crate::dice::Dice;
+use crate::schedule::ClusterPlan;
+use crate::session::{Result, Session, require};
+use core_domain::{ConsistencyLevel, IsolationLevel};
+use serde::{Deserialize, Serialize};
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
+const ID_BOUND: i64 = 1 << 40;
+
+#[derive(Serialize, Deserialize)]
+pub struct Sequences {
+    restart_percent: u64,
+    layout: Layout,
+    holds: Holds,
+    #[serde(skip)]
+    given: RefCell<BTreeSet<i64>>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub enum Operation {
+    /// From a sequence that never restarts.
+    Next(ConsistencyLevel),
+    Insert {
+        id: i64,
+        isolation: IsolationLevel,
+        hold_ms: u64,
+    },
+    Restart,
+}
+
+impl Workload for Sequences {
+    const NAME: &'static str = "sequences";
+    type Operation = Operation;
+
+    fn choose(dice: &mut Dice, cluster: &ClusterPlan) -> Option<Self> {
+        let restart_percent =
+            if cluster.starts_on_previous_release { 0 } else { dice.pick(&[1, 3]) };
+        let (layout, holds) = (Layout::choose(dice).unreferenced(), Holds::choose(dice));
+        Some(Self { restart_percent, layout, holds, given: RefCell::default() })
+    }
+
+    fn operation(&self, dice: &mut Dice, _: u64) -> Operation {
+        if dice.chance(self.restart_percent) {
+            Operation::Restart
+        } else if dice.chance(25) {
+            Operation::Next(dice.pick(&CONSISTENCY_LEVELS))
+        } else {
+            Operation::Insert {
+                id: dice.key(ID_BOUND),
+                isolation: dice.pick(&ISOLATION_LEVELS),
+                hold_ms: self.holds.ms(dice),
+            }
+        }
+    }
+
+    fn tables(&self) -> Vec<Table> {
+        vec![Table::new("tickets", "number serial", ID_BOUND, self.layout).irreplaceable()]
+    }
+
+    fn setup(&self) -> Vec<String> {
+        vec!["CREATE SEQUENCE endless".to_owned()]
+    }
+
+    async fn run(&self, session: &mut Session, operation: Operation) -> Result<()> {
+        match operation {
+            Operation::Next(consistency) => {
+                session.set_consistency(consistency).await?;
+                let value = session.query("SELECT nextval('endless')", &[]).await?.number()?;
+                require!(self.given.borrow_mut().insert(value), "{value} was given twice");
+                Ok(())
+            }
+            Operation::Insert { id, isolation, hold_ms } => {
+                let body = async |session: &mut Session| {
+                    session.query("INSERT INTO tickets (id) VALUES ($1)", &[id]).await?;
+                    session.hold(hold_ms).await;
+                    Ok(())
+                };
+                session.transaction(isolation, body).await.1
+            }
+            Operation::Restart => {
+                self.verify(session).await?;
+                session.run("TRUNCATE tickets RESTART IDENTITY").await.map(drop)
+            }
+        }
+    }
+
+    async fn verify(&self, session: &mut Session) -> Result<()> {
+        let twice = session
+            .run("SELECT number FROM tickets GROUP BY 1 HAVING count(*) > 1")
+            .await?
+            .rows
+            .concat();
+        require!(twice.is_empty(), "several tickets have the numbers {twice:?}");
+        Ok(())
+    }
+}

@@ -1,0 +1,177 @@
+//! A workload's table, described so that other workloads can split, change and restore it.
+
+use crate::dice::Dice;
+use crate::session::{Result, Session, require};
+use core_domain::IsolationLevel;
+use serde::{Deserialize, Serialize};
+
+pub const PARTITIONS: i64 = 3;
+
+/// Besides `columns` it has the primary key `id`, and `spare`, which only schema changes use.
+#[derive(Clone, Debug)]
+pub struct Table {
+    pub name: &'static str,
+    pub columns: &'static str,
+    /// An integer column that may get an index.
+    pub indexed: &'static str,
+    /// Ids are spread from zero to this.
+    pub id_bound: i64,
+    pub layout: Layout,
+    /// A query for its first rows, with `id` and `columns`.
+    pub rows: Option<String>,
+    /// It has no object that a copy would lack, and its rows may be written anew.
+    pub is_replaceable: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct Layout {
+    pub shape: Shape,
+    /// It starts in so many ranges of its own. Zero: it shares one with other tables.
+    pub ranges: i64,
+    pub has_index: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Shape {
+    #[default]
+    Plain,
+    Partitioned,
+    /// By the foreign key of an empty table.
+    Referenced,
+}
+
+impl Layout {
+    pub fn choose(dice: &mut Dice) -> Self {
+        let shape = dice.pick(&[Shape::Plain, Shape::Plain, Shape::Partitioned, Shape::Referenced]);
+        Self { shape, ranges: dice.pick(&[0, 1, 2, 3]), has_index: dice.chance(30) }
+    }
+
+    /// For a table that is truncated.
+    pub fn unreferenced(self) -> Self {
+        if self.shape == Shape::Referenced { self.plain() } else { self }
+    }
+
+    pub fn plain(self) -> Self {
+        Self { shape: Shape::Plain, ..self }
+    }
+}
+
+impl Table {
+    pub fn new(name: &'static str, columns: &'static str, id_bound: i64, layout: Layout) -> Self {
+        let indexed = columns.split(' ').next().expect("a text has a first word");
+        Self { name, columns, indexed, id_bound, layout, rows: None, is_replaceable: true }
+    }
+
+    pub fn with_rows(self, query: String) -> Self {
+        Self { rows: Some(query), ..self }
+    }
+
+    pub fn irreplaceable(self) -> Self {
+        Self { is_replaceable: false, ..self }
+    }
+
+    /// Each statement is a transaction of its own.
+    pub fn creation(&self) -> Vec<String> {
+        let Self { name, columns, indexed, .. } = self;
+        let mut block =
+            format!("CREATE TABLE {name} (id bigint PRIMARY KEY, {columns}, spare int DEFAULT 0)");
+        match self.layout.shape {
+            Shape::Plain => {}
+            Shape::Partitioned => {
+                block += " PARTITION BY RANGE (id)";
+                for nth in 0..PARTITIONS {
+                    block += &format!(
+                        "; CREATE TABLE {} PARTITION OF {name} {}",
+                        self.leaf(nth),
+                        self.bounds(nth)
+                    );
+                }
+            }
+            Shape::Referenced => {
+                block += &format!("; CREATE TABLE {name}_notes (about bigint REFERENCES {name})")
+            }
+        }
+        if self.layout.has_index {
+            block += &format!("; CREATE INDEX ON {name} ({indexed})");
+        }
+        if let Some(rows) = &self.rows {
+            block += &format!("; INSERT INTO {name} {rows}");
+        }
+        let splits = (0..self.layout.ranges).map(|nth| match (nth, self.layout.shape) {
+            (0, _) | (_, Shape::Partitioned) => {
+                format!("ALTER TABLE {} SPLIT APART", self.leaf(nth))
+            }
+            _ => format!(
+                "ALTER TABLE {name} SPLIT AT VALUES ({})",
+                self.id_bound * nth / self.layout.ranges
+            ),
+        });
+        [block].into_iter().chain(splits).collect()
+    }
+
+    /// The table that stores the `nth` part of the ids.
+    pub fn leaf(&self, nth: i64) -> String {
+        match self.layout.shape {
+            Shape::Partitioned => format!("{}_{nth}", self.name),
+            Shape::Plain | Shape::Referenced => self.name.to_owned(),
+        }
+    }
+
+    pub fn bounds(&self, nth: i64) -> String {
+        let bound = |nth: i64| match nth {
+            0 => "MINVALUE".to_owned(),
+            PARTITIONS => "MAXVALUE".to_owned(),
+            _ => (self.id_bound.max(PARTITIONS) * nth / PARTITIONS).to_string(),
+        };
+        format!("FOR VALUES FROM ({}) TO ({})", bound(nth), bound(nth + 1))
+    }
+
+    /// Checks each index of the indexed column, and drops it so that the planner takes the next. Returns how many there were.
+    pub async fn verify_and_drop_indexes(&self, session: &mut Session) -> Result<u64> {
+        let (Self { name, indexed, .. }, mut count) = (self, 0);
+        loop {
+            let plan = session.run(&format!("EXPLAIN {}", self.rows_by(indexed))).await?.rows;
+            let mut used = plan.iter().filter_map(|line| line[0].split_once(" using "));
+            let used = used
+                .find_map(|(_, rest)| rest.split(' ').next().filter(|it| !it.contains("_pkey")));
+            let Some(index) = used else { return Ok(count) };
+            self.verify_index(session).await?;
+            count += 1;
+            match session.run(&format!("DROP INDEX {index}")).await {
+                // It is a constraint's, or a part of the partitioned table's.
+                Err(error) if error.is_one_of(&["2BP01"]) => {
+                    let whole = match self.layout.shape {
+                        Shape::Partitioned => format!("DROP INDEX {name}_{indexed}_idx"),
+                        _ => format!("ALTER TABLE {name} DROP CONSTRAINT {index}"),
+                    };
+                    session.run(&whole).await?
+                }
+                dropped => dropped?,
+            };
+        }
+    }
+
+    fn rows_by(&self, value: &str) -> String {
+        format!("SELECT id, {} FROM {} WHERE {value} >= -1000000", self.indexed, self.name)
+    }
+
+    /// A scan by the indexed column finds the same rows as a scan of the table.
+    pub async fn verify_index(&self, session: &mut Session) -> Result<()> {
+        let Self { name, indexed, .. } = self;
+        let compare = async |session: &mut Session| {
+            let mut stored =
+                session.run(&self.rows_by(&format!("{indexed} + 0"))).await?.numbers::<2>();
+            let mut found = session.run(&self.rows_by(indexed)).await?.numbers::<2>();
+            stored.sort_unstable();
+            found.sort_unstable();
+            require!(stored == found, "{name} has the rows {stored:?}, and its index {found:?}");
+            Ok(())
+        };
+        session.transaction(IsolationLevel::RepeatableRead, compare).await.1
+    }
+}
+
+/// The `nth` table of all workloads, counted round and round.
+pub fn nth_table(session: &Session, nth: usize) -> Option<Table> {
+    session.tables.get(nth % session.tables.len().max(1)).cloned()
+}
