@@ -36,6 +36,8 @@ pub(super) struct Mirror {
     /// before the lease lapses: a transfer was tried, whose message may still arrive; or a split is
     /// under way, which the others may have applied already.
     pub leaseless_term: AtomicU64,
+    /// The last term in which a transfer was tried. It stays without a lease.
+    pub transfer_term: AtomicU64,
 }
 
 impl Mirror {
@@ -49,6 +51,7 @@ impl Mirror {
             is_alone: AtomicBool::new(false),
             changes: AtomicU32::new(0),
             leaseless_term: AtomicU64::new(0),
+            transfer_term: AtomicU64::new(0),
         }
     }
 

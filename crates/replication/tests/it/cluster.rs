@@ -5,6 +5,7 @@ use crate::support::{
     tuning,
 };
 use core_domain::{Generation, Key, NodeId, RangeId, Span};
+use futures::FutureExt;
 use replication::{Applied, Command, EngineOp, Leadership, ReplicationError, Tuning};
 use std::sync::Arc;
 use std::time::Duration;
@@ -308,4 +309,15 @@ impl LogEntries for storage::CrashEngine {
         let key = [&range.0.to_be_bytes()[..], b"l", &index.to_be_bytes()[..]].concat();
         self.get(Cf::Raft, &key).unwrap()
     }
+}
+
+#[apply(simulated!)]
+async fn a_leader_regains_its_lease_after_a_cancelled_split() {
+    let cluster = Cluster::start(&[1, 2, 3], &[1, 2, 3], tuning()).await;
+    let (id, leader) = cluster.leader(RANGE).await;
+    let before = leader.leadership();
+    assert!(leader.split(Key::from(&b"m"[..]), RangeId(2)).now_or_never().is_none());
+    assert!(matches!(leader.leadership(), Leadership::Unconfirmed { .. }));
+    eventually("the lease", || leader.leadership() == before).await;
+    assert!(cluster.stores[&id].group(RangeId(2)).is_some(), "the split comes first");
 }
