@@ -17,8 +17,10 @@ const HANG_SECONDS: u64 = 60;
 const LONG_HOLD_MS: u64 = 3500;
 
 /// What faults and concurrency may cause in any statement (docs/transactions.md).
-const TRANSIENT: &[&str] =
-    &["40001", "40003", "40P01", "53100", "55P03", "57014", "57P01", "57P02", "58030", "72000"];
+const TRANSIENT: &[&str] = &[
+    "40001", "40003", "40P01", "53100", "55P03", "57014", "57P01", "57P02", "57P03", "58030",
+    "72000",
+];
 
 pub type Result<T> = std::result::Result<T, Error>;
 

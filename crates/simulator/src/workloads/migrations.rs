@@ -49,8 +49,8 @@ enum Change {
 
 impl Workload for Migrations {
     const NAME: &'static str = "migrations";
-    /// An object that exists already, or is in the middle of a concurrent change.
-    const EXPECTED: &'static [&'static str] = &["42P07", "42710", "55000", "55006"];
+    /// An object that exists already, or is in the middle of a concurrent change; a rewrite beyond `transaction_memory`.
+    const EXPECTED: &'static [&'static str] = &["42P07", "42710", "53200", "55000", "55006"];
     type Operation = Operation;
 
     fn choose(dice: &mut Dice, cluster: &ClusterPlan) -> Option<Self> {
