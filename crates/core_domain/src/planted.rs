@@ -45,7 +45,7 @@ listed_enum! {
         DrainedWithoutProgress,
         /// A hint that cannot be drained is not waited for (rule 19).
         GapsAreSkipped,
-        /// Who follows an old schema may write beside whoever changes it (rule 22).
+        /// A transaction with an old schema may write while another transaction changes that schema (rule 22).
         FencesAreOpen,
         /// The leader of a merged range does not read the right range's intents (rule 10).
         MergeForgetsIntents,
