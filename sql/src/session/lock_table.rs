@@ -10,7 +10,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::outcome::Outcome;
 use crate::locks::table_proofs::Requester;
-use crate::session::prepared::VersionedPlan;
+use crate::session::prepared::{Prepared, VersionedPlan};
 use catalog::persistence;
 use catalog::table::ROWS_INDEX;
 use catalog::temporary::is_temporary;
@@ -18,21 +18,40 @@ use core_domain::{
     ConsistencyLevel, Key, KvTransaction, ReadSpan, ReplicationMode, Span, StatementState,
     Timestamp,
 };
-use planner::TableLockMode;
+use planner::{Plan, TableLockMode, UtilityPlan};
+use std::sync::Arc;
 
 impl Session {
     /// It begins no statement: a snapshot that is taken afterwards has what was waited for.
     ///
     /// # Errors
     /// 25P01 outside a transaction block; 0A000 for a strong mode with provisional writes; 55P03, and
-    /// what else ends a wait.
-    pub(super) async fn lock_tables(
+    /// what else ends a wait; 42P01 if a name has no table after the wait.
+    pub(super) async fn lock_named_tables(
+        &mut self,
+        plan: &Arc<VersionedPlan>,
+        prepared: &Arc<Prepared>,
+    ) -> SqlResult<Outcome> {
+        let (mut plan, mut locked) = (plan.clone(), Vec::new());
+        // After a wait, a name may stand for another table, or a table have other partitions.
+        while let Plan::Utility(UtilityPlan::LockTable { tables, mode, nowait }) =
+            &plan.planned.plan
+            && *tables != locked
+        {
+            self.lock_tables(tables, *mode, *nowait, &plan).await?;
+            locked.clone_from(tables);
+            plan = self.plan_to_run(prepared).await?;
+        }
+        Ok(Outcome::Complete { tag: plan.planned.tag.0.to_owned() })
+    }
+
+    async fn lock_tables(
         &mut self,
         tables: &[u32],
         mode: TableLockMode,
         nowait: bool,
         plan: &VersionedPlan,
-    ) -> SqlResult<Outcome> {
+    ) -> SqlResult<()> {
         if self.txn.block == Block::None {
             let message = "LOCK TABLE can only be used in transaction blocks";
             return Err(SqlError::new("25P01", message));
@@ -79,13 +98,8 @@ impl Session {
             return Err(refuse(tables.first()));
         }
         self.txn.locked_at = self.txn.locked_at.max(locked_at);
-        // It may have been waited for whoever dropped one.
         let now = self.catalog().await?;
-        for known in tables.iter().filter_map(|oid| plan.catalog.table(*oid)) {
-            let Some(table) = now.table(known.oid) else {
-                let message = format!("relation \"{}\" does not exist", known.name);
-                return Err(SqlError::new("42P01", message));
-            };
+        for table in tables.iter().filter_map(|oid| now.table(*oid)) {
             if let Some(since) = locked_at.filter(|_| !is_recorded && !is_temporary(table.oid)) {
                 // Without the indexes, which a concurrent build may fill meanwhile.
                 let span = Span::prefix(Key::index_prefix(table.id, ROWS_INDEX));
@@ -93,7 +107,7 @@ impl Session {
                 self.txn.guards(&server, kv.id().0).note_explicit(table.oid, mode, rows);
             }
         }
-        Ok(Outcome::Complete { tag: plan.planned.tag.0.to_owned() })
+        Ok(())
     }
 
     /// Takes the locks of a schema change. From then on, no transaction with a conflicting lock commits, on any node. Each

@@ -229,8 +229,8 @@ impl Session {
             Plan::Listen(_) | Plan::Unlisten(_) | Plan::Notify { .. } => {
                 Box::pin(self.notification_command(&plan.planned.plan)).await
             }
-            Plan::Utility(UtilityPlan::LockTable { tables, mode, nowait }) => {
-                Box::pin(self.lock_tables(tables, *mode, *nowait, plan)).await
+            Plan::Utility(UtilityPlan::LockTable { .. }) => {
+                Box::pin(self.lock_named_tables(plan, prepared)).await
             }
             Plan::Ranges(ranges) => Box::pin(self.arrange_ranges(ranges, plan.planned.tag)).await,
             Plan::Job(job) => {
