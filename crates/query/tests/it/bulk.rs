@@ -416,6 +416,28 @@ async fn a_large_commit_whose_coordinator_dies_is_whole_or_gone() {
     }
 }
 
+#[apply(simulated!)]
+async fn a_large_transaction_that_another_has_rolled_back_fails_and_misses_no_rows() {
+    let cluster = Cluster::start(&[1, 2, 3]).await;
+    cluster.transfer(SYSTEM_RANGE, 2).await;
+    cluster.transfer(DATA_RANGE, 2).await;
+    let writer = begin(&cluster.kv(1)).await;
+    writer.configure(TxnSettings { memory_bytes_max: Some(64 << 10), ..TxnSettings::default() });
+    load(&writer, 0, 2000).await;
+    cluster.net_cut(1);
+    tokio::time::sleep(2 * transactions::TXN_EXPIRY).await;
+    let next = begin(&cluster.kv(2)).await;
+    assert_eq!(next.insert(vec![row(0)], WAIT).await.unwrap(), None);
+    next.commit().await.unwrap();
+    cluster.net.heal(&address(1));
+    tokio::time::sleep(Duration::from_secs(3)).await;
+
+    let (own, aborted) = (row(1000).0, Some(KvError::Aborted { txn: writer.id() }));
+    assert_eq!(writer.get(&own, ReadAt::Snapshot).await.err(), aborted);
+    assert_eq!(writer.scan(&all(), ScanOptions::default()).await.err(), aborted);
+    assert_eq!(writer.lock(&[own], LockMode::Exclusive, WAIT).await.err(), aborted);
+}
+
 /// A part that waits for somebody's lock does not keep its transaction from ending.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_load_that_waits_for_a_lock_can_be_given_up() {

@@ -398,6 +398,9 @@ impl Locker<'_> {
             let there_since = there_since.unwrap_or(committed_at);
             values.push(LockedValue::Locked { value, committed_at, there_since });
         }
+        if reading.is_some() {
+            self.gate.state.lock().check_not_rolled_back(txn)?;
+        }
         if let Some(snapshot) = snapshot {
             // A tombstone above it, which would be a conflict, may be gone.
             self.refuse_old(snapshot)?;

@@ -52,6 +52,7 @@ pub(crate) fn try_lock(
     let is_undecided = reading.as_ref().is_some_and(|reading| reading.take_met().is_some());
     if let Ok(newest) = newest
         && !is_undecided
+        && (reading.is_none() || gate.state.lock().check_not_rolled_back(txn).is_ok())
         && holds_lease(group, &admission)
     {
         let committed_at = newest.as_ref().map_or(Timestamp::ZERO, |version| version.commit);

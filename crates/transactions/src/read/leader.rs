@@ -89,6 +89,9 @@ impl Reader<'_> {
             found.push(take(concluded.newer(key, at, version.as_ref()).or(version)));
         }
         check_after_read(self.engine(), reading.as_ref(), keys, at)?;
+        if let Some(own) = own {
+            self.gate.state.lock().check_not_rolled_back(own)?;
+        }
         Ok(found)
     }
 }

@@ -73,8 +73,9 @@ impl Reader<'_> {
             if !leaps.is_empty() && !self.were_dead(&leaps, moment) {
                 continue;
             }
-            if own.is_none() {
-                self.note_steps(&admission, stepped, moment);
+            match own {
+                Some(own) => self.gate.state.lock().check_not_rolled_back(own)?,
+                None => self.note_steps(&admission, stepped, moment),
             }
             if self.still(&admission).await? {
                 return Ok(RangeResponse::Page(page));

@@ -263,6 +263,15 @@ impl GateState {
         all.filter(|(_, hidden)| matches!(hidden, Hidden::Open)).map(|(txn, _)| *txn)
     }
 
+    /// Another transaction may roll a large one back, which erases its versions. The large one must then fail, and not find its own
+    /// rows missing. Call it after the read, because the record is applied before the versions are erased.
+    pub fn check_not_rolled_back(&self, txn: TxnId) -> Result<(), RangeError> {
+        match self.hidden_of(txn) {
+            Some(Hidden::RolledBack) => Err(KvError::Aborted { txn }.into()),
+            _ => Ok(()),
+        }
+    }
+
     pub fn hidden_of(&self, txn: TxnId) -> Option<&Hidden> {
         self.hidden.as_ref()?.get(&txn)
     }
