@@ -81,8 +81,8 @@ impl TxnCoordinator {
     /// # Errors
     /// The hints on the disk cannot be read.
     pub fn take_provisional_writes(&self, incarnation: u64) -> KvResult<()> {
-        let TxnContext { sender, oracle, hand_off, .. } = &*self.context;
-        let log = HandOffLog::open(sender.clone(), oracle.clone(), incarnation)?;
+        let TxnContext { sender, hand_off, .. } = &*self.context;
+        let log = HandOffLog::open(sender.clone(), incarnation)?;
         // Set once, at the start.
         let _ = hand_off.set(log);
         Ok(())

@@ -68,6 +68,9 @@ pub(crate) struct Kept {
     is_old: bool,
     /// Every snapshot to come has it.
     pub settled: bool,
+    /// Its writer does not know it. The writer has drained it before a restart, or lost it with a part of its disk. Only the
+    /// progress counter tells which, so this node drains it.
+    pub is_disowned: bool,
     /// Other nodes that have it.
     on: HashSet<NodeId>,
 }
@@ -102,7 +105,8 @@ impl HeldHints {
             hint.tables().for_each(|table| *self.counts.entry(table).or_default() += 1);
             self.waiting_bytes += hint.bytes();
             let (dot, since, on) = (hint.dot, Instant::now(), HashSet::new());
-            let kept = Kept { hint, drained: None, since, is_old, settled: false, on };
+            let kept =
+                Kept { hint, drained: None, since, is_old, settled: false, is_disowned: false, on };
             self.kept.insert(dot, kept);
             // It may have come into its table while it was written to the disk here.
             if let Some(at) = self.drained_since(&dot) {
@@ -261,14 +265,13 @@ impl HeldHints {
         self.waiting().filter(is_doubtful).map(|kept| kept.hint.dot).collect()
     }
 
-    /// Of `dots`, which wait at another node. Those of `own`, this node, that are not here any more were in
-    /// their tables at `by_now`.
-    pub fn known(&self, dots: &[Dot], own: NodeId, by_now: Option<Timestamp>) -> Known {
+    /// Of `dots`, which wait at another node.
+    pub fn known(&self, dots: &[Dot]) -> Known {
         let mut known = Known::default();
         for dot in dots {
             let drained = match self.kept.get(dot) {
                 Some(kept) => kept.drained,
-                None => self.drained_since(dot).or(by_now.filter(|_| dot.node == own)),
+                None => self.drained_since(dot),
             };
             if let Some(at) = drained {
                 known.drained.push((*dot, at));
@@ -281,8 +284,11 @@ impl HeldHints {
 
     /// What `node` knows of `dots`.
     pub fn learn(&mut self, node: NodeId, dots: &[Dot], known: &Known) {
-        for dot in dots.iter().filter(|dot| !known.lacked.contains(*dot)) {
-            if let Some(kept) = self.kept.get_mut(dot) {
+        for dot in dots {
+            let Some(kept) = self.kept.get_mut(dot) else { continue };
+            if known.lacked.contains(dot) {
+                kept.is_disowned |= dot.node == node;
+            } else {
                 kept.on.insert(node);
             }
         }
@@ -460,20 +466,22 @@ mod tests {
         holed.note_drained(dot(1), Timestamp(10));
 
         let asked = full.doubtful(NodeId(2));
-        let known = holed.known(&asked, NodeId(2), None);
+        let known = holed.known(&asked);
         let drained = vec![(dot(1), Timestamp(10))];
         assert_eq!(known, Known { lacked: HashSet::from([dot(2)]), drained });
         full.learn(NodeId(2), &asked, &known);
         let missing = full.missing(NodeId(2), true);
         assert_eq!(missing.iter().map(|hint| hint.dot).collect::<Vec<_>>(), [dot(2)]);
         holed.keep(missing, false);
-        let known = holed.known(&full.doubtful(NodeId(2)), NodeId(2), None);
+        let known = holed.known(&full.doubtful(NodeId(2)));
         full.learn(NodeId(2), &[dot(2)], &known);
         assert!(full.doubtful(NodeId(2)).is_empty(), "nothing is asked twice");
 
-        // Its writer has forgotten them all.
-        let known = HeldHints::default().known(&[dot(2), dot(3)], NodeId(3), Some(Timestamp(40)));
+        assert!(full.waiting().all(|kept| !kept.is_disowned));
+
+        // Their writer may have lost them.
+        let known = HeldHints::default().known(&[dot(2), dot(3)]);
         full.learn(NodeId(3), &[dot(2), dot(3)], &known);
-        assert_eq!(full.waiting().count(), 0);
+        assert_eq!(full.waiting().filter(|kept| kept.is_disowned).count(), 2);
     }
 }

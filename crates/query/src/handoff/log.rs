@@ -29,13 +29,13 @@
 //! - The hints of a node's life are drained in their order. So a copy that comes after the word that it, or a
 //!   later one, is drained is refused. A restart forgets such words; then a hint may be shown once
 //!   more until a node that knows is asked. It is never drained twice: progress is in the tables' store.
+//! - A writer that does not know its own hint may have lost it. A node that has a copy then drains it.
 //! - What was on the disk at the start may have been drained: others than its writer are asked after [`GRACE`].
 //! - Copies count towards a table's quota here, but are always taken: only a node's own writes are refused.
 
 use crate::handoff::held_hints::{COMPARE_INTERVAL, GRACE, HeldHints, Kept, Known};
 use crate::routing::range_service::{decode, encode};
 use crate::routing::sender::RangeSender;
-use crate::timestamp::oracle_client::OracleClient;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::Handler;
@@ -81,7 +81,6 @@ pub(crate) type HandOffSlot = Arc<OnceLock<Arc<HandOffLog>>>;
 
 pub(crate) struct HandOffLog {
     sender: Arc<RangeSender>,
-    oracle: Arc<OracleClient>,
     disk: HintDisk,
     /// Of this node's present life: no dot comes twice.
     incarnation: u64,
@@ -101,11 +100,7 @@ impl HandOffLog {
     ///
     /// # Errors
     /// Of the disk, or what is damaged on it.
-    pub fn open(
-        sender: Arc<RangeSender>,
-        oracle: Arc<OracleClient>,
-        incarnation: u64,
-    ) -> KvResult<Arc<Self>> {
+    pub fn open(sender: Arc<RangeSender>, incarnation: u64) -> KvResult<Arc<Self>> {
         let mut state = HeldHints::default();
         let disk = HintDisk(sender.store.engine().clone());
         state.keep(disk.load()?.into_iter().map(Arc::new).collect(), true);
@@ -113,7 +108,6 @@ impl HandOffLog {
         let log = Arc::new(Self {
             in_use: AtomicBool::new(!state.kept.is_empty()),
             sender,
-            oracle,
             disk,
             incarnation,
             state: Mutex::new(state),
@@ -269,29 +263,6 @@ impl HandOffLog {
         drained.iter().for_each(|(dot, at)| state.note_drained(*dot, *at));
     }
 
-    async fn known(&self, dots: &[Dot]) -> Known {
-        let own = self.sender.node();
-        let is_gone = {
-            let state = self.state.lock();
-            dots.iter().any(|dot| dot.node == own && !state.has_had(dot))
-        };
-        // It may ask the oracle, which a minority does not have.
-        let by_now = match is_gone {
-            true => self.all_forgotten().await,
-            false => None,
-        };
-        self.state.lock().known(dots, own, by_now)
-    }
-
-    /// What is not here any more is in its tables since then; `None`: that cannot be told yet.
-    async fn all_forgotten(&self) -> Option<Timestamp> {
-        let newest = self.state.lock().forgotten.values().copied().max();
-        match newest {
-            Some(at) => Some(at),
-            None => self.oracle.draw().await.ok(),
-        }
-    }
-
     // ---- readers ----
 
     /// Whether a snapshot may lack a provisional write to `key`.
@@ -392,7 +363,7 @@ impl HandOff for HandOffLog {
             heard.max(since).elapsed() > GRACE
         };
         let state = self.state.lock();
-        let is_own = |kept: &&Kept| kept.hint.dot.node == own;
+        let is_own = |kept: &&Kept| kept.hint.dot.node == own || kept.is_disowned;
         // Own ones may have to come after others', who would have to wait for ours in their turn.
         let last_ms = state.waiting().filter(is_own).map(|kept| kept.hint.written_ms).max();
         let due = state.waiting().filter(|kept| {
@@ -438,13 +409,13 @@ impl Handler for HandOffService {
             Message::Keep(hints) => {
                 let dots: Vec<Dot> = hints.iter().map(|hint| hint.dot).collect();
                 log.keep_foreign(hints).await.map_err(|error| error.to_string())?;
-                Answer::Known(log.known(&dots).await)
+                Answer::Known(log.state.lock().known(&dots))
             }
             Message::Drained(drained) => {
                 log.note_drained(&drained);
                 Answer::Done
             }
-            Message::Compare(dots) => Answer::Known(log.known(&dots).await),
+            Message::Compare(dots) => Answer::Known(log.state.lock().known(&dots)),
         };
         Ok(encode(&answer))
     }
