@@ -51,6 +51,14 @@ listed_enum! {
         LargePartRepeated,
         /// A split met the record of a large transaction, or a fence.
         SplitCopiedRecord,
+        /// A leader began to propose a split.
+        SplitProposed,
+        /// A replica froze its range for a merge.
+        RangeFrozen,
+        /// A replica gave a merge up.
+        RangeThawed,
+        /// A replica applied a joint configuration.
+        JointConfiguration,
         /// A replica applied a merge.
         RangesMerged,
         /// The right range's leader had an intent at a merge.

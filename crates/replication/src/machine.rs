@@ -349,6 +349,7 @@ impl MachineState {
     }
 
     fn stage_membership(&self, staged: &mut Staged, id: LogId, membership: Membership) {
+        CodeProbe::JointConfiguration.reach_if(membership.get_joint_config().len() > 1);
         let old = &staged.state.descriptor;
         // Without a descriptor the snapshot that is to come will bring it.
         if old.generation > Generation(0)

@@ -14,6 +14,7 @@ use crate::log::format::Tag;
 use crate::log::group::read_record;
 use crate::raft_types::LogId;
 use crate::snapshot;
+use core_domain::probes::CodeProbe;
 use core_domain::{Generation, LogSequenceNumber, RangeId, Span};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -71,9 +72,11 @@ impl MachineState {
                 boundary.write(&mut staged.batch, start);
                 staged.state.freeze = Some(Arc::new(freeze));
                 staged.merge = Some(MergeStep::Freeze);
+                CodeProbe::RangeFrozen.reach();
                 Some(RangeDescriptor { generation: next, ..(*before).clone() })
             }
             BoundaryCommand::Thaw => {
+                CodeProbe::RangeThawed.reach();
                 boundary.freeze = None;
                 boundary.write(&mut staged.batch, start);
                 staged.state.freeze = None;
