@@ -39,6 +39,7 @@ pub mod consistency;
 pub mod dropped;
 pub mod error;
 pub mod event;
+pub mod fail_points;
 pub mod handoff;
 pub mod hash;
 pub mod history;

@@ -20,6 +20,7 @@ use crate::clock::ClusterClock;
 use crate::group::{Group, not_leader};
 use crate::oracle_record::{WINDOW_MAX, put_timeline, put_window, read_timeline, read_window};
 use crate::request::RangeError;
+use core_domain::fail_points::FailPoint;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::timeline::Anchor;
 use core_domain::{CLOCK_OFFSET_MAX, Clock, Timeline, Timestamp};
@@ -229,7 +230,7 @@ impl Oracle {
     /// Gives back the unused part of the window if `group` is the system range, so that its next leader need not skip it.
     /// A failure only costs that skip.
     pub async fn release_window(&self, group: &Arc<dyn Group>) {
-        if group.range() != SYSTEM_RANGE {
+        if group.range() != SYSTEM_RANGE || FailPoint::WindowKept.is_hit() {
             return;
         }
         let release = async {

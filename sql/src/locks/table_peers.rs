@@ -17,6 +17,7 @@ use crate::server::Server;
 use crate::server::peers::{Question, decode, encode};
 use crate::session::SessionCore;
 use bytes::Bytes;
+use core_domain::fail_points::FailPoint;
 use core_domain::{ConsistencyLevel, Feature, NodeId, NodeState};
 use futures::future::join_all;
 use parking_lot::Mutex;
@@ -203,6 +204,7 @@ impl Server {
     pub(super) async fn announce_claims(&self) -> Answers {
         let (told, peers) = (self.announcement(), self.lock_peers());
         let awaited = peers.iter().filter(|(_, is_awaited)| **is_awaited);
+        let awaited = awaited.filter(|_| !FailPoint::TableClaimMissed.is_hit());
         let answers = join_all(awaited.map(|(node, _)| self.announce_to(*node, &told))).await;
         Answers {
             is_incomplete: answers.iter().any(Option::is_none),

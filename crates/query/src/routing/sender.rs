@@ -21,6 +21,7 @@ use crate::routing::request_kinds::{
 };
 use bytes::Bytes;
 use cluster::{Transport, TransportError};
+use core_domain::fail_points::FailPoint;
 use core_domain::{Key, KvError, KvResult, NodeId, RangeId, Span, TableId, Timestamp, WaitPolicy};
 use parking_lot::Mutex;
 use placement::{Heard, Liveness, LocalNode, SILENCE, SendTuning};
@@ -242,6 +243,11 @@ impl RangeSender {
                 Some(target) => {
                     let node = self.node_of(&target);
                     let answer = match target {
+                        target if FailPoint::are_armed() => {
+                            let times = (asked, started);
+                            Box::pin(self.attempt_with_fail_points(range, target, &request, times))
+                                .await
+                        }
                         Target::Here(group) => {
                             self.attempt_here(group, &request, (asked, started)).await
                         }
@@ -381,7 +387,7 @@ impl RangeSender {
     }
 
     /// `asked` is when the request was made; `started`, since when a leader is looked for.
-    async fn attempt_there(
+    pub(super) async fn attempt_there(
         &self,
         range: RangeId,
         place: ReplicaPlace,

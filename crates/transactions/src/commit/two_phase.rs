@@ -27,6 +27,7 @@ use crate::request::{LockedKey, RangeError, RangeResponse, Write};
 use crate::state::concluded::Concluded;
 use crate::state::gate::Admission;
 use crate::state::hidden::Hidden;
+use core_domain::fail_points::FailPoint;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{Key, KvError, Timestamp, TxnId, TxnStatus};
 use std::collections::BTreeSet;
@@ -394,6 +395,9 @@ impl Committer<'_> {
         seen: Timestamp,
         now: Timestamp,
     ) -> bool {
+        if FailPoint::WriterPresumedDead.is_hit() {
+            return false;
+        }
         if seen == Timestamp::ZERO {
             return self.node.locks.lock().is_alive(txn, self.node.quiet_since());
         }

@@ -5,8 +5,10 @@ use crate::lock_table::TXN_EXPIRY;
 use crate::lock_table::deadlock::{Victim, WaitEdge};
 use crate::node_state::NodeState;
 use core_domain::TxnId;
+use core_domain::fail_points::FailPoint;
 use core_domain::probes::CodeProbe;
 use std::sync::Weak;
+use std::time::Duration;
 
 impl Evaluator {
     /// The waits in this node's lock queues. `again`: only those that the previous such call saw too.
@@ -22,7 +24,11 @@ impl Evaluator {
 
     /// Transactions that block others here, and whose heartbeats are overdue.
     pub fn quiet_holders(&self) -> Vec<TxnId> {
-        self.node.locks.lock().quiet_holders(self.node.quiet_since())
+        let mut locks = self.node.locks.lock();
+        if FailPoint::HoldersPresumedDead.is_hit() {
+            locks.quiet_holders(Duration::MAX).into_iter().for_each(|txn| locks.release(txn));
+        }
+        locks.quiet_holders(self.node.quiet_since())
     }
 
     /// Frees the locks of `txn`, which no node runs, unless a heartbeat has arrived meanwhile. Advisory locks are leases,
@@ -57,7 +63,7 @@ pub(super) async fn expire_locks(node: Weak<NodeState>) {
                 // No heartbeat could arrive while this process was paused.
                 locks.put_off(now.saturating_sub(before).saturating_sub(2 * interval));
             }
-            locks.expire(now)
+            locks.expire(if FailPoint::LocksExpired.is_hit() { Duration::MAX } else { now })
         };
         if !dead.is_empty() {
             tracing::warn!(

@@ -21,6 +21,7 @@ use super::convoy::{Convoys, LATE_MAX, Seat};
 use super::flight::Flight;
 use crate::group::Group;
 use core_domain::Generation;
+use core_domain::fail_points::FailPoint;
 use core_domain::limits::Limit;
 use futures::FutureExt;
 use parking_lot::Mutex;
@@ -354,6 +355,9 @@ async fn propose(group: &dyn Group, mut batch: Vec<Submission>) {
         many => many.iter_mut().flat_map(|one| std::mem::take(&mut one.ops)).collect(),
     };
     let command = Command::write(group.range(), generation, term, ops);
+    if let Some(delay) = FailPoint::ProposalDelayed.hit("") {
+        Box::pin(tokio::time::sleep(delay)).await;
+    }
     let began = std::time::Instant::now();
     // A panic ends what it happened to, not the range's queue, nor the others of the batch.
     let proposing = AssertUnwindSafe(group.propose(command)).catch_unwind();
