@@ -21,7 +21,7 @@ OPTIMISED := $(foreach crate,$(CRATES),--config profile.dev.package.$(crate).opt
 # Planted bugs exist only where core_domain has debug assertions. The soak's tests need them.
 WITH_PLANTED_BUGS := --config profile.dev.package.core_domain.debug-assertions=true
 
-.PHONY: build release dist run demo demo-partition check test sim fuzz soak bench lint fmt bless setup setup-tests env
+.PHONY: build release dist run demo demo-partition check test sim sim-coverage fuzz soak bench lint fmt bless setup setup-tests env
 
 ## env: what to evaluate in a shell that calls cargo directly: eval $(make -s env)
 env:
@@ -69,6 +69,11 @@ sim: setup
 	@cargo build --workspace --bin simulator $(OPTIMISED) $(WITH_PLANTED_BUGS)
 	@$(CARGO_TARGET_DIR)/debug/simulator $(if $(SEED),replay --seed $(SEED),$(if $(HUNT),hunt,search)) \
 		$(if $(SCHEDULE),--schedule $(SCHEDULE)) $(if $(PLANT),--plant $(PLANT)) $(ARGS)
+
+## sim-coverage: the same, and how many lines of query, transactions, placement and replication the seeds execute
+sim-coverage: setup
+	@RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/scripts/instrument cargo build --workspace --bin simulator $(OPTIMISED) $(WITH_PLANTED_BUGS)
+	@scripts/sim-coverage $(CARGO_TARGET_DIR)/debug/simulator $(CARGO_TARGET_DIR)/coverage $(ARGS)
 
 ## fuzz: the four targets of crates/properties under cargo-fuzz, FUZZ_SECONDS (600) each, two at a time
 fuzz:
