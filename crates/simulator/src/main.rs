@@ -117,6 +117,12 @@ struct SearchOptions {
     /// No seed starts after so many have failed
     #[arg(long, default_value_t = 1)]
     failures: usize,
+    /// Skips the seeds that lack this workload
+    #[arg(long, value_name = "NAME")]
+    workload: Option<String>,
+    /// Measures speed: runs three nodes without faults, and so many clients that never pause
+    #[arg(long, value_name = "CLIENTS", conflicts_with = "schedule")]
+    busy: Option<usize>,
     /// Runs each seed twice, and compares the hashes
     #[arg(long)]
     twice: bool,
@@ -160,9 +166,11 @@ fn main() -> Result<ExitCode> {
 
 fn search(options: &SearchOptions) -> Result<bool> {
     let from = options.common.first();
+    let stored = options.subject.schedule.as_deref().map(read_schedule).transpose()?;
     let search = Search {
         seeds: from..from.saturating_add(options.seeds),
-        schedule: options.subject.schedule.as_deref().map(read_schedule).transpose()?,
+        schedule: stored.or_else(|| options.busy.map(Schedule::busy)),
+        workload: options.workload.clone(),
         time_max: Duration::from_secs(options.common.seconds),
         failures_max: options.failures,
         jobs: options.common.jobs(),

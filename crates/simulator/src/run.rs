@@ -37,6 +37,7 @@ pub struct Report {
     /// Of all messages, disk writes and replies to clients, with their times.
     pub hash: u64,
     pub simulated_ms: u64,
+    pub load_began_ms: u64,
     /// While the clients ran.
     pub load_ms: u64,
     pub load_operations: u64,
@@ -110,10 +111,14 @@ impl Run {
             self.insist("set-up", &mut session, async |session| session.run(&statement).await)
                 .await;
         }
+        if self.schedule.cluster.moves_oracle {
+            self.insist("set-up", &mut session, move_oracle).await;
+        }
     }
 
     async fn load(&self) {
         let (began_ms, began) = (now_ms(), processor_time());
+        self.report.borrow_mut().load_began_ms = began_ms;
         join_all(
             (1..)
                 .zip(&self.schedule.clients)
@@ -169,6 +174,10 @@ impl Run {
             self.insist("availability", session, async |session| write_at(session, nth).await)
                 .await;
         }
+        // Otherwise most of the run would be spent waiting for garbage collection.
+        let hurry =
+            async |session: &mut Session| session.run("ALTER SYSTEM SET gc_retention = 0").await;
+        self.insist("availability", session, hurry).await;
         let ended = self.insist("availability", session, read_timestamp).await;
         eventually("jobs", async || match patiently(session, unfinished_jobs).await {
             Ok(jobs) if jobs.is_empty() => Ok(()),
@@ -259,6 +268,16 @@ async fn compact_in_turns(world: &'static World) {
         if machine.process().is_some() && machine.pauses.get() == 0 {
             machine.disk().compact();
         }
+    }
+}
+
+async fn move_oracle(session: &mut Session) -> session::Result<()> {
+    let query = "SELECT voter FROM shanghai.ranges, unnest(voters) voter WHERE range_id = 1 AND voter <> leader_node";
+    let Some([node]) = session.run(query).await?.numbers().pop() else { return Ok(()) };
+    match session.run(&format!("ALTER RANGE 1 TRANSFER LEADER TO {node}")).await {
+        // That replica is behind.
+        Err(error) if error.is_one_of(&["55000"]) => Ok(()),
+        answer => answer.map(drop),
     }
 }
 

@@ -5,7 +5,7 @@
 
 use crate::dice::Dice;
 use crate::faults::{self, Fault};
-use crate::workloads;
+use crate::workloads::Mix;
 use core_domain::limits::Limit;
 use core_domain::probes::CodeProbe;
 use serde::{Deserialize, Serialize};
@@ -29,6 +29,8 @@ pub struct ClusterPlan {
     /// Machines take turns in so many zones.
     pub zones: usize,
     pub starts_on_previous_release: bool,
+    /// The oracle moves away before the load. Otherwise one node leads all ranges for the first seconds.
+    pub moves_oracle: bool,
     /// One way.
     pub latency_ms: u64,
     pub jitter_ms: u64,
@@ -65,16 +67,33 @@ pub enum Cue {
 }
 
 /// What happens to the packets of one machine, or of all.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Noise {
     pub machine: Option<usize>,
-    /// Raft's packets pass, so leaders stay while their requests are late.
-    #[serde(default)]
-    pub spares_raft: bool,
+    pub services: Services,
     pub loss_percent: u64,
     pub double_percent: u64,
     pub delay_percent: u64,
     pub delay_ms_max: u64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Services {
+    #[default]
+    All,
+    /// Leaders stay while their requests are late.
+    AllButRaft,
+    Only(String),
+}
+
+impl Services {
+    pub fn include(&self, service: &str) -> bool {
+        match self {
+            Self::All => true,
+            Self::AllButRaft => service != replication::RAFT_SERVICE,
+            Self::Only(only) => service == only,
+        }
+    }
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -96,13 +115,17 @@ pub struct Step {
 impl Schedule {
     pub fn from_seed(seed: u64) -> Self {
         let dice = Dice::new(seed);
-        let duration_ms = dice.fork("duration").within(15_000..=30_000);
+        let duration_ms = dice.fork("duration").within(5000..=15_000);
         let mut cluster = ClusterPlan::choose(&mut dice.fork("cluster"));
-        let (workloads, clients) =
-            workloads::choose(&dice.fork("workloads"), &mut cluster, duration_ms);
-        let has_backups = workloads.contains_key("backups");
-        let faults = faults::choose(&mut dice.fork("faults"), &cluster, has_backups, duration_ms);
-        Self { cluster, workloads, faults, clients }
+        let mix = Mix::choose(&dice.fork("workloads"), &mut cluster, duration_ms);
+        let faults = faults::choose(&mut dice.fork("faults"), &cluster, &mix.wishes, duration_ms);
+        Self { cluster, workloads: mix.configs, faults, clients: mix.clients }
+    }
+
+    /// Three nodes without faults, and so many clients that never pause. It measures the simulator's speed.
+    pub fn busy(clients: usize) -> Self {
+        let (cluster, mix) = (ClusterPlan::default(), Mix::busy(clients));
+        Self { cluster, workloads: mix.configs, faults: Vec::new(), clients: mix.clients }
     }
 
     pub fn has_fault(&self, is_it: impl Fn(&Fault) -> bool) -> bool {
@@ -128,6 +151,7 @@ impl Default for ClusterPlan {
             nodes: 3,
             zones: 1,
             starts_on_previous_release: false,
+            moves_oracle: false,
             latency_ms: 1,
             jitter_ms: 1,
             sync_ms: 1,
@@ -168,12 +192,13 @@ impl ClusterPlan {
             }
         }
         Self {
-            nodes: dice.pick(&[1, 3, 3, 3, 3, 3, 3, 4, 4, 5]),
+            nodes: dice.pick(&[1, 3, 3, 3, 3, 3, 3, 3, 4, 4, 5]),
             zones: dice.pick(&[1, 1, 2, 3]),
-            starts_on_previous_release: dice.chance(10),
-            latency_ms: dice.pick(&[1, 1, 1, 2, 5, 15]),
-            jitter_ms: dice.pick(&[0, 1, 3, 10]),
-            sync_ms: dice.pick(&[0, 1, 1, 3, 10]),
+            starts_on_previous_release: dice.chance(15),
+            moves_oracle: dice.chance(70),
+            latency_ms: dice.pick(&[1, 1, 1, 1, 1, 2, 5, 15]),
+            jitter_ms: dice.pick(&[0, 1, 1, 3, 10]),
+            sync_ms: dice.pick(&[0, 1, 1, 1, 3, 10]),
             // A leader trusts four fifths of its lease, so two clocks may differ by a fifth.
             drift_ppm_max: dice.pick(&[0, 100, 10_000, 90_000]),
             log_entries_max: dice.pick(&[usual.log_entries_max, 400, 40]),

@@ -16,6 +16,8 @@ pub struct Search {
     pub seeds: Range<u64>,
     /// Run with each seed, in place of the seed's own.
     pub schedule: Option<Schedule>,
+    /// Seeds without it are skipped.
+    pub workload: Option<String>,
     /// No seed starts after it.
     pub time_max: Duration,
     pub failures_max: usize,
@@ -48,8 +50,11 @@ impl Search {
         let next_seed = || goes_on().then(|| seeds.lock().next()).flatten();
         child::side_by_side(self.jobs, || {
             while let Some(seed) = next_seed() {
-                let report = self.run_seed(seed)?;
-                summary.lock().add(seed, report);
+                let has = |name| Schedule::from_seed(seed).workloads.contains_key(name);
+                if self.workload.as_deref().is_none_or(has) {
+                    let report = self.run_seed(seed)?;
+                    summary.lock().add(seed, report);
+                }
             }
             Ok(())
         })?;

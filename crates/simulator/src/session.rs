@@ -1,5 +1,6 @@
 //! A client: it speaks PostgreSQL's protocol to the node of its choice, and knows only what it is told.
 
+use crate::inspect::eventually;
 use crate::timeline::{self, now_ms};
 use crate::workloads::Table;
 use crate::world::{Hold, Machine, Process, World, sleep_ms};
@@ -173,6 +174,22 @@ impl Session {
     pub async fn run(&mut self, sql: &str) -> Result<Answer> {
         self.connection()?.protocol.query(sql);
         self.receive(sql).await
+    }
+
+    /// Repeats a statement on one machine after the other, until it gets no transient error.
+    pub async fn insist(&mut self, sql: &str) -> Result<()> {
+        let patient =
+            format!("SET LOCAL statement_timeout = '30s'; SET LOCAL lock_timeout = 0; {sql}");
+        let mut nth = self.machine;
+        let attempt = async || {
+            nth += 1;
+            self.use_machine(nth).await.map_err(|error| error.to_string())?;
+            match self.run(&patient).await {
+                Err(error) if error.is_transient() => Err(format!("{sql}: {error}")),
+                answered => Ok(answered.map(drop)),
+            }
+        };
+        eventually("a repeated statement", attempt).await
     }
 
     /// One statement, with `$1` to `$9`.

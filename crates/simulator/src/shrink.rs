@@ -10,6 +10,8 @@ use core_domain::planted::PlantedBug;
 use std::ops::Range;
 use std::time::Instant;
 
+const CUT_PRECISION_MS: u64 = 500;
+
 pub struct Shrinker {
     pub seed: u64,
     pub bug: Option<PlantedBug>,
@@ -22,10 +24,11 @@ pub struct Shrinker {
 
 impl Shrinker {
     pub fn shrink(&mut self) -> Result<()> {
+        self.cut_short()?;
         loop {
             let before = self.size();
-            self.reduce(|it| it.faults.len(), |it, part| drop(it.faults.drain(part)))?;
             self.reduce(|it| it.clients.len(), remove_clients)?;
+            self.reduce(|it| it.faults.len(), |it, part| drop(it.faults.drain(part)))?;
             self.reduce(
                 |it| it.cluster.shrunk_limits.len(),
                 |it, part| drop(it.cluster.shrunk_limits.drain(part)),
@@ -36,6 +39,35 @@ impl Shrinker {
                 return Ok(());
             }
         }
+    }
+
+    /// Drops what follows the failure. A checker that runs at the end needs only the beginning too, so the rest is halved.
+    fn cut_short(&mut self) -> Result<()> {
+        let report = child::run(self.seed, Some(&self.schedule), self.bug)?;
+        let failed_ms =
+            report.failure.map_or(0, |it| it.at_ms.saturating_sub(report.load_began_ms));
+        let last_ms = self.schedule.clients.iter().filter_map(|it| it.steps.last());
+        let last_ms = last_ms.map(|step| step.at_ms).max().unwrap_or_default();
+        let (mut passes_ms, mut fails_ms) = (0, failed_ms.min(last_ms));
+        self.attempt(until(&self.schedule, failed_ms))?;
+        while fails_ms - passes_ms > CUT_PRECISION_MS && Instant::now() < self.deadline {
+            let middle_ms = passes_ms.midpoint(fails_ms);
+            match self.attempt(until(&self.schedule, middle_ms))? {
+                true => fails_ms = middle_ms,
+                false => passes_ms = middle_ms,
+            }
+        }
+        Ok(())
+    }
+
+    /// Keeps `smaller` if it fails in the same way.
+    fn attempt(&mut self, smaller: Schedule) -> Result<bool> {
+        let failure = child::run(self.seed, Some(&smaller), self.bug)?.failure;
+        let fails = failure.is_some_and(|it| it.kind == self.kind);
+        if fails {
+            self.schedule = smaller;
+        }
+        Ok(fails)
     }
 
     fn size(&self) -> usize {
@@ -54,18 +86,20 @@ impl Shrinker {
             while end > 0 && Instant::now() < self.deadline {
                 let (start, mut smaller) = (end.saturating_sub(width), self.schedule.clone());
                 remove(&mut smaller, start..end);
-                if child::run(self.seed, Some(&smaller), self.bug)?
-                    .failure
-                    .is_some_and(|it| it.kind == self.kind)
-                {
-                    self.schedule = smaller;
-                }
+                self.attempt(smaller)?;
                 end = start;
             }
             width /= 2;
         }
         Ok(())
     }
+}
+
+fn until(schedule: &Schedule, end_ms: u64) -> Schedule {
+    let mut shorter = schedule.clone();
+    shorter.faults.retain(|fault| fault.at_ms <= end_ms);
+    shorter.clients.iter_mut().for_each(|it| it.steps.retain(|step| step.at_ms <= end_ms));
+    shorter
 }
 
 /// A workload goes with its last client. Other workloads then choose among fewer tables.

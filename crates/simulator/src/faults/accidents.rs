@@ -1,6 +1,7 @@
 //! Faults that end by themselves. Any number of them may overlap, because none destroys what was synced.
 
 use super::{Direction, Fault};
+use crate::schedule::{Noise, Services};
 use crate::timeline::now_ms;
 use crate::world::{Machine, World, sleep_ms};
 use std::cell::Cell;
@@ -37,9 +38,13 @@ pub(super) async fn happen(world: &'static World, fault: &Fault, lasts_ms: u64) 
                 calls.iter().for_each(|call| remove_one(blocked, call));
             })]
         }
-        Fault::Noise(noise) => {
-            world.network.links().noises.push(noise);
-            vec![Undo::by(move || remove_one(&mut world.network.links().noises, &noise))]
+        Fault::Noise(ref noise) => vec![add_noise(world, noise.clone())],
+        Fault::Blackout { target, ref service } => {
+            let (machine, services) = (target.find(world).index, Services::Only(service.clone()));
+            tracing::info!("m{machine} loses all calls of {service}");
+            let noise =
+                Noise { machine: Some(machine), services, loss_percent: 100, ..Noise::default() };
+            vec![add_noise(world, noise)]
         }
         Fault::Pause(target) => {
             let machine = target.find(world);
@@ -54,9 +59,8 @@ pub(super) async fn happen(world: &'static World, fault: &Fault, lasts_ms: u64) 
         Fault::CrashAll => kill_all(world),
         Fault::Restart(target) => vec![stop(world, target.find(world)).await],
         Fault::FailWrite { target, after_writes } => {
-            let disk = target.find(world).disk();
-            disk.0.lock().writes_until_failure = Some(after_writes);
-            vec![Undo::by(move || disk.0.lock().writes_until_failure = None)]
+            let machines = target.map_or_else(|| world.machines(), |it| vec![it.find(world)]);
+            machines.into_iter().map(|machine| fail_write(world, machine, after_writes)).collect()
         }
         Fault::SlowDisk { target, delay_ms } => {
             let disk = target.find(world).disk();
@@ -78,6 +82,11 @@ pub(super) async fn happen(world: &'static World, fault: &Fault, lasts_ms: u64) 
             vec![Undo::by(move || world.bucket.change_failure_percent(|sum| sum - percent))]
         }
         Fault::SwapAddresses => vec![swap_addresses(world)],
+        Fault::FailPoint(ref injection) => {
+            injection.begin();
+            let injection = injection.clone();
+            vec![Undo::by(move || injection.end())]
+        }
         Fault::Operator(_) => unreachable!("the operator carries those out"),
     };
     sleep_ms(lasts_ms).await;
@@ -100,6 +109,20 @@ pub(super) async fn stop(world: &World, machine: &'static Machine) -> Undo {
         process.drain().await;
     }
     kill(world, machine)
+}
+
+fn add_noise(world: &'static World, noise: Noise) -> Undo {
+    world.network.links().noises.push(noise.clone());
+    Undo::by(move || remove_one(&mut world.network.links().noises, &noise))
+}
+
+fn fail_write(world: &'static World, machine: &'static Machine, after_writes: u64) -> Undo {
+    let disk = machine.disk();
+    disk.0.lock().writes_until_failure = Some(after_writes);
+    Undo::by(move || {
+        disk.0.lock().writes_until_failure = None;
+        drop(kill(world, machine));
+    })
 }
 
 /// From which machine to which.
@@ -170,7 +193,7 @@ fn count_in(faults: &'static Cell<u32>) -> Undo {
     Undo::by(|| faults.update(|count| count - 1))
 }
 
-fn remove_one<T: PartialEq>(list: &mut Vec<T>, item: &T) {
+pub(super) fn remove_one<T: PartialEq>(list: &mut Vec<T>, item: &T) {
     if let Some(at) = list.iter().position(|own| own == item) {
         list.remove(at);
     }

@@ -1,17 +1,24 @@
 //! Each seed turns on its own subset of the faults. A fault that is always there hides the bugs that need its absence.
 
-use super::{Direction, Fault, Intervention, Target};
+use super::{Direction, Fault, Injection, Intervention, Target};
 use crate::dice::Dice;
-use crate::schedule::{ClusterPlan, Cue, Noise, TimedFault};
+use crate::schedule::{ClusterPlan, Cue, Noise, Services, TimedFault};
+use core_domain::fail_points::FailPoint;
 use core_domain::probes::CodeProbe;
+use std::collections::BTreeSet;
 
 const MACHINES_MAX: usize = 60;
+/// The clients go on at least so long after a fault has begun.
+const AFTERMATH_MS: u64 = 2000;
 
 /// In how many of a hundred seeds a kind of fault is on, and how to make one.
 type Kind = (u64, fn(&mut Dice) -> Fault);
 
 /// Only for seeds with backups.
 const BUCKET_FAILS: Kind = (60, |dice| Fault::BucketFails { percent: dice.pick(&[10, 50, 100]) });
+
+/// Only for seeds with a node to spare.
+const DECOMMISSION: Kind = (50, |dice| Fault::Operator(Intervention::Decommission(target(dice))));
 
 const KINDS: &[Kind] = &[
     (40, |dice| Fault::Cut { target: target(dice), peer: None, direction: direction(dice) }),
@@ -26,11 +33,19 @@ const KINDS: &[Kind] = &[
     }),
     (12, |dice| Fault::Firewall { target: target(dice), direction: direction(dice) }),
     (40, |dice| Fault::Noise(noise(dice))),
+    (20, |dice| Fault::Blackout { target: target(dice), service: dice.pick(SERVICES).to_owned() }),
+    (50, |dice| Fault::Blackout {
+        target: Target::Leader(machine(dice)),
+        service: replication::RAFT_SERVICE.to_owned(),
+    }),
     (35, |dice| Fault::Pause(target(dice))),
     (40, |dice| Fault::Crash { target: target(dice), has_power: dice.chance(60) }),
     (12, |_| Fault::CrashAll),
     (20, |dice| Fault::Restart(target(dice))),
-    (15, |dice| Fault::FailWrite { target: target(dice), after_writes: dice.within(0..=20) }),
+    (20, |dice| {
+        let target = dice.chance(50).then(|| target(dice));
+        Fault::FailWrite { target, after_writes: dice.within(0..=20) }
+    }),
     (20, |dice| Fault::SlowDisk { target: target(dice), delay_ms: dice.scaled(10..=2000) }),
     (10, |dice| Fault::FullDisk(target(dice))),
     (15, |dice| {
@@ -38,9 +53,14 @@ const KINDS: &[Kind] = &[
         Fault::ClockJump { target: target(dice), by_ms }
     }),
     (10, |_| Fault::SwapAddresses),
-    (10, |dice| Fault::Operator(Intervention::Wipe(target(dice)))),
+    (20, |dice| {
+        Fault::Operator(Intervention::Wipe {
+            target: target(dice),
+            restarts: dice.pick(&[0, 1, 1, 1]),
+        })
+    }),
     (6, |dice| Fault::Operator(Intervention::Replace(target(dice)))),
-    (8, |dice| Fault::Operator(Intervention::DamageLog(target(dice)))),
+    (12, |dice| Fault::Operator(Intervention::DamageLog(target(dice)))),
     (8, |dice| {
         Fault::Operator(Intervention::DamageFile {
             target: target(dice),
@@ -49,8 +69,7 @@ const KINDS: &[Kind] = &[
     }),
     (6, |dice| Fault::Operator(Intervention::ChangeAddress(target(dice)))),
     (12, |_| Fault::Operator(Intervention::AddNode)),
-    (12, |dice| Fault::Operator(Intervention::Decommission(target(dice)))),
-    (8, |_| Fault::Operator(Intervention::FoundAgain)),
+    (10, |_| Fault::Operator(Intervention::FoundAgain)),
 ];
 
 /// Steps of a protocol that has more to do.
@@ -59,33 +78,42 @@ const CUES: &[CodeProbe] = &[
     CodeProbe::TwoPhaseCommit,
     CodeProbe::CommitPushed,
     CodeProbe::LocksHandedOver,
+    CodeProbe::SplitProposed,
     CodeProbe::SplitCopiedRecord,
+    CodeProbe::RangeFrozen,
     CodeProbe::RangesMerged,
+    CodeProbe::JointConfiguration,
     CodeProbe::SnapshotInstalled,
     CodeProbe::OrphanIntent,
 ];
 
+/// Those that a fault may single out.
+const SERVICES: &[&str] = &["range", "rows", "sql", "gossip", "closing", "clock", "handoff"];
+
+/// What a seed's workloads ask for.
+#[derive(Default)]
+pub struct Wishes {
+    pub has_backups: bool,
+    /// Each for one kind of request, or for all.
+    pub fail_points: BTreeSet<(FailPoint, Option<&'static str>)>,
+}
+
 pub fn choose(
     dice: &mut Dice,
     cluster: &ClusterPlan,
-    has_backups: bool,
+    wishes: &Wishes,
     duration_ms: u64,
 ) -> Vec<TimedFault> {
-    let kinds = KINDS.iter().copied().chain(has_backups.then_some(BUCKET_FAILS));
-    let kinds: Vec<Kind> = kinds.filter(|(percent, _)| dice.chance(*percent)).collect();
-    let (hold_percent, probe_percent) = (dice.pick(&[0, 30, 80]), dice.pick(&[0, 0, 40]));
-    let (gap_ms_max, mut faults) = (dice.pick(&[2000, 5000, 5000, 10_000]), Vec::new());
-    let mut at_ms = dice.within(0..=gap_ms_max);
-    while at_ms < duration_ms && !kinds.is_empty() {
-        // Locks, leases and keep-alives lapse after one to five seconds.
-        let lasts_ms =
-            if dice.chance(40) { dice.within(3000..=8000) } else { dice.scaled(20..=3000) };
-        let cue = dice.chance(probe_percent).then(|| Cue::Probe(dice.pick(CUES)));
-        faults.push(match dice.chance(hold_percent) {
-            true => during_hold(dice, at_ms),
-            false => TimedFault { at_ms, cue, lasts_ms, fault: dice.pick(&kinds).1(dice) },
-        });
-        at_ms += dice.within(0..=gap_ms_max);
+    let mut faults = episodes(dice, cluster, wishes, duration_ms);
+    let percent = dice.pick(&[0, 10, 30]);
+    let any = FailPoint::ALL.iter().map(|point| (percent, (*point, None)));
+    let wished_percent = dice.pick(&[0, 50, 80, 80]);
+    let wished = wishes.fail_points.iter().map(|wish| (wished_percent, *wish));
+    for (percent, (point, request)) in any.chain(wished) {
+        if dice.chance(percent) {
+            let fault = Fault::FailPoint(Injection::choose(dice, point, request));
+            faults.push(TimedFault { at_ms: 0, cue: None, lasts_ms: duration_ms, fault });
+        }
     }
     if cluster.starts_on_previous_release {
         let at_ms = dice.within(0..=2 * duration_ms).min(duration_ms);
@@ -93,6 +121,57 @@ pub fn choose(
         faults.push(TimedFault { at_ms, cue: None, lasts_ms, fault });
     }
     faults
+}
+
+/// The kinds that are on take turns, so that each has one before any has two.
+fn episodes(
+    dice: &mut Dice,
+    cluster: &ClusterPlan,
+    wishes: &Wishes,
+    duration_ms: u64,
+) -> Vec<TimedFault> {
+    let kinds = KINDS.iter().copied().chain(wishes.has_backups.then_some(BUCKET_FAILS));
+    let kinds = kinds.chain((cluster.nodes > 3).then_some(DECOMMISSION));
+    // A calm cluster does more, so its features meet more often.
+    let share = dice.pick(&[0, 40, 40, 100]);
+    let kinds: Vec<Kind> =
+        kinds.filter(|(percent, _)| dice.chance(percent * share / 100)).collect();
+    let (hold_percent, probe_percent) = (dice.pick(&[0, 0, 40]), dice.pick(&[0, 0, 50]));
+    let gap_ms_max = dice.pick(&[1500, 4000, 4000, 8000]);
+    let (mut at_ms, mut due, mut faults) = (dice.within(0..=2000), Vec::new(), Vec::new());
+    while at_ms + AFTERMATH_MS < duration_ms && !kinds.is_empty() {
+        if due.is_empty() {
+            due.clone_from(&kinds);
+        }
+        faults.push(if dice.chance(hold_percent) {
+            during_hold(dice, at_ms)
+        } else if dice.chance(probe_percent) {
+            at_probe(dice, at_ms)
+        } else {
+            let (_, make) = due.swap_remove(dice.index(due.len()));
+            let fault = make(dice);
+            let is_long = matches!(fault, Fault::Blackout { .. }) || dice.chance(50);
+            TimedFault { at_ms, cue: None, lasts_ms: duration(dice, is_long), fault }
+        });
+        at_ms += dice.within(0..=gap_ms_max);
+    }
+    faults
+}
+
+/// Locks, leases and keep-alives lapse after one to five seconds.
+fn duration(dice: &mut Dice, is_long: bool) -> u64 {
+    if is_long { dice.within(2500..=6000) } else { dice.scaled(20..=3000) }
+}
+
+/// Stops a node in the middle of a protocol.
+fn at_probe(dice: &mut Dice, at_ms: u64) -> TimedFault {
+    let probe = dice.pick(CUES);
+    let target = if dice.chance(70) { Target::AtProbe(probe) } else { target(dice) };
+    let cut = Fault::Cut { target, peer: None, direction: direction(dice) };
+    let crash = Fault::Crash { target, has_power: dice.chance(60) };
+    let fault = dice.pick(&[cut, crash.clone(), crash, Fault::Pause(target), Fault::CrashAll]);
+    let is_long = dice.chance(50);
+    TimedFault { at_ms, cue: Some(Cue::Probe(probe)), lasts_ms: duration(dice, is_long), fault }
 }
 
 /// Takes an open transaction's locks away: its node, or a leader, is gone for a while.
@@ -121,7 +200,7 @@ fn direction(dice: &mut Dice) -> Direction {
 fn noise(dice: &mut Dice) -> Noise {
     Noise {
         machine: dice.chance(40).then(|| dice.index(3)),
-        spares_raft: dice.chance(40),
+        services: if dice.chance(40) { Services::AllButRaft } else { Services::All },
         loss_percent: dice.pick(&[0, 1, 5, 20]),
         double_percent: dice.pick(&[0, 0, 5, 30]),
         delay_percent: dice.pick(&[0, 5, 30]),

@@ -3,18 +3,22 @@
 //! ```text
 //! choice.rs     which faults a seed gives
 //! accidents.rs  faults that end by themselves, and may overlap
+//! injection.rs  when the nodes hit their fail points
 //! operator.rs   losses of data and changes of the cluster: one at a time, each until the cluster has recovered
 //! ```
 
 mod accidents;
 mod choice;
+mod injection;
 mod operator;
 
-pub use choice::choose;
+pub use choice::{Wishes, choose};
+pub use injection::Injection;
 
 use crate::schedule::{Cue, Noise, TimedFault};
 use crate::timeline::now_ms;
 use crate::world::{Machine, World, sleep_ms};
+use core_domain::probes::CodeProbe;
 use futures::future::join_all;
 use operator::Operator;
 use replication::SYSTEM_RANGE;
@@ -42,6 +46,11 @@ pub enum Fault {
         direction: Direction,
     },
     Noise(Noise),
+    /// One service of a machine fails in both directions, while the machine seems healthy otherwise.
+    Blackout {
+        target: Target,
+        service: String,
+    },
     /// As SIGSTOP.
     Pause(Target),
     /// Without power, the machine does not even reset its connections.
@@ -52,8 +61,9 @@ pub enum Fault {
     CrashAll,
     /// A clean stop, and a new start.
     Restart(Target),
+    /// On one machine, or on all. They are restarted when it ends.
     FailWrite {
-        target: Target,
+        target: Option<Target>,
         after_writes: u64,
     },
     SlowDisk {
@@ -70,13 +80,17 @@ pub enum Fault {
     },
     /// All machines restart, and each address leads to the next machine for a while.
     SwapAddresses,
+    FailPoint(Injection),
     Operator(Intervention),
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub enum Intervention {
-    /// The node returns with an empty disk.
-    Wipe(Target),
+    /// The node returns with an empty disk, after so many ordinary restarts.
+    Wipe {
+        target: Target,
+        restarts: u64,
+    },
     /// The node dies for good, and another starts elsewhere.
     Replace(Target),
     /// A crash loses synced writes, and the next start notices.
@@ -111,6 +125,8 @@ pub enum Target {
     Leader(usize),
     /// The machine of the last client that has left its transaction open for seconds.
     Holder,
+    /// The machine that has reached a probe last.
+    AtProbe(CodeProbe),
 }
 
 impl Target {
@@ -123,6 +139,7 @@ impl Target {
         let (leaders, nth) = match self {
             Self::Machine(nth) => return world.machine(nth),
             Self::Holder => return world.machine_by_index(world.long_hold.get().machine),
+            Self::AtProbe(probe) => return world.last_at(probe),
             Self::Oracle => (system, 0),
             Self::Leader(nth) => (others, nth),
         };
@@ -137,6 +154,7 @@ impl Fault {
     fn name(&self) -> String {
         let text = match self {
             Self::Operator(intervention) => format!("{intervention:?}"),
+            Self::FailPoint(injection) => format!("{:?}", injection.point),
             accident => format!("{accident:?}"),
         };
         text.chars().take_while(char::is_ascii_alphabetic).collect()
@@ -145,6 +163,7 @@ impl Fault {
 
 /// Returns when every fault has ended, with its name and whether it has happened.
 pub async fn inject(world: &'static World, faults: Vec<TimedFault>) -> Vec<(String, bool)> {
+    injection::arm(world.draw());
     let operator = &Operator::new(world);
     let episode = async |TimedFault { at_ms, cue, lasts_ms, fault }| {
         sleep_ms(at_ms).await;
@@ -167,7 +186,7 @@ pub async fn inject(world: &'static World, faults: Vec<TimedFault>) -> Vec<(Stri
 }
 
 /// Returns for how many milliseconds the fault may last.
-async fn await_cue(world: &World, cue: Cue) -> u64 {
+pub async fn await_cue(world: &World, cue: Cue) -> u64 {
     let count = || match cue {
         Cue::LongHold => world.long_hold.get().ends_ms,
         Cue::Probe(probe) => probe.count(),

@@ -1,7 +1,7 @@
 //! Losses of data and changes of the cluster, handled as the manual says.
 //!
-//! Three replicas survive the loss of one. So these come one at a time, and only while every range has all its replicas; otherwise
-//! they are skipped. Accidents go on meanwhile.
+//! Three replicas survive the loss of one. So these come one at a time, and only while every range has all its replicas. One that
+//! finds no such moment within a few seconds is skipped. Accidents go on meanwhile.
 
 use super::Intervention;
 use super::accidents::{kill, kill_all, stop};
@@ -10,9 +10,11 @@ use crate::world::{Disk, Machine, World, sleep_ms};
 use core_domain::record::{self, FORMAT};
 use node::decommission::{self, Action, Held, Progress, Request};
 use storage::LossKind;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, MutexGuard};
 
 const MACHINES_MAX: usize = 6;
+const TURN_WAIT_MS_MAX: u64 = 4000;
+const TURN_INTERVAL_MS: u64 = 100;
 /// As the command waits: until then a leader may still send the node a replica.
 const DECOMMISSION_NEWS_MS: u64 = 3000;
 
@@ -29,17 +31,18 @@ impl Operator {
     /// Returns false if it was skipped.
     pub async fn intervene(&self, intervention: Intervention, lasts_ms: u64) -> bool {
         let world = self.world;
-        let _busy = match (intervention, self.busy.try_lock()) {
-            (Intervention::Upgrade, Err(_)) => self.busy.lock().await,
-            (_, Ok(busy)) if self.is_possible(intervention) => busy,
-            _ => {
-                tracing::info!("skipped");
-                return false;
-            }
+        let Some(_busy) = self.await_turn(intervention).await else {
+            tracing::info!("skipped");
+            return false;
         };
         match intervention {
-            Intervention::Wipe(target) => {
-                let machine = self.lose_disk(target.find(world));
+            Intervention::Wipe { target, restarts } => {
+                let machine = target.find(world);
+                for _ in 0..restarts {
+                    drop(kill(world, machine));
+                    eventually("recovery", async || inspect::replicas_are_complete(world)).await;
+                }
+                self.lose_disk(machine);
                 let _down = kill(world, machine);
                 machine.disk.replace(Disk::empty());
                 sleep_ms(lasts_ms).await;
@@ -75,6 +78,20 @@ impl Operator {
         true
     }
 
+    async fn await_turn(&self, intervention: Intervention) -> Option<MutexGuard<'_, ()>> {
+        if matches!(intervention, Intervention::Upgrade) {
+            return Some(self.busy.lock().await);
+        }
+        for _ in 0..TURN_WAIT_MS_MAX / TURN_INTERVAL_MS {
+            match self.busy.try_lock() {
+                Ok(busy) if self.is_possible(intervention) => return Some(busy),
+                _ => {}
+            }
+            sleep_ms(TURN_INTERVAL_MS).await;
+        }
+        None
+    }
+
     fn is_possible(&self, intervention: Intervention) -> bool {
         let (world, count) = (self.world, self.world.machines().len());
         let has_machines = match intervention {
@@ -82,7 +99,7 @@ impl Operator {
             Intervention::AddNode => count < MACHINES_MAX,
             Intervention::Decommission(_) => count > 3,
             Intervention::FoundAgain => inspect::has_only_its_three_founders(world),
-            Intervention::Wipe(_)
+            Intervention::Wipe { .. }
             | Intervention::Replace(_)
             | Intervention::DamageLog(_)
             | Intervention::DamageFile { .. }

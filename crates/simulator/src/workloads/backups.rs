@@ -1,7 +1,7 @@
 //! Reads a table of another workload, backs the cluster up later, and restores the table as of that read.
 
 use super::Workload;
-use super::table::nth_table;
+use super::table::{choose_table, nth_table};
 use crate::dice::Dice;
 use crate::schedule::ClusterPlan;
 use crate::session::{Result, Session, require};
@@ -34,9 +34,12 @@ impl Workload for Backups {
         Some(Self { is_continuous: dice.chance(40), copies: Cell::new(0) })
     }
 
-    fn operation(&self, dice: &mut Dice, _: u64) -> Operation {
+    fn operation(&self, dice: &mut Dice, at_ms: u64) -> Operation {
         match dice.chance(70) {
-            true => Operation::Restore { table: dice.index(60), after_ms: dice.scaled(1..=3000) },
+            true => Operation::Restore {
+                table: choose_table(dice, at_ms),
+                after_ms: dice.scaled(1..=3000),
+            },
             false => Operation::BackUp { is_full: dice.chance(20) },
         }
     }
@@ -70,6 +73,10 @@ impl Workload for Backups {
 
     /// In a healthy cluster it must work.
     async fn verify(&self, session: &mut Session) -> Result<()> {
+        // A job may have outlived its statement, and its copy may have a placement rule that cannot be met.
+        for nth in 1..=self.copies.get() {
+            session.run(&format!("DROP TABLE IF EXISTS restored_{nth}")).await?;
+        }
         self.run(session, Operation::BackUp { is_full: false }).await?;
         self.restore(session, 0, 0).await
     }
@@ -85,16 +92,19 @@ impl Backups {
         let moment = session.read_timestamp().await?;
         sleep_ms(after_ms).await;
         session.run(&format!("BACKUP INTO '{LOCATION}'")).await?;
-        session
-            .run(&format!(
-                "RESTORE TABLE {name} FROM '{LOCATION}' AS OF SYSTEM TIME '{moment}' AS {copy}"
-            ))
-            .await?;
-        let restored = session.run(&rows_of(&copy)).await?.rows;
+        let restore = format!(
+            "RESTORE TABLE {name} FROM '{LOCATION}' AS OF SYSTEM TIME '{moment}' AS {copy}"
+        );
+        let restored = match session.run(&restore).await {
+            Ok(_) => session.run(&rows_of(&copy)).await,
+            failed => failed,
+        };
+        session.insist(&format!("DROP TABLE IF EXISTS {copy}")).await?;
+        let restored = restored?.rows;
         require!(
             restored == then,
             "{name} had the rows {then:?} at {moment}, and its restored copy has {restored:?}"
         );
-        session.run(&format!("DROP TABLE {copy}")).await.map(drop)
+        Ok(())
     }
 }

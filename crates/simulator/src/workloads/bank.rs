@@ -178,6 +178,12 @@ impl Workload for Bank {
 }
 
 impl Bank {
+    /// In three ranges. No transaction waits between its statements.
+    pub fn without_pauses() -> Self {
+        let layout = Layout { ranges: 3, ..Layout::default() };
+        Self { accounts: 24, has_ledger: false, layout, holds: Holds::default() }
+    }
+
     async fn read(&self, session: &mut Session, by: Reader, hold_ms: u64) -> Result<Vec<[i64; 2]>> {
         let query = match by {
             Reader::Scan => ALL.to_owned(),

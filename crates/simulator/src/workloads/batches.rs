@@ -2,12 +2,13 @@
 //! at all, and a deleted one never again.
 
 use super::table::{Layout, Table};
-use super::{Holds, ISOLATION_LEVELS, Workload};
+use super::{FailPoints, Holds, ISOLATION_LEVELS, Workload};
 use crate::dice::Dice;
 use crate::schedule::ClusterPlan;
 use crate::session::{Result, Session, outcome_of, require};
 use crate::timeline::now_ms;
 use core_domain::IsolationLevel;
+use core_domain::fail_points::FailPoint;
 use core_domain::limits::Limit;
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
@@ -55,6 +56,7 @@ impl Workload for Batches {
     const NAME: &'static str = "batches";
     /// A large transaction on a full disk.
     const EXPECTED: &'static [&'static str] = &["53200"];
+    const FAIL_POINTS: FailPoints = &[(FailPoint::RequestOvertaken, Some("bulk write"))];
     type Operation = Operation;
 
     fn choose(dice: &mut Dice, _: &ClusterPlan) -> Option<Self> {

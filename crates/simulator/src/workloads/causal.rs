@@ -7,7 +7,7 @@ use crate::schedule::ClusterPlan;
 use crate::session::{Error, Result, Session};
 use core_domain::{ConsistencyLevel, IsolationLevel};
 use serde::{Deserialize, Serialize};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use testkit::check::causal::{self, Seen, Sessions};
 
@@ -30,6 +30,8 @@ pub struct Causal {
     /// For each counter that a client has tried to delete, a step that has done only that. A reader cannot tell which one succeeded.
     #[serde(skip)]
     deletions: RefCell<BTreeMap<i64, usize>>,
+    #[serde(skip)]
+    last_deleted: Cell<i64>,
 }
 
 #[derive(Clone, Default)]
@@ -45,13 +47,17 @@ pub struct Operation {
     follows: Option<usize>,
     consistency: ConsistencyLevel,
     action: Action,
+    /// The client then reads the same at once on this machine.
+    rereads_at: Option<usize>,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 enum Action {
     Count(Vec<i64>),
     Delete(i64),
     Read(i64),
+    /// The counter that a client has begun to delete last.
+    ReadDeleted,
     /// All counters of a generation.
     Scan(i64),
 }
@@ -61,8 +67,8 @@ impl Workload for Causal {
     type Operation = Operation;
 
     fn choose(dice: &mut Dice, _: &ClusterPlan) -> Option<Self> {
-        let (history, tokens, deletions) = Default::default();
-        Some(Self { layout: Layout::choose(dice), history, tokens, deletions })
+        let (history, tokens, deletions, last_deleted) = Default::default();
+        Some(Self { layout: Layout::choose(dice), history, tokens, deletions, last_deleted })
     }
 
     fn operation(&self, dice: &mut Dice, at_ms: u64) -> Operation {
@@ -70,14 +76,18 @@ impl Workload for Causal {
         let (first, step) = (dice.key(SLOTS), 1 + dice.key(SLOTS - 1));
         let [id, other] = [first, (first + step) % SLOTS].map(|slot| slot * SLOT_IDS + generation);
         let action = match dice.within(1..=30) {
-            1 => Action::Delete(id),
-            2..=9 => Action::Count(vec![id.min(other), id.max(other)]),
-            10..=22 => Action::Read(id),
+            1 | 2 => Action::Delete(id),
+            3..=9 => Action::Count(vec![id.min(other), id.max(other)]),
+            10..=19 => Action::Read(id),
+            20..=22 => Action::ReadDeleted,
             _ => Action::Scan(generation),
         };
         let consistency =
             if dice.chance(25) { ConsistencyLevel::Strong } else { ConsistencyLevel::Causal };
-        Operation { follows: dice.chance(20).then(|| dice.index(60)), consistency, action }
+        let is_read = matches!(action, Action::Read(_) | Action::ReadDeleted | Action::Scan(_));
+        let rereads_at = (is_read && dice.chance(50)).then(|| dice.index(60));
+        let follows = dice.chance(20).then(|| dice.index(60));
+        Operation { follows, consistency, action, rereads_at }
     }
 
     fn tables(&self) -> Vec<Table> {
@@ -89,6 +99,21 @@ impl Workload for Causal {
     }
 
     async fn run(&self, session: &mut Session, operation: Operation) -> Result<()> {
+        let (rereads_at, action) = (operation.rereads_at, operation.action.clone());
+        self.step(session, operation).await?;
+        let Some(machine) = rereads_at else { return Ok(()) };
+        session.use_machine(machine).await?;
+        let consistency = ConsistencyLevel::Causal;
+        self.step(session, Operation { follows: None, consistency, action, rereads_at: None }).await
+    }
+
+    async fn verify(&self, _: &mut Session) -> Result<()> {
+        none_of(causal::check(&self.history.steps()))
+    }
+}
+
+impl Causal {
+    async fn step(&self, session: &mut Session, operation: Operation) -> Result<()> {
         let token = {
             let tokens = self.tokens.borrow();
             let other =
@@ -110,6 +135,7 @@ impl Workload for Causal {
                     .1?;
             }
             Action::Delete(id) => {
+                self.last_deleted.set(id);
                 self.deletions.borrow_mut().entry(id).or_insert_with(|| {
                     let deletion = self.history.begin(session.client, Vec::new());
                     self.history.writes(deletion, id.cast_unsigned(), DELETED);
@@ -118,12 +144,8 @@ impl Workload for Causal {
                 session.query("DELETE FROM counters WHERE id = $1", &[id]).await?;
                 self.history.writes(step, id.cast_unsigned(), DELETED);
             }
-            Action::Read(id) => {
-                let rows = session
-                    .query("SELECT id, version, writer FROM counters WHERE id = $1", &[id])
-                    .await?;
-                self.saw(step, [id], &rows.numbers())?;
-            }
+            Action::Read(id) => self.read(session, step, id).await?,
+            Action::ReadDeleted => self.read(session, step, self.last_deleted.get()).await?,
             Action::Scan(generation) => {
                 let query = "SELECT id, version, writer FROM counters WHERE id % $1 = $2";
                 let rows = session.query(query, &[SLOT_IDS, generation]).await?;
@@ -141,12 +163,11 @@ impl Workload for Causal {
         Ok(())
     }
 
-    async fn verify(&self, _: &mut Session) -> Result<()> {
-        none_of(causal::check(&self.history.steps()))
+    async fn read(&self, session: &mut Session, step: usize, id: i64) -> Result<()> {
+        let query = "SELECT id, version, writer FROM counters WHERE id = $1";
+        self.saw(step, [id], &session.query(query, &[id]).await?.numbers())
     }
-}
 
-impl Causal {
     async fn count(&self, session: &mut Session, step: usize, ids: &[i64]) -> Result<()> {
         let update = "UPDATE counters SET version = version + 1, writer = $2 WHERE id = $1 RETURNING version";
         for id in ids {

@@ -2,11 +2,12 @@
 //! row that violates it.
 
 use super::table::{Layout, Shape, Table};
-use super::{Holds, ISOLATION_LEVELS, Workload};
+use super::{FailPoints, Holds, ISOLATION_LEVELS, Workload};
 use crate::dice::Dice;
 use crate::schedule::ClusterPlan;
 use crate::session::{Result, Session, require};
 use core_domain::IsolationLevel;
+use core_domain::fail_points::FailPoint;
 use serde::{Deserialize, Serialize};
 
 const BOOKINGS: i64 = 30;
@@ -125,7 +126,10 @@ impl Rule {
 impl Workload for Constraints {
     const NAME: &'static str = "constraints";
     /// Violations, and a rule that exists already.
-    const EXPECTED: &'static [&'static str] = &["23", "42710", "42P07"];
+    const EXPECTED: &'static [&'static str] =
+        &["23503", "23505", "23514", "23P01", "42710", "42P07"];
+    const FAIL_POINTS: FailPoints =
+        &[(FailPoint::HoldersPresumedDead, None), (FailPoint::TableClaimMissed, None)];
     type Operation = Operation;
 
     fn choose(dice: &mut Dice, cluster: &ClusterPlan) -> Option<Self> {
@@ -141,14 +145,14 @@ impl Workload for Constraints {
                 .then(|| dice.pick(&[Rule::ForeignKey, Rule::CascadingKey, Rule::DeferredKey])),
         );
         let kept = dice.pick(&rules);
-        rules.retain(|rule| *rule == kept || dice.chance(40));
-        let own_change_percent = if is_current { dice.pick(&[0, 0, 30]) } else { 0 };
+        rules.retain(|rule| *rule == kept || dice.chance(30));
+        let own_change_percent = if is_current { dice.pick(&[0, 20, 60]) } else { 0 };
         Some(Self {
             rules,
-            change_percent: dice.pick(&[0, 5, 20]),
+            change_percent: dice.pick(&[0, 10, 25, 25]),
             own_change_percent,
             layout,
-            holds: Holds::choose(dice),
+            holds: Holds { any_per_mille: 700, ..Holds::choose(dice) },
         })
     }
 

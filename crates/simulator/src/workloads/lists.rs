@@ -1,10 +1,11 @@
 //! Transactions that append to lists and read them. The history is searched for the anomalies that the isolation level forbids.
 
 use super::table::{Layout, Table};
-use super::{CONSISTENCY_LEVELS, Holds, ISOLATION_LEVELS, Workload, none_of};
+use super::{CONSISTENCY_LEVELS, FailPoints, Holds, ISOLATION_LEVELS, Workload, none_of};
 use crate::dice::Dice;
 use crate::schedule::ClusterPlan;
 use crate::session::{Result, Session, outcome_of};
+use core_domain::fail_points::FailPoint;
 use core_domain::{ConsistencyLevel, IsolationLevel};
 use serde::{Deserialize, Serialize};
 use testkit::check::{Model, Recorder, Running, list_append};
@@ -49,6 +50,7 @@ pub enum Action {
 
 impl Workload for Lists {
     const NAME: &'static str = "lists";
+    const FAIL_POINTS: FailPoints = &[(FailPoint::HoldersPresumedDead, None)];
     type Operation = Operation;
 
     fn choose(dice: &mut Dice, _: &ClusterPlan) -> Option<Self> {

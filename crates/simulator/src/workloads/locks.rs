@@ -3,11 +3,12 @@
 //! Nothing but the lock keeps two holders from taking the same number. A holder that writes nothing reads the number twice.
 
 use super::table::{Layout, Table};
-use super::{Holds, Workload};
+use super::{FailPoints, Holds, Workload};
 use crate::dice::Dice;
 use crate::schedule::ClusterPlan;
 use crate::session::{Result, Session, require};
 use core_domain::IsolationLevel;
+use core_domain::fail_points::FailPoint;
 use serde::{Deserialize, Serialize};
 use std::cell::Cell;
 
@@ -44,6 +45,8 @@ pub struct Operation {
 
 impl Workload for Locks {
     const NAME: &'static str = "locks";
+    const FAIL_POINTS: FailPoints =
+        &[(FailPoint::HoldersPresumedDead, None), (FailPoint::TableClaimMissed, None)];
     type Operation = Operation;
 
     fn choose(dice: &mut Dice, cluster: &ClusterPlan) -> Option<Self> {

@@ -1,11 +1,12 @@
 //! Schema changes that keep every row, on the other workloads' tables. Those workloads notice if one does not.
 
-use super::table::{PARTITIONS, Shape, Table, nth_table};
-use super::{Holds, Workload};
+use super::table::{PARTITIONS, Shape, Table, choose_table, nth_table};
+use super::{CONSISTENCY_LEVELS, FailPoints, Holds, Workload};
 use crate::dice::Dice;
 use crate::schedule::ClusterPlan;
 use crate::session::{Result, Session};
-use core_domain::IsolationLevel;
+use core_domain::fail_points::FailPoint;
+use core_domain::{ConsistencyLevel, IsolationLevel};
 use serde::{Deserialize, Serialize};
 
 const TOUCH: &str = "CREATE FUNCTION touch() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN NEW.spare := 1; RETURN NEW; END $$";
@@ -27,6 +28,9 @@ pub struct Operation {
     /// Before its COMMIT.
     hold_ms: u64,
     commits: bool,
+    /// The client then checks the table's index on this machine, at that level.
+    #[serde(default)]
+    checks_at: Option<(usize, ConsistencyLevel)>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,8 +53,10 @@ enum Change {
 
 impl Workload for Migrations {
     const NAME: &'static str = "migrations";
-    /// An object that exists already, or is in the middle of a concurrent change; a rewrite beyond `transaction_memory`.
-    const EXPECTED: &'static [&'static str] = &["42P07", "42710", "53200", "55000", "55006"];
+    /// An object that exists already, or that a concurrent change has in hand or drops; a rewrite beyond `transaction_memory`.
+    const EXPECTED: &'static [&'static str] =
+        &["42P07", "42704", "42710", "53200", "55000", "55006"];
+    const FAIL_POINTS: FailPoints = &[(FailPoint::TableClaimMissed, None)];
     type Operation = Operation;
 
     fn choose(dice: &mut Dice, cluster: &ClusterPlan) -> Option<Self> {
@@ -62,19 +68,20 @@ impl Workload for Migrations {
         if !cluster.starts_on_previous_release {
             changes.extend([Trigger, Retype, Reload, Swap, Reattach, Lock]);
         }
-        let kept = dice.pick(&changes);
+        let kept = if cluster.starts_on_previous_release { Index } else { dice.pick(&changes) };
         changes.retain(|change| *change == kept || dice.chance(50));
         Some(Self { changes, holds: Holds::choose(dice) })
     }
 
-    fn operation(&self, dice: &mut Dice, _: u64) -> Operation {
+    fn operation(&self, dice: &mut Dice, at_ms: u64) -> Operation {
         Operation {
-            table: dice.index(60),
+            table: choose_table(dice, at_ms),
             part: dice.key(PARTITIONS),
             change: dice.pick(&self.changes),
-            undoes: dice.chance(40),
+            undoes: dice.chance(35),
             hold_ms: self.holds.ms(dice),
             commits: dice.chance(90),
+            checks_at: dice.chance(50).then(|| (dice.index(60), dice.pick(&CONSISTENCY_LEVELS))),
         }
     }
 
@@ -84,32 +91,42 @@ impl Workload for Migrations {
 
     async fn run(&self, session: &mut Session, operation: Operation) -> Result<()> {
         let Some(table) = nth_table(session, operation.table) else { return Ok(()) };
-        if matches!(operation.change, Change::Index | Change::ConcurrentIndex) && operation.undoes {
+        if matches!(operation.change, Change::Index | Change::ConcurrentIndex) {
             table.verify_index(session).await?;
         }
         let Some(statements) = operation.statements(&table) else { return Ok(()) };
-        if operation.change == Change::ConcurrentIndex {
-            return session.run(&statements).await.map(drop);
+        operation.perform(session, &statements).await?;
+        let Some((machine, consistency)) = operation.checks_at else { return Ok(()) };
+        session.use_machine(machine).await?;
+        if table.keeps_snapshots_at(consistency) {
+            session.set_consistency(consistency).await?;
+        }
+        table.verify_index(session).await
+    }
+}
+
+impl Operation {
+    async fn perform(&self, session: &mut Session, statements: &str) -> Result<()> {
+        if self.change == Change::ConcurrentIndex {
+            return session.run(statements).await.map(drop);
         }
         let body = async |session: &mut Session| {
-            session.run(&statements).await?;
-            session.hold(operation.hold_ms).await;
-            if !operation.commits {
+            session.run(statements).await?;
+            session.hold(self.hold_ms).await;
+            if !self.commits {
                 session.run("ROLLBACK; BEGIN").await?;
             }
             Ok(())
         };
         session.transaction(IsolationLevel::ReadCommitted, body).await.1
     }
-}
 
-impl Operation {
     /// `None` if the change does not suit the table.
     fn statements(&self, table: &Table) -> Option<String> {
         let Table { name, indexed, is_replaceable, .. } = *table;
         let (leaf, shape) = (table.leaf(self.part), table.layout.shape);
         Some(match (self.change, self.undoes) {
-            (Change::Index, false) => format!("CREATE INDEX IF NOT EXISTS {leaf}_plain ON {leaf} ({indexed})"),
+            (Change::Index, false) => format!("DROP INDEX IF EXISTS {leaf}_plain; CREATE INDEX {leaf}_plain ON {leaf} ({indexed})"),
             (Change::Index, true) => format!("DROP INDEX IF EXISTS {leaf}_plain"),
             (Change::ConcurrentIndex, false) => format!("CREATE INDEX CONCURRENTLY IF NOT EXISTS {leaf}_online ON {leaf} ({indexed})"),
             (Change::ConcurrentIndex, true) => format!("DROP INDEX CONCURRENTLY IF EXISTS {leaf}_online"),

@@ -13,6 +13,7 @@
 //! | `provisional.rs` | An acknowledged provisional write is merged exactly once. |
 //! | `notifications.rs` | A listener gets every notification, in commit order. |
 //! | `batches.rs` | A large transaction is atomic, and deleted rows stay deleted. |
+//! | `outcomes.rs` | COMMIT, `txid_status` and the rows agree on what became of a transaction. |
 //!
 //! These work on the tables of the others, and must change none of their answers:
 //!
@@ -20,6 +21,7 @@
 //! |---|---|
 //! | `ranges.rs` | Splits, merges and moves keep the replicas equal. |
 //! | `migrations.rs` | Schema changes keep the rows, and indexes equal their tables. |
+//! | `snapshots.rs` | A kept snapshot shows the same rows twice, or fails. |
 //! | `backups.rs` | A restore gives the rows of its moment. |
 
 mod backups;
@@ -30,33 +32,41 @@ mod constraints;
 mod lists;
 mod locks;
 mod migrations;
+mod mix;
 mod notifications;
 mod on_call;
+mod outcomes;
 mod provisional;
 mod ranges;
 mod registers;
 mod sequences;
+mod snapshots;
 mod table;
 
+pub use mix::Mix;
 pub use table::Table;
 
 use crate::dice::Dice;
-use crate::schedule::{Client, ClusterPlan, Step};
+use crate::schedule::ClusterPlan;
 use crate::session::{Error, Result, Session};
 use anyhow::Context;
+use core_domain::fail_points::FailPoint;
 use core_domain::{ConsistencyLevel, IsolationLevel};
 use futures::future::LocalBoxFuture;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use std::collections::BTreeMap;
 use std::fmt::Display;
+
+type FailPoints = &'static [(FailPoint, Option<&'static str>)];
 
 /// The serialized fields of a workload are its configuration. What it records while it runs is `#[serde(skip)]`.
 trait Workload: Serialize + DeserializeOwned + 'static {
     const NAME: &'static str;
     /// The SQLSTATEs, or their classes, that its operations may get besides the transient ones. Any other fails the run.
     const EXPECTED: &'static [&'static str] = &[];
+    /// Those that threaten its promise most, each for one kind of request or for all. Seeds with this workload favor them.
+    const FAIL_POINTS: FailPoints = &[];
     /// One transaction, or a few statements that belong together. It must make sense whatever operations came before.
     type Operation: Serialize + DeserializeOwned;
 
@@ -96,16 +106,19 @@ const OWNERS: &[Kind] = &[
     Kind::of::<on_call::OnCall>(),
     Kind::of::<locks::Locks>(),
     Kind::of::<constraints::Constraints>(),
+    Kind::of::<constraints::Constraints>(),
     Kind::of::<sequences::Sequences>(),
     Kind::of::<provisional::Provisional>(),
     Kind::of::<notifications::Notifications>(),
     Kind::of::<batches::Batches>(),
+    Kind::of::<outcomes::Outcomes>(),
 ];
 
 /// Those that work on the others' tables, and in how many of a hundred seeds.
 const CROSSERS: &[(u64, Kind)] = &[
     (60, Kind::of::<ranges::Ranges>()),
-    (45, Kind::of::<migrations::Migrations>()),
+    (60, Kind::of::<migrations::Migrations>()),
+    (60, Kind::of::<snapshots::Snapshots>()),
     (15, Kind::of::<backups::Backups>()),
 ];
 
@@ -169,6 +182,7 @@ impl<W: Workload> AnyWorkload for Erased<W> {
 #[derive(Clone, Copy)]
 struct Kind {
     name: &'static str,
+    fail_points: FailPoints,
     choose: fn(&mut Dice, &ClusterPlan) -> Option<Box<dyn AnyWorkload>>,
     load: fn(&Value) -> serde_json::Result<Box<dyn AnyWorkload>>,
 }
@@ -177,6 +191,7 @@ impl Kind {
     const fn of<W: Workload>() -> Self {
         Self {
             name: W::NAME,
+            fail_points: W::FAIL_POINTS,
             choose: |dice, cluster| Some(Box::new(Erased(W::choose(dice, cluster)?))),
             load: |config| Ok(Box::new(Erased(W::deserialize(config)?))),
         }
@@ -189,75 +204,25 @@ pub fn load(name: &str, config: &Value) -> anyhow::Result<Box<dyn AnyWorkload>> 
     Ok((kind.with_context(|| format!("there is no workload {name}"))?.load)(config)?)
 }
 
-/// The configurations by their names, and the clients.
-pub fn choose(
-    root: &Dice,
-    cluster: &mut ClusterPlan,
-    duration_ms: u64,
-) -> (BTreeMap<String, Value>, Vec<Client>) {
-    let (mut dice, mut configs, mut clients) = (root.fork("mix"), BTreeMap::new(), Vec::new());
-    let mut add = |kind: Kind, dice: &mut Dice, count: u64, gap_ms_max: u64| {
-        let is_new = !configs.contains_key(kind.name);
-        let Some(workload) = (kind.choose)(dice, cluster).filter(|_| is_new) else { return false };
-        configs.insert(kind.name.to_owned(), workload.config());
-        workload.tune(dice, cluster);
-        for _ in 0..count {
-            let steps = steps(&*workload, dice, clients.len(), gap_ms_max, duration_ms);
-            clients.push(Client {
-                workload: kind.name.to_owned(),
-                prepares: dice.chance(50),
-                steps,
-            });
-        }
-        true
-    };
-    let mut wanted = dice.pick(&[1, 1, 2, 2, 3]);
-    while wanted > 0 {
-        let (kind, count, gap_ms_max) =
-            (dice.pick(OWNERS), dice.within(3..=5), dice.pick(&[60, 150, 400]));
-        wanted -= u32::from(add(kind, &mut dice, count, gap_ms_max));
-    }
-    for (percent, kind) in CROSSERS {
-        if dice.chance(*percent) {
-            let (count, gap_ms_max) = (dice.within(1..=2), dice.pick(&[600, 2000, 5000]));
-            add(*kind, &mut dice, count, gap_ms_max);
-        }
-    }
-    (configs, clients)
-}
-
-fn steps(
-    workload: &dyn AnyWorkload,
-    dice: &mut Dice,
-    home: usize,
-    gap_ms_max: u64,
-    duration_ms: u64,
-) -> Vec<Step> {
-    let (hop_percent, mut steps) = (dice.pick(&[0, 10, 100]), Vec::new());
-    let mut at_ms = dice.within(0..=gap_ms_max);
-    while at_ms < duration_ms {
-        let machine = if dice.chance(hop_percent) { dice.index(60) } else { home };
-        steps.push(Step { at_ms, machine, operation: workload.operation(dice, at_ms) });
-        at_ms += dice.within(1..=gap_ms_max);
-    }
-    steps
-}
-
 /// How long transactions stay open between their statements. Only one that outlasts a fault's timeouts meets a lapsed lock.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 struct Holds {
     long_per_mille: u64,
+    any_per_mille: u64,
 }
 
 impl Holds {
     fn choose(dice: &mut Dice) -> Self {
-        Self { long_per_mille: dice.pick(&[0, 5, 30, 150]) }
+        Self {
+            long_per_mille: dice.pick(&[0, 0, 0, 5, 40]),
+            any_per_mille: dice.pick(&[100, 300, 700]),
+        }
     }
 
     fn ms(self, dice: &mut Dice) -> u64 {
         match dice.within(0..=999) {
             roll if roll < self.long_per_mille => dice.within(500..=8000),
-            ..300 => dice.scaled(1..=100),
+            roll if roll < self.any_per_mille => dice.scaled(4..=300),
             _ => 0,
         }
     }

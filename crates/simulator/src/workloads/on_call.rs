@@ -3,11 +3,12 @@
 //! Snapshot isolation would let both leave (Berenson et al. 1995, A5B).
 
 use super::table::{Layout, Table};
-use super::{Holds, Workload};
+use super::{FailPoints, Holds, Workload};
 use crate::dice::Dice;
 use crate::schedule::ClusterPlan;
 use crate::session::{Result, Session, require};
 use core_domain::IsolationLevel;
+use core_domain::fail_points::FailPoint;
 use serde::{Deserialize, Serialize};
 
 const TEAMS: [&str; 2] = ["day_team", "night_team"];
@@ -22,12 +23,24 @@ pub struct OnCall {
 
 #[derive(Serialize, Deserialize)]
 pub enum Operation {
-    Leave { team: usize, truncates: bool, hold_ms: u64 },
-    Join { team: usize, member: i64 },
+    /// `unlocks`: it rolls back to a savepoint after its read, which gives up the table's lock.
+    Leave {
+        team: usize,
+        truncates: bool,
+        unlocks: bool,
+        hold_ms: u64,
+    },
+    Join {
+        team: usize,
+        member: i64,
+    },
 }
 
 impl Workload for OnCall {
     const NAME: &'static str = "on_call";
+    /// TRUNCATE during a concurrent index build.
+    const EXPECTED: &'static [&'static str] = &["55006"];
+    const FAIL_POINTS: FailPoints = &[(FailPoint::TableClaimMissed, None)];
     type Operation = Operation;
 
     fn choose(dice: &mut Dice, cluster: &ClusterPlan) -> Option<Self> {
@@ -45,6 +58,7 @@ impl Workload for OnCall {
             true => Operation::Leave {
                 team,
                 truncates: self.truncates && dice.chance(30),
+                unlocks: dice.chance(30),
                 hold_ms: self.holds.ms(dice),
             },
             false => Operation::Join { team, member: dice.key(MEMBERS) },
@@ -62,14 +76,20 @@ impl Workload for OnCall {
 
     async fn run(&self, session: &mut Session, operation: Operation) -> Result<()> {
         match operation {
-            Operation::Leave { team, truncates, hold_ms } => {
+            Operation::Leave { team, truncates, unlocks, hold_ms } => {
                 let body = async |session: &mut Session| {
+                    if unlocks {
+                        session.run("SAVEPOINT s").await?;
+                    }
                     let others = session
                         .query(&format!("SELECT count(*) FROM {}", TEAMS[1 - team]), &[])
                         .await?
                         .number()?;
                     if others == 0 {
                         return self.verify(session).await;
+                    }
+                    if unlocks {
+                        session.run("ROLLBACK TO s").await?;
                     }
                     session.hold(hold_ms).await;
                     let verb = if truncates { "TRUNCATE" } else { "DELETE FROM" };

@@ -91,7 +91,7 @@ impl Workload for Provisional {
         let totals = Table::new("totals", "n bigint", TOTALS, self.layout).with_rows(rows);
         let events = Table::new("events", "total bigint", EVENT_BOUND, self.layout);
         [events, totals, Table::new("notes", "value bigint", TOTALS, self.layout)]
-            .map(Table::irreplaceable)
+            .map(|table| Table { takes_provisional_writes: true, ..table.irreplaceable() })
             .into()
     }
 

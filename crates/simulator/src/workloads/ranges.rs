@@ -1,10 +1,12 @@
 //! Splits, merges, leader transfers and changes of placement rules, on the other workloads' tables.
 
-use super::Workload;
-use super::table::{PARTITIONS, nth_table};
+use super::table::{PARTITIONS, choose_table, nth_table};
+use super::{FailPoints, Workload};
 use crate::dice::Dice;
 use crate::schedule::ClusterPlan;
 use crate::session::{Result, Session, require};
+use crate::world::sleep_ms;
+use core_domain::fail_points::FailPoint;
 use serde::{Deserialize, Serialize};
 
 #[derive(Serialize, Deserialize)]
@@ -41,29 +43,40 @@ impl Workload for Ranges {
     const NAME: &'static str = "ranges";
     /// A range or a replica that is gone, or a transfer to a replica that is behind.
     const EXPECTED: &'static [&'static str] = &["22023", "42704", "55000"];
+    const FAIL_POINTS: FailPoints = &[
+        (FailPoint::ProposalDelayed, None),
+        (FailPoint::WindowKept, None),
+        (FailPoint::RequestDelayed, Some("resolve intents")),
+    ];
     type Operation = Operation;
 
     fn choose(_: &mut Dice, cluster: &ClusterPlan) -> Option<Self> {
         Some(Self { zones: cluster.zones })
     }
 
-    fn operation(&self, dice: &mut Dice, _: u64) -> Operation {
-        let (table, part) = (dice.index(60), dice.key(PARTITIONS));
+    fn operation(&self, dice: &mut Dice, at_ms: u64) -> Operation {
+        let (table, part) = (choose_table(dice, at_ms), dice.key(PARTITIONS));
         match dice.within(1..=20) {
-            1..=6 => Operation::Split { table, per_mille: dice.key(1000) },
-            7..=11 => Operation::Unsplit { table, part },
-            12..=18 => Operation::TransferLeader { range: dice.index(60), voter: dice.index(60) },
-            19 => {
-                let zone = format!("leader_localities = 'zone=z{}'", dice.index(self.zones));
-                let rule = dice.pick(&[zone, "replication_factor = 5".to_owned()]);
-                Operation::Rule { table, part, rule, lasts_ms: dice.scaled(100..=5000) }
+            1..=7 => Operation::Split { table, per_mille: dice.key(1000) },
+            8..=12 => Operation::Unsplit { table, part },
+            13..=17 => {
+                let range = if dice.chance(40) { 0 } else { dice.index(60) };
+                Operation::TransferLeader { range, voter: dice.index(60) }
+            }
+            18 | 19 => {
+                let rule = dice.pick(&[
+                    format!("leader_localities = 'zone=z{}'", part as usize % self.zones),
+                    format!("replica_localities = 'zone=z{}'", part as usize % self.zones),
+                    "replication_factor = 5".to_owned(),
+                ]);
+                Operation::Rule { table, part, rule, lasts_ms: dice.scaled(100..=3000) }
             }
             _ => Operation::CompareReplicas,
         }
     }
 
     fn tune(&self, dice: &mut Dice, cluster: &mut ClusterPlan) {
-        if dice.chance(60) {
+        if dice.chance(75) {
             cluster.settings.insert("range_merge_delay".to_owned(), "1s".to_owned());
         }
     }
@@ -82,7 +95,7 @@ impl Workload for Ranges {
             }
             Operation::TransferLeader { range, voter } => {
                 let query = format!(
-                    "SELECT range_id, voters[1 + {voter} % cardinality(voters)] FROM shanghai.ranges WHERE cardinality(voters) > 1"
+                    "SELECT range_id, voters[1 + {voter} % cardinality(voters)] FROM shanghai.ranges WHERE cardinality(voters) > 1 ORDER BY 1"
                 );
                 let ranges = session.run(&query).await?.numbers();
                 if let Some([range, node]) = ranges.get(range % ranges.len().max(1)) {
@@ -91,9 +104,12 @@ impl Workload for Ranges {
             }
             Operation::Rule { table, part, rule, lasts_ms } => {
                 let Some(table) = nth_table(session, table) else { return Ok(()) };
-                session.run(&format!("ALTER TABLE {} SET ({rule})", table.leaf(part))).await?;
-                crate::world::sleep_ms(lasts_ms).await;
-                session.run(&reset(&table.leaf(part))).await?;
+                let leaf = table.leaf(part);
+                let set = session.run(&format!("ALTER TABLE {leaf} SET ({rule})")).await;
+                sleep_ms(lasts_ms).await;
+                // A cluster with a rule that it cannot meet is not healthy.
+                session.insist(&reset(&leaf)).await?;
+                set?;
             }
             Operation::CompareReplicas => {
                 let query = "SELECT * FROM shanghai.check_ranges() WHERE status IN ('inconsistent', 'rebuilding')";
@@ -103,18 +119,8 @@ impl Workload for Ranges {
         }
         Ok(())
     }
-
-    /// A cluster with a rule that it cannot meet is not healthy.
-    async fn verify(&self, session: &mut Session) -> Result<()> {
-        for table in session.tables.clone().iter() {
-            for part in 0..PARTITIONS {
-                session.run(&reset(&table.leaf(part))).await?;
-            }
-        }
-        Ok(())
-    }
 }
 
 fn reset(table: &str) -> String {
-    format!("ALTER TABLE {table} RESET (replication_factor, leader_localities)")
+    format!("ALTER TABLE {table} RESET (replication_factor, leader_localities, replica_localities)")
 }

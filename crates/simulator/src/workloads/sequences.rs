@@ -35,6 +35,8 @@ pub enum Operation {
 
 impl Workload for Sequences {
     const NAME: &'static str = "sequences";
+    /// TRUNCATE during a concurrent index build.
+    const EXPECTED: &'static [&'static str] = &["55006"];
     type Operation = Operation;
 
     fn choose(dice: &mut Dice, cluster: &ClusterPlan) -> Option<Self> {

@@ -2,10 +2,11 @@
 
 use crate::dice::Dice;
 use crate::session::{Result, Session, require};
-use core_domain::IsolationLevel;
+use core_domain::{ConsistencyLevel, IsolationLevel};
 use serde::{Deserialize, Serialize};
 
 pub const PARTITIONS: i64 = 3;
+const FOCUS_MS: u64 = 3000;
 
 /// Besides `columns` it has the primary key `id`, and `spare`, which only schema changes use.
 #[derive(Clone, Debug)]
@@ -21,6 +22,7 @@ pub struct Table {
     pub rows: Option<String>,
     /// It has no object that a copy would lack, and its rows may be written anew.
     pub is_replaceable: bool,
+    pub takes_provisional_writes: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -59,7 +61,16 @@ impl Layout {
 impl Table {
     pub fn new(name: &'static str, columns: &'static str, id_bound: i64, layout: Layout) -> Self {
         let indexed = columns.split(' ').next().expect("a text has a first word");
-        Self { name, columns, indexed, id_bound, layout, rows: None, is_replaceable: true }
+        Self {
+            name,
+            columns,
+            indexed,
+            id_bound,
+            layout,
+            rows: None,
+            is_replaceable: true,
+            takes_provisional_writes: false,
+        }
     }
 
     pub fn with_rows(self, query: String) -> Self {
@@ -155,20 +166,35 @@ impl Table {
         format!("SELECT id, {} FROM {} WHERE {value} >= -1000000", self.indexed, self.name)
     }
 
+    /// An eventual read also shows provisional writes, which belong to no snapshot.
+    pub fn keeps_snapshots_at(&self, level: ConsistencyLevel) -> bool {
+        !self.takes_provisional_writes || level != ConsistencyLevel::Eventual
+    }
+
+    /// Each row's id and indexed column, sorted.
+    pub async fn read(&self, session: &mut Session, by_index: bool) -> Result<Vec<[i64; 2]>> {
+        let value = format!("{}{}", self.indexed, if by_index { "" } else { " + 0" });
+        let mut rows = session.run(&self.rows_by(&value)).await?.numbers();
+        rows.sort_unstable();
+        Ok(rows)
+    }
+
     /// A scan by the indexed column finds the same rows as a scan of the table.
     pub async fn verify_index(&self, session: &mut Session) -> Result<()> {
-        let Self { name, indexed, .. } = self;
+        let name = self.name;
         let compare = async |session: &mut Session| {
-            let mut stored =
-                session.run(&self.rows_by(&format!("{indexed} + 0"))).await?.numbers::<2>();
-            let mut found = session.run(&self.rows_by(indexed)).await?.numbers::<2>();
-            stored.sort_unstable();
-            found.sort_unstable();
+            let (found, stored) =
+                (self.read(session, true).await?, self.read(session, false).await?);
             require!(stored == found, "{name} has the rows {stored:?}, and its index {found:?}");
             Ok(())
         };
         session.transaction(IsolationLevel::RepeatableRead, compare).await.1
     }
+}
+
+/// A number for [`nth_table`]. For a few seconds, all workloads mostly choose the same one, so that their operations meet.
+pub fn choose_table(dice: &mut Dice, at_ms: u64) -> usize {
+    if dice.chance(70) { (at_ms / FOCUS_MS * 13) as usize } else { dice.index(60) }
 }
 
 /// The `nth` table of all workloads, counted round and round.

@@ -30,6 +30,7 @@ use crate::dice::Dice;
 use crate::schedule::ClusterPlan;
 use crate::timeline::{self, now_ms};
 use bucket::Bucket;
+use core_domain::probes::CodeProbe;
 use core_domain::record::FORMAT;
 use core_domain::version::PREVIOUS;
 use network::Network;
@@ -50,6 +51,8 @@ pub struct World {
     pub disks_lost: Cell<usize>,
     /// The last one that has begun.
     pub long_hold: Cell<Hold>,
+    /// For each probe: its count, and the machine that has raised it last.
+    probes: RefCell<[(u64, usize); CodeProbe::ALL.len()]>,
     machines: RefCell<Vec<&'static Machine>>,
     addresses_given: Cell<u32>,
     dice: RefCell<Dice>,
@@ -77,6 +80,7 @@ impl World {
             admits_clients: Cell::new(true),
             disks_lost: Cell::new(0),
             long_hold: Cell::default(),
+            probes: RefCell::new([(0, 0); _]),
             machines: RefCell::default(),
             addresses_given: Cell::new(0),
             dice: RefCell::new(dice.fork("machines")),
@@ -102,13 +106,29 @@ impl World {
         let scenario = tasks.spawn_local(scenario);
         while !scenario.is_finished() && timeline::failure().is_none() {
             self.network.tick();
-            self.all_machines().into_iter().for_each(|machine| machine.tick(self));
+            for machine in self.all_machines() {
+                machine.tick(self);
+                self.note_probes(machine);
+            }
             system::set_clocks(true_clocks());
             tasks.block_on(&runtime, async { tokio::time::sleep(Duration::from_millis(1)).await });
             timeline::tick();
         }
         // Destructors of unfinished work would only add to the timeline.
         std::mem::forget((tasks, runtime));
+    }
+
+    fn note_probes(&self, machine: &Machine) {
+        for (probe, last) in CodeProbe::ALL.iter().zip(&mut *self.probes.borrow_mut()) {
+            if probe.count() != last.0 {
+                *last = (probe.count(), machine.index);
+            }
+        }
+    }
+
+    /// The machine that has reached `probe` last, or else the first.
+    pub fn last_at(&self, probe: CodeProbe) -> &'static Machine {
+        self.machine_by_index(self.probes.borrow()[probe as usize].1)
     }
 
     /// Tokio would end only the task.

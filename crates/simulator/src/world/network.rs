@@ -146,10 +146,9 @@ impl Links {
             return self.enqueue(1, packet);
         }
         let mut delay_ms = self.latency_ms + self.dice.within(0..=self.jitter_ms);
-        for at in 0..self.noises.len() {
-            let noise = self.noises[at];
+        for noise in self.noises.clone() {
             if noise.machine.is_some_and(|machine| machine != from && machine != to)
-                || noise.spares_raft && call.service == replication::RAFT_SERVICE
+                || !noise.services.include(call.service)
             {
                 continue;
             }

@@ -19,6 +19,20 @@ fn a_seed_gives_the_same_run_twice() {
     assert!(has_passed && printed.contains("seeds: 2,"), "{printed}");
 }
 
+/// Each has found a fault with any seed.
+#[test]
+fn stored_schedules_pass() {
+    let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/schedules");
+    let files: Vec<_> = std::fs::read_dir(directory).unwrap().map(Result::unwrap).collect();
+    assert!(!files.is_empty());
+    for file in files {
+        let name = file.file_name().into_string().unwrap();
+        let (has_passed, printed) =
+            simulator(&format!("replay --seed 1 --log off --schedule tests/schedules/{name}"));
+        assert!(has_passed && printed.contains("passes"), "{name}: {printed}");
+    }
+}
+
 #[test]
 fn three_minutes_of_seeds_pass() {
     // A count and not a time, so that every machine runs the same ones.
