@@ -36,7 +36,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use transactions::{
-    LockedKey, Outcome, RangeError, RangeRequest, RangeResponse, Share, Write, kv_error,
+    LockedKey, Outcome, RangeError, RangeRequest, RangeResponse, Share, TXN_EXPIRY, Write, kv_error,
 };
 
 /// Most that goes into one entry: commands are refused above 4 MiB.
@@ -51,6 +51,8 @@ const BACKGROUND_PARTS_MAX: usize = 8;
 const ASK_AGAIN: Duration = Duration::from_millis(10);
 /// It is decided all the same: not longer than this.
 const RESOLVE_WAIT_MAX: Duration = Duration::from_secs(60);
+/// After a lost lock, two commits can each wait for the other's intent, and no detector sees that. Abandoned intents go sooner.
+const INTENT_WAIT_MAX: Duration = TXN_EXPIRY.saturating_mul(2);
 
 // Rule 7.
 const _: () = assert!(PART_BYTES_MAX < COMMAND_BYTES_MAX);
@@ -452,7 +454,7 @@ impl Commit {
         part: &Part,
         request: RangeRequest,
     ) -> Result<Timestamp, Failure> {
-        let mut attempt = 0;
+        let (mut attempt, mut blocked_since) = (0, None);
         loop {
             match self.context.sender.send(&part.descriptor, request.clone()).await {
                 Ok((RangeResponse::Prewritten { min_commit }, _)) => return Ok(min_commit),
@@ -460,6 +462,11 @@ impl Commit {
                 Err(RangeError::WrongRange { .. }) => return Err(Failure::Moved),
                 Err(RangeError::EpochAdvanced) => return Err(self.checks.note_refusal()),
                 Err(RangeError::Intents(foreign)) => {
+                    let waited = blocked_since.get_or_insert_with(Instant::now).elapsed();
+                    if let Some(intent) = foreign.first().filter(|_| waited > INTENT_WAIT_MAX) {
+                        let (key, other) = (intent.key.clone(), intent.txn);
+                        return Err(Failure::No(KvError::Conflict { key, other }));
+                    }
                     let cleared = self.context.resolver.clear_intents(foreign, attempt).await;
                     cleared.map_err(Failure::No)?;
                     attempt += 1;

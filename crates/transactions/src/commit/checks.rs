@@ -88,6 +88,10 @@ impl Committer<'_> {
         let keys = written.chain(locked.iter().map(|l| (&l.key, l.mode)));
         let mut foreign = state.intents.foreign(txn, keys);
         concluded.forgive(&mut foreign);
+        if let Some((key, intent)) = lost_lock.zip(foreign.first()) {
+            // Waiting would be in vain, and the other transaction may be waiting for this one's intents in another range.
+            return Err(KvError::Conflict { key: key.clone(), other: intent.txn }.into());
+        }
         intents::refuse(foreign)?;
         let view = state.view(None);
         let reading = view.reading(Timestamp::MAX);
