@@ -22,13 +22,16 @@ use futures::future::join_all;
 use placement::{Abandoned, GarbageCollector};
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::Duration;
-use transactions::{RangeError, RangeRequest, RangeResponse, TXN_EXPIRY, kv_error};
+use std::time::{Duration, Instant};
+use transactions::{ForeignIntent, RangeError, RangeRequest, RangeResponse, TXN_EXPIRY, kv_error};
 
 /// The name under which nodes ask each other about transactions that they ran.
 const OUTCOME_SERVICE: &str = "outcome";
 /// Between two tries to reach the oracle after the start.
 const BIRTH_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a question waits for a commit that is under way. An abandoned one is decided sooner.
+const DECISION_WAIT_MAX: Duration = TXN_EXPIRY.saturating_mul(2);
+const DECISION_INTERVAL: Duration = Duration::from_millis(20);
 
 /// What a node says of a transaction.
 #[derive(Serialize, Deserialize)]
@@ -110,6 +113,11 @@ impl Outcomes {
 
     /// Of a transaction that this node ran lately.
     async fn known_outcome(&self, txn: TxnId) -> KvResult<Option<TxnStatus>> {
+        // Other sessions may see its rows before its coordinator hears of the commit.
+        let began = Instant::now();
+        while self.context.registry.is_ending(txn) && began.elapsed() < DECISION_WAIT_MAX {
+            tokio::time::sleep(DECISION_INTERVAL).await;
+        }
         if let Some(status) = self.context.registry.status(txn) {
             return Ok(Some(status));
         }
@@ -155,6 +163,19 @@ impl Outcomes {
         Ok(if lost { TxnStatus::Unknown } else { status })
     }
 
+    /// A transaction with intents is committing. Its client may have been told of its commit before its coordinator died.
+    async fn await_decision(&self, intent: ForeignIntent) -> KvResult<TxnStatus> {
+        let (ForeignIntent { txn, primary, min_commit, is_fence, .. }, began) =
+            (intent, Instant::now());
+        loop {
+            let status = self.settle(txn, primary.clone(), min_commit).await?;
+            if status != TxnStatus::InProgress || is_fence || began.elapsed() >= DECISION_WAIT_MAX {
+                return Ok(status);
+            }
+            tokio::time::sleep(DECISION_INTERVAL).await;
+        }
+    }
+
     /// Searches every range that is not abandoned.
     async fn recorded_outcome(&self, txn: TxnId) -> KvResult<TxnStatus> {
         let (mut in_progress, mut rolled_back) = (false, false);
@@ -173,9 +194,7 @@ impl Outcomes {
                     return Err(KvError::Internal(format!("a search was answered by {other:?}")));
                 }
                 Err(RangeError::Intents(mut own)) => match own.pop() {
-                    Some(intent) => {
-                        return self.settle(txn, intent.primary, intent.min_commit).await;
-                    }
+                    Some(intent) => return self.await_decision(intent).await,
                     None => return Err(KvError::Internal("intents of nobody".into())),
                 },
                 Err(RangeError::WrongRange { .. }) => {

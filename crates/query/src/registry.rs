@@ -27,6 +27,9 @@ const _: () = assert!(TXN_EXPIRY.as_secs() >= 3 * HEARTBEAT_INTERVAL.as_secs());
 pub(crate) trait Heartbeat: Send + Sync {
     /// Tells its leaders that it is alive, without waiting for them.
     fn heartbeat(self: Arc<Self>);
+
+    /// Its commit or rollback has begun.
+    fn is_ending(&self) -> bool;
 }
 
 #[derive(Default)]
@@ -103,6 +106,13 @@ impl TxnRegistry {
         self.open.lock().contains_key(&txn)
             || self.finishing.lock().contains_key(&txn)
             || self.unresolved.lock().contains_key(&txn)
+    }
+
+    /// Whether `txn` may have committed although [`status`](Self::status) still says that it is in progress.
+    pub fn is_ending(&self, txn: TxnId) -> bool {
+        // Outside the lock, which dropping a transaction takes.
+        let open = self.open.lock().get(&txn).and_then(Weak::upgrade);
+        open.is_some_and(|open| open.is_ending()) && self.status(txn) == Some(TxnStatus::InProgress)
     }
 
     /// The status of `txn`, if it is known without a request.

@@ -9,6 +9,10 @@ use replication::RangeDescriptor;
 use std::sync::Arc;
 
 impl Heartbeat for Transaction {
+    fn is_ending(&self) -> bool {
+        self.state.lock().ended
+    }
+
     fn heartbeat(self: Arc<Self>) {
         if self.age() < HEARTBEAT_INTERVAL {
             return;

@@ -24,3 +24,4 @@ mod splits;
 mod strong_reads;
 mod support;
 mod transactions;
+mod undecided;
