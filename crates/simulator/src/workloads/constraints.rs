@@ -146,7 +146,7 @@ impl Workload for Constraints {
         );
         let kept = dice.pick(&rules);
         rules.retain(|rule| *rule == kept || dice.chance(30));
-        let own_change_percent = if is_current { dice.pick(&[0, 20, 60]) } else { 0 };
+        let own_change_percent = if is_current { dice.pick(&[0, 30, 70, 70]) } else { 0 };
         Some(Self {
             rules,
             change_percent: dice.pick(&[0, 10, 25, 25]),

@@ -29,6 +29,8 @@ pub enum Operation {
         id: i64,
         isolation: IsolationLevel,
         hold_ms: u64,
+        /// It takes its number before the hold, and locks the table only after it.
+        is_late: bool,
     },
     Restart,
 }
@@ -41,7 +43,7 @@ impl Workload for Sequences {
 
     fn choose(dice: &mut Dice, cluster: &ClusterPlan) -> Option<Self> {
         let restart_percent =
-            if cluster.starts_on_previous_release { 0 } else { dice.pick(&[1, 3]) };
+            if cluster.starts_on_previous_release { 0 } else { dice.pick(&[2, 6]) };
         let (layout, holds) = (Layout::choose(dice).unreferenced(), Holds::choose(dice));
         Some(Self { restart_percent, layout, holds, given: RefCell::default() })
     }
@@ -56,6 +58,7 @@ impl Workload for Sequences {
                 id: dice.key(ID_BOUND),
                 isolation: dice.pick(&ISOLATION_LEVELS),
                 hold_ms: self.holds.ms(dice),
+                is_late: dice.chance(30),
             }
         }
     }
@@ -76,8 +79,19 @@ impl Workload for Sequences {
                 require!(self.given.borrow_mut().insert(value), "{value} was given twice");
                 Ok(())
             }
-            Operation::Insert { id, isolation, hold_ms } => {
+            Operation::Insert { id, isolation, hold_ms, is_late } => {
                 let body = async |session: &mut Session| {
+                    if is_late {
+                        let number = session
+                            .query("SELECT nextval('tickets_number_seq')", &[])
+                            .await?
+                            .number()?;
+                        session.hold(hold_ms).await;
+                        return session
+                            .query("INSERT INTO tickets VALUES ($1, $2)", &[id, number])
+                            .await
+                            .map(drop);
+                    }
                     session.query("INSERT INTO tickets (id) VALUES ($1)", &[id]).await?;
                     session.hold(hold_ms).await;
                     Ok(())
