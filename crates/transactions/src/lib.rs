@@ -61,6 +61,7 @@ mod system;
 #[cfg(test)]
 mod tests;
 
+pub use commit::async_commit::ASYNC_KEYS_MAX;
 pub use commit::one_log::Share;
 pub use evaluator::Evaluator;
 pub use group::Group;

@@ -18,10 +18,8 @@ use core_domain::{Key, KvError, Timestamp};
 use futures::FutureExt;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
-use transactions::{AsyncPrewrite, RangeRequest};
+use transactions::{ASYNC_KEYS_MAX, AsyncPrewrite, RangeRequest};
 
-/// Keys that the primary's intent may name.
-const KEYS_MAX: usize = 256;
 const PARTS_MAX: usize = 16;
 
 impl Commit {
@@ -44,7 +42,7 @@ impl Commit {
             && self.context.oracle.catalog_changed() <= Timestamp(self.txn.0)
             && (2..=PARTS_MAX).contains(&parts.len())
             && !self.is_partly_replicated(parts)
-            && keys <= Limit::AsyncCommitKeys.of(KEYS_MAX)
+            && keys <= Limit::AsyncCommitKeys.of(ASYNC_KEYS_MAX)
             && bytes <= PART_BYTES_MAX;
         self.asynchronous.store(goes, Ordering::Relaxed);
         goes

@@ -182,3 +182,28 @@ async fn prewrites_that_are_repeated_commit_at_the_timestamp_of_the_first() {
     assert_eq!(txn.commit().await.unwrap().timestamp, stored);
     assert_eq!(get(&kv, "z").await, Some("new".into()));
 }
+
+/// A reader has recovered the transaction while its coordinator had no answer, and the row was overwritten since.
+#[apply(simulated!)]
+async fn a_prewrite_that_is_repeated_after_recovery_writes_nothing_again() {
+    let cluster = Cluster::start(&[1]).await;
+    let kv = cluster.kv(1);
+    kv.split_at(&key("m")).await.unwrap();
+    let txn = TxnId(kv.now().await.unwrap().0);
+    let floor = kv.now().await.unwrap();
+    let prewrite_both = async || {
+        let mut commit = floor;
+        for (at, name) in ["a", "z"].into_iter().enumerate() {
+            match execute(&cluster, &key(name), prewrite(txn, floor, ["a", "z"], at)).await {
+                Ok(RangeResponse::Prewritten { min_commit }) => commit = commit.max(min_commit),
+                other => panic!("not prewritten: {other:?}"),
+            }
+        }
+        commit
+    };
+    let commit = prewrite_both().await;
+    assert_eq!(get(&kv, "z").await, Some("new".into()));
+    put(&kv, &[("z", "newer")]).await.unwrap();
+    assert_eq!(prewrite_both().await, commit);
+    assert_eq!(get(&kv, "z").await, Some("newer".into()));
+}

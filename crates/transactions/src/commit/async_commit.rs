@@ -29,6 +29,9 @@ use core_domain::{Key, Timestamp, TxnId, TxnStatus};
 use std::sync::Arc;
 use storage::mvcc::PointReader;
 
+/// The most keys that an asynchronous commit writes or locks. The primary's intent names them all.
+pub const ASYNC_KEYS_MAX: usize = 256;
+
 /// What a prewrite of an asynchronous commit knows beyond any other.
 pub(crate) struct AsyncPart {
     /// No version that the transaction writes is older.

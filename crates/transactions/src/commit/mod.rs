@@ -10,7 +10,7 @@
 //! validate.rs      CommitValidated, Validate, PushTxn (rule 5)
 //! ```
 
-mod async_commit;
+pub(crate) mod async_commit;
 mod bulk;
 mod checks;
 pub(crate) mod one_log;

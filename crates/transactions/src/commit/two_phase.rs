@@ -13,7 +13,7 @@
 //! [`TXN_EXPIRY`] is rolled back there; markers refuse what of it arrives later (rule 4).
 
 use super::Committer;
-use super::async_commit::AsyncPart;
+use super::async_commit::{ASYNC_KEYS_MAX, AsyncPart};
 use super::checks::recorded_commit;
 use super::one_phase::version_op;
 use crate::context::proposal::{Evaluated, Frees, Obstacle, Step};
@@ -318,12 +318,19 @@ impl Committer<'_> {
             // Decided at its primary: what it wrote here ahead of its commit follows.
             self.bulk_decide(txn, outcome, Vec::new(), None).await?;
         }
+        // The coordinator of an asynchronous commit may still repeat a prewrite. Without a record it would get a new intent
+        // and a later `min_commit`, and would write these keys again at that timestamp (rule 4).
+        let may_be_async = matches!(outcome, Outcome::Committed(_)) && keys.len() <= ASYNC_KEYS_MAX;
         let mut left = &keys[..];
         while !left.is_empty() {
             let taken = AtomicUsize::new(0);
             self.step(left, |admission| {
-                let evaluated =
+                let mut evaluated =
                     self.finish(admission, txn, outcome, left, RESOLVE_BYTES_MAX, false)?;
+                if may_be_async {
+                    let resolved = evaluated.intents.iter();
+                    evaluated.ops.extend(resolved.map(|(key, _)| outcome_op(key, txn, outcome)));
+                }
                 taken.store(evaluated.keys.len(), Ordering::Relaxed);
                 if evaluated.ops.is_empty() && evaluated.intents.is_empty() {
                     self.gate.state.lock().flights.land(&evaluated.flight, evaluated.keys.iter());
