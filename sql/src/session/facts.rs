@@ -166,7 +166,7 @@ impl SessionFacts for Facts {
     }
 
     fn transaction_id(&self) -> expr::Result<i64> {
-        let id = block_on(self.txn.assign_id()).map_err(SqlError::from)?.0;
+        let id = self.wait_for(async { Ok(self.txn.assign_id().await?) })?.0;
         self.core.assigned_id.store(id, std::sync::atomic::Ordering::Relaxed);
         Ok(id as i64)
     }
@@ -185,8 +185,8 @@ impl SessionFacts for Facts {
         if is_own || locks.sessions().iter().any(|session| session.txn == id as u64) {
             return Ok(Some("in progress".to_owned()));
         }
-        let status = block_on(self.server.kv.txn_status(TxnId(id as u64)));
-        let word = match status.map_err(SqlError::from)? {
+        let status = async { Ok(self.server.kv.txn_status(TxnId(id as u64)).await?) };
+        let word = match self.wait_for(status)? {
             TxnStatus::InProgress => Some("in progress"),
             TxnStatus::Committed(_) => Some("committed"),
             TxnStatus::RolledBack => Some("aborted"),
@@ -318,7 +318,7 @@ impl SessionFacts for Facts {
         let descriptor = sequence::expect(&self.catalog, sequence)?;
         self.require(Privileges::SELECT, Securable::Relation(sequence))?;
         let is_own = self.changed_sequences.contains(&sequence);
-        let state = block_on(self.server.sequences.state(&*self.txn, descriptor, is_own))?;
+        let state = self.wait_for(self.server.sequences.state(&*self.txn, descriptor, is_own))?;
         Ok((state.last_value, state.is_called))
     }
 
@@ -333,7 +333,7 @@ impl SessionFacts for Facts {
         let descriptor = sequence::expect(&self.catalog, sequence)?;
         self.require(Privileges::USAGE | Privileges::SELECT, Securable::Relation(sequence))?;
         let is_own = self.changed_sequences.contains(&sequence);
-        Ok(block_on(self.server.sequences.last_value(&*self.txn, descriptor, is_own))?)
+        Ok(self.wait_for(self.server.sequences.last_value(&*self.txn, descriptor, is_own))?)
     }
 
     fn authorize_lookup(&self, name: &str) -> expr::Result<()> {
@@ -658,7 +658,7 @@ impl SessionFacts for Facts {
     }
 
     fn notification_queue_usage(&self) -> expr::Result<f64> {
-        Ok(block_on(self.server.listeners.usage())?)
+        Ok(self.wait_for(self.server.listeners.usage())?)
     }
 
     fn resolve_conflict(&self, id: &str, choice: &str) -> expr::Result<Option<String>> {
