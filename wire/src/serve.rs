@@ -148,7 +148,8 @@ async fn client(
             tracing::debug!(%peer, "session begins");
             let core = session.core().clone();
             let conversation = Box::pin(Connection::new(channel, session, drain).run());
-            sql::supervised(core.limit_waits(conversation)).await;
+            // In this order, or a simulated session that blocks would leave its limit to the thread's other tasks.
+            core.limit_waits(sql::supervised(conversation)).await;
             tracing::debug!(%peer, "session ended");
         }
         Ok(Entry::Nobody) => {}

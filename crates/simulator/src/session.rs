@@ -17,6 +17,9 @@ const HANG_SECONDS: u64 = 60;
 /// Locks and leases lapse within it.
 const LONG_HOLD_MS: u64 = 3500;
 
+/// The last words of a blocked session whose stack a stopping node has unwound. A real panic fails the run through its hook.
+const UNWOUND: &str = "internal error: the session panicked";
+
 /// What faults and concurrency may cause in any statement (docs/transactions.md).
 const TRANSIENT: &[&str] = &[
     "40001", "40003", "40P01", "53100", "55P03", "57014", "57P01", "57P02", "57P03", "58030",
@@ -350,6 +353,7 @@ impl Connection {
                 Reply::Parameter { .. } | Reply::ProcessId(_) | Reply::Other(_) => {}
             }
         }
-        Err(error.filter(|report| report.severity == "FATAL").map_or(Error::Lost, Error::Sql))
+        let fatal = error.filter(|report| report.severity == "FATAL" && report.message != UNWOUND);
+        Err(fatal.map_or(Error::Lost, Error::Sql))
     }
 }
