@@ -179,18 +179,18 @@ impl SessionFacts for Facts {
         if id <= 0 {
             return Ok(None);
         }
-        // One that has done nothing yet is known to its session alone.
-        let locks = block_on(self.locks.get(&self.server, &self.core))?;
-        let is_own = self.txn.id().0 == id as u64;
-        if is_own || locks.sessions().iter().any(|session| session.txn == id as u64) {
+        if self.txn.id().0 == id as u64 {
             return Ok(Some("in progress".to_owned()));
         }
+        // One that has done nothing yet is known to its session alone. A session also shows one that it is committing.
+        let locks = block_on(self.locks.get(&self.server, &self.core))?;
+        let has_session = locks.sessions().iter().any(|session| session.txn == id as u64);
         let status = async { Ok(self.server.kv.txn_status(TxnId(id as u64)).await?) };
         let word = match self.wait_for(status)? {
             TxnStatus::InProgress => Some("in progress"),
             TxnStatus::Committed(_) => Some("committed"),
             TxnStatus::RolledBack => Some("aborted"),
-            TxnStatus::Unknown => None,
+            TxnStatus::Unknown => has_session.then_some("in progress"),
         };
         Ok(word.map(str::to_owned))
     }
