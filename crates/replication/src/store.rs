@@ -665,14 +665,16 @@ async fn keep_house(store: Weak<Store>, mut events: mpsc::UnboundedReceiver<Host
     }
 }
 
-/// A replica that was removed while it was away may know nobody who could tell it.
+/// A replica that was removed while it was away may know nobody who could tell it. It may also still take itself for the leader:
+/// one that is transferring its range sends nothing, and so never learns of a later term.
 async fn ask_in_doubt(store: Weak<Store>) {
     let mut before: HashMap<RangeId, LogSequenceNumber> = HashMap::new();
     while let Some(doubt_after) = store.upgrade().map(|store| store.tuning.doubt_after) {
         tokio::time::sleep(doubt_after).await;
         let Some(store) = store.upgrade() else { return };
         let mut followers = store.groups();
-        followers.retain(|r| r.leadership() == Leadership::Follower && !r.is_at_rest());
+        followers
+            .retain(|r| !matches!(r.leadership(), Leadership::Serving { .. }) && !r.is_at_rest());
         let now = followers.iter().map(|replica| (replica.range(), replica.applied_index()));
         let now: HashMap<RangeId, LogSequenceNumber> = now.collect();
         followers.retain(|replica| before.get(&replica.range()) == now.get(&replica.range()));

@@ -78,6 +78,25 @@ async fn a_lost_node_is_replaced_and_its_replica_goes_when_it_comes_back() {
     eventually("and its data", || contents(&*cluster.engines[&lost]).is_empty()).await;
 }
 
+/// It sends no heartbeats, so no answer tells it of the later term.
+#[apply(simulated!)]
+async fn a_leader_that_is_removed_during_its_transfer_goes() {
+    let cluster = Cluster::start(&[1, 2, 3, 4], &[1, 2, 3], tuning()).await;
+    cluster.put(RANGE, "k", "v").await;
+    let (old, replica) = cluster.leader(RANGE).await;
+    let left: Vec<u64> = (1..=4).filter(|id| *id != old).collect();
+    cluster.stores[&old].hear_of(&peers(&[1, 2, 3, 4]));
+    cluster.net.cut_off(&address(old));
+    replica.transfer_to(NodeId(left[0])).await.unwrap_err();
+    let (new, _) = cluster.leader(RANGE).await;
+    repair(&cluster.stores[&new], &peers(&left)).await;
+    cluster.stores[&new].hear_of(&peers(&[1, 2, 3, 4]));
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    cluster.net.heal(&address(old));
+    tokio::time::sleep(2 * tuning().doubt_after).await;
+    eventually("the old leader is removed", || cluster.stores[&old].group(RANGE).is_none()).await;
+}
+
 /// What it had voted for is lost with it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn on_a_wiped_disk_no_former_replica_comes_back() {
