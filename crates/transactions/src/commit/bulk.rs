@@ -246,11 +246,7 @@ impl Committer<'_> {
             if let Some(met) = met {
                 return match part.absent {
                     true => Ok(Step::Meets(write.key.clone(), met)),
-                    // The lock was lost, and somebody else took the key.
-                    false => {
-                        let other = met.mark.start;
-                        Err(KvError::Conflict { key: write.key.clone(), other }.into())
-                    }
+                    false => Err(self.obstacle_to_write(&self.gate.state.lock(), &write.key, &met)),
                 };
             }
             if part.absent && newest.as_ref().is_some_and(|version| version.value.is_some()) {

@@ -103,16 +103,14 @@ impl Committer<'_> {
             let newest = reader.newest(key)?;
             newest_of_all = newest_of_all.max(reader.top());
             let met = reading.as_ref().and_then(hidden::Reading::take_met);
-            if let Some(Met { mark, stage }) = in_the_way(met, txn, mode) {
-                match stage {
-                    Stage::Committing(flight) => return Err(Obstacle::Flight(flight)),
-                    Stage::Open | Stage::Prepared { .. } if mark.start == txn => {}
-                    // The lock was lost, and a large transaction took the key.
-                    Stage::Open | Stage::Prepared { .. } => {
-                        let key = key.clone();
-                        return Err(KvError::Conflict { key, other: mark.start }.into());
-                    }
+            match in_the_way(met, txn, mode) {
+                Some(Met { stage: Stage::Committing(flight), .. }) => {
+                    return Err(Obstacle::Flight(flight));
                 }
+                Some(met) if met.mark.start != txn => {
+                    return Err(self.obstacle_to_write(state, key, &met));
+                }
+                Some(_) | None => {}
             }
             let newest = concluded.newer(key, Timestamp::MAX, newest.as_ref()).or(newest);
             let changed =

@@ -32,6 +32,8 @@ pub(crate) enum Obstacle {
     Moved,
     /// `max_ts` is above everything that was drawn: draw, then look again.
     AheadOfOracle,
+    /// An uncommitted version of a large transaction that is gone: roll that back, then look again.
+    Abandoned(TxnId),
     Error(RangeError),
 }
 
@@ -152,6 +154,7 @@ impl RangeContext<'_> {
             Obstacle::Flight(flight) => self.landed(&flight).await?,
             Obstacle::Moved => {}
             Obstacle::AheadOfOracle => self.catch_up().await?,
+            Obstacle::Abandoned(txn) => self.roll_back_abandoned(txn).await?,
             Obstacle::Error(error) => return Err(error),
         }
         Ok(())

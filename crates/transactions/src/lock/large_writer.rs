@@ -2,8 +2,11 @@
 
 use super::Locker;
 use super::acquire::Held;
+use crate::context::RangeContext;
+use crate::context::proposal::Obstacle;
 use crate::lock_table::TXN_EXPIRY;
 use crate::request::{ForeignIntent, RangeError};
+use crate::state::gate::GateState;
 use crate::state::hidden::{Hidden, Met, Stage};
 use core_domain::{Key, KvError, LockMode, TxnId, WaitPolicy};
 use std::time::Duration;
@@ -13,6 +16,30 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How long somebody waits before looking again.
 const ROOM_WAIT_MAX: Duration = Duration::from_secs(1);
+
+impl RangeContext<'_> {
+    /// Whether this leader has not heard of the large transaction `txn` for so long that it has expired.
+    fn is_abandoned(&self, state: &GateState, txn: TxnId) -> bool {
+        let now = self.now();
+        now >= state.since + TXN_EXPIRY && !self.node.locks.lock().is_alive(txn, now)
+    }
+
+    /// Does nothing if `txn` lives after all, and has begun to commit.
+    pub(crate) async fn roll_back_abandoned(&self, txn: TxnId) -> Result<(), RangeError> {
+        tracing::warn!(%txn, "rolling back an abandoned large transaction");
+        Box::pin(self.end_open(txn, self.group.descriptor().span.clone())).await
+    }
+
+    /// A write of `key` has `met` another transaction's version. If that transaction lives, the writer has lost a lock. If not,
+    /// no lock request may ever find it: index entries and catalog records are written under the locks of other keys.
+    pub(crate) fn obstacle_to_write(&self, state: &GateState, key: &Key, met: &Met) -> Obstacle {
+        let other = met.mark.start;
+        match met.stage {
+            Stage::Open if self.is_abandoned(state, other) => Obstacle::Abandoned(other),
+            _ => KvError::Conflict { key: key.clone(), other }.into(),
+        }
+    }
+}
 
 impl Locker<'_> {
     /// Waits until what was met is out of the way, or has changed.
@@ -37,15 +64,8 @@ impl Locker<'_> {
             }
             Stage::Open => {}
         }
-        let (alive, since) = {
-            let alive = self.node.locks.lock().is_alive(other, self.now());
-            (alive, self.gate.state.lock().since)
-        };
-        if !alive && self.now() >= since + TXN_EXPIRY {
-            tracing::warn!(txn = %other, "rolling back an abandoned large transaction");
-            // Unless it lives, and has begun to commit since.
-            Box::pin(self.end_open(other, self.group.descriptor().span.clone())).await?;
-            return Ok(());
+        if self.is_abandoned(&self.gate.state.lock(), other) {
+            return self.roll_back_abandoned(other).await;
         }
         let room = waiting_room(other);
         let mode = LockMode::KeyShare;

@@ -401,6 +401,22 @@ async fn what_nobody_speaks_for_any_more_is_rolled_back() {
     assert_eq!(leader.get("a", at).await, Some("3".into()));
 }
 
+/// As an index entry is written, under the lock of a row in another range.
+#[tokio::test]
+async fn a_write_without_a_lock_rolls_back_an_abandoned_transaction() {
+    let clock = Arc::new(HandClock::default());
+    let leader = led_by(clock.clone());
+    leader.done(leader.insert(1, 1, &[("a", "1")])).await;
+    leader.done(leader.insert(2, 1, &[("b", "2")])).await;
+    conflict(leader.ask(commit(3, "a", "3", None)).await, "a", 1);
+    clock.pass(2 * TXN_EXPIRY);
+    let at = committed(leader.ask(commit(4, "a", "4", None)).await);
+    assert_eq!(leader.get("a", at).await, Some("4".into()));
+    let RangeRequest::BulkWrite(part) = leader.insert(5, 1, &[("b", "5")]) else { unreachable!() };
+    leader.done(RangeRequest::BulkWrite(BulkPart { absent: false, ..part })).await;
+    aborted(leader.ask(leader.only(2, "b")).await, 2);
+}
+
 #[tokio::test]
 async fn locks_and_hidden_versions_keep_each_other_out() {
     let leader = Leader::new(RANGE);
