@@ -13,8 +13,10 @@
 //! A message to a replica that is not there (yet) is answered `Absent`, which openraft sees as
 //! unreachable.
 
+mod append;
 pub mod message;
 pub mod pacer;
+mod pipeline;
 pub mod pulse;
 
 use crate::raft_types::{LogId, Place, SnapshotMeta, TypeConfig, Vote, VoteRequest};
@@ -22,19 +24,20 @@ use crate::snapshot::{LiveSnapshot, SnapshotData};
 use bytes::{BufMut, Bytes, BytesMut};
 use cluster::{Peer, Transport, TransportError};
 use core_domain::{NodeId, RangeId, ReplicaId};
-use futures::{Stream, StreamExt};
+use futures::Stream;
 use message::{Envelope, Message, Reply};
-use openraft::base::{BoxFuture, BoxStream};
+use openraft::base::BoxFuture;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{RPCOption, stream_append_sequential};
+use openraft::network::RPCOption;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteResponse,
 };
 use openraft::type_config::alias::SnapshotOf;
-use openraft::{LogIdOptionExt, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
+use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use pacer::SnapshotPacer;
 use parking_lot::{Mutex, RwLock};
+use pipeline::Answers;
 use pulse::Pulse;
 use serde::{Deserialize, Serialize};
 use std::collections::{HashMap, HashSet};
@@ -56,11 +59,7 @@ const SHARED_ENVELOPE_BYTES_MAX: usize = 128 << 10;
 const FRAMES_IN_FLIGHT_MAX: usize = 8;
 /// Before a frame leaves, other tasks have so many turns to add to it.
 const TURNS: usize = 2;
-/// A node that answers has created its replica of a new range by then, unless it has lost it.
-const MISSING_TIMEOUT: Duration = Duration::from_secs(3);
 const SNAPSHOT_CHUNK_TIMEOUT: Duration = Duration::from_secs(20);
-/// So long a follower may wait to hear that entries are committed: later ones tell it along with themselves.
-const COMMIT_PATIENCE: Duration = Duration::from_millis(20);
 /// Installing rewrites a whole range.
 const SNAPSHOT_INSTALL_TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -151,7 +150,16 @@ impl Peers {
         is_heartbeat: bool,
         timeout: Duration,
     ) -> Result<Reply, TransportError> {
-        let envelope = encode_one(envelope);
+        self.send_batched_encoded(address, encode_one(envelope), is_heartbeat, timeout).await
+    }
+
+    async fn send_batched_encoded(
+        self: &Arc<Self>,
+        address: &str,
+        envelope: Bytes,
+        is_heartbeat: bool,
+        timeout: Duration,
+    ) -> Result<Reply, TransportError> {
         if envelope.len() > SHARED_ENVELOPE_BYTES_MAX {
             return self.send_encoded(address, envelope, timeout).await;
         }
@@ -273,6 +281,8 @@ pub struct Network {
     pub pulse: Arc<Pulse>,
     /// Somebody waits for followers to apply the log up to here.
     pub wanted: watch::Receiver<u64>,
+    /// The index after the last entry that was appended to the log.
+    pub appended: watch::Receiver<u64>,
 }
 
 /// From one replica to another.
@@ -283,6 +293,7 @@ pub struct Link {
     place: Place,
     append_timeout: Duration,
     wanted: watch::Receiver<u64>,
+    appended: watch::Receiver<u64>,
     /// Of a link for heartbeats.
     pulse: Option<Arc<Pulse>>,
     /// The last entry that the follower has acknowledged over this link, and to which leader.
@@ -302,6 +313,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             place: place.clone(),
             append_timeout: self.append_timeout,
             wanted: self.wanted.clone(),
+            appended: self.appended.clone(),
             pulse: None,
             acknowledged: None,
             missing_since: None,
@@ -326,32 +338,6 @@ impl Link {
         let address = self.peers.address_of(&self.place);
         let sent = self.peers.send(&address, &self.envelope(message), timeout).await;
         judge(sent)
-    }
-
-    /// Whether the follower has told this leader that it holds the entry before `append`'s.
-    fn had_previous(&self, append: &AppendEntriesRequest<TypeConfig>) -> bool {
-        let Some(previous) = append.prev_log_id else { return false };
-        // A heartbeat names the last entry that the follower is known to have.
-        self.pulse.is_some()
-            || self.acknowledged.is_some_and(|(to, last)| to == append.vote && previous <= last)
-    }
-
-    /// Tells the follower's node that it has lost writes. It must know before it is sent entries
-    /// again: these may create replicas that have voted before.
-    async fn report_reversion(&mut self) -> Result<(), RPCError<TypeConfig>> {
-        let Reply::Noted { is_news } = self.send(Message::Reverted, self.append_timeout).await?
-        else {
-            return Err(unexpected());
-        };
-        if is_news {
-            self.peers.reversions.fetch_add(1, Ordering::Relaxed);
-            tracing::warn!(
-                range = %self.range, node = %self.place.node,
-                "a follower has lost entries that it acknowledged: its node rebuilds its replicas"
-            );
-        }
-        self.acknowledged = None;
-        Ok(())
     }
 
     async fn send_snapshot(
@@ -406,59 +392,6 @@ fn expect_done(reply: Reply) -> Result<(), StreamingError<TypeConfig>> {
     }
 }
 
-type Answers<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
-
-/// Tells how far the log is committed no more often than every [`COMMIT_PATIENCE`], unless somebody waits for it: the
-/// follower then applies several entries at once, and requests that say nothing else are left out if the next one comes
-/// soon. Nothing is asked of `requests` while an answer is awaited: openraft dates leases by that.
-fn gather_commits(
-    requests: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin,
-    wanted: watch::Receiver<u64>,
-) -> impl Stream<Item = AppendEntriesRequest<TypeConfig>> {
-    let told = Told { committed: None, stands_until: Instant::now() };
-    futures::stream::unfold(Some((requests, wanted, told)), |state| async move {
-        let (mut requests, mut wanted, mut told) = state?;
-        let mut next = requests.next().await?;
-        let patience = tokio::time::sleep(COMMIT_PATIENCE);
-        let mut patience = std::pin::pin!(patience);
-        while next.entries.is_empty() {
-            let is_wanted = async {
-                let _ = wanted.wait_for(|wanted| told.lacks(*wanted)).await;
-            };
-            next = tokio::select! {
-                later = requests.next() => match later {
-                    Some(later) => later,
-                    None => return Some((next, None)),
-                },
-                () = &mut patience => break,
-                () = is_wanted => break,
-            };
-        }
-        let now = Instant::now();
-        // What is held back comes at the latest when the last of these entries is committed. If it is already, as for
-        // the slower follower, openraft has no more to say.
-        let more_comes =
-            next.entries.last().is_some_and(|last| next.leader_commit < Some(last.log_id));
-        if !more_comes || now >= told.stands_until || told.lacks(*wanted.borrow()) {
-            told = Told { committed: next.leader_commit, stands_until: now + COMMIT_PATIENCE };
-        }
-        next.leader_commit = told.committed;
-        Some((next, Some((requests, wanted, told))))
-    })
-}
-
-/// How far a follower has heard that the log is committed.
-struct Told {
-    committed: Option<LogId>,
-    stands_until: Instant,
-}
-
-impl Told {
-    fn lacks(&self, index: u64) -> bool {
-        index > self.committed.index().unwrap_or(0)
-    }
-}
-
 impl RaftNetworkV2<TypeConfig> for Link {
     type SnapshotData = SnapshotData;
 
@@ -467,48 +400,9 @@ impl RaftNetworkV2<TypeConfig> for Link {
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        if self.pulse.as_ref().is_some_and(|pulse| !pulse.beats()) {
-            let reason = "replication is paused: no quorum answers, or the disk hangs";
-            return Err(RPCError::Unreachable(Unreachable::from_string(reason)));
-        }
-        let timeout = option.soft_ttl().max(self.append_timeout);
-        let address = self.peers.address_of(&self.place);
-        let is_heartbeat = rpc.entries.is_empty();
-        let (vote, had_previous) = (rpc.vote, self.had_previous(&rpc));
-        let last = rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
-        let envelope = self.envelope(Message::Append(rpc));
-        match judge(self.peers.send_batched(&address, &envelope, is_heartbeat, timeout).await)? {
-            Reply::Append(response) => {
-                self.missing_since = None;
-                match response {
-                    AppendEntriesResponse::Success => {
-                        self.acknowledged = last.map(|last| (vote, last));
-                    }
-                    AppendEntriesResponse::Conflict if had_previous => {
-                        self.report_reversion().await?;
-                    }
-                    _ => {}
-                }
-                Ok(response)
-            }
-            Reply::NeedsSnapshot => {
-                // The leader then purges the start of its log.
-                self.peers.vanished.lock().insert((self.range, self.target));
-                Err(RPCError::Unreachable(Unreachable::from_string("the replica needs a snapshot")))
-            }
-            Reply::Missing => {
-                if had_previous {
-                    self.report_reversion().await?;
-                }
-                // A leader that was elected after the loss has no acknowledgement to go by.
-                let missing_for = self.missing_since.get_or_insert_with(Instant::now).elapsed();
-                if had_previous || missing_for >= MISSING_TIMEOUT {
-                    self.peers.vanished.lock().insert((self.range, self.target));
-                }
-                Err(RPCError::Unreachable(Unreachable::from_string("no such replica there")))
-            }
-            _ => Err(unexpected()),
-        }
+        let append = self.prepare(rpc, &option)?;
+        let reply = judge(self.dispatch(&append).await)?;
+        self.conclude(&append, reply).await
     }
 
     fn stream_append<'s, S>(
@@ -519,8 +413,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
-        let gathered = Box::pin(gather_commits(input, self.wanted.clone()));
-        stream_append_sequential(self, gathered, option)
+        Box::pin(std::future::ready(Ok(pipeline::answers(self, input, option))))
     }
 
     async fn vote(

@@ -733,7 +733,14 @@ async fn run(
     let pulse = Arc::new(Pulse::new(tuning.election_timeout_max, writer.clone()));
     let (peers, append_timeout) = (peers.clone(), tuning.election_timeout_max);
     let (wanted, heard) = watch::channel(0);
-    let network = Network { peers, range, append_timeout, pulse: pulse.clone(), wanted: heard };
+    let network = Network {
+        peers,
+        range,
+        append_timeout,
+        pulse: pulse.clone(),
+        wanted: heard,
+        appended: log.appended.subscribe(),
+    };
     let enable_elect = !is_marked_for_rebuild(&*around.engine, range)?;
     let config = Arc::new(openraft::Config { enable_elect, ..tuning.raft_config(range)? });
     let raft =

@@ -26,7 +26,7 @@ use std::ops::{Bound, Range, RangeBounds};
 use std::sync::Arc;
 use std::time::Duration;
 use storage::{Cf, Engine, IterOptions};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 /// Bytes of written entries that one group keeps in memory for followers and apply.
@@ -45,6 +45,8 @@ pub struct GroupLog {
     writer: Arc<LogWriter>,
     tail: Mutex<Tail>,
     written: Notify,
+    /// The index after the entry that was appended last.
+    pub(crate) appended: watch::Sender<u64>,
     /// When the latest fsync of its entries ran, for traces.
     pub(crate) last_sync: Mutex<Option<Range<std::time::Instant>>>,
 }
@@ -95,7 +97,8 @@ impl GroupLog {
         scan_entries(&*engine, range, &mut tail)?;
         tail.written = tail.last.index();
         let (tail, written, last_sync) = (Mutex::new(tail), Notify::new(), Mutex::default());
-        Ok(Arc::new(Self { range, engine, writer, tail, written, last_sync }))
+        let appended = watch::Sender::new(0);
+        Ok(Arc::new(Self { range, engine, writer, tail, written, appended, last_sync }))
     }
 
     pub fn range(&self) -> RangeId {
@@ -479,6 +482,9 @@ impl RaftLogStorage<TypeConfig> for Arc<GroupLog> {
         {
             let mut tail = self.tail.lock();
             entries.iter().cloned().for_each(|entry| tail.push(entry));
+        }
+        if let Some(last) = entries.last() {
+            self.appended.send_replace(last.log_id.index + 1);
         }
         let log = self.clone();
         self.writer.submit(Request::Append { log, entries, done: callback });
