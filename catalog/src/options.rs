@@ -5,10 +5,14 @@ use crate::conflict::{MERGE, RESOLUTION, Resolution};
 use crate::error::CatalogError;
 use crate::placement;
 use crate::table::TableDescriptor;
+use crate::temporary::is_temporary;
 use datum::{SqlType, TypeContext, text};
 
 /// False turns off the table's automatic analysis.
 const AUTOVACUUM: &str = "autovacuum_enabled";
+
+/// Foreign keys find the table's rows at the nearest replica, and a statement that may remove one locks the table.
+const READ_MOSTLY: &str = "read_mostly";
 
 /// PostgreSQL's storage parameters, `toast.` ones besides. They mean nothing here, and do no harm.
 /// <https://www.postgresql.org/docs/15/sql-createtable.html#SQL-CREATETABLE-STORAGE-PARAMETERS>
@@ -42,6 +46,7 @@ const POSTGRESQLS: [&str; 23] = [
 pub fn has_effect(name: &str) -> bool {
     name == RESOLUTION
         || name == AUTOVACUUM
+        || name == READ_MOSTLY
         || name.starts_with(MERGE)
         || placement::is_placement(name)
 }
@@ -51,7 +56,7 @@ pub fn has_effect(name: &str) -> bool {
 /// # Errors
 /// 22023 for a boolean option with another value, or a malformed part of a placement rule.
 pub fn check_option_value(name: &str, value: &str) -> Result<()> {
-    if name == AUTOVACUUM && boolean(value).is_none() {
+    if [AUTOVACUUM, READ_MOSTLY].contains(&name) && boolean(value).is_none() {
         let message = format!("invalid value for boolean option \"{name}\": {value}");
         return Err(CatalogError::new("22023", message));
     }
@@ -64,6 +69,16 @@ impl TableDescriptor {
             .options
             .iter()
             .any(|(name, value)| name == AUTOVACUUM && boolean(value) == Some(false))
+    }
+
+    pub fn is_read_mostly(&self) -> bool {
+        self.options.iter().any(|(name, value)| name == READ_MOSTLY && boolean(value) == Some(true))
+    }
+
+    /// Whether it has options that nodes below [`Feature::Regions`](core_domain::Feature::Regions) do not obey.
+    pub fn needs_regions(&self) -> bool {
+        let is_inherited = |name| self.is_partitioned() && placement::is_placement(name);
+        self.options.iter().any(|(name, _)| name == READ_MOSTLY || is_inherited(name))
     }
 }
 
@@ -87,10 +102,11 @@ pub(crate) fn check(table: &TableDescriptor) -> Result<()> {
 /// # Errors
 /// 0A000 for an option that cannot be combined with another part of the table's definition.
 pub(crate) fn check_combinations(table: &TableDescriptor) -> Result<()> {
-    if table.is_partitioned() && table.options.iter().any(|(name, _)| placement::is_placement(name))
-    {
-        return Err(CatalogError::unsupported("a placement rule on a partitioned table")
-            .hint("Set it on each partition."));
+    let has_partitioning = table.is_partitioned() || table.parent().is_some();
+    if table.is_read_mostly() && (has_partitioning || is_temporary(table.oid)) {
+        let what =
+            format_args!("{READ_MOSTLY} on a partitioned or temporary table, or on a partition");
+        return Err(CatalogError::unsupported(what));
     }
     // A provisional write is merged later, outside the statement that would have to enforce these.
     let feature = if table.options.iter().all(|(name, _)| name != RESOLUTION) {
@@ -99,7 +115,9 @@ pub(crate) fn check_combinations(table: &TableDescriptor) -> Result<()> {
         "triggers"
     } else if table.row_security.enabled {
         "row-level security"
-    } else if table.is_partitioned() || table.parent().is_some() {
+    } else if table.is_read_mostly() {
+        READ_MOSTLY
+    } else if has_partitioning {
         "partitioning"
     } else if table.indexes.iter().any(|index| !index.exclusion.is_empty()) {
         "exclusion constraints"

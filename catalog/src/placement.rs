@@ -1,7 +1,7 @@
 //! The placement rules that databases and tables have.
 //!
-//! A database has them among its stored settings (`ALTER DATABASE ... SET`), and a table among its options. A table
-//! takes what it does not name from its database, and a database from the cluster.
+//! A database has them among its stored settings (`ALTER DATABASE ... SET`), and a table among its options. A partition
+//! takes what it does not name from its parent, a table from its database, and a database from the cluster.
 
 use crate::error::CatalogError;
 use crate::snapshot::references::Reference;
@@ -13,7 +13,7 @@ use std::collections::HashMap;
 pub const REPLICATION_FACTOR: &str = "replication_factor";
 pub const REPLICATION_FACTORS: &[&str] = &["1", "3", "5", "7"];
 const REPLICA_LOCALITIES: &str = "replica_localities";
-const LEADER_LOCALITIES: &str = "leader_localities";
+pub const LEADER_LOCALITIES: &str = "leader_localities";
 /// Every node matches the localities of every rule against every other node, each second.
 const LOCALITIES_BYTES_MAX: usize = 1024;
 
@@ -58,9 +58,11 @@ fn refine(inherited: &Rule, options: &[(String, String)]) -> Option<Rule> {
 }
 
 impl Catalog {
-    /// `replicas` is the cluster's replication factor.
-    pub fn placement_rules(&self, replicas: usize) -> Rules {
-        let (mut rules, default) = (Rules::new(replicas), Rule::anywhere(replicas));
+    /// `replicas` and `leader_localities` are the cluster's settings.
+    pub fn placement_rules(&self, replicas: usize, leader_localities: &str) -> Rules {
+        let leader_localities = leader_localities.parse().unwrap_or_default();
+        let default = Rule { leader_localities, ..Rule::anywhere(replicas) };
+        let mut rules = Rules::with_default(default.clone());
         let mut of_databases = HashMap::new();
         for (&(oid, role), settings) in self.settings() {
             if let (Some(database), 0, Some(rule)) =
@@ -74,12 +76,14 @@ impl Catalog {
                 of_databases.insert(oid, rule);
             }
         }
-        for table in self.holders_of(Reference::Placement).tables() {
-            if let Some(rule) =
-                refine(of_databases.get(&table.database).unwrap_or(&default), &table.options)
-            {
-                rules.set(Span::prefix(Key::table_prefix(table.id)), rule);
+        let placed = self.holders_of(Reference::Placement);
+        for table in placed.tables().flat_map(|table| self.leaf_partitions(table.oid)) {
+            let mut rule = of_databases.get(&table.database).unwrap_or(&default).clone();
+            let ancestors: Vec<_> = self.ancestors(table.oid).collect();
+            for own in ancestors.into_iter().rev().chain([table]) {
+                rule = refine(&rule, &own.options).unwrap_or(rule);
             }
+            rules.set(Span::prefix(Key::table_prefix(table.id)), rule);
         }
         rules
     }

@@ -149,7 +149,8 @@ async fn client(
             let core = session.core().clone();
             let conversation = Box::pin(Connection::new(channel, session, drain).run());
             // In this order, or a simulated session that blocks would leave its limit to the thread's other tasks.
-            core.limit_waits(sql::supervised(conversation)).await;
+            let conversation = core.count_round_trips(sql::supervised(conversation));
+            core.limit_waits(conversation).await;
             tracing::debug!(%peer, "session ended");
         }
         Ok(Entry::Nobody) => {}

@@ -1,6 +1,7 @@
 //! What a session asks for, and the receipt for what it got.
 
 use crate::id::NodeId;
+use crate::round_trips::RoundTrips;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -96,6 +97,8 @@ pub struct ReadWish {
     pub staleness_max: Option<Duration>,
     /// How long a replica may take to get so far.
     pub wait_max: Duration,
+    /// Strong: the statement is likely to need several requests, so it pays to have the local replicas confirmed.
+    pub reads_widely: bool,
 }
 
 /// The receipt for one statement: `SHOW last_guarantee`.
@@ -116,6 +119,8 @@ pub struct Guarantee {
     pub redirects: u32,
     /// A majority has confirmed the snapshot and what leaders answered: `strong_reads`.
     pub by_quorum: bool,
+    /// The session fills it in when the statement has ended.
+    pub round_trips: RoundTrips,
 }
 
 impl Guarantee {
@@ -151,6 +156,8 @@ impl fmt::Display for Guarantee {
             self.waited.as_millis(),
             self.redirects
         )?;
+        let RoundTrips { all, to_oracle } = self.round_trips;
+        write!(f, " round_trips={all} oracle_trips={to_oracle}")?;
         if self.by_quorum { f.write_str(" strong_reads=quorum") } else { Ok(()) }
     }
 }

@@ -55,6 +55,7 @@ pub mod planted;
 pub mod probes;
 pub mod read_set;
 pub mod record;
+pub mod round_trips;
 pub mod scan;
 pub mod scope;
 pub mod time;
@@ -74,13 +75,14 @@ pub use key::{Key, Span, Value};
 pub use kv::{
     CommitCheck, CommitReceipt, Cutoff, KvCommitConditions, KvLocks, KvNoWait, KvReads,
     KvSavepoints, KvStatements, KvStore, KvTransaction, KvWrites, LockMode, LockWait, LockedValue,
-    OtherWaits, PointRead, RangeAdmin, ReadAt, SavepointId, SavepointKind, ScanOptions, ScanPage,
-    StatementMode, StatementState, TimestampOracle, TxnOptions, TxnSettings, TxnStatus, TxnSummary,
-    Unlock, WaitGraph, WaitLimit, WaitPolicy,
+    OtherWaits, PointRead, RangeAdmin, ReadAt, RecentStatement, RecentUse, SavepointId,
+    SavepointKind, ScanOptions, ScanPage, StatementMode, StatementState, TimestampOracle,
+    TxnOptions, TxnSettings, TxnStatus, TxnSummary, Unlock, WaitGraph, WaitLimit, WaitPolicy,
 };
 pub use live::Live;
 pub use node::{Locality, NodeState, ReplicationMode, next_node_key};
 pub use read_set::{ReadSet, ReadSpan};
+pub use round_trips::RoundTrips;
 pub use scan::{PackedRows, PageBuilder, Pushdown, PushdownDecoder, SpansPage};
 pub use scope::{NodeScope, Randomness, random, random_range};
 pub use time::{Clock, SystemClock, Timestamp};

@@ -84,7 +84,12 @@ pub struct Rules {
 impl Rules {
     /// `replicas` is the cluster's replication factor.
     pub fn new(replicas: usize) -> Self {
-        Self { default: Rule::anywhere(replicas), boundaries: BTreeMap::new() }
+        Self::with_default(Rule::anywhere(replicas))
+    }
+
+    /// `default` is the cluster's rule.
+    pub fn with_default(default: Rule) -> Self {
+        Self { default, boundaries: BTreeMap::new() }
     }
 
     /// Replaces the rules within `span`, which must have an end.
@@ -103,6 +108,11 @@ impl Rules {
         }
     }
 
+    /// The cluster's rule.
+    pub fn default_rule(&self) -> &Rule {
+        &self.default
+    }
+
     /// The rule of a table key.
     pub fn at(&self, key: &Key) -> &Rule {
         let last = self.boundaries.range::<Key, _>((Unbounded, Included(key))).next_back();
@@ -112,7 +122,7 @@ impl Rules {
     /// The rule of the system range in a cluster of so many `nodes`.
     pub fn system(&self, nodes: usize) -> Rule {
         let least = if nodes >= SYSTEM_REPLICAS { SYSTEM_REPLICAS } else { REPLICAS_DEFAULT };
-        Rule::anywhere(self.default.replicas.max(least))
+        Rule { replicas: self.default.replicas.max(least), ..self.default.clone() }
     }
 
     /// Whether all tables have the same rule.

@@ -77,6 +77,20 @@ listed_enum! {
         RivalsGoUnnoticed,
         /// A connection that has reached the wrong node is never dialed again.
         WrongConnectionsAreKept,
+        /// A leader serves a recent snapshot although it has newer versions (rule 24).
+        RecentSnapshotsAreTrusted,
+        /// The oracle acknowledges a schema change before the nodes with an epoch lease know of it (rule 24).
+        EpochsAreNotAnnounced,
+        /// A follower serves a strong read up to the timestamp that it has asked its leader to close (rule 18).
+        ConfirmationsAreAssumed,
+        /// A commit that takes its locks late does not compare their versions (rule 25).
+        LateLocksCheckNothing,
+        /// A transaction that defers its locks does not validate what its constraints have read (rule 25).
+        ConstraintReadsAreNotValidated,
+        /// A leader that allocates a commit's floor does not compare the schema epoch (rule 22).
+        NewFloorsSkipTheEpoch,
+        /// A statement that deletes from a read-mostly table takes no strong lock (rule 22).
+        ReadMostlyDeletesLockNothing,
     }
 }
 

@@ -79,6 +79,28 @@ listed_enum! {
         SnapshotRefusedSchema,
         /// A statement met a table lock that its node had not been told of.
         RecordedLockAwaited,
+        /// A leader had a newer version than a statement's recent snapshot.
+        RecentSnapshotOutdated,
+        /// The oracle waited for an epoch lease to expire.
+        EpochLeaseOutwaited,
+        /// A follower served a strong read.
+        ConfirmedReplicaRead,
+        /// A leader allocated a commit's floor.
+        FloorAllocatedByLeader,
+        /// A commit's floor had been allocated beside its locks.
+        FloorAllocatedEarly,
+        /// One of the ranges that were asked for locks at once had a busy key.
+        ParallelLocksUndone,
+        /// A foreign key's lock had been granted beside another request.
+        KeyShareGrantedAhead,
+        /// A commit that took its locks late found a newer version.
+        LateLockFoundChange,
+        /// An optimistic transaction took its locks before its commit.
+        DeferredLocksTaken,
+        /// A statement guessed its row from a follower.
+        RowGuessed,
+        /// A foreign key found its parent at a follower, without a lock.
+        ParentFoundNearby,
     }
 }
 

@@ -37,6 +37,10 @@ pub enum Feature {
     CheckedChains,
     /// Restore jobs that bring back a schema, or the dependents of tables.
     RestoredDependents,
+    /// Commits that take their locks themselves.
+    OptimisticLocking,
+    /// Placement rules of partitioned tables and of the cluster's leaders, and read-mostly tables.
+    Regions,
 }
 
 impl Feature {
@@ -49,7 +53,9 @@ impl Feature {
             | Self::Replacements
             | Self::ClockOffsets
             | Self::CheckedChains
-            | Self::RestoredDependents => 8,
+            | Self::RestoredDependents
+            | Self::OptimisticLocking
+            | Self::Regions => 8,
         }
     }
 }
@@ -64,6 +70,8 @@ impl fmt::Display for Feature {
             Self::ClockOffsets => "measurements of clock offsets",
             Self::CheckedChains => "checks of backup chains",
             Self::RestoredDependents => "restores of schemas and of dependent objects",
+            Self::OptimisticLocking => "transactions with optimistic locking",
+            Self::Regions => "read-mostly tables, and placement rules of partitioned tables or of the cluster's leaders,",
         })
     }
 }

@@ -160,6 +160,8 @@ fn start_parts(node: &Arc<LocalNode>, pool: Arc<NodePool>) -> TxnContext {
         follower_reads,
         hand_off,
         commit,
+        habits: Default::default(),
+        own_rows: Default::default(),
     }
 }
 
@@ -228,6 +230,10 @@ impl TimestampOracle for TxnCoordinator {
 
     fn catalog_changed(&self) -> Timestamp {
         self.context.oracle.catalog_changed()
+    }
+
+    fn discard_early_ids(&self) {
+        self.context.oracle.discard_early_ids();
     }
 
     async fn advance_oracle(&self, timestamp: Timestamp) -> KvResult<()> {

@@ -163,6 +163,17 @@ pub enum RangeRequest {
     CheckLocks { txn: TxnId, locks: Vec<(Key, LockMode)>, release: Option<Span> },
     /// Replaces `Reassert` from cluster version 8 on → `Renewed`. `held_in`: a schema epoch in which all were held.
     Renew { txn: TxnId, locks: Vec<(Key, LockMode)>, held_in: Timestamp },
+    /// System range only: as `Draw`, and the sender gets an epoch lease (rule 24) → `Drawn`, or `Done` if this oracle grants
+    /// none. Needs cluster version 8, like all that follow.
+    Lease { count: u32 },
+    /// As the `Get` or `Scan` inside, or `Newer` if what that reads may have changed since its timestamp.
+    IfNewest(Box<RangeRequest>),
+    /// As the commit or asynchronous prewrite inside, whose `floor` only tells up to where the schema epoch is verified. The
+    /// leader allocates the real one.
+    WithNewFloor(Box<RangeRequest>),
+    /// As the commit or prewrite inside, whose transaction has not locked its keys (rule 25). Each `seen` is a timestamp up to
+    /// which the key's versions are known. `modes` has the lock of each write.
+    WithLateLocks { modes: Vec<LockMode>, request: Box<RangeRequest> },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -202,6 +213,27 @@ pub struct ValidatedCommit {
 }
 
 impl RangeRequest {
+    /// The request without the variants that only modify another.
+    pub fn innermost(&self) -> &Self {
+        match self {
+            Self::Confirmed(request)
+            | Self::IfNewest(request)
+            | Self::WithNewFloor(request)
+            | Self::WithLateLocks { request, .. } => request.innermost(),
+            request => request,
+        }
+    }
+
+    /// The floor of a commit whose timestamp a leader picks.
+    pub(crate) fn floor_mut(&mut self) -> Option<&mut Timestamp> {
+        match self {
+            Self::Commit { floor, .. } => Some(floor),
+            Self::CommitValidated(commit) => Some(&mut commit.floor),
+            Self::PrewriteAsync(prewrite) => Some(&mut prewrite.floor),
+            _ => None,
+        }
+    }
+
     /// The name of its span in a trace.
     pub fn name(&self) -> &'static str {
         match self {
@@ -233,7 +265,9 @@ impl RangeRequest {
             | Self::PassFences { .. }
             | Self::CutOff { .. } => "schema fence",
             Self::BulkWrite { .. } => "bulk write",
-            Self::Draw { .. } | Self::AdvanceOracle { .. } => "allocate timestamps",
+            Self::Draw { .. } | Self::Lease { .. } | Self::AdvanceOracle { .. } => {
+                "allocate timestamps"
+            }
             Self::Export(_) => "export",
             Self::ChangeOwners { .. } => "change boundary",
             Self::Validate { .. } => "validate reads",
@@ -243,7 +277,10 @@ impl RangeRequest {
             | Self::MoveMarks { .. }
             | Self::FindIntents { .. } => "collect garbage",
             Self::InGeneration { search, .. } => search.name(),
-            Self::Confirmed(request) => request.name(),
+            Self::Confirmed(request)
+            | Self::IfNewest(request)
+            | Self::WithNewFloor(request)
+            | Self::WithLateLocks { request, .. } => request.name(),
         }
     }
 }
@@ -293,6 +330,8 @@ pub enum RangeResponse {
     Renewed {
         epoch: Timestamp,
     },
+    /// Nothing was read: the reader needs a new snapshot.
+    Newer,
 }
 
 /// Another transaction's intent that is in the way.

@@ -139,6 +139,9 @@ impl RestoreTask {
         if trial.catalog.tables().any(|table| table.hash_version() == HashVersion::Composites) {
             run.server.require_feature(core_domain::Feature::CompositeHashes)?;
         }
+        if trial.catalog.tables().any(|table| table.needs_regions()) {
+            run.server.require_feature(core_domain::Feature::Regions)?;
+        }
         Ok((change.finish(), reservation))
     }
 

@@ -40,6 +40,8 @@ pub(crate) struct ExecContext {
     /// The statement has been begun: reads see its snapshot.
     pub txn: Arc<dyn KvTransaction>,
     pub snapshot: Timestamp,
+    /// The snapshot is a recent one (`session/recent.rs`).
+    pub is_recent: bool,
     /// How queries read at `snapshot`.
     pub(crate) read_at: ReadAt,
     /// The catalog the plan was made for.
@@ -80,8 +82,11 @@ impl ExecContext {
         self.host.shared().codes.get(table, &self.catalog)
     }
 
-    /// Reads at a freshly allocated timestamp.
+    /// Reads at a freshly allocated timestamp. With optimistic locking it is the snapshot, and the commit validates the read.
     pub async fn read_at_now(&self) -> KvResult<ReadAt> {
+        if self.txn.summary().defers_locks {
+            return Ok(ReadAt::At(self.snapshot));
+        }
         Ok(ReadAt::At(self.host.shared().kv.now().await?))
     }
 
@@ -216,6 +221,7 @@ impl ExecContext {
             limits: self.limits,
             lock_timeout: self.lock_timeout,
             is_provisional: self.is_provisional,
+            is_recent: self.is_recent,
             calls_routines: self.calls_routines,
             cte_rows: self.cte_rows.clone(),
             shared_queries: self.shared_queries.clone(),

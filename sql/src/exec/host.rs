@@ -89,6 +89,10 @@ pub(crate) trait Host: SessionFacts {
     /// Whether every node of the cluster understands `feature`.
     fn has_feature(&self, feature: Feature) -> bool;
 
+    /// # Errors
+    /// 55000 unless the cluster [has](Self::has_feature) it.
+    fn require_feature(&self, feature: Feature) -> SqlResult<()>;
+
     /// The ranges that have a replica on this node.
     fn local_ranges(&self) -> Vec<RangeInfo>;
 

@@ -269,6 +269,26 @@ impl RowStream {
         Ok(())
     }
 
+    /// The same, unless there are more than `rows_max`. Then it returns false, and the stream is of no more use.
+    ///
+    /// # Errors
+    /// As [`RowStream::collect`].
+    pub(crate) async fn read_ahead_at_most(&mut self, rows_max: usize) -> SqlResult<bool> {
+        if self.is_ready() {
+            return Ok(true);
+        }
+        let (returned, kept, mut all) = (self.returned, Kept::new(), Vec::new());
+        while let Some(mut rows) = self.next(rows_max + 1 - all.len()).await? {
+            if all.len() + rows.len() > rows_max || kept.rows_once(&rows).is_err() {
+                return Ok(false);
+            }
+            all.append(&mut rows);
+        }
+        self.refill(all, kept);
+        self.returned = returned;
+        Ok(true)
+    }
+
     /// The CommandComplete tag, once `next` has answered `None`.
     pub fn tag(&self) -> String {
         match &self.tag {

@@ -16,8 +16,8 @@ use catalog::{Catalog, SequenceDescriptor};
 use core_domain::limits::Limit;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{
-    KvReads, KvResult, KvStore, KvTransaction, ReadAt, StatementMode, Timestamp, TxnOptions,
-    WaitPolicy,
+    KvReads, KvResult, KvStore, KvTransaction, ReadAt, RoundTrips, StatementMode, Timestamp,
+    TxnOptions, WaitPolicy,
 };
 use parking_lot::Mutex;
 use resets::{LockedSequence, Reset, Resets};
@@ -30,6 +30,8 @@ use std::time::{Duration, Instant};
 const BLOCK: usize = 32;
 /// A sequence in heavy use gets larger blocks, up to this.
 const BLOCK_MAX: usize = 1024;
+/// After a fetch that took so long, as from another region, the next block has the largest size.
+const SLOW_FETCH: Duration = Duration::from_millis(50);
 /// How long a provisional write waits for the check of a block.
 const PROVISIONAL_WAIT_MAX: Duration = Duration::from_millis(100);
 /// After such a wait in vain, provisional writes check no block for so long.
@@ -185,6 +187,7 @@ impl Sequences {
             Some(block) => (block.size_next, (block.size_next * 2).min(BLOCK_MAX)),
             None => (Limit::SequenceBlock.of(BLOCK), BLOCK),
         };
+        let (began, trips) = (Instant::now(), RoundTrips::current());
         let (mut values, origin) = loop {
             let fetched = self.fetch(sequence, count).await;
             let fetched = fetched.map_err(|error| match &*error.sqlstate {
@@ -203,6 +206,8 @@ impl Sequences {
         let first = values
             .pop_front()
             .ok_or_else(|| SqlError::internal("a block of a sequence without values"))?;
+        let is_far = RoundTrips::current().all > trips.all + 1 && began.elapsed() >= SLOW_FETCH;
+        let size_next = if is_far { BLOCK_MAX } else { size_next };
         let number = self.blocks_fetched.fetch_add(1, Ordering::Relaxed);
         let descriptor = sequence.clone();
         let block = Block { number, origin, descriptor, values, given: first, size_next };
@@ -225,9 +230,9 @@ impl Sequences {
 
     async fn fetch(&self, sequence: &SequenceDescriptor, count: usize) -> SqlResult<Fetched> {
         let own = self.kv.begin(TxnOptions::default()).await?;
-        own.begin_statement(StatementMode::Strong).await?;
+        own.begin_statement(StatementMode::Write).await?;
         // Not there outside the caller's transaction: it has just been created inside it.
-        if own.get(&sequence.key(), ReadAt::Latest).await?.is_none() {
+        if own.get(&sequence.key(), ReadAt::Snapshot).await?.is_none() {
             own.rollback().await;
             return Ok(Fetched::Absent);
         }
@@ -313,7 +318,10 @@ impl Sequences {
         sequence: &Arc<SequenceDescriptor>,
         is_own: bool,
     ) -> SqlResult<SequenceState> {
-        let state = txn.get(&sequence.key(), ReadAt::Latest).await?;
+        // Optimistic locking would read a temporary sequence at its snapshot, and have the commit validate that.
+        let is_apart = !is_own && !sequence.key().is_system();
+        let at = if is_apart { ReadAt::Sample(self.kv.now().await?) } else { ReadAt::Latest };
+        let state = txn.get(&sequence.key(), at).await?;
         let state = state.map(|value| SequenceState::decode(&value)).transpose()?;
         let stored = state.unwrap_or_else(|| SequenceState::initial(sequence));
         let blocks = self.blocks.lock();

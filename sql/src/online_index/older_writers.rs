@@ -68,6 +68,8 @@ impl Drop for ShownWaits<'_> {
 
 impl Server {
     pub(crate) fn open_transactions(&self, table: Oid) -> OpenTransactions {
+        // A transaction that begins from now on must not pass for an older one.
+        self.kv.discard_early_ids();
         // In this order: a transaction that takes the lock after the look at the locks finds this version.
         let catalog_version = self.catalog.known_version().unwrap_or_default();
         let sessions = self.sessions();

@@ -4,7 +4,8 @@ use super::Server;
 use crate::error::{SqlError, SqlResult};
 use crate::settings::registry::{SPECS, position};
 use crate::settings::system::{self, Source};
-use core_domain::DomainEvent;
+use catalog::placement::LEADER_LOCALITIES;
+use core_domain::{DomainEvent, Feature};
 
 impl Server {
     /// Sets `name` to `value`. Without a value it is reset; without a name all are. `by` names the actor for the event.
@@ -28,6 +29,9 @@ impl Server {
         let value =
             setting.zip(value).map(|(at, value)| system::normalise(at, value)).transpose()?;
         let name = setting.map(|at| SPECS[at].name);
+        if name == Some(LEADER_LOCALITIES) && value.is_some() {
+            self.require_feature(Feature::Regions)?;
+        }
         let changed = self.settings.change(|values| match (name, &value) {
             (Some(name), Some(value)) => drop(values.insert(name.to_owned(), value.clone())),
             (Some(name), None) => drop(values.remove(name)),

@@ -3,7 +3,7 @@
 use super::Server;
 use crate::error::{SqlError, SqlResult};
 use catalog::Catalog;
-use catalog::placement::REPLICATION_FACTOR;
+use catalog::placement::{LEADER_LOCALITIES, REPLICATION_FACTOR};
 use core_domain::placement::{Rule, Rules};
 use core_domain::{Feature, Key, Span};
 
@@ -26,8 +26,9 @@ impl Server {
         if !self.settings.has_read() {
             self.settings.reload().await?;
         }
-        let replicas = self.settings.current().number(REPLICATION_FACTOR);
-        let mut rules = catalog.placement_rules(replicas);
+        let settings = self.settings.current();
+        let replicas = settings.number(REPLICATION_FACTOR);
+        let mut rules = catalog.placement_rules(replicas, settings.text(LEADER_LOCALITIES));
         // Leaders of an earlier release would remove the added replicas again.
         if self.config.cluster_view.cluster_version().allows(Feature::Replacements) {
             confine_single_replicas(&mut rules, &catalog, replicas);

@@ -25,10 +25,11 @@ use crate::session::prepared::{Prepared, VersionedPlan};
 use catalog::FIRST_NORMAL_OID;
 use catalog::temporary::is_temporary;
 use core_domain::{
-    ConsistencyLevel, Key, KvStatements, KvTransaction, ReadAt, ReadWish, ReplicationMode, Span,
-    StatementMode, Timestamp, TxnId, TxnSettings,
+    ConsistencyLevel, Feature, Key, KvStatements, KvTransaction, ReadAt, ReadWish, ReplicationMode,
+    Span, StatementMode, Timestamp, TxnId, TxnSettings,
 };
 use datum::{Datum, TypeContext};
+use planner::{Access, Plan};
 use snapshot_schema::concurrent_schema_change;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -165,8 +166,11 @@ impl Session {
     ) -> SqlResult<Arc<VersionedPlan>> {
         let mut plan = plan.clone();
         loop {
-            let owner = self.open_transaction(&plan).await?.id().0;
-            let limits = self.limits();
+            let kv = self.open_transaction(&plan).await?;
+            if !plan.exclusive_tables.is_empty() {
+                Box::pin(self.hold_read_mostly(&plan, &*kv)).await?;
+            }
+            let (owner, limits) = (kv.id().0, self.limits());
             for (table, mode) in &plan.shared_tables {
                 let guards = self.txn.guards(&self.server, owner);
                 guards.hold(*table, *mode, &self.core, limits).await?;
@@ -219,11 +223,18 @@ impl Session {
                 format!("cannot execute {} in a read-only transaction", plan.planned.tag.0),
             ));
         }
+        let defers_locks = self.effective.is_optimistic
+            && self.txn.isolation.keeps_snapshot()
+            && self.txn.kv.is_none();
+        if defers_locks {
+            self.server.require_feature(Feature::OptimisticLocking)?;
+        }
         let kv = self.txn.open(&self.server).await?;
         kv.configure(TxnSettings {
             memory_bytes_max: Some(self.effective.transaction_memory),
             read_by_quorum: Some(self.effective.reads_by_quorum),
             fence_wait_limit: Some(self.core.clone()),
+            defers_locks,
         });
         self.go_by(kv.id());
         Ok(kv)
@@ -280,6 +291,7 @@ impl Session {
             ceiling: self.server.catalog.ceiling(),
             staleness_max: self.effective.max_staleness,
             wait_max: self.effective.causal_timeout,
+            reads_widely: plan.reads_widely(),
         }
     }
 
@@ -327,6 +339,14 @@ impl Session {
                 || is_raft && plan.meets_hints()?)
         {
             self.await_own_hints().await?;
+        }
+        let recent = self.try_begin_recent(&*kv, plan, is_raft);
+        if !self.is_nested() {
+            self.bets.is_recent = recent.is_some();
+        }
+        if let Some(snapshot) = recent {
+            self.go_by(kv.id());
+            return Ok((kv, snapshot));
         }
         let fixed = self.fixed_view().map(|(state, _)| state.clone());
         let begun = async {
@@ -414,6 +434,7 @@ impl Session {
             schemas: plan.authority.schemas.clone(),
             txn: kv,
             snapshot,
+            is_recent: self.bets.is_recent && !self.is_nested(),
             read_at: ReadAt::Snapshot,
             catalog: plan.catalog.clone(),
             types,
@@ -444,6 +465,12 @@ impl VersionedPlan {
     /// Whether one of its tables takes provisional writes, which leaders do not have yet.
     fn meets_hints(&self) -> SqlResult<bool> {
         self.tables().try_fold(false, |meets, table| Ok(meets || resolves(&self.catalog, *table)?))
+    }
+
+    /// Whether it is likely to take more than one request.
+    fn reads_widely(&self) -> bool {
+        let Plan::Oltp(oltp) = &self.planned.plan else { return true };
+        !matches!(oltp.access, Access::PkGet { .. }) && !oltp.access.is_by_row_key()
     }
 
     /// Where the rows are that running it looks at.

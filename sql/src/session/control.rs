@@ -82,7 +82,12 @@ impl Session {
             return Ok(());
         }
         let _timeout = self.start_timeout();
+        let trips = self.core.round_trips.read();
         let committed = self.commit().await;
+        // A pipeline that only shows the receipt must not change it.
+        if self.core.round_trips.read() != trips {
+            self.note_round_trips();
+        }
         let mut counters = self.counters.lock();
         *if committed.is_ok() { &mut counters.commits } else { &mut counters.rollbacks } += 1;
         committed

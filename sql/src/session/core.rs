@@ -14,6 +14,7 @@ use crate::server::ConnectParams;
 use crate::settings::registry::at;
 use crate::settings::{Effective, Settings};
 use core_domain::Timestamp;
+use core_domain::round_trips::RoundTripCounter;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -89,6 +90,8 @@ pub struct SessionCore {
     /// Up to when it was shown more than its statements' snapshots: by notifications, advisory locks, and functions
     /// that commit something beside its transaction.
     seen_beside: AtomicU64,
+    /// Of the client's running statement.
+    pub(super) round_trips: Arc<RoundTripCounter>,
 }
 
 #[derive(Clone, Copy)]
@@ -190,7 +193,16 @@ impl SessionCore {
             txn_id: AtomicU64::new(0),
             assigned_id: AtomicU64::new(0),
             seen_beside: AtomicU64::new(0),
+            round_trips: Arc::default(),
         }
+    }
+
+    /// Runs the session's task, and counts the round trips that its statements wait for.
+    pub fn count_round_trips<F: Future>(
+        &self,
+        task: F,
+    ) -> impl Future<Output = F::Output> + use<F> {
+        self.round_trips.clone().scope(task)
     }
 
     pub(crate) fn saw_beside(&self, at: Timestamp) {

@@ -94,6 +94,10 @@ impl Host for Facts {
         self.server.config.cluster_view.cluster_version().allows(feature)
     }
 
+    fn require_feature(&self, feature: Feature) -> SqlResult<()> {
+        self.server.require_feature(feature)
+    }
+
     fn local_ranges(&self) -> Vec<RangeInfo> {
         self.server.config.cluster_view.ranges()
     }

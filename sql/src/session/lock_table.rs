@@ -147,6 +147,27 @@ impl Session {
         Ok(())
     }
 
+    /// Locks the [`exclusive_tables`](VersionedPlan::exclusive_tables) of `plan`, on all nodes.
+    ///
+    /// # Errors
+    /// What ends a lock wait.
+    pub(super) async fn hold_read_mostly(
+        &mut self,
+        plan: &VersionedPlan,
+        txn: &dyn KvTransaction,
+    ) -> SqlResult<()> {
+        // The statement is about to be refused there.
+        if self.txn.replication == Some(ReplicationMode::Provisional) {
+            return Ok(());
+        }
+        let limits = self.limits();
+        for table in &plan.exclusive_tables {
+            let guards = self.txn.guards(&self.server, txn.id().0);
+            guards.hold(*table, TableLockMode::Exclusive, &self.core, limits).await?;
+        }
+        self.record_locks(txn, true).await.map(drop)
+    }
+
     /// Returns false if NOWAIT has met another transaction's recorded lock.
     async fn record_locks(&mut self, txn: &dyn KvTransaction, may_wait: bool) -> SqlResult<bool> {
         let (server, core, limits) = (self.server.clone(), self.core.clone(), self.limits());

@@ -98,6 +98,7 @@ impl Session {
     pub fn start_statement(&mut self, prepared: &Arc<Prepared>, start: Start<'_>) -> Measurement {
         self.follow_system_settings();
         self.retries = 0;
+        self.core.round_trips.reset();
         let (params, earlier) = match start {
             Start::With(params) => (Some(params), None),
             Start::After(earlier) => (None, Some(earlier)),
@@ -154,6 +155,11 @@ impl Session {
         let Measurement { started, planning, earlier, had_failed, is_implicit, tracing } =
             measurement;
         let is_resumed = earlier.is_some();
+        let is_commit = prepared.kind == StatementKind::Transaction
+            && prepared.plan().planned.tag.0 == "COMMIT";
+        if prepared.has_receipt || is_commit {
+            self.note_round_trips();
+        }
         let has_receipt = prepared.has_receipt && outcome.is_ok() && !is_resumed;
         let receipt = has_receipt
             .then(|| self.last_guarantee.lock().as_ref().map(|got| (got.served, got.waited)));
@@ -183,6 +189,13 @@ impl Session {
         let elapsed = execution.took + planning.unwrap_or_default();
         if self.effective.slow_statement.is_some_and(|least| elapsed >= least) {
             self.log_slow(prepared, elapsed, &execution, outcome.err(), trace.as_deref());
+        }
+    }
+
+    /// Puts those since the last statement began into the receipt.
+    pub(super) fn note_round_trips(&self) {
+        if let Some(receipt) = &mut *self.last_guarantee.lock() {
+            receipt.round_trips = self.core.round_trips.read();
         }
     }
 

@@ -12,6 +12,7 @@
 //! point.rs        one row by its key, the shortest way
 //! statement.rs    running a plan: time-outs, cancel
 //! retry.rs        running it again after a retryable error
+//! recent.rs       first attempts that bet on a recent snapshot or a guessed row
 //! routines/       functions, procedures, triggers and DO
 //! lost_race.rs    40001: begin again, or say why not
 //! unavailable.rs  58030: what is out of reach
@@ -82,6 +83,7 @@ pub(crate) mod prepared;
 mod privileges;
 pub(crate) mod provisional;
 mod ranges;
+mod recent;
 mod retry;
 mod routines;
 mod schema;
@@ -104,6 +106,7 @@ pub use measure::{Measurement, Start};
 pub use point::Answer;
 pub(crate) use point::PointPlan;
 pub(crate) use point_write::PointWrite;
+pub(crate) use recent::RecentPlan;
 
 use crate::error::{Notice, SqlError, SqlResult};
 use crate::monitor::databases::DatabaseCounters;
@@ -176,6 +179,7 @@ pub struct Session {
     planning: Option<measure::Planning>,
     /// How often the running statement has been executed again.
     retries: u64,
+    bets: recent::Bets,
     /// The job that the running statement creates if it commits.
     index_job: Option<u64>,
     routines: routines::Routines,
@@ -238,6 +242,7 @@ impl Session {
             counters,
             planning: None,
             retries: 0,
+            bets: recent::Bets::default(),
             index_job: None,
             routines: routines::Routines::default(),
             stand_in: None,

@@ -5,8 +5,9 @@ use super::identity::{Authority, role_name};
 use super::interrupt::before_scanning;
 use super::point::PointPlan;
 use super::point_write::PointWrite;
+use super::recent::RecentPlan;
 use super::statement::failed_block;
-use super::tables::{read_tables, shared_tables};
+use super::tables::{read_tables, written_tables};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::outcome::ColumnDesc;
 use crate::server::plan_cache::CacheKey;
@@ -447,7 +448,7 @@ impl Session {
     }
 
     pub(super) fn versioned(&self, catalog: &Arc<Catalog>, planned: Planned) -> VersionedPlan {
-        let shared_tables = shared_tables(&planned.plan, catalog);
+        let (shared_tables, exclusive_tables) = written_tables(&planned.plan, catalog);
         // After a rollback, another schema gets the version that this transaction's has.
         let version = if self.txn.catalog.is_some() { u64::MAX } else { catalog.version() };
         let mut authority = Authority::new(&self.effective, self.database.oid, catalog);
@@ -459,13 +460,16 @@ impl Session {
                 shared_tables.iter().map(|(table, _)| table).chain(&read_tables).copied().collect();
             authority.changes_schema = matches!(&planned.plan, Plan::Ddl(ddl) if !matches!(**ddl, planner::DdlPlan::CreateTableAs { .. }));
         }
+        let is_plain = !calls_routines && exclusive_tables.is_empty();
         VersionedPlan {
             authority: Arc::new(authority.writing(&shared_tables, catalog)),
             read_tables,
             calls_routines,
             shared_tables,
+            exclusive_tables,
             point: PointPlan::of(&planned).filter(|_| !calls_routines),
-            point_write: PointWrite::of(&planned, catalog).filter(|_| !calls_routines),
+            point_write: PointWrite::of(&planned, catalog).filter(|_| is_plain),
+            recent: RecentPlan::of(&planned).filter(|_| is_plain),
             since: OnceLock::new(),
             planned,
             made_for: PlanKey {

@@ -11,6 +11,7 @@
 use super::Session;
 use super::point::Answer;
 use super::point_sequences::TentativeValues;
+use super::recent::BackOff;
 use super::tables::mode_of_reading;
 use super::transaction::Block;
 use crate::exec::context::ExecContext;
@@ -33,13 +34,19 @@ const BUFFERED_BYTES_MAX: u64 = 1 << 20;
 pub(crate) struct PointWrite {
     statement: SingleRow,
     code: OnceLock<Arc<TableCode>>,
+    guesses: BackOff,
 }
 
 impl PointWrite {
     pub fn of(planned: &Planned, catalog: &Catalog) -> Option<Self> {
         let statement =
             SingleRow::of(&planned.plan, catalog).filter(|_| planned.as_of.is_none())?;
-        Some(Self { statement, code: OnceLock::new() })
+        Some(Self { statement, code: OnceLock::new(), guesses: BackOff::default() })
+    }
+
+    /// A commit that rested on a guessed row has ended.
+    pub(super) fn note_guess(&self, was_wrong: bool) {
+        if was_wrong { self.guesses.note_loss() } else { self.guesses.note_win() }
     }
 }
 
@@ -153,23 +160,37 @@ impl Session {
         Some(answer)
     }
 
-    /// An INSERT of one row outside a block, which has begun in the ordinary way. `None`: nothing was written.
-    pub(super) fn insert_at_once(
+    /// A write of one row outside a block, which has begun in the ordinary way. If another node leads the row, the statement
+    /// guesses it. `None`: nothing was written.
+    pub(super) fn write_alone_at_once(
         &mut self,
         plan: &VersionedPlan,
         columns: Option<&Arc<[ColumnDesc]>>,
         ctx: &ExecContext,
     ) -> Option<Outcome> {
-        let write = plan.point_write.as_ref().filter(|write| !write.statement.looks_up())?;
+        let write = plan.point_write.as_ref()?;
         if self.txn.block == Block::Explicit
             || self.is_nested()
-            || !self.reads_newest()
             || self.has_private_catalog()
             || ctx.is_provisional
         {
             return None;
         }
-        let Answer { row, tag } = self.run_single_row(plan, write, &*ctx.txn, &ctx.params)?;
+        // Only a commit that writes checks a guess.
+        let may_guess = self.txn.block == Block::None
+            && ctx.txn.summary().is_distributed
+            && write.statement.effect().1.is_some()
+            && !self.txn.isolation.keeps_snapshot()
+            && self.may_bet()
+            && write.guesses.allows_bet();
+        if may_guess {
+            ctx.txn.begin_guessing();
+        } else if write.statement.looks_up() || !self.reads_newest() {
+            return None;
+        }
+        let answer = self.run_single_row(plan, write, &*ctx.txn, &ctx.params);
+        self.bets.has_guessed = may_guess && ctx.txn.end_guessing();
+        let Answer { row, tag } = answer?;
         Some(match columns.cloned() {
             Some(columns) => Outcome::Rows {
                 columns,

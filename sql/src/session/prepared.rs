@@ -7,7 +7,7 @@
 use crate::exec::outcome::ColumnDesc;
 use crate::monitor::StatementKind;
 use crate::session::identity::Authority;
-use crate::session::{PointPlan, PointWrite};
+use crate::session::{PointPlan, PointWrite, RecentPlan};
 use crate::settings::{Actor, Effective};
 use catalog::Catalog;
 use core_domain::Timestamp;
@@ -53,6 +53,8 @@ pub(crate) struct VersionedPlan {
     pub authority: Arc<Authority>,
     /// What the transaction that runs it holds: no schema change may come between.
     pub shared_tables: Box<[(u32, TableLockMode)]>,
+    /// Read-mostly tables from which it may take a referenced key. It locks them against the foreign keys that take no row locks.
+    pub exclusive_tables: Box<[u32]>,
     /// Other tables that it reads.
     pub read_tables: Box<[u32]>,
     /// It may call routines, triggers included.
@@ -61,6 +63,8 @@ pub(crate) struct VersionedPlan {
     pub point: Option<PointPlan>,
     /// If it locks or writes one row and nothing else.
     pub point_write: Option<PointWrite>,
+    /// If it can run at a recent snapshot.
+    pub recent: Option<RecentPlan>,
     /// `Session::schema_since`.
     pub since: OnceLock<Timestamp>,
 }
@@ -166,10 +170,12 @@ impl Prepared {
             catalog,
             authority: Arc::default(),
             shared_tables: Box::default(),
+            exclusive_tables: Box::default(),
             read_tables: Box::default(),
             calls_routines: false,
             point: None,
             point_write: None,
+            recent: None,
             since: OnceLock::new(),
         }));
         let param_types = Vec::new();

@@ -6,6 +6,7 @@
 use super::Session;
 use super::core::NoticeMark;
 use super::prepared::{Prepared, VersionedPlan};
+use super::recent::Bets;
 use super::transaction::Block;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::outcome::Outcome;
@@ -52,7 +53,14 @@ impl Session {
         loop {
             attempt += 1;
             (self.routines.served, self.routines.has_ended_transaction) = (None, false);
-            let error = match self.attempt(plan, prepared, &params, alone).await {
+            self.bets = Bets { are_allowed: attempt == 1, ..Bets::default() };
+            let result = self.attempt(plan, prepared, &params, alone).await;
+            let bets = std::mem::take(&mut self.bets);
+            if let Some(write) = plan.point_write.as_ref().filter(|_| bets.has_guessed) {
+                write.note_guess(result.as_ref().is_err_and(|error| error.retryable));
+            }
+            let error = match result {
+                Err(_) if bets.is_outdated => continue,
                 Err(error) if may_retry => error,
                 result => return result,
             };

@@ -262,6 +262,9 @@ impl Session {
             statement.query().map_or(TableLockMode::AccessShare, |it| mode_of_reading(&it.plan));
         let read = plan.read_tables.iter().map(|table| (*table, mode));
         let others = ddl::sources_of(statement, &plan.planned, &ctx.catalog);
+        if !plan.exclusive_tables.is_empty() {
+            self.hold_read_mostly(plan, &*ctx.txn).await?;
+        }
         for (table, mode) in plan.shared_tables.iter().copied().chain(read).chain(others) {
             let guards = self.txn.guards(&self.server, ctx.txn.id().0);
             guards.hold(table, mode, &self.core, ctx.limits).await?;

@@ -29,7 +29,7 @@ use crate::session::prepared::{Prepared, VersionedPlan};
 use crate::settings::Effective;
 use async_trait::async_trait;
 use catalog::Catalog;
-use core_domain::{ConsistencyLevel, Guarantee, KvTransaction};
+use core_domain::{ConsistencyLevel, Guarantee, KvTransaction, RoundTrips};
 use datum::{Datum, TypeContext};
 use planner::{CopyDirection, Plan, UtilityPlan};
 use std::sync::atomic::Ordering;
@@ -276,6 +276,7 @@ impl Session {
             true => plan.planned.columns.as_deref().map(describe),
             false => prepared.columns.clone(),
         };
+        let recent = ctx.is_recent.then(RoundTrips::current);
         let core = self.core.clone();
         let limits = ctx.limits.reached(&core);
         // A statement that has used up its task's budget must not starve the clock that ends it.
@@ -311,7 +312,7 @@ impl Session {
                 result = whole => result,
                 error = limits => Err(error),
             }
-        } else if let Some(outcome) = self.insert_at_once(&plan, columns.as_ref(), &ctx) {
+        } else if let Some(outcome) = self.write_alone_at_once(&plan, columns.as_ref(), &ctx) {
             Ok(outcome)
         } else {
             let _loan = plan.calls_routines.then(|| self.lend());
@@ -321,7 +322,10 @@ impl Session {
                 error = limits => Err(error),
             }
         };
-        let mut outcome = outcome?;
+        let (mut outcome, seen) = match recent {
+            Some(trips) => Box::pin(self.finish_recent(outcome, &plan, &ctx, trips)).await?,
+            None => (outcome?, ctx.snapshot),
+        };
         if let Some(at) = ctx.deadline.get() {
             // What never waited was not interrupted; the rows to come have the time that is left.
             let left = at.saturating_duration_since(tokio::time::Instant::now());
@@ -357,7 +361,7 @@ impl Session {
             }
             None => self.server.guarantees.served(writes, asked, served, waited),
         }
-        self.saw(ctx.snapshot);
+        self.saw(seen);
         if !alone {
             self.keep_apart(&mut outcome, &ctx);
             if let (Some(_), Outcome::Rows { rows, .. }) = (self.first_part, &mut outcome) {

@@ -1,6 +1,7 @@
 //! Which tables a plan holds while it runs, and in which of PostgreSQL's modes (`table_locks.rs`).
 //!
 //! ```text
+//! Exclusive      read-mostly tables that may lose a referenced key
 //! RowExclusive   what it writes, and children that a foreign key's action may change
 //! RowShare       parents and children in which a foreign key only looks; what FOR UPDATE reads
 //! AccessShare    what else it reads, views included
@@ -11,6 +12,7 @@
 
 use catalog::trigger::TriggerTiming;
 use catalog::{Catalog, ForeignKeyAction, TableDescriptor};
+use core_domain::planted::{PlantedBug, is_planted};
 use expr::Expr;
 use planner::{
     ConflictAction, CopyDirection, MergeAction, Plan, Planned, TableLockMode, WriteOp, WritePlan,
@@ -35,30 +37,40 @@ pub(super) fn mode_of_reading(plan: &Plan) -> TableLockMode {
 }
 
 /// The tables that running `plan` writes, and those whose keys that looks up: parents of what is
-/// written, and children of what is changed.
-pub(super) fn shared_tables(plan: &Plan, catalog: &Catalog) -> Box<[Shared]> {
+/// written, and children of what is changed. Then those of them that it also holds in Exclusive mode.
+pub(super) fn written_tables(plan: &Plan, catalog: &Catalog) -> (Box<[Shared]>, Box<[u32]>) {
     let mut shared = Vec::new();
+    add_plan(plan, catalog, &mut shared);
+    shared.sort_unstable_by_key(|(table, mode)| (*table, Reverse(*mode)));
+    shared.dedup();
+    let exclusive = shared.extract_if(.., |(_, mode)| *mode == TableLockMode::Exclusive);
+    let exclusive = exclusive.map(|(table, _)| table).collect();
+    shared.dedup_by_key(|(table, _)| *table);
+    (shared.into(), exclusive)
+}
+
+fn add_plan(plan: &Plan, catalog: &Catalog, shared: &mut Vec<Shared>) {
     match plan {
-        Plan::Write(write) => add_written(write, catalog, &mut shared),
+        Plan::Write(write) => add_written(write, catalog, shared),
         Plan::WithWrites { writes, body } => {
             for write in writes.iter().filter_map(|(_, part)| part.as_write()) {
-                add_written(write, catalog, &mut shared);
+                add_written(write, catalog, shared);
             }
-            shared.extend(shared_tables(body, catalog));
+            add_plan(body, catalog, shared);
         }
-        Plan::WithValues { body, .. } => return shared_tables(body, catalog),
+        Plan::WithValues { body, .. } => add_plan(body, catalog, shared),
         Plan::Copy(copy) => {
             if let CopyDirection::From(from) = &copy.direction {
                 for table in catalog.partition_tree(from.table.oid) {
-                    add_with_parents(table, |_| true, catalog, &mut shared);
+                    add_with_parents(table, |_| true, catalog, shared);
                 }
             }
         }
         Plan::Explain(explain) if explain.options.analyze => {
-            return shared_tables(&explain.plan.plan, catalog);
+            add_plan(&explain.plan.plan, catalog, shared);
         }
         Plan::Ddl(ddl) => {
-            return ddl.query().map(|it| shared_tables(&it.plan, catalog)).unwrap_or_default();
+            ddl.query().into_iter().for_each(|it| add_plan(&it.plan, catalog, shared));
         }
         // These write no rows.
         Plan::Explain(_)
@@ -82,9 +94,6 @@ pub(super) fn shared_tables(plan: &Plan, catalog: &Catalog) -> Box<[Shared]> {
         | Plan::Unlisten(_)
         | Plan::Notify { .. } => {}
     }
-    shared.sort_unstable_by_key(|(table, mode)| (*table, Reverse(*mode)));
-    shared.dedup_by_key(|(table, _)| *table);
-    shared.into()
 }
 
 /// The tables and views that running `planned` reads, those left out that it has `shared`.
@@ -174,6 +183,9 @@ fn add_children(
     for (child, _, key) in inherited.chain(catalog.referenced_by(table.oid)) {
         if !table.ordinals(key.referenced_columns.iter().copied()).into_iter().any(loses_value) {
             continue;
+        }
+        if table.is_read_mostly() && !is_planted(PlantedBug::ReadMostlyDeletesLockNothing) {
+            shared.push((table.oid, TableLockMode::Exclusive));
         }
         if refuses(key.on_update) && refuses(key.on_delete) {
             shared.push((child.oid, TableLockMode::RowShare));

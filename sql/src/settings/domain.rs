@@ -51,6 +51,10 @@ pub(super) fn normalise(spec: &Spec, value: &str, style: DateStyle) -> SqlResult
         Domain::BackupUrl if value.is_empty() => Ok(String::new()),
         Domain::BackupUrl => backup::Destination::normalise(value)
             .map_err(|error| SqlError::new("22023", error.to_string())),
+        Domain::Localities => {
+            catalog::placement::check(spec.name, value)?;
+            Ok(value.to_owned())
+        }
         Domain::TextSearchConfig => datum::search::Config::parse(value)
             .map(|config| format!("pg_catalog.{}", config.name))
             .map_err(|_| invalid(spec, value)),

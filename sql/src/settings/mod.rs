@@ -49,6 +49,8 @@ pub struct Effective {
     pub consistency: ConsistencyLevel,
     /// `strong_reads`: a majority confirms what leaders answer.
     pub reads_by_quorum: bool,
+    /// `locking`.
+    pub is_optimistic: bool,
     /// `executor`, `enable_indexscan` and `parallel_setup_cost`.
     pub planner: Options,
     /// `max_parallel_workers_per_gather`.
@@ -146,6 +148,7 @@ impl Settings {
                 client_encoding: Encoding::UTF8,
                 consistency: ConsistencyLevel::Strong,
                 reads_by_quorum: false,
+                is_optimistic: false,
                 planner: Options::default(),
                 parallel_workers: 0,
                 max_staleness: None,
@@ -509,6 +512,7 @@ impl Settings {
                 .unwrap_or_default(),
             consistency: text(at::CONSISTENCY).parse().unwrap_or_default(),
             reads_by_quorum: position("strong_reads").is_some_and(|at| text(at) == "quorum"),
+            is_optimistic: position("locking").is_some_and(|at| text(at) == "optimistic"),
             planner: Options {
                 executor: match position("executor").map(text) {
                     Some("row") => Executor::Row,
@@ -564,6 +568,10 @@ pub(crate) fn ignored(at: usize, value: &str) -> Option<String> {
 
 /// What SET gives as one text: names of schemas are quoted where they must be.
 pub(crate) fn join_values(name: &str, values: &[String]) -> String {
+    if name.eq_ignore_ascii_case(catalog::placement::LEADER_LOCALITIES) {
+        // Each value is one choice of locality.
+        return values.join("; ");
+    }
     if position(name) != Some(at::SEARCH_PATH) {
         return values.join(", ");
     }

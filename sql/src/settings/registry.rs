@@ -443,6 +443,12 @@ pub static SPECS: &[Spec] = &[
         "Sets who confirms that a leader still leads when it answers: its lease, or a majority.",
     ),
     user(
+        "locking",
+        "pessimistic",
+        Domain::Enum(&["pessimistic", "optimistic"]),
+        "Sets when REPEATABLE READ and SERIALIZABLE transactions lock rows: in each statement, or at COMMIT.",
+    ),
+    user(
         "max_staleness",
         "0",
         MS,
@@ -574,6 +580,12 @@ pub static SPECS: &[Spec] = &[
         "3",
         Domain::Enum(catalog::placement::REPLICATION_FACTORS),
         "Sets the number of replicas of a range whose database and table name no other.",
+    ),
+    node(
+        catalog::placement::LEADER_LOCALITIES,
+        "",
+        Domain::Localities,
+        "Sets where the system range is led, and ranges whose database and table name no other place.",
     ),
     node(
         "dead_node_timeout",

@@ -76,7 +76,7 @@ impl Flag {
         let setting = changeable(name)?;
         // Any node may lead. Leaders that disagree would add and remove replicas in turns, or ignore the hold.
         let name = SPECS[setting].name;
-        if [catalog::placement::REPLICATION_FACTOR, "hold_cluster_version"].contains(&name)
+        if (catalog::placement::is_placement(name) || name == "hold_cluster_version")
             && source != Source::Cluster
         {
             let message =

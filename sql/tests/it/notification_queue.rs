@@ -47,7 +47,7 @@ async fn a_node_that_is_behind_misses_nothing_and_holds_nothing_after_its_restar
     let [here, there] = Database::cluster();
     let (mut notifier, mut listener) = (here.connect().await, there.connect().await);
     listener.expect(&[("listen quiet", "LISTEN")]).await;
-    there.inject(Fault::Refuse(|request| matches!(request, RangeRequest::Scan(_))));
+    there.inject(Fault::Refuse(|request| matches!(request.innermost(), RangeRequest::Scan(_))));
     notifier.expect(&[("notify quiet, 'first'", "NOTIFY")]).await;
     send(&mut notifier, BURSTS_THAT_FIT).await;
     let refused = notifier.run(BURST).await;

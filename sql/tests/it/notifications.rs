@@ -114,7 +114,7 @@ async fn a_commit_of_unknown_outcome_is_heard_if_it_happened() {
     c.expect(&block).await;
     database.inject(Fault::CutOffAfter(|request| {
         let queue = Span::prefix(Key::system("notify/queue/"));
-        matches!(request, RangeRequest::Commit { writes, .. } if writes.iter().any(|write| queue.contains(&write.key)))
+        matches!(request.innermost(), RangeRequest::Commit { writes, .. } if writes.iter().any(|write| queue.contains(&write.key)))
     }));
     let answer = c.run("commit").await;
     database.heal();

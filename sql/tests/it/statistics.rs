@@ -110,7 +110,7 @@ async fn analyze_reports_what_it_did_and_what_it_could_not_store() {
     let mut c = db.connect().await;
     manual_table(&mut c, "t", 10).await;
     db.inject(Fault::Refuse(|request| {
-        matches!(request, RangeRequest::Commit { primary, .. } if statistics_keys().contains(primary))
+        matches!(request.innermost(), RangeRequest::Commit { primary, .. } if statistics_keys().contains(primary))
     }));
     let answer = c.run("analyze t").await;
     db.heal();

@@ -117,7 +117,7 @@ async fn a_change_of_unknown_outcome_drops_them_and_says_so() {
     ok(&mut c, "create temp table t as select 1").await;
     ok(&mut c, "begin; truncate t; insert into t values (2)").await;
     db.inject(Fault::CutOffAfter(|request| {
-        matches!(request, RangeRequest::Commit { primary, .. } if temporary_keys().contains(primary))
+        matches!(request.innermost(), RangeRequest::Commit { primary, .. } if temporary_keys().contains(primary))
     }));
     let answer = c.run("commit").await;
     db.heal();

@@ -29,6 +29,10 @@ pub trait KvLocks: Send + Sync {
         wait: WaitPolicy,
     ) -> KvResult<Vec<LockedValue>>;
 
+    /// The statement is about to lock `keys` in [`LockMode::KeyShare`]. They go out beside its next request that does not
+    /// wait, which saves a round trip. Only `lock` makes them count.
+    fn expect_key_shares(&self, keys: Vec<Key>);
+
     /// Releases or weakens the locks of `keys` before the transaction ends.
     ///
     /// # Errors

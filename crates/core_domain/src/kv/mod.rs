@@ -31,7 +31,7 @@ pub use locks::{KvLocks, LockMode, LockedValue, Unlock, WaitPolicy};
 pub use no_wait::KvNoWait;
 pub use reads::{KvReads, PointRead, ReadAt, ScanOptions, ScanPage};
 pub use savepoints::{KvSavepoints, SavepointId, SavepointKind};
-pub use statements::{KvStatements, StatementMode, StatementState};
+pub use statements::{KvStatements, RecentStatement, RecentUse, StatementMode, StatementState};
 pub use store::{
     Cutoff, KvStore, LockWait, OtherWaits, RangeAdmin, TimestampOracle, TxnStatus, WaitGraph,
 };
@@ -89,6 +89,9 @@ pub struct TxnSettings {
     pub read_by_quorum: Option<bool>,
     /// A wait at a fence, including the commit's, fails with `LockTimeout` at this limit. The first limit stays.
     pub fence_wait_limit: Option<Arc<dyn WaitLimit>>,
+    /// Optimistic locking: row locks are only noted, and the commit takes them. It counts only for a transaction that keeps
+    /// its snapshot, and has neither a snapshot nor a lock yet.
+    pub defers_locks: bool,
 }
 
 /// Ends the waits of a transaction at fences. The store polls it a few times a second.
@@ -110,6 +113,10 @@ pub struct TxnSummary {
     pub newest_met: Timestamp,
     /// The running statement reads provisional writes, so an index entry may belong to an older version of its row.
     pub sees_hints: bool,
+    /// Its row locks wait for the commit, and it reads the newest versions at its snapshot.
+    pub defers_locks: bool,
+    /// Some range has a replica on another node.
+    pub is_distributed: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -64,6 +64,9 @@ pub trait TimestampOracle: Send + Sync {
     /// this node has seen. A node whose catalog is older must reload it.
     fn catalog_changed(&self) -> Timestamp;
 
+    /// From now on this node's transactions get only ids that are allocated after this call.
+    fn discard_early_ids(&self);
+
     /// From now on every timestamp is above `timestamp`.
     async fn advance_oracle(&self, timestamp: Timestamp) -> KvResult<()>;
 }

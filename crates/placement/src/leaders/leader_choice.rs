@@ -54,10 +54,11 @@ impl LeaderChoice {
 
     /// Whether the range's rule wants its leader on a node like `node`.
     pub fn suits(&self, replica: &Replica, node: NodeId) -> bool {
-        let Some(rules) = self.rules.as_ref().filter(|_| replica.range() != SYSTEM_RANGE) else {
-            return true;
+        let Some(rules) = &self.rules else { return true };
+        let wanted = match replica.range() {
+            SYSTEM_RANGE => &rules.default_rule().leader_localities,
+            _ => &rules.at(&replica.descriptor().span.start).leader_localities,
         };
-        let wanted = &rules.at(&replica.descriptor().span.start).leader_localities;
         wanted.is_empty()
             || self.localities.get(&node).is_some_and(|locality| wanted.admit(locality))
     }

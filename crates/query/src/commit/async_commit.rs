@@ -90,7 +90,7 @@ impl Commit {
             parts[0].writes.iter().any(|write| write.key == *primary),
             "rule 4: the first part of {txn}, which lists the secondaries, lacks the primary {primary}"
         );
-        let floor = self.verified_floor().await.map_err(Failure::No)?;
+        let floor = self.verified_floor(parts).await.map_err(Failure::No)?;
         let all = self.writes.iter().map(|write| &write.key);
         let all = all.chain(self.locked.iter().map(|locked| &locked.key));
         let secondaries: Vec<Key> = all.filter(|key| **key != self.primary).cloned().collect();
@@ -99,13 +99,14 @@ impl Commit {
             let request = RangeRequest::PrewriteAsync(Box::new(AsyncPrewrite {
                 txn: self.txn,
                 primary: self.primary.clone(),
-                floor,
+                floor: floor.at,
                 writes: part.writes.clone(),
                 locked: part.locked.clone(),
                 // The primary is in the first part.
                 secondaries: if at == 0 { secondaries.clone() } else { Vec::new() },
             }));
-            prewrites.push(self.send_prewrite(part, request).boxed());
+            prewrites
+                .push(self.send_prewrite(part, floor.wrap(self.with_locks(part, request))).boxed());
         }
         // All at once, or it would be several rounds: together they are no larger than one entry.
         let answers = futures::future::join_all(prewrites).await;

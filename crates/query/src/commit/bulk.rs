@@ -309,7 +309,7 @@ impl Commit {
                 }
                 _ => return self.bulk_over_ranges(bulk, started).await,
             };
-            let floor = match self.verified_floor().await {
+            let floor = match self.own_floor().await {
                 Ok(floor) => floor,
                 Err(error) => return self.give_up(error).await,
             };

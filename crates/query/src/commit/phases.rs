@@ -19,14 +19,17 @@ use crate::commit::CommitContext;
 use crate::commit::checks::Checks;
 use crate::commit::outcome_wait::OutcomeWait;
 use crate::commit::validate::REDRAWS_MAX;
+use crate::routing::by_key::RANGES_AT_ONCE;
 use crate::routing::request_kinds::row_bytes;
 use crate::routing::sender::surprise;
 use crate::waits::FenceWait;
 use admission::wait_limit;
+use core_domain::hash::HashMap;
 use core_domain::limits::Limit;
 use core_domain::probes::CodeProbe;
 use core_domain::{
-    Key, KvError, KvResult, RangeId, ReadSpan, Timestamp, TxnId, TxnStatus, WaitLimit,
+    Key, KvError, KvResult, LockMode, RangeId, ReadSpan, Timestamp, TxnId, TxnStatus, WaitLimit,
+    round_trips,
 };
 use futures::{FutureExt, StreamExt};
 use replication::{COMMAND_BYTES_MAX, RangeDescriptor};
@@ -35,6 +38,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
+use tokio::task::JoinHandle;
 use transactions::{
     LockedKey, Outcome, RangeError, RangeRequest, RangeResponse, Share, TXN_EXPIRY, Write, kv_error,
 };
@@ -53,6 +57,9 @@ const ASK_AGAIN: Duration = Duration::from_millis(10);
 const RESOLVE_WAIT_MAX: Duration = Duration::from_secs(60);
 /// After a lost lock, two commits can each wait for the other's intent, and no detector sees that. Abandoned intents go sooner.
 const INTENT_WAIT_MAX: Duration = TXN_EXPIRY.saturating_mul(2);
+
+/// No lock has ordered a commit that takes its locks late, so it waits only for intents that are about to be resolved.
+const LATE_LOCK_ATTEMPTS_MAX: u32 = 3;
 
 // Rule 7.
 const _: () = assert!(PART_BYTES_MAX < COMMAND_BYTES_MAX);
@@ -104,6 +111,17 @@ pub(crate) struct Commit {
     /// Only a commit of one phase that holds no rows waits at a fence.
     pub fence_wait_limit: Option<Arc<dyn WaitLimit>>,
     pub checks: Arc<Checks>,
+    /// It takes its locks itself, in these modes (rule 25).
+    pub late_locks: Option<Arc<HashMap<Key, LockMode>>>,
+    /// A timestamp that can be the floor of its first attempt.
+    pub early_floor: Option<Timestamp>,
+}
+
+/// Runs a part of a commit that must not be dropped halfway, within the trace and the count of the caller's statement.
+pub(crate) fn spawn_commit<T: Send + 'static>(
+    part: impl Future<Output = T> + Send + 'static,
+) -> JoinHandle<T> {
+    tokio::spawn(telemetry::trace::inherit(round_trips::inherit(part)))
 }
 
 /// Why a commit did not succeed.
@@ -209,7 +227,7 @@ impl Commit {
         started: Instant,
     ) -> Result<Timestamp, Failure> {
         self.assert_not_prewritten();
-        let floor = match self.verified_floor().await {
+        let floor = match self.verified_floor(std::slice::from_ref(part)).await {
             Ok(floor) => floor,
             Err(error) => return self.give_up(error).await,
         };
@@ -217,13 +235,34 @@ impl Commit {
             true => RangeRequest::Commit {
                 txn: self.txn,
                 primary: self.primary.clone(),
-                floor,
+                floor: floor.at,
                 writes: part.writes.clone(),
                 locked: part.locked.clone(),
             },
-            false => self.validated(part, floor),
+            false => self.validated(part, floor.at),
         };
-        self.decide(&part.descriptor, request, started).await
+        let request = floor.wrap(self.with_locks(part, request));
+        match self.decide(&part.descriptor, request, started).await {
+            // It needs no lock that could be released, so only a marker stops a copy of the request that arrives later.
+            Err(Failure::No(error))
+                if self.late_locks.is_some() && !matches!(error, KvError::Unavailable { .. }) =>
+            {
+                self.sent.store(true, Ordering::Relaxed);
+                self.give_up(error).await
+            }
+            decided => decided,
+        }
+    }
+
+    /// Has `request`, which carries `part`, take the locks if the transaction has not.
+    pub(crate) fn with_locks(&self, part: &Part, request: RangeRequest) -> RangeRequest {
+        let Some(locks) = &self.late_locks else { return request };
+        let mode_of = |write: &Write| match locks.get(&write.key) {
+            Some(mode) => mode.and(LockMode::NoKeyExclusive),
+            None => LockMode::NoKeyExclusive,
+        };
+        let modes = part.writes.iter().map(mode_of).collect();
+        RangeRequest::WithLateLocks { modes, request: Box::new(request) }
     }
 
     /// Commits in all ranges by one entry, if no other node has replicas of them (`transactions`, commit/one_log.rs).
@@ -236,8 +275,8 @@ impl Commit {
         if !is_alone || bytes > PART_BYTES_MAX || !self.reads.is_empty() {
             return None;
         }
-        // The catalog's changes have an order of their own.
-        if self.primary.is_system() {
+        // The catalog's changes have an order of their own, and only requests take late locks.
+        if self.primary.is_system() || self.late_locks.is_some() {
             return None;
         }
         let store = &self.context.sender.store;
@@ -255,7 +294,7 @@ impl Commit {
         if let Err(error) = self.context.sender.throttle(parts[0].descriptor.range, rows).await {
             return Some(self.give_up(error).await);
         }
-        let floor = match self.verified_floor().await {
+        let floor = match self.own_floor().await {
             Ok(floor) => floor,
             Err(error) => return Some(self.give_up(error).await),
         };
@@ -321,6 +360,10 @@ impl Commit {
                 Err(RangeError::WrongRange { .. }) => return Err(Failure::Moved),
                 Err(RangeError::EpochAdvanced) => return Err(self.checks.note_refusal()),
                 Err(RangeError::Intents(foreign)) => {
+                    if self.late_locks.is_some() {
+                        // A copy of the request may find the intents gone.
+                        self.sent.store(true, Ordering::Relaxed);
+                    }
                     let limit = self.fence_wait_limit.as_ref();
                     let wait =
                         FenceWait::begin(&self.context.waits, self.txn, &foreign, limit, started);
@@ -430,8 +473,10 @@ impl Commit {
         for part in parts {
             requests.push(self.prewrite_part(part).boxed());
         }
+        let is_small = parts.iter().map(|part| part.bytes).sum::<usize>() <= PART_BYTES_MAX;
+        let at_once = if is_small { RANGES_AT_ONCE } else { PARTS_AT_ONCE };
         let answers: Vec<Result<Timestamp, Failure>> =
-            futures::stream::iter(requests).buffered(PARTS_AT_ONCE).collect().await;
+            futures::stream::iter(requests).buffered(at_once).collect().await;
         let mut highest = Timestamp::ZERO;
         for answer in answers {
             highest = highest.max(answer?);
@@ -446,7 +491,7 @@ impl Commit {
             writes: part.writes.clone(),
             locked: part.locked.clone(),
         };
-        self.send_prewrite(part, request).await
+        self.send_prewrite(part, self.with_locks(part, request)).await
     }
 
     pub(crate) async fn send_prewrite(
@@ -463,7 +508,9 @@ impl Commit {
                 Err(RangeError::EpochAdvanced) => return Err(self.checks.note_refusal()),
                 Err(RangeError::Intents(foreign)) => {
                     let waited = blocked_since.get_or_insert_with(Instant::now).elapsed();
-                    if let Some(intent) = foreign.first().filter(|_| waited > INTENT_WAIT_MAX) {
+                    let gives_up = waited > INTENT_WAIT_MAX
+                        || self.late_locks.is_some() && attempt == LATE_LOCK_ATTEMPTS_MAX;
+                    if let Some(intent) = foreign.first().filter(|_| gives_up) {
                         let (key, other) = (intent.key.clone(), intent.txn);
                         return Err(Failure::No(KvError::Conflict { key, other }));
                     }

@@ -1,8 +1,10 @@
 //! Releases the locks of a transaction that has ended. A lock that this misses expires without heartbeats.
 
 use crate::commit::CommitContext;
+use crate::routing::by_key::RANGES_AT_ONCE;
 use crate::routing::sender::RangeSender;
 use core_domain::{Generation, Key, KvResult, TxnId};
+use futures::future::join_all;
 use transactions::RangeRequest;
 
 /// Where locks were asked for.
@@ -33,11 +35,14 @@ pub(crate) async fn release(context: &CommitContext, txn: TxnId, left: Leftover)
 async fn release_everywhere(sender: &RangeSender, txn: TxnId, left: Leftover) -> KvResult<()> {
     let mut split = false;
     let mut failed = Ok(());
-    for Touched { key, generation } in left.touched {
-        let now = sender.locate(&key).await;
-        split |= now.is_ok_and(|now| now.generation != generation);
-        let released = sender.at_key(&key, RangeRequest::Release { txn }).await;
-        failed = failed.and(released.map(drop));
+    for ranges in left.touched.chunks(RANGES_AT_ONCE) {
+        let mut requests = Vec::with_capacity(ranges.len());
+        for Touched { key, generation } in ranges {
+            let now = sender.locate(key).await;
+            split |= now.is_ok_and(|now| now.generation != *generation);
+            requests.push(sender.at_key(key, RangeRequest::Release { txn }));
+        }
+        failed = failed.and(join_all(requests).await.into_iter().try_for_each(|it| it.map(drop)));
     }
     if split {
         for (_, key) in sender.locate_all(left.locked).await? {

@@ -17,10 +17,13 @@
 
 use crate::commit::phases::{Commit, Failure, Part};
 use crate::intents::resolver::by_transaction;
+use crate::routing::by_key::RANGES_AT_ONCE;
 use crate::routing::sender::surprise;
 use core_domain::probes::CodeProbe;
 use core_domain::{Key, KvError, KvResult, ReadSpan, Span, Timestamp, TxnId, TxnStatus};
+use futures::future::join_all;
 use replication::RangeDescriptor;
+use std::sync::Arc;
 use std::time::Duration;
 use transactions::{
     ForeignIntent, Outcome, RangeError, RangeRequest, RangeResponse, ValidatedCommit, kv_error,
@@ -67,32 +70,46 @@ impl Commit {
         // What it has written ahead of its commit is in nobody's way here: others' versions lie below.
         let mut passed = vec![self.txn];
         let mut attempt = 0;
-        while let Some(first) = left.first() {
-            let located = self.context.sender.locate(&first.span.start).await;
-            let descriptor = located.map_err(Failure::No)?;
-            let (here, elsewhere) = cut(left, &descriptor);
-            let request = RangeRequest::Validate {
-                txn: self.txn,
-                at,
-                reads: here.clone(),
-                passed: passed.clone(),
-            };
-            left = elsewhere;
-            match self.context.sender.send(&descriptor, request).await {
-                Ok((RangeResponse::Done, _)) => {}
-                Ok((other, _)) => {
-                    return Err(Failure::No(surprise("a validation", &other)));
+        while !left.is_empty() {
+            let shares = self.take_by_range(&mut left).await.map_err(Failure::No)?;
+            let mut requests = Vec::with_capacity(shares.len());
+            for (descriptor, reads) in &shares {
+                let (txn, reads, passed) = (self.txn, reads.clone(), passed.clone());
+                let request = RangeRequest::Validate { txn, at, reads, passed };
+                requests.push(self.context.sender.send(descriptor, request));
+            }
+            let (answers, mut foreign) = (join_all(requests).await, Vec::new());
+            for ((descriptor, reads), answer) in shares.into_iter().zip(answers) {
+                match answer {
+                    Ok((RangeResponse::Done, _)) => continue,
+                    Ok((other, _)) => return Err(Failure::No(surprise("a validation", &other))),
+                    Err(RangeError::WrongRange { .. }) => {}
+                    Err(RangeError::Intents(intents)) => foreign.extend(intents),
+                    Err(error) => return Err(Failure::No(kv_error(descriptor.range, error))),
                 }
-                Err(RangeError::WrongRange { .. }) => left.extend(here),
-                Err(RangeError::Intents(foreign)) => {
-                    left.extend(here);
-                    self.clear_below(foreign, at, redraws, attempt, &mut passed).await?;
-                    attempt += 1;
-                }
-                Err(error) => return Err(Failure::No(kv_error(descriptor.range, error))),
+                left.extend(reads);
+            }
+            if !foreign.is_empty() {
+                self.clear_below(foreign, at, redraws, attempt, &mut passed).await?;
+                attempt += 1;
             }
         }
         Ok(())
+    }
+
+    /// Takes what `reads` have in their first [`RANGES_AT_ONCE`] ranges.
+    async fn take_by_range(
+        &self,
+        reads: &mut Vec<ReadSpan>,
+    ) -> KvResult<Vec<(Arc<RangeDescriptor>, Vec<ReadSpan>)>> {
+        let mut shares = Vec::new();
+        while let Some(first) = reads.first().filter(|_| shares.len() < RANGES_AT_ONCE) {
+            let descriptor = self.context.sender.locate(&first.span.start).await?;
+            let (here, elsewhere) = cut(std::mem::take(reads), &descriptor);
+            *reads = elsewhere;
+            shares.push((descriptor, here));
+        }
+        Ok(shares)
     }
 
     /// Finishes intents that are decided, and pushes the others above `at`.

@@ -15,7 +15,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::Handler;
 use core_domain::blocking::spawn_blocking;
-use core_domain::{NodeId, RangeId, Timestamp};
+use core_domain::planted::{PlantedBug, is_planted};
+use core_domain::{NodeId, RangeId, RoundTrips, Timestamp};
 use parking_lot::Mutex;
 use placement::{Quiescence, Roll, RollAnswer, SILENCE, Vitals};
 use replication::{Leadership, Replica, ReplicaPlace};
@@ -51,6 +52,8 @@ enum Message {
     Read { range: RangeId, request: RangeRequest },
     /// Up to where does the replica there answer?
     AskServed { range: RangeId },
+    /// Close these ranges at `at` or below, without waiting. The oracle has allocated it in `epoch`. Needs cluster version 8.
+    Confirm { from: NodeId, ranges: Vec<RangeId>, at: Timestamp, epoch: Timestamp },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -281,18 +284,30 @@ impl ClosedTimestamps {
 
     async fn tell(&self, address: &str, message: Bytes) -> Option<Answer> {
         let timeout = self.sender.tuning.call_timeout;
+        let trips = RoundTrips::current();
         let answer = self.sender.transport.call(address, CLOSING_SERVICE, message, timeout).await;
+        trips.add(1);
         decode(&answer.ok()?).ok()
+    }
+
+    /// Asks the leaders of `replicas` once to close `at`, a timestamp of the oracle, and notes what they have.
+    pub(crate) async fn confirm(&self, replicas: Vec<Arc<Replica>>, at: Timestamp) {
+        let (from, epoch) = (self.sender.node(), self.oracle.catalog_changed());
+        let leaders = by_leader(replicas).into_values();
+        let heard = leaders.filter(|(leader, _)| leader.node != from && self.hears(leader.node));
+        let asked = heard.map(|(leader, ranges)| async move {
+            let address = self.sender.liveness.where_now(leader).address;
+            let message = encode(&Message::Confirm { from, ranges, at, epoch });
+            if let Some(Answer::Closed(closed, catalog)) = self.tell(&address, message).await {
+                self.note(closed, catalog);
+            }
+        });
+        futures::future::join_all(asked).await;
     }
 
     /// Has the leaders of `replicas` close `at`, and notes what they have.
     pub(crate) async fn ask_to_close(&self, replicas: Vec<Arc<Replica>>, at: Timestamp) {
-        let mut by_leader: BTreeMap<NodeId, (ReplicaPlace, Vec<RangeId>)> = BTreeMap::new();
-        for replica in replicas {
-            let Some(leader) = replica.leader() else { continue };
-            let asked = by_leader.entry(leader.node).or_insert_with(|| (leader, Vec::new()));
-            asked.1.push(replica.range());
-        }
+        let mut by_leader = by_leader(replicas);
         // One at rest does not answer at any timestamp until it is asked to.
         let own = by_leader.remove(&self.sender.node());
         let own = async {
@@ -355,6 +370,16 @@ impl ClosedTimestamps {
     }
 }
 
+fn by_leader(replicas: Vec<Arc<Replica>>) -> BTreeMap<NodeId, (ReplicaPlace, Vec<RangeId>)> {
+    let mut by_leader = BTreeMap::new();
+    for replica in replicas {
+        let Some(leader) = replica.leader() else { continue };
+        let (_, ranges) = by_leader.entry(leader.node).or_insert_with(|| (leader, Vec::new()));
+        ranges.push(replica.range());
+    }
+    by_leader
+}
+
 /// What nodes ask each other about closed timestamps.
 struct ClosingService(Weak<ClosedTimestamps>);
 
@@ -370,6 +395,12 @@ impl Handler for ClosingService {
             }
             Message::Close { ranges, at } => {
                 let closed = timestamps.close_upto(&ranges, at).await;
+                Answer::Closed(closed, timestamps.oracle.catalog_changed())
+            }
+            Message::Confirm { from, ranges, at, epoch } => {
+                // Before `max_ts` rises: a commit above it must know of that epoch (rule 22).
+                timestamps.oracle.hear_of_catalog(epoch);
+                let closed = timestamps.close_for(from, &ranges, at).await;
                 Answer::Closed(closed, timestamps.oracle.catalog_changed())
             }
             Message::AskServed { range } => {
@@ -393,6 +424,27 @@ impl Handler for ClosingService {
 }
 
 impl ClosedTimestamps {
+    /// It counts as a request of `reader`, so that ranges which are read only at followers do not quiesce.
+    async fn close_for(&self, reader: NodeId, ranges: &[RangeId], at: Timestamp) -> Vec<Closing> {
+        let led = ranges.iter().filter_map(|range| self.sender.store.group(*range));
+        let closings = led.map(|replica| async move {
+            self.sender.evaluator().count_request(replica.range(), Some(reader), 1);
+            if replica.is_at_rest() {
+                replica.confirm_leadership().await.ok()?;
+            }
+            let closing = self.close(replica, at).await?;
+            if closing.at < at {
+                self.sender.evaluator().hurry(closing.range);
+            }
+            Some(if is_planted(PlantedBug::ConfirmationsAreAssumed) {
+                Closing { at, ..closing }
+            } else {
+                closing
+            })
+        });
+        futures::future::join_all(closings).await.into_iter().flatten().collect()
+    }
+
     async fn close_upto(&self, ranges: &[RangeId], at: Timestamp) -> Vec<Closing> {
         let started = Instant::now();
         let led = ranges.iter().filter_map(|range| self.sender.store.group(*range));

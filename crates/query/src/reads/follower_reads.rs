@@ -21,6 +21,7 @@ use core_domain::{
     ConsistencyLevel, Key, KvError, KvResult, NodeId, PointRead, RangeId, ReadWish, Span,
     Timestamp, WriteBuffer,
 };
+use futures::future::Either;
 use futures::stream::{self, StreamExt};
 use parking_lot::Mutex;
 use placement::SILENCE;
@@ -32,6 +33,8 @@ use transactions::{Group, RangeError, RangeRequest, RangeResponse};
 
 /// So long a provisional writer waits until it sees what its session has written through Raft.
 const OWN_WAIT_MAX: Duration = Duration::from_millis(100);
+/// After so many, a reader asks the leaders to wait for what holds their ranges back.
+const CONFIRMATIONS_MAX: u32 = 2;
 /// Calls under way to learn up to where replicas elsewhere answer.
 const ASKED_AT_ONCE: usize = 64;
 
@@ -257,6 +260,15 @@ impl FollowerReads {
         reached
     }
 
+    /// Whether the leaders of `replicas` are on other nodes, and save a round trip if they are sent a timestamp to close.
+    fn must_ask_oracle(&self, replicas: &[Arc<Replica>]) -> bool {
+        let is_apart = |replica: &Arc<Replica>| {
+            self.sender.is_led_elsewhere(replica.range())
+                && !self.sender.is_led_by_oracle(replica.range())
+        };
+        !replicas.is_empty() && self.sender.sends_epoch() && replicas.iter().all(is_apart)
+    }
+
     /// Waits until the replicas, which are here, answer at `at`.
     async fn reach(
         &self,
@@ -264,7 +276,7 @@ impl FollowerReads {
         at: Timestamp,
         wait_max: Duration,
     ) -> KvResult<()> {
-        let started = Instant::now();
+        let (started, mut confirmations) = (Instant::now(), 0);
         loop {
             let mut behind = replicas.iter().filter(|replica| self.closed.serves(replica, at) < at);
             let Some(first) = behind.next() else { return Ok(()) };
@@ -280,9 +292,19 @@ impl FollowerReads {
             }
             let evaluator = self.sender.evaluator();
             let unpromised = [first].into_iter().chain(behind);
-            let unpromised =
-                unpromised.filter(|replica| evaluator.promised(replica.range()) < at).cloned();
-            let asked = self.closed.ask_to_close(unpromised.collect(), at);
+            let unpromised: Vec<_> = unpromised
+                .filter(|replica| evaluator.promised(replica.range()) < at)
+                .cloned()
+                .collect();
+            let latest = self.oracle.latest();
+            let may_confirm = confirmations < CONFIRMATIONS_MAX && latest >= at;
+            let asked = match may_confirm && self.must_ask_oracle(&unpromised) {
+                true => {
+                    confirmations += 1;
+                    Either::Left(self.closed.confirm(unpromised, latest))
+                }
+                false => Either::Right(self.closed.ask_to_close(unpromised, at)),
+            };
             if tokio::time::timeout(wait_max - waited, asked).await.is_ok() {
                 tokio::time::sleep(PAUSE).await;
             }

@@ -27,7 +27,6 @@ use crate::routing::sender::{RangeSender, surprise};
 use crate::timestamp::oracle_client::OracleClient;
 use core_domain::{ConsistencyLevel, Key, KvResult, PointRead, Timestamp, Value};
 use placement::Snapshots;
-use replication::SYSTEM_RANGE;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use transactions::{RangeError, RangeRequest, RangeResponse, kv_error};
@@ -65,8 +64,7 @@ impl LeaderReads {
         let (mut attempt, mut waited) = (0, Duration::ZERO);
         loop {
             let descriptor = self.sender.locate(key).await?;
-            let leader = self.sender.led_by(descriptor.range);
-            let may_draw = leader.is_some() && leader == self.sender.led_by(SYSTEM_RANGE);
+            let may_draw = self.sender.is_led_by_oracle(descriptor.range);
             // Whoever comes next commits above a timestamp that stays, and is not in the way.
             if at.is_none() && (!may_draw || attempt > 0) {
                 at = Some(self.oracle.draw().await?);

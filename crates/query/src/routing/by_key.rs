@@ -6,6 +6,9 @@ use replication::RangeDescriptor;
 use std::sync::Arc;
 use transactions::{RangeError, RangeRequest, RangeResponse, kv_error};
 
+/// How many ranges a transaction asks at the same time.
+pub(crate) const RANGES_AT_ONCE: usize = 16;
+
 impl RangeSender {
     /// A request about one key that meets no intents.
     pub(crate) async fn at_key(&self, key: &Key, request: RangeRequest) -> KvResult<RangeResponse> {
@@ -59,6 +62,23 @@ impl RangeSender {
             }
         }
         Ok(())
+    }
+
+    /// Takes those of `positions` whose keys are in the first [`RANGES_AT_ONCE`] ranges, by range and in their order.
+    pub(crate) async fn take_by_range<'k>(
+        &self,
+        positions: &mut Vec<usize>,
+        key: impl Fn(usize) -> &'k Key,
+    ) -> KvResult<Vec<(Arc<RangeDescriptor>, Vec<usize>)>> {
+        let mut shares = Vec::new();
+        while shares.len() < RANGES_AT_ONCE
+            && let Some(first) = positions.first().copied()
+        {
+            let descriptor = self.locate(key(first)).await?;
+            let here = positions.extract_if(.., |at| descriptor.span.contains(key(*at))).collect();
+            shares.push((descriptor, here));
+        }
+        Ok(shares)
     }
 
     /// One of `keys` for each range that they are in.

@@ -44,7 +44,7 @@ impl RangeSender {
                 }
             }
         } else {
-            let answer = std::pin::pin!(self.evaluator.execute(&group, request.clone()));
+            let answer = std::pin::pin!(self.evaluate(&group, request.clone()));
             match has_effects(request) {
                 true => match wait_limit::within(self.tuning.outcome_timeout, answer).await {
                     Ok(answer) => answer,

@@ -13,12 +13,14 @@
 //! relay.rs          calls a node through a third one
 //! by_key.rs         requests that follow their keys through splits and merges
 //! moves.rs          carries splits and leader transfers to the leader
+//! epoch_leases.rs   revokes epoch leases before a schema change
 //! injected.rs       delays and loses requests in a simulation
 //! ```
 
 pub(crate) mod by_key;
 pub(crate) mod damage;
 pub(crate) mod directory;
+pub(crate) mod epoch_leases;
 pub(crate) mod injected;
 pub(crate) mod local;
 pub(crate) mod locate;

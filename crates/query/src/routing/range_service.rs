@@ -90,6 +90,8 @@ pub(crate) enum Envelope {
         held: HeldLocks,
         serial: u64,
     },
+    /// From the oracle to the holder of an epoch lease. Needs cluster version 8.
+    RevokeLease,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -101,6 +103,7 @@ pub(crate) enum Reply {
     TakenOver,
     Relayed(Result<Vec<u8>, Unanswered>),
     Runs(bool),
+    LeaseRevoked(NodeId),
 }
 
 /// Why the node that a call was relayed to has not answered.
@@ -160,6 +163,10 @@ impl Handler for RangeService {
             Envelope::TakeOverInOrder { range, held, serial } => {
                 sender.take_over(range, held, serial)
             }
+            Envelope::RevokeLease => {
+                *sender.epoch_leases.revoked.lock() = Some(std::time::Instant::now());
+                Reply::LeaseRevoked(sender.node())
+            }
             Envelope::Runs { txn } => Reply::Runs(sender.registry.runs(txn)),
         };
         Ok(encode(&reply))
@@ -199,7 +206,10 @@ impl RangeSender {
             self.store.group(range).ok_or(RangeError::NotLeader { range, leader: None })?;
         self.evaluator.count_request(range, Some(from), weight(&request));
         self.admit(range, &request, true).await?;
-        let answer = self.evaluator.execute(&group, request).await;
+        if matches!(request, RangeRequest::Lease { .. }) && !self.epoch_leases.try_grant(from) {
+            return Ok(RangeResponse::Done);
+        }
+        let answer = self.evaluate(&group, request).await;
         self.unless_damaged(range, answer).await
     }
 }

@@ -1,14 +1,13 @@
 //! What routing needs to know of a request: its weight, its timeout, and whether it may be sent twice.
 
 use admission::Priority;
-use core_domain::WaitPolicy;
+use core_domain::{RoundTrips, WaitPolicy};
 use std::time::{Duration, Instant};
 use transactions::{BulkPart, RangeRequest, Write};
 
 /// How many requests it counts as, when leaders follow the workload.
 pub(crate) fn weight(request: &RangeRequest) -> u64 {
-    match request {
-        RangeRequest::Confirmed(inner) => weight(inner),
+    match request.innermost() {
         RangeRequest::Draw { count, .. } => u64::from(*count),
         RangeRequest::Export(_) => 0,
         _ => 1,
@@ -17,13 +16,10 @@ pub(crate) fn weight(request: &RangeRequest) -> u64 {
 
 /// Whether it costs a leader nothing.
 pub(crate) fn is_quick(request: &RangeRequest) -> bool {
-    let request = match request {
-        RangeRequest::Confirmed(inner) => inner,
-        request => request,
-    };
     matches!(
-        request,
+        request.innermost(),
         RangeRequest::Draw { .. }
+            | RangeRequest::Lease { .. }
             | RangeRequest::Get { .. }
             | RangeRequest::GetVersion { .. }
             | RangeRequest::Scan { .. }
@@ -36,14 +32,19 @@ pub(crate) fn is_quick(request: &RangeRequest) -> bool {
 pub(crate) fn is_known_to_previous_release(request: &RangeRequest) -> bool {
     match request {
         RangeRequest::Confirmed(inner) => is_known_to_previous_release(inner),
-        _ => !matches!(request, RangeRequest::CheckLocks { .. } | RangeRequest::Renew { .. }),
+        RangeRequest::CheckLocks { .. }
+        | RangeRequest::Renew { .. }
+        | RangeRequest::Lease { .. }
+        | RangeRequest::IfNewest(_)
+        | RangeRequest::WithNewFloor(_)
+        | RangeRequest::WithLateLocks { .. } => false,
+        _ => true,
     }
 }
 
 /// Whether the answer is many rows, as a rule.
 pub(crate) fn has_rows(request: &RangeRequest) -> bool {
-    match request {
-        RangeRequest::Confirmed(inner) => has_rows(inner),
+    match request.innermost() {
         RangeRequest::Scan { .. } | RangeRequest::OwnScan { .. } | RangeRequest::Export(_) => true,
         RangeRequest::Get { keys, .. } | RangeRequest::OwnGet { keys, .. } => keys.len() > 1,
         _ => false,
@@ -66,8 +67,7 @@ pub(crate) fn priority(request: &RangeRequest, is_remote: bool) -> Option<Priori
 
 /// The size of the rows that it writes.
 pub(crate) fn written_bytes(request: &RangeRequest) -> usize {
-    match request {
-        RangeRequest::Confirmed(inner) => written_bytes(inner),
+    match request.innermost() {
         RangeRequest::Commit { writes, .. } | RangeRequest::Prewrite { writes, .. } => {
             row_bytes(writes)
         }
@@ -114,7 +114,10 @@ pub(crate) fn has_effects(request: &RangeRequest) -> bool {
         | RangeRequest::BulkCommit { .. }
         | RangeRequest::BulkDecide { .. }
         | RangeRequest::Erase { .. } => true,
-        RangeRequest::Confirmed(inner) => has_effects(inner),
+        RangeRequest::Confirmed(inner)
+        | RangeRequest::IfNewest(inner)
+        | RangeRequest::WithNewFloor(inner)
+        | RangeRequest::WithLateLocks { request: inner, .. } => has_effects(inner),
         RangeRequest::Get { .. }
         | RangeRequest::GetVersion { .. }
         | RangeRequest::Scan { .. }
@@ -146,6 +149,33 @@ pub(crate) fn has_effects(request: &RangeRequest) -> bool {
         | RangeRequest::AdvanceOracle { .. }
         | RangeRequest::ChangeOwners { .. }
         | RangeRequest::InGeneration { .. }
+        | RangeRequest::Lease { .. }
         | RangeRequest::Draw { .. } => false,
+    }
+}
+
+/// Whether it decides a commit that advances the schema epoch.
+pub(crate) fn may_advance_epoch(request: &RangeRequest) -> bool {
+    match request.innermost() {
+        RangeRequest::Commit { primary, .. }
+        | RangeRequest::CommitPrimary { primary, .. }
+        | RangeRequest::BulkCommit { primary, .. } => primary.advances_epoch(),
+        RangeRequest::CommitValidated(commit) => commit.primary.advances_epoch(),
+        _ => false,
+    }
+}
+
+/// Counts an attempt that began at `before`. `is_replicated`: a leader with other voters has answered it.
+pub(crate) fn count_round_trips(
+    before: RoundTrips,
+    request: &RangeRequest,
+    is_remote: bool,
+    is_replicated: bool,
+) {
+    let asks_majority = has_effects(request) || matches!(request, RangeRequest::Confirmed(_));
+    match (u32::from(is_remote) + u32::from(is_replicated && asks_majority), request.innermost()) {
+        (0, _) => {}
+        (trips, RangeRequest::Draw { .. }) => before.add_to_oracle(trips),
+        (trips, _) => before.add(trips),
     }
 }

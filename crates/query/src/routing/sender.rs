@@ -11,18 +11,21 @@
 
 use crate::registry::TxnRegistry;
 use crate::routing::directory::{self, DIRECTORY_SERVICE, Directory, DirectoryService};
+use crate::routing::epoch_leases::EpochLeases;
 use crate::routing::patience::ATTEMPT_MIN;
 use crate::routing::range_cache::RangeCache;
 use crate::routing::range_service::{
     RANGE_SERVICE, ROWS_SERVICE, RangeService, Reply, decode, encode,
 };
 use crate::routing::request_kinds::{
-    has_effects, has_rows, is_known_to_previous_release, is_quick, wait_left,
+    count_round_trips, has_effects, has_rows, is_known_to_previous_release, is_quick, wait_left,
 };
 use bytes::Bytes;
 use cluster::{Transport, TransportError};
 use core_domain::fail_points::FailPoint;
-use core_domain::{Key, KvError, KvResult, NodeId, RangeId, Span, TableId, Timestamp, WaitPolicy};
+use core_domain::{
+    Key, KvError, KvResult, NodeId, RangeId, RoundTrips, Span, TableId, Timestamp, WaitPolicy,
+};
 use parking_lot::Mutex;
 use placement::{Heard, Liveness, LocalNode, SILENCE, SendTuning};
 use replication::{Leadership, RangeDescriptor, Replica, ReplicaPlace, SYSTEM_RANGE, Store};
@@ -69,6 +72,7 @@ pub(crate) struct RangeSender {
     pub(crate) evacuating: Mutex<HashSet<RangeId>>,
     /// A request has come with a schema epoch.
     pub(crate) has_received_epoch: AtomicBool,
+    pub(crate) epoch_leases: EpochLeases,
 }
 
 /// Where one attempt goes.
@@ -97,6 +101,7 @@ impl RangeSender {
             this: this.clone(),
             evacuating: Mutex::default(),
             has_received_epoch: AtomicBool::new(false),
+            epoch_leases: EpochLeases::default(),
             store: node.store.clone(),
             evaluator: node.evaluator.clone(),
             transport: node.transport.clone(),
@@ -176,6 +181,16 @@ impl RangeSender {
         known.or_else(|| self.cache.leader(range)).map(|place| place.node)
     }
 
+    /// Whether another node is believed to lead `range`, or no node is.
+    pub(crate) fn is_led_elsewhere(&self, range: RangeId) -> bool {
+        self.store.leadership(range) == Leadership::Follower
+    }
+
+    /// Whether one node is believed to lead both `range` and the system range.
+    pub(crate) fn is_led_by_oracle(&self, range: RangeId) -> bool {
+        self.led_by(range).is_some_and(|leader| Some(leader) == self.led_by(SYSTEM_RANGE))
+    }
+
     /// Sends to a range that is known by its id, the system range.
     pub(crate) async fn to_range(
         &self,
@@ -241,7 +256,7 @@ impl RangeSender {
             let target = self.target(descriptor, hint.take(), redirects);
             let miss = match target {
                 Some(target) => {
-                    let node = self.node_of(&target);
+                    let (node, trips) = (self.node_of(&target), RoundTrips::current());
                     let answer = match target {
                         target if FailPoint::are_armed() => {
                             let times = (asked, started);
@@ -257,7 +272,10 @@ impl RangeSender {
                                 .await
                         }
                     };
-                    if !matches!(answer, Ok(Ok(_))) {
+                    let is_answered = matches!(answer, Ok(Ok(_)));
+                    let is_replicated = is_answered && descriptor.voters().nth(1).is_some();
+                    count_round_trips(trips, &request, node != self.node(), is_replicated);
+                    if !is_answered {
                         let (what, whom) = ((&request, asked), (node, begun));
                         let led =
                             self.last_sign_of_leader(descriptor, what, whom, &answer, was_lost);
@@ -558,6 +576,8 @@ impl RangeSender {
             | RangeRequest::AdvanceOracle { .. }
             | RangeRequest::ChangeOwners { .. }
             | RangeRequest::InGeneration { .. }
+            | RangeRequest::WithNewFloor(_)
+            | RangeRequest::WithLateLocks { .. }
             | RangeRequest::FindTxn { .. } => timeout = self.tuning.outcome_timeout,
             RangeRequest::Confirmed(inner) => {
                 let (inner, timeout) = self.for_the_road(inner, asked);
@@ -579,6 +599,8 @@ impl RangeSender {
             | RangeRequest::WeakenKeys { .. }
             | RangeRequest::Heartbeat { .. }
             | RangeRequest::Report { .. }
+            | RangeRequest::IfNewest(_)
+            | RangeRequest::Lease { .. }
             | RangeRequest::Draw { .. } => {}
         }
         (request, timeout)

@@ -9,12 +9,14 @@
 use crate::routing::local::interrupted;
 use crate::routing::sender::{RangeSender, surprise};
 use crate::timestamp::draws::Draws;
+use crate::timestamp::lease::EpochLease;
 use admission::wait_limit;
 use async_trait::async_trait;
-use core_domain::{KvError, KvResult, Timestamp};
+use core_domain::{KvError, KvResult, RoundTrips, Timestamp};
 use parking_lot::Mutex;
 use replication::SYSTEM_RANGE;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use transactions::{RangeRequest, RangeResponse, TimestampSource};
@@ -25,11 +27,14 @@ const GATHERING_MAX: Duration = Duration::from_millis(5);
 const BESIDES_MAX: usize = 16;
 
 pub(crate) struct OracleClient {
-    sender: Arc<RangeSender>,
+    pub(super) sender: Arc<RangeSender>,
     batch: Arc<Mutex<Batch>>,
     confirmed: Arc<Mutex<Batch>>,
     /// Recent allocations, by which snapshots are dated.
     pub draws: Mutex<Draws>,
+    /// The highest timestamp that `draw` and its kin have returned.
+    latest: AtomicU64,
+    pub(super) lease: Mutex<EpochLease>,
 }
 
 #[derive(Default)]
@@ -48,7 +53,17 @@ struct Batch {
 impl OracleClient {
     pub fn new(sender: Arc<RangeSender>) -> Arc<Self> {
         let confirmed = Arc::new(Mutex::new(Batch { by_quorum: true, ..Batch::default() }));
-        Arc::new(Self { sender, batch: Arc::default(), confirmed, draws: Mutex::default() })
+        let (batch, draws, latest, lease) = Default::default();
+        Arc::new(Self { sender, batch, confirmed, draws, latest, lease })
+    }
+
+    /// A timestamp that the oracle has allocated, and whose schema epoch this node knows. Zero if there was none.
+    pub(crate) fn latest(&self) -> Timestamp {
+        Timestamp(self.latest.load(Ordering::Acquire))
+    }
+
+    pub(super) fn note_latest(&self, allocated: Timestamp) {
+        self.latest.fetch_max(allocated.0, Ordering::AcqRel);
     }
 
     /// When the catalog has changed before the last draw, or later.
@@ -63,6 +78,7 @@ impl OracleClient {
     /// A timestamp greater than every one whose draw had ended when this one began.
     pub async fn draw(&self) -> KvResult<Timestamp> {
         if let Some(drawn) = self.sender.try_draw() {
+            self.note_latest(drawn);
             return Ok(drawn);
         }
         self.draw_with(&self.batch, 1).await
@@ -122,8 +138,7 @@ impl OracleClient {
     /// # Errors
     /// The oracle does not answer.
     pub(crate) async fn await_oracle(&self, at: Timestamp) -> KvResult<()> {
-        let last = self.draws.lock().last(Instant::now());
-        if last.is_none_or(|(drawn, _)| drawn < at) {
+        if self.latest() < at {
             while self.draw_noted().await? < at {}
         }
         Ok(())
@@ -147,8 +162,8 @@ impl OracleClient {
     /// The first of `count` consecutive ones.
     async fn draw_with(&self, shared: &Arc<Mutex<Batch>>, count: u32) -> KvResult<Timestamp> {
         let _span = telemetry::trace::span("timestamp oracle");
-        let (answer, mut answered) = oneshot::channel();
-        let number = {
+        let (trips, (answer, mut answered)) = (RoundTrips::current(), oneshot::channel());
+        let (number, by_quorum) = {
             let mut batch = shared.lock();
             batch.waiting.push((count, answer));
             batch.asked += 1;
@@ -156,7 +171,7 @@ impl OracleClient {
                 batch.under_way = true;
                 tokio::spawn(draw_batches(self.sender.clone(), shared.clone()));
             }
-            batch.asked
+            (batch.asked, batch.by_quorum)
         };
         let answer = match tokio::time::timeout(GATHERING_MAX, &mut answered).await {
             Ok(answer) => answer,
@@ -180,7 +195,12 @@ impl OracleClient {
                 answer.map_err(|interrupt| interrupted(SYSTEM_RANGE, interrupt))?
             }
         };
-        answer.unwrap_or(Err(KvError::ShuttingDown))
+        let first = answer.unwrap_or(Err(KvError::ShuttingDown))?;
+        self.note_latest(Timestamp(first.0 + u64::from(count) - 1));
+        let is_remote = self.sender.is_led_elsewhere(SYSTEM_RANGE);
+        let asks_majority = by_quorum && !self.sender.store.is_alone();
+        trips.add_to_oracle(u32::from(is_remote) + u32::from(asks_majority));
+        Ok(first)
     }
 }
 

@@ -3,12 +3,13 @@
 
 use crate::routing::sender::Served;
 use crate::txn::transaction::Transaction;
+use core_domain::probes::CodeProbe;
 use core_domain::{Key, KvResult, LockMode, LockedValue, PointRead, Timestamp, TxnId, Value};
 use replication::Leadership;
 
 impl Transaction {
     /// Reads the newest rows of leaders that are trusted, and writes to its buffer.
-    fn is_plain(&self) -> bool {
+    pub(super) fn is_plain(&self) -> bool {
         !self.options.isolation.keeps_snapshot()
             && self.options.as_of.is_none()
             && self.bulk.get().is_none()
@@ -79,8 +80,11 @@ impl Transaction {
         let id = *self.id.get()?;
         let sender = &self.context.sender;
         let replica = sender.store.group_at(key)?;
-        if !self.is_plain() || !matches!(replica.leadership(), Leadership::Serving { .. }) {
+        if !self.is_plain() {
             return None;
+        }
+        if !matches!(replica.leadership(), Leadership::Serving { .. }) {
+            return self.guess_lock(&replica, key, mode, acceptable);
         }
         let held = {
             let mut state = self.state.lock();
@@ -99,9 +103,31 @@ impl Transaction {
         Some(self.note_lock(key, mode, locked))
     }
 
+    /// The commit timestamp of the row that a follower here shows under `key`, as of the schema epoch or later.
+    pub(super) fn find_at_follower(&self, key: &Key) -> Option<Timestamp> {
+        let sender = &self.context.sender;
+        let follower = sender.store.group_at(key)?;
+        if follower.leadership() != Leadership::Follower || self.bulk.get().is_some() {
+            return None;
+        }
+        let epoch = self.context.oracle.catalog_changed();
+        let found = sender.evaluator().try_get_closed(&*follower, key, epoch)?.1?;
+        let (snapshot, mut state) = (self.conflict_snapshot(), self.state.lock());
+        let is_shown = found.value.is_some()
+            && state.buffer.get(key).is_none()
+            && snapshot.is_none_or(|snapshot| found.commit <= snapshot);
+        CodeProbe::ParentFoundNearby.reach_if(is_shown);
+        is_shown.then(|| state.newest_met = state.newest_met.max(found.commit))?;
+        Some(found.commit)
+    }
+
     /// As a request for the committed value at `at`, if this node leads the key.
     pub(crate) fn read_at_once(&self, key: &Key, at: Timestamp) -> Option<Option<Value>> {
-        if self.bulk.get().is_some() || self.is_by_quorum() || self.state.lock().near.is_some() {
+        let needs_request = {
+            let state = self.state.lock();
+            state.near.is_some() || state.checks_reads_at(at)
+        };
+        if self.bulk.get().is_some() || self.is_by_quorum() || needs_request {
             return None;
         }
         let sender = &self.context.sender;

@@ -12,20 +12,25 @@
 //! When keys move between ranges meanwhile, the choice is made again, unless a prewrite was sent (rule 10).
 
 use crate::commit::checks::Checks;
-use crate::commit::phases::{Commit, Failure, Part};
+use crate::commit::phases::{Commit, Failure, Part, spawn_commit};
 use crate::commit::release::release;
 use crate::txn::large::large_bytes_min;
-use crate::txn::state::tracks_reads;
+use crate::txn::state::{Locking, tracks_reads};
 use crate::txn::transaction::Transaction;
+use core_domain::hash::HashMap;
 use core_domain::probes::CodeProbe;
 use core_domain::{
-    CommitReceipt, Key, KvError, KvResult, KvTransaction, RangeId, ReadSpan, Span, Timestamp,
-    TxnStatus,
+    CommitReceipt, Key, KvError, KvResult, KvTransaction, LockMode, RangeId, ReadSpan, Span,
+    Timestamp, TxnStatus,
 };
+use replication::RangeDescriptor;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use transactions::{LockedKey, Write};
+
+/// After that the commit asks the oracle itself, under its session's limits.
+const EARLY_FLOOR_WAIT_MAX: Duration = Duration::from_millis(250);
 
 impl Transaction {
     /// The commit of every kind of transaction begins here.
@@ -36,6 +41,12 @@ impl Transaction {
         let has_writes = self.has_writes();
         if has_writes {
             self.ensure_id().await?;
+        }
+        // Only the requests that carry writes can take locks, and a large transaction's cannot.
+        if self.defers_locks()
+            && (!has_writes || self.state.lock().buffer.bytes() > large_bytes_min())
+        {
+            Box::pin(self.take_deferred_locks()).await?;
         }
         let (has_fences, has_checks) = {
             let state = self.state.lock();
@@ -61,7 +72,7 @@ impl Transaction {
         if let Some(bulk) = self.bulk.get() {
             return Box::pin(self.commit_bulk(bulk)).await;
         }
-        let reads = self.take_reads();
+        let (reads, late_locks) = (self.take_reads(), self.late_locks());
         let (writes, locked, snapshot) = self.take_writes()?;
         let Some(primary) = self.primary_of(&writes) else {
             let validated = match reads.is_empty() {
@@ -79,6 +90,8 @@ impl Transaction {
             return Ok(CommitReceipt::at(timestamp));
         };
         assert!(self.id.get().is_some(), "rule 4: {} writes without a start timestamp", self.id());
+        let is_standalone = self.state.lock().is_standalone;
+        let early_floor = if is_standalone { Box::pin(self.early_floor()).await } else { None };
         let mut commit = Commit {
             context: self.context.commit.clone(),
             txn: self.id(),
@@ -92,7 +105,17 @@ impl Transaction {
             by_quorum: self.is_by_quorum(),
             fence_wait_limit: self.fence_wait_limit.get().cloned(),
             checks: self.take_checks(),
+            late_locks,
+            early_floor,
         };
+        let receipt = self.commit_by_parts(&mut commit).await?;
+        if is_standalone || commit.late_locks.is_some() {
+            self.context.own_rows.note(&commit.writes, receipt.timestamp);
+        }
+        Ok(receipt)
+    }
+
+    async fn commit_by_parts(&self, commit: &mut Commit) -> KvResult<CommitReceipt> {
         let started = Instant::now();
         loop {
             let mut parts = commit.parts().await;
@@ -103,9 +126,11 @@ impl Transaction {
                 Err(error) => Err(commit.failure(error.clone())),
                 Ok(parts)
                     if commit.prewritten.load(Ordering::Relaxed)
-                        || commit.checks.need_two_phases() =>
+                        || commit.checks.need_two_phases()
+                        // Rule 25: it must validate at a timestamp from after its locks.
+                        || commit.late_locks.is_some() && !commit.reads.is_empty() =>
                 {
-                    self.two_phases(&commit, parts.to_vec(), started).await
+                    self.two_phases(commit, parts.to_vec(), started).await
                 }
                 Ok([part]) if commit.reads_within(part) => {
                     let outcome = commit.one_phase(part, started).await;
@@ -122,13 +147,19 @@ impl Transaction {
                         return Ok(CommitReceipt::at(timestamp));
                     }
                     Some(failed) => failed,
-                    None => self.two_phases(&commit, parts.to_vec(), started).await,
+                    None => self.two_phases(commit, parts.to_vec(), started).await,
                 },
             };
             match outcome {
                 Ok(timestamp) if commit.asynchronous.load(Ordering::Relaxed) => {
                     // The locks are freed when the intents are gone.
                     self.end();
+                    return Ok(CommitReceipt::at(timestamp));
+                }
+                Ok(timestamp) if commit.late_locks.is_some() => {
+                    // It holds no lock that the session's next transaction could meet.
+                    let (context, txn, left) = (commit.context.clone(), commit.txn, self.end());
+                    tokio::spawn(async move { release(&context, txn, left).await });
                     return Ok(CommitReceipt::at(timestamp));
                 }
                 Ok(timestamp) => {
@@ -147,12 +178,41 @@ impl Transaction {
                     CodeProbe::CommitOutcomeUnknown.reach();
                     // Locks stay until they expire: the commit may yet be applied.
                     self.end();
-                    self.context.registry.remember_unresolved(self.id(), commit.primary);
+                    self.context.registry.remember_unresolved(self.id(), commit.primary.clone());
                     self.context.registry.unregister(self.id());
                     return Err(KvError::OutcomeUnknown { txn: self.id() });
                 }
             }
         }
+    }
+
+    /// The modes of the written keys, if the commit is to take the locks.
+    fn late_locks(&self) -> Option<Arc<HashMap<Key, LockMode>>> {
+        let state = self.state.lock();
+        let modes = || state.locked.iter().map(|(key, held)| (key.clone(), held.mode)).collect();
+        (state.locking != Locking::Immediate).then(|| Arc::new(modes()))
+    }
+
+    /// A standalone statement is about to ask that range for locks. If its commit would then have to wait for the oracle, the
+    /// request goes out now.
+    pub(super) fn allocate_floor_beside(&self, descriptor: &RangeDescriptor) {
+        let (sender, mut state) = (&self.context.sender, self.state.lock());
+        if state.is_standalone
+            && state.early_floor.is_none()
+            && sender.is_led_elsewhere(descriptor.range)
+            && !sender.is_led_by_oracle(descriptor.range)
+        {
+            let oracle = self.context.oracle.clone();
+            state.early_floor = Some(tokio::spawn(async move { oracle.draw().await }));
+        }
+    }
+
+    /// A timestamp from after the statement's beginning, and above everything that it has seen.
+    async fn early_floor(&self) -> Option<Timestamp> {
+        let allocating = self.state.lock().early_floor.take()?;
+        tokio::time::timeout(EARLY_FLOOR_WAIT_MAX, allocating).await.ok()?.ok()?.ok()?;
+        let (floor, state) = (self.context.oracle.latest(), self.state.lock());
+        (floor >= state.newest_met.max(state.snapshot?)).then_some(floor)
     }
 
     /// Beside which key it is decided.
@@ -214,14 +274,14 @@ impl Transaction {
         }
         let commit = commit.clone();
         let touched = self.touched();
-        let task = tokio::spawn(telemetry::trace::inherit(async move {
+        let task = spawn_commit(async move {
             let goes_async = commit.goes_async(&parts);
             commit.prewritten.store(true, Ordering::Relaxed);
             match goes_async {
                 true => commit.commit_async(parts, touched, started).await,
                 false => commit.two_phases(parts, started).await,
             }
-        }));
+        });
         task.await.unwrap_or(Err(Failure::Unknown))
     }
 
@@ -244,7 +304,12 @@ impl Transaction {
     /// What the commit has to look at again.
     pub(crate) fn take_reads(&self) -> Vec<ReadSpan> {
         let mut reads = self.take_serializable_reads();
-        reads.append(&mut self.state.lock().unchanged);
+        let mut state = self.state.lock();
+        reads.append(&mut state.unchanged);
+        // A transaction without writes has broken no constraint.
+        let has_writes = self.has_spilled() || !state.buffer.is_empty();
+        let of_constraints = state.constraint_reads.take().filter(|_| has_writes);
+        reads.extend(of_constraints.into_iter().flat_map(|reads| reads.into_spans()));
         reads
     }
 
@@ -291,6 +356,8 @@ impl Transaction {
             by_quorum: self.is_by_quorum(),
             fence_wait_limit: None,
             checks: Arc::default(),
+            late_locks: None,
+            early_floor: None,
         };
         let at = commit.draw().await?;
         match commit.validate(at, 0).await {

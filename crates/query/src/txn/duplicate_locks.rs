@@ -7,6 +7,7 @@
 //!
 //! Advisory locks need no witness, because their renewals name the epoch of the grant.
 
+use crate::txn::state::Locking;
 use crate::txn::transaction::Transaction;
 use core_domain::hash::HashSet;
 use core_domain::{Key, KvError, KvResult, LockMode, Span};
@@ -50,7 +51,8 @@ impl<'a> LockRequest<'a> {
         let state = &mut *self.txn.state.lock();
         let Some(duplicates) = &mut state.duplicates else { return Ok(Vec::new()) };
         // A lock that is held has its witness already, if it needs one.
-        let new = self.keys.iter().filter(|key| !state.locked.contains_key(*key));
+        let is_deferred = state.locking == Locking::Deferred;
+        let new = self.keys.iter().filter(|key| is_deferred || !state.locked.contains_key(*key));
         let mut witnesses = Vec::new();
         for key in new.filter(|key| duplicates.keys.contains(*key)) {
             duplicates.witnesses += 1;

@@ -10,7 +10,7 @@ use crate::commit::release::{Leftover, Touched};
 use crate::registry::UNKNOWN;
 use crate::routing::sender::surprise;
 use crate::txn::duplicate_locks::LockRequest;
-use crate::txn::state::TxnState;
+use crate::txn::state::{Locking, TxnState};
 use crate::txn::transaction::Transaction;
 use core_domain::hash::HashMap;
 use core_domain::planted::{PlantedBug, is_planted};
@@ -112,7 +112,11 @@ impl TxnState {
 
     /// How many of `keys`, from the first, go into one request, and by which snapshot it judges them. What was claimed
     /// and written is the transaction's own, however young the deletion below it is.
-    fn judged_alike(&self, keys: &[Key], snapshot: Timestamp) -> (usize, Option<Timestamp>) {
+    pub(super) fn judged_alike(
+        &self,
+        keys: &[Key],
+        snapshot: Timestamp,
+    ) -> (usize, Option<Timestamp>) {
         let is_own = |key: &Key| {
             self.locked.get(key).is_some_and(|held| held.seen > snapshot)
                 && self.buffer.get(key).is_some()
@@ -123,7 +127,7 @@ impl TxnState {
 
     /// The leader must find these held, or refuse the request.
     fn held_among(&self, keys: &[Key]) -> Vec<Key> {
-        if self.locked.is_empty() {
+        if self.locked.is_empty() || self.locking == Locking::Deferred {
             return Vec::new();
         }
         keys.iter().filter(|key| self.locked.contains_key(*key)).cloned().collect()
@@ -183,6 +187,11 @@ impl Transaction {
         }
     }
 
+    /// The snapshot by which [`lock`](core_domain::KvLocks::lock) judges.
+    pub(super) fn conflict_snapshot(&self) -> Option<Timestamp> {
+        self.options.isolation.keeps_snapshot().then(|| self.state.lock().snapshot).flatten()
+    }
+
     /// A newer version than `snapshot`'s is a conflict.
     pub(crate) async fn lock_all(
         &self,
@@ -214,7 +223,15 @@ impl Transaction {
         if self.is_provisional() {
             return self.look(keys).await;
         }
+        if self.defers_locks()
+            && let Some(noted) = Box::pin(self.note_deferred_locks(keys, mode, wait)).await?
+        {
+            return Ok(noted);
+        }
         self.ensure_id().await?;
+        if matches!(wait, WaitPolicy::Wait(_)) {
+            self.release_expected().await?;
+        }
         let waited_before = {
             let mut state = self.state.lock();
             state.lock_calls += 1;
@@ -225,6 +242,12 @@ impl Transaction {
             Box::pin(self.settle_keys(keys)).await?;
         }
         let mut answers = Vec::with_capacity(keys.len());
+        if !self.context.closed.is_alone()
+            && let Some(locked) =
+                Box::pin(self.lock_in_parallel(keys, mode, wait, snapshot)).await?
+        {
+            self.note_locks(keys, mode, locked, &mut answers).await?;
+        }
         while answers.len() < keys.len() {
             let left = &keys[answers.len()..];
             let descriptor = self.context.sender.locate(&left[0]).await?;
@@ -239,12 +262,7 @@ impl Transaction {
             else {
                 continue;
             };
-            for (key, locked) in left.iter().zip(locked) {
-                match self.note_lock(key, mode, locked) {
-                    Ok(locked) => answers.push(locked),
-                    Err(error) => return Err(Box::pin(self.name_the_other(error)).await),
-                }
-            }
+            self.note_locks(left, mode, locked, &mut answers).await?;
         }
         // Whatever it was for.
         self.state.lock().guarantee.waited = waited_before + started.elapsed();
@@ -254,8 +272,24 @@ impl Transaction {
         Ok(answers)
     }
 
+    async fn note_locks(
+        &self,
+        keys: &[Key],
+        mode: LockMode,
+        locked: Vec<LockedValue>,
+        answers: &mut Vec<LockedValue>,
+    ) -> KvResult<()> {
+        for (key, locked) in keys.iter().zip(locked) {
+            match self.note_lock(key, mode, locked) {
+                Ok(locked) => answers.push(locked),
+                Err(error) => return Err(Box::pin(self.name_the_other(error)).await),
+            }
+        }
+        Ok(())
+    }
+
     /// `None` if the keys must be located and asked for again.
-    async fn lock_in_range(
+    pub(super) async fn lock_in_range(
         &self,
         descriptor: &RangeDescriptor,
         keys: &[Key],
@@ -264,6 +298,7 @@ impl Transaction {
         snapshot: Option<Timestamp>,
     ) -> KvResult<Option<Vec<LockedValue>>> {
         self.touch(descriptor, &keys[0]);
+        self.allocate_floor_beside(descriptor);
         let held = self.state.lock().held_among(keys);
         let sending = LockRequest::new(self, keys, mode);
         let witnesses = sending.witnesses(&descriptor.span)?;
@@ -389,6 +424,7 @@ impl Transaction {
         if keys.is_empty() || self.is_provisional() {
             return Ok(());
         }
+        self.release_expected().await?;
         // What is being asserted is held, until that is done.
         let _turn = match self.has_advisory_locks() {
             true => Some(self.turn.lock().await),
@@ -409,13 +445,27 @@ impl Transaction {
         self.release_keys(unwritten).await
     }
 
+    /// Gives back what the last call for locks has added on `keys`.
+    pub(super) async fn undo_last_request(&self, keys: &[Key]) -> KvResult<()> {
+        self.release_expected().await?;
+        let (freed, weakened) = self.state.lock().undo_call(keys);
+        self.release_keys(freed).await?;
+        self.weaken_keys(weakened).await
+    }
+
     pub(crate) async fn release_keys(&self, keys: Vec<Key>) -> KvResult<()> {
+        if self.defers_locks() {
+            return Ok(());
+        }
         let request = |keys| RangeRequest::ReleaseKeys { txn: self.id(), keys };
         self.ask_each_range(keys, |key| key, request).await
     }
 
     /// Holds keys in weaker modes again.
     pub(crate) async fn weaken_keys(&self, locks: Vec<(Key, LockMode)>) -> KvResult<()> {
+        if self.defers_locks() {
+            return Ok(());
+        }
         let request = |locks| RangeRequest::WeakenKeys { txn: self.id(), locks };
         self.ask_each_range(locks, |(key, _)| key, request).await
     }

@@ -1,14 +1,15 @@
 //! `KvTransaction`, the interface that SQL uses. The work is done in the other files of this folder.
 
 use crate::txn::held_locks::HeldLock;
+use crate::txn::state::Locking;
 use crate::txn::transaction::Transaction;
 use async_trait::async_trait;
 use core_domain::{
     CommitReceipt, Key, KvCommitConditions, KvLocks, KvNoWait, KvReads, KvResult, KvSavepoints,
     KvStatements, KvTransaction, KvWrites, LockMode, LockedValue, PointRead, Pushdown, ReadAt,
-    ReadSpan, ReplicationMode, SavepointId, SavepointKind, ScanOptions, Span, SpansPage,
-    StatementMode, StatementState, Timestamp, TxnId, TxnOptions, TxnSettings, TxnSummary, Unlock,
-    Value, WaitPolicy,
+    ReadSpan, RecentStatement, RecentUse, ReplicationMode, SavepointId, SavepointKind, ScanOptions,
+    Span, SpansPage, StatementMode, StatementState, Timestamp, TxnId, TxnOptions, TxnSettings,
+    TxnSummary, Unlock, Value, WaitPolicy,
 };
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -31,7 +32,11 @@ impl KvTransaction for Transaction {
     }
 
     fn configure(&self, settings: TxnSettings) {
-        let TxnSettings { memory_bytes_max, read_by_quorum, fence_wait_limit } = settings;
+        let TxnSettings { memory_bytes_max, read_by_quorum, fence_wait_limit, defers_locks } =
+            settings;
+        if defers_locks {
+            self.defer_locks();
+        }
         if let Some(bytes_max) = memory_bytes_max {
             self.memory_bytes_max.store(bytes_max, Ordering::Relaxed);
         }
@@ -52,6 +57,8 @@ impl KvTransaction for Transaction {
             remote_calls: state.remote_calls,
             newest_met: state.newest_met,
             sees_hints: state.hints.is_some(),
+            defers_locks: state.locking == Locking::Deferred && state.snapshot.is_some(),
+            is_distributed: !self.context.closed.is_alone(),
         }
     }
 
@@ -72,6 +79,14 @@ impl KvStatements for Transaction {
             StatementMode::Write => self.start_writing().await,
             StatementMode::Read(options, spans) => self.start_reading(options, spans).await,
         }
+    }
+
+    fn try_begin_recent(&self, statement: RecentStatement) -> Option<Timestamp> {
+        self.begin_recent(statement)
+    }
+
+    fn end_recent(&self) -> RecentUse {
+        self.state.lock().recent.take().map_or(RecentUse::None, |recent| recent.usage)
     }
 
     fn pin_statement(&self) {
@@ -124,11 +139,7 @@ impl KvLocks for Transaction {
         mode: LockMode,
         wait: WaitPolicy,
     ) -> KvResult<Vec<LockedValue>> {
-        let snapshot = match self.options.isolation.keeps_snapshot() {
-            true => self.state.lock().snapshot,
-            false => None,
-        };
-        self.lock_all(keys, mode, wait, snapshot).await
+        self.lock_all(keys, mode, wait, self.conflict_snapshot()).await
     }
 
     async fn claim(
@@ -140,6 +151,10 @@ impl KvLocks for Transaction {
         self.lock_all(keys, mode, wait, None).await
     }
 
+    fn expect_key_shares(&self, keys: Vec<Key>) {
+        self.state.lock().expected.get_or_insert_default().unsent = keys;
+    }
+
     async fn unlock(&self, keys: &[Key], what: Unlock) -> KvResult<()> {
         match what {
             Unlock::All => self.unlock_unwritten(keys).await,
@@ -148,9 +163,7 @@ impl KvLocks for Transaction {
                 if self.is_provisional() {
                     return Ok(());
                 }
-                let (freed, weakened) = self.state.lock().undo_call(keys);
-                self.release_keys(freed).await?;
-                self.weaken_keys(weakened).await
+                self.undo_last_request(keys).await
             }
             Unlock::WriteAccess => {
                 self.running()?;
@@ -280,5 +293,17 @@ impl KvNoWait for Transaction {
 
     fn try_claim(&self, key: &Key) -> Option<Timestamp> {
         self.claim_at_once(key)
+    }
+
+    fn begin_guessing(&self) {
+        self.start_guessing();
+    }
+
+    fn end_guessing(&self) -> bool {
+        self.stop_guessing()
+    }
+
+    fn is_present_nearby(&self, key: &Key) -> bool {
+        self.find_at_follower(key).is_some()
     }
 }

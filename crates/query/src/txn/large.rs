@@ -3,7 +3,7 @@
 //! `commit/bulk.rs` has the protocol.
 
 use crate::commit::bulk::{Bulk, next_part, ranges_of, roll_back_bulk};
-use crate::commit::phases::{Commit, Failure};
+use crate::commit::phases::{Commit, Failure, spawn_commit};
 use crate::commit::primary::{Redundancy, first_replicated};
 use crate::txn::state::TxnState;
 use crate::txn::transaction::Transaction;
@@ -103,6 +103,7 @@ impl Transaction {
                 return insert_by_locks(self, rows, wait).await;
             }
         }
+        self.take_deferred_locks().await?;
         let deleted_before = {
             let keys = || rows.iter().map(|(key, _)| key);
             let buffer = &self.state.lock().buffer;
@@ -177,6 +178,7 @@ impl Transaction {
 
     /// Sends everything that is buffered; its locks stand for themselves from then on.
     pub(crate) async fn spill(&self) -> KvResult<()> {
+        self.take_deferred_locks().await?;
         let (writes, mode) = {
             let mut state = self.state.lock();
             if state.ended {
@@ -333,13 +335,12 @@ impl Transaction {
             prewritten: Arc::default(),
             by_quorum: self.is_by_quorum(),
             checks: self.take_checks(),
+            late_locks: None,
+            early_floor: None,
         };
         let bulk = bulk.clone();
         // A client that goes away does not leave a commit half done.
-        let task =
-            tokio::spawn(telemetry::trace::inherit(
-                async move { commit.bulk(&bulk, started).await },
-            ));
+        let task = spawn_commit(async move { commit.bulk(&bulk, started).await });
         task.await.unwrap_or(Err(Failure::Unknown))
     }
 }

@@ -5,12 +5,17 @@
 //! state.rs            what it has read, locked and buffered
 //! kv.rs               `KvTransaction`, by the files below
 //! statement.rs        the snapshot of each statement
+//! recent.rs           a snapshot that needs no request to the oracle
 //! requests.rs         sends its requests, and waits for intents in their way
 //! reads.rs            committed rows, gathered from their ranges
+//! confirmed_reads.rs  the same at followers on this node
 //! visible.rs          its own and provisional writes, over those rows
 //! writes.rs           the write buffer and savepoints
 //! at_once.rs          reads and locks at a local leader, without a request
 //! held_locks.rs       the locks that it holds at leaders
+//! parallel_locks.rs   asks several leaders for them at once
+//! deferred_locks.rs   leaves them to the commit
+//! guesses.rs          the same for a standalone statement on one row
 //! duplicate_locks.rs  lock requests that may arrive again
 //! advisory.rs         renews advisory locks, and proves that they are held
 //! heartbeat.rs        keeps its locks from expiring
@@ -23,13 +28,18 @@
 mod advisory;
 mod at_once;
 mod commit;
+mod confirmed_reads;
+mod deferred_locks;
 mod duplicate_locks;
+mod guesses;
 mod heartbeat;
 mod held_locks;
 mod kv;
 mod large;
+mod parallel_locks;
 mod provisional;
 mod reads;
+mod recent;
 mod requests;
 mod schema_change;
 mod state;
@@ -64,4 +74,6 @@ pub(crate) struct TxnContext {
     pub follower_reads: FollowerReads,
     pub hand_off: HandOffSlot,
     pub commit: Arc<CommitContext>,
+    pub habits: confirmed_reads::Habits,
+    pub own_rows: guesses::OwnRows,
 }

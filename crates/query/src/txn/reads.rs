@@ -1,7 +1,7 @@
 //! Committed rows at a timestamp, gathered from the ranges that have them.
 //!
 //! ```text
-//! keys a, m, z   ─▶ one request to each range that has some of them
+//! keys a, m, z   ─▶ one request to each range that has some of them, all at once
 //! spans          ─▶ a page from the first range that has rows, and what is left of the spans
 //! ```
 
@@ -11,6 +11,7 @@ use core_domain::{
     ConsistencyLevel, Key, KvError, KvResult, Pushdown, ReadWish, ScanOptions, Span, SpansPage,
     Timestamp, Value,
 };
+use futures::future::try_join_all;
 use replication::{Leadership, RangeDescriptor};
 use std::sync::Arc;
 use transactions::{RangeError, RangeRequest, RangeResponse, ScanRequest, kv_error};
@@ -23,10 +24,14 @@ impl Transaction {
         request: RangeRequest,
         at: Timestamp,
     ) -> KvResult<Option<RangeResponse>> {
-        let near = {
+        let (is_snapshot, near, is_checked) = {
             let state = self.state.lock();
-            state.near.filter(|_| state.snapshot == Some(at))
+            let is_snapshot = state.snapshot == Some(at);
+            (is_snapshot, state.near.filter(|_| is_snapshot), state.checks_reads_at(at))
         };
+        if is_checked {
+            return Box::pin(self.read_if_newest(descriptor, request)).await;
+        }
         if let Some(wish) = near {
             let found = match request {
                 // Only the leader knows what of that counts.
@@ -48,6 +53,13 @@ impl Transaction {
                 }
                 Err(error) => return Err(kv_error(descriptor.range, error)),
             }
+        } else if is_snapshot
+            && !self.is_by_quorum()
+            && matches!(request, RangeRequest::Get { .. } | RangeRequest::Scan(_))
+            && let Some(replica) = self.context.sender.store.group(descriptor.range)
+            && replica.leadership() == Leadership::Follower
+        {
+            return Box::pin(self.read_confirmed(replica, descriptor, request, at)).await;
         }
         self.ask(descriptor, request).await
     }
@@ -59,22 +71,25 @@ impl Transaction {
         };
         let mut values = vec![None; keys.len()];
         let mut left: Vec<usize> = (0..keys.len()).collect();
-        while let Some(first) = left.first() {
-            let descriptor = self.context.sender.locate(&keys[*first]).await?;
-            let (here, elsewhere): (Vec<usize>, Vec<usize>) =
-                left.iter().partition(|i| descriptor.span.contains(&keys[**i]));
-            let wanted = here.iter().map(|i| keys[*i].clone()).collect();
-            let request = match own {
-                false => RangeRequest::Get { keys: wanted, at },
-                true => RangeRequest::OwnGet { txn: self.id(), keys: wanted, at },
-            };
-            match self.ask_for_rows(&descriptor, request, at).await? {
-                Some(RangeResponse::Values(found)) => {
-                    here.into_iter().zip(found).for_each(|(i, value)| values[i] = value);
-                    left = elsewhere;
+        while !left.is_empty() {
+            let shares = self.context.sender.take_by_range(&mut left, |i| &keys[i]).await?;
+            let mut requests = Vec::with_capacity(shares.len());
+            for (descriptor, here) in &shares {
+                let wanted = here.iter().map(|i| keys[*i].clone()).collect();
+                let request = match own {
+                    false => RangeRequest::Get { keys: wanted, at },
+                    true => RangeRequest::OwnGet { txn: self.id(), keys: wanted, at },
+                };
+                requests.push(self.ask_for_rows(descriptor, request, at));
+            }
+            for ((_, here), answer) in shares.iter().zip(try_join_all(requests).await?) {
+                match answer {
+                    Some(RangeResponse::Values(found)) => {
+                        here.iter().zip(found).for_each(|(i, value)| values[*i] = value);
+                    }
+                    Some(other) => return Err(surprise("a read", &other)),
+                    None => left.extend(here),
                 }
-                Some(other) => return Err(surprise("a read", &other)),
-                None => {}
             }
         }
         Ok(values)

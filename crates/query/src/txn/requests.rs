@@ -3,6 +3,7 @@
 use crate::routing::sender::Served;
 use crate::txn::transaction::Transaction;
 use core_domain::{Key, KvResult};
+use futures::future::join_all;
 use replication::RangeDescriptor;
 use std::sync::atomic::AtomicBool;
 use std::time::Instant;
@@ -47,20 +48,26 @@ impl Transaction {
         }
     }
 
-    /// Sends each range its share of `left` in one request.
+    /// Sends each range its share of `items` in one request, all at once.
     pub(crate) async fn ask_each_range<T: Clone>(
         &self,
-        mut left: Vec<T>,
+        items: Vec<T>,
         key: impl Fn(&T) -> &Key,
         request: impl Fn(Vec<T>) -> RangeRequest,
     ) -> KvResult<()> {
-        while let Some(first) = left.first() {
-            let descriptor = self.context.sender.locate(key(first)).await?;
-            let (here, elsewhere): (Vec<T>, Vec<T>) =
-                left.into_iter().partition(|item| descriptor.span.contains(key(item)));
-            left = elsewhere;
-            if self.ask(&descriptor, request(here.clone())).await?.is_none() {
-                left.extend(here);
+        let keys: Vec<&Key> = items.iter().map(key).collect();
+        let mut left: Vec<usize> = (0..items.len()).collect();
+        while !left.is_empty() {
+            let shares = self.context.sender.take_by_range(&mut left, |at| keys[at]).await?;
+            let mut requests = Vec::with_capacity(shares.len());
+            for (descriptor, here) in &shares {
+                let here = here.iter().map(|at| items[*at].clone()).collect();
+                requests.push(self.ask(descriptor, request(here)));
+            }
+            for ((_, here), answer) in shares.iter().zip(join_all(requests).await) {
+                if answer?.is_none() {
+                    left.extend(here);
+                }
             }
         }
         Ok(())

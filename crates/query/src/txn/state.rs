@@ -2,18 +2,33 @@
 
 use crate::commit::checks::Checks;
 use crate::commit::release::Touched;
+use crate::txn::confirmed_reads::Confirmations;
 use crate::txn::duplicate_locks::Duplicates;
 use crate::txn::held_locks::{HeldLock, LockStep};
+use crate::txn::parallel_locks::ExpectedLocks;
+use crate::txn::recent::Recent;
 use crate::txn::schema_change::Fenced;
 use core_domain::hash::HashMap;
 use core_domain::token::Dot;
 use core_domain::{
-    ConsistencyLevel, Guarantee, IsolationLevel, Key, RangeId, ReadSet, ReadSpan, ReadWish,
-    SavepointId, Seen, Timestamp, TxnOptions, WriteBuffer,
+    ConsistencyLevel, Guarantee, IsolationLevel, Key, KvResult, RangeId, ReadSet, ReadSpan,
+    ReadWish, SavepointId, Seen, Timestamp, TxnOptions, WriteBuffer,
 };
 use placement::Epoch;
 use std::sync::Arc;
 use std::time::Instant;
+use tokio::task::JoinHandle;
+
+/// When a transaction takes its row locks.
+#[derive(PartialEq, Eq)]
+pub(crate) enum Locking {
+    /// As its statements ask for them.
+    Immediate,
+    /// At its commit (`deferred_locks.rs`).
+    Deferred,
+    /// Those of these keys at its commit (`guesses.rs`).
+    Guessed(Vec<Key>),
+}
 
 pub(crate) struct TxnState {
     pub snapshot: Option<Timestamp>,
@@ -21,6 +36,8 @@ pub(crate) struct TxnState {
     pub pinned: Option<SavepointId>,
     pub buffer: WriteBuffer,
     pub locked: HashMap<Key, HeldLock>,
+    pub locking: Locking,
+    pub expected: Option<Box<ExpectedLocks>>,
     /// What was asked for since there have been savepoints, oldest first.
     pub lock_steps: Vec<LockStep>,
     /// How often locks were asked for.
@@ -38,6 +55,8 @@ pub(crate) struct TxnState {
     pub touched: HashMap<RangeId, Touched>,
     /// What a SERIALIZABLE transaction that may write has read.
     pub reads: Option<Box<ReadSet>>,
+    /// If it has ever deferred locks: what it has read at its snapshot in place of the newest rows.
+    pub constraint_reads: Option<Box<ReadSet>>,
     /// What the commit validates at any isolation level.
     pub unchanged: Vec<ReadSpan>,
     pub checks: Checks,
@@ -62,6 +81,13 @@ pub(crate) struct TxnState {
     /// The latest hints that its node knew when its statements began.
     pub known_hints: Vec<Dot>,
     pub guarantee: Guarantee,
+    /// If the running statement has a recent snapshot.
+    pub recent: Option<Recent>,
+    pub confirmations: Confirmations,
+    /// Its one statement has begun, so any timestamp from now on can be the commit's floor.
+    pub is_standalone: bool,
+    /// Allocates that beside the statement's locks.
+    pub early_floor: Option<JoinHandle<KvResult<Timestamp>>>,
 }
 
 impl TxnState {
@@ -93,6 +119,13 @@ impl TxnState {
             looked: HashMap::default(),
             known_hints: Vec::new(),
             guarantee: Guarantee::default(),
+            locking: Locking::Immediate,
+            expected: None,
+            constraint_reads: None,
+            recent: None,
+            confirmations: Confirmations::default(),
+            is_standalone: false,
+            early_floor: None,
         }
     }
 }

@@ -29,7 +29,15 @@ impl Transaction {
                 let text = format!("the transaction keeps its {level} snapshot");
                 return Err(KvError::Behind(text));
             }
-            return self.start_strong().await;
+            // An optimistic transaction is likely to write, and should not ask the oracle again for its id.
+            let snapshot = match kept.is_none() && self.defers_locks() && !self.options.read_only {
+                true => self.start_writing().await?,
+                false => self.start_strong().await?,
+            };
+            if wish.reads_widely && !self.context.closed.is_alone() {
+                self.state.lock().confirmations.spans = spans.to_vec();
+            }
+            return Ok(snapshot);
         }
         self.running()?;
         let started = Instant::now();
@@ -88,7 +96,7 @@ impl Transaction {
                 state.held = Some(self.context.snapshots.hold_past(snapshot));
             }
         }
-        (state.snapshot, state.pinned) = (Some(snapshot), None);
+        state.begin_statement(snapshot);
         state.near = Some(*wish);
         if kept.is_none() {
             state.hints = hints;
@@ -177,7 +185,7 @@ impl Transaction {
             state.by_quorum = by_quorum;
             state.hints = None;
         }
-        (state.snapshot, state.pinned) = (Some(snapshot), None);
+        state.begin_statement(snapshot);
         // What is closed is the same at every replica.
         let is_near = self.options.as_of.is_some() && !by_quorum;
         state.near = is_near.then(ReadWish::default);
@@ -206,6 +214,12 @@ impl Transaction {
 }
 
 impl TxnState {
+    fn begin_statement(&mut self, snapshot: Timestamp) {
+        (self.snapshot, self.pinned) = (Some(snapshot), None);
+        (self.recent, self.expected) = (None, None);
+        self.confirmations.spans.clear();
+    }
+
     /// Like a savepoint, it keeps writes in the buffer for as long as they fit: those that are sent cannot be hidden.
     pub(super) fn pin_statement(&mut self) {
         if self.pinned.is_none() {

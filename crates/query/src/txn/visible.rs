@@ -12,7 +12,7 @@ use std::sync::Arc;
 impl Transaction {
     pub(super) async fn read_key(&self, key: &Key, at: ReadAt) -> KvResult<Option<Value>> {
         self.running()?;
-        let at = self.in_statement(at);
+        let at = self.under_deferred_locks(self.in_statement(at), key);
         if let Some(own) = self.state.lock().buffer.get_until(key, at.own_until()) {
             return Ok(own.clone());
         }
@@ -34,6 +34,7 @@ impl Transaction {
     pub(super) async fn read_keys(&self, keys: &[Key], at: ReadAt) -> KvResult<Vec<Option<Value>>> {
         self.running()?;
         let at = self.in_statement(at);
+        let at = keys.first().map_or(at, |first| self.under_deferred_locks(at, first));
         let own: Vec<Option<Option<Value>>> = {
             let state = self.state.lock();
             keys.iter().map(|key| state.buffer.get_until(key, at.own_until()).cloned()).collect()
@@ -75,7 +76,9 @@ impl Transaction {
         if spans.is_empty() {
             return Ok(SpansPage::default());
         }
-        let options = ScanOptions { read_at: self.in_statement(options.read_at), ..options };
+        let read_at =
+            self.under_deferred_locks(self.in_statement(options.read_at), &spans[0].start);
+        let options = ScanOptions { read_at, ..options };
         let at = self.timestamp(options.read_at).await?;
         let mut page = self.read_page(spans, &options, pushdown, at).await?;
         if let Some(hints) = self.hints(options.read_at) {
@@ -96,7 +99,16 @@ impl Transaction {
         at: Timestamp,
         spans: impl FnOnce() -> I,
     ) {
-        if !tracks_reads(self.options) || !read_at.is_tracked() {
+        if matches!(read_at, ReadAt::Latest | ReadAt::At(_)) {
+            self.state.lock().note_newer_read(at);
+        }
+        if !read_at.is_tracked() {
+            return;
+        }
+        if !tracks_reads(self.options) {
+            if let ReadAt::At(at) = read_at {
+                self.note_constraint_reads(at, spans);
+            }
             return;
         }
         if let Some(reads) = &mut self.state.lock().reads {

@@ -31,6 +31,7 @@ impl Transaction {
         if state.ended {
             return Err(KvError::Aborted { txn: self.id() });
         }
+        state.end_checks()?;
         // It spills only between two chunks of rows.
         let bytes_max = self.memory_bytes_max().saturating_mul(2);
         if state.buffer.bytes() + size > bytes_max {
@@ -85,7 +86,11 @@ impl Transaction {
     /// Releases or weakens the locks taken since `savepoint`, and removes the fences of schema changes that were undone.
     pub(super) async fn undo_locks_since(&self, savepoint: SavepointId) -> KvResult<()> {
         self.running()?;
-        let (freed, weakened) = self.state.lock().undo_locks(savepoint);
+        let (freed, weakened) = {
+            let mut state = self.state.lock();
+            state.expected = None;
+            state.undo_locks(savepoint)
+        };
         if !freed.is_empty() {
             self.unlock_unwritten(&freed).await?;
         }

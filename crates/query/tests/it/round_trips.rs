@@ -80,7 +80,7 @@ async fn a_transaction_asks_for_its_id_only_to_write_and_not_by_itself() {
         assert!(txn.commit().await.unwrap().timestamp > snapshot);
         assert_eq!(txn.id(), id);
     });
-    assert_eq!(writing.await, 4, "id and snapshot, the lock, the commit's floor, the commit");
+    assert_eq!(writing.await, 3, "id and snapshot, the lock, the commit");
 }
 
 /// All ranges are led here; what takes time is to hear of the other replicas.

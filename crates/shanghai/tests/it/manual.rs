@@ -21,8 +21,15 @@ const SINGLE_PORT: &str = "5433";
 const DEMO_PORTS: [&str; 3] = ["5503", "5513", "5523"];
 const PROMPTS: [&str; 2] = ["shanghai=# ", "shanghai=*# "];
 /// The fields of `last_guarantee` that differ between runs.
-const VARYING_FIELDS: [&str; 5] =
-    ["read_timestamp", "staleness_ms", "replicas", "waited_ms", "redirects"];
+const VARYING_FIELDS: [&str; 7] = [
+    "read_timestamp",
+    "staleness_ms",
+    "replicas",
+    "waited_ms",
+    "redirects",
+    "round_trips",
+    "oracle_trips",
+];
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[test]

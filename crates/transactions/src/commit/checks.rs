@@ -19,6 +19,7 @@
 
 use super::Committer;
 use crate::context::proposal::Obstacle;
+use crate::lock_table::Standing;
 use crate::record::{Outcome, outcome_beside};
 use crate::request::{LockedKey, Write};
 use crate::state::concluded::Concluded;
@@ -26,6 +27,7 @@ use crate::state::gate::{Admission, GateState};
 use crate::state::hidden::{self, Met, Stage, fates, in_the_way};
 use crate::state::intents;
 use core_domain::planted::{PlantedBug, is_planted};
+use core_domain::probes::CodeProbe;
 use core_domain::{Key, KvError, KvResult, LockMode, Timestamp, TxnId};
 use storage::mvcc::{PointReader, Version};
 
@@ -83,16 +85,13 @@ impl Committer<'_> {
     ) -> Result<Timestamp, Obstacle> {
         self.refuse_forgotten(txn)?;
         self.node.disk.refuse_growth(self.group.range(), writes)?;
-        let lost_lock = self.locker().find_lost(state, txn, writes, locked)?;
-        let written = writes.iter().map(|write| (&write.key, LockMode::NoKeyExclusive));
-        let keys = written.chain(locked.iter().map(|l| (&l.key, l.mode)));
-        let mut foreign = state.intents.foreign(txn, keys);
-        concluded.forgive(&mut foreign);
-        if let Some((key, intent)) = lost_lock.zip(foreign.first()) {
-            // Waiting would be in vain, and the other transaction may be waiting for this one's intents in another range.
-            return Err(KvError::Conflict { key: key.clone(), other: intent.txn }.into());
-        }
-        intents::refuse(foreign)?;
+        let lost_lock = match self.late_locks {
+            None => self.check_held_locks(state, txn, writes, locked, concluded)?,
+            Some(modes) => {
+                self.check_late_locks(state, txn, (writes, modes), locked, concluded)?;
+                None
+            }
+        };
         let view = state.view(None);
         let reading = view.reading(Timestamp::MAX);
         let mut reader = PointReader::for_reread(self.engine()).with(fates(&reading));
@@ -128,6 +127,55 @@ impl Committer<'_> {
         }
     }
 
+    /// Returns a key whose lock is lost.
+    fn check_held_locks<'k>(
+        &self,
+        state: &GateState,
+        txn: TxnId,
+        writes: &'k [Write],
+        locked: &'k [LockedKey],
+        concluded: &Concluded,
+    ) -> Result<Option<&'k Key>, Obstacle> {
+        let lost_lock = self.locker().find_lost(state, txn, writes, locked)?;
+        let written = writes.iter().map(|write| (&write.key, LockMode::NoKeyExclusive));
+        let keys = written.chain(locked.iter().map(|l| (&l.key, l.mode)));
+        let mut foreign = state.intents.foreign(txn, keys);
+        concluded.forgive(&mut foreign);
+        if let Some((key, intent)) = lost_lock.zip(foreign.first()) {
+            // Waiting would be in vain, and the other transaction may be waiting for this one's intents in another range.
+            return Err(KvError::Conflict { key: key.clone(), other: intent.txn }.into());
+        }
+        intents::refuse(foreign)?;
+        Ok(lost_lock)
+    }
+
+    /// Rule 25: every lock of `txn` could be granted now. The lock table gets no entry, because the caller's latches, and then
+    /// its intents, keep other transactions from the keys.
+    fn check_late_locks(
+        &self,
+        state: &GateState,
+        txn: TxnId,
+        (writes, modes): (&[Write], &[LockMode]),
+        locked: &[LockedKey],
+        concluded: &Concluded,
+    ) -> Result<(), Obstacle> {
+        if writes.len() != modes.len() {
+            let text = format!("rule 25: {} locks for {} writes", modes.len(), writes.len());
+            return Err(KvError::Internal(text).into());
+        }
+        let written = writes.iter().zip(modes).map(|(write, mode)| (&write.key, *mode));
+        let mut keys = written.chain(locked.iter().map(|held| (&held.key, held.mode)));
+        // Intents first: their transaction may have committed, and be about to release its locks.
+        let mut foreign = state.intents.foreign(txn, keys.clone());
+        concluded.forgive(&mut foreign);
+        intents::refuse(foreign)?;
+        let locks = self.node.locks.lock();
+        keys.try_for_each(|(key, mode)| match locks.standing(txn, key, mode) {
+            Standing::Behind(other) => Err(KvError::Conflict { key: key.clone(), other }.into()),
+            Standing::Holds | Standing::Without => Ok(()),
+        })
+    }
+
     /// Rule 3: whether a key that `txn` locked in `mode`, at the version `seen`, has changed in a way that the lock forbids.
     pub(super) fn has_changed(
         &self,
@@ -139,6 +187,15 @@ impl Committer<'_> {
         match newest {
             // FOR KEY SHARE lets other transactions update the row, but not delete it.
             Some(version) if mode == LockMode::KeyShare && version.value.is_some() => false,
+            _ if self.late_locks.is_some() => {
+                let has_changed = match newest {
+                    Some(version) => version.commit > seen,
+                    // A later deletion may have been collected.
+                    None => seen != Timestamp::ZERO && seen < self.engine().garbage().threshold(),
+                };
+                CodeProbe::LateLockFoundChange.reach_if(has_changed);
+                has_changed && !is_planted(PlantedBug::LateLocksCheckNothing)
+            }
             Some(version) => version.commit != seen,
             None => seen != Timestamp::ZERO && !self.was_collected(txn, seen),
         }

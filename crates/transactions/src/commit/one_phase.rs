@@ -91,7 +91,11 @@ impl Committer<'_> {
         }
         self.note_commit(primary, commit);
         let flight = Flight::new(txn, commit);
-        let keys: Vec<Key> = writes.iter().map(|write| write.key.clone()).collect();
+        let mut keys: Vec<Key> = writes.iter().map(|write| write.key.clone()).collect();
+        if self.late_locks.is_some() {
+            // Rule 25: the latches stand for its locks.
+            keys.extend(locked.iter().map(|held| held.key.clone()));
+        }
         state.flights.take_off(&flight, keys.iter().chain([primary]));
         drop(state);
         let mut ops = Vec::with_capacity(writes.len() + 1);

@@ -23,6 +23,7 @@
 use super::Committer;
 use crate::context::proposal::Step;
 use crate::propose::flight::Flight;
+use crate::read::changes::find_change;
 use crate::record::{WriteIntent, outcome_beside};
 use crate::request::{RangeError, RangeResponse, ValidatedCommit, check_span};
 use crate::state::gate::{Admission, Gate};
@@ -30,9 +31,6 @@ use crate::state::hidden::{View, fates};
 use crate::state::intents::refuse;
 use core_domain::{Key, KvError, ReadSpan, Timestamp, TxnId, TxnStatus};
 use std::sync::Arc;
-use storage::EngineReader;
-use storage::hidden::Fates;
-use storage::mvcc::{PointReader, Scan};
 
 /// A flight that no entry has followed yet: it lands if the evaluation ends before.
 struct Latched<'a> {
@@ -157,7 +155,7 @@ impl Committer<'_> {
         let snapshot = self.engine().snapshot();
         let reading = view.reading(at).map(|reading| reading.passing(passed));
         for read in reads {
-            if let Some((key, other)) = change(&*snapshot, read, at, txn, fates(&reading))? {
+            if let Some((key, other)) = find_change(&*snapshot, read, at, txn, fates(&reading))? {
                 return Err(KvError::Conflict { key, other }.into());
             }
             if let Some(reading) = &reading
@@ -200,27 +198,4 @@ impl Committer<'_> {
         })
         .await
     }
-}
-
-/// A version of another in (since, at], of any key in the span.
-fn change(
-    reader: &dyn EngineReader,
-    read: &ReadSpan,
-    at: Timestamp,
-    txn: TxnId,
-    fates: Option<&dyn Fates>,
-) -> Result<Option<(Key, TxnId)>, RangeError> {
-    let ReadSpan { span, since } = read;
-    if span.end == span.start.next() {
-        let newest = PointReader::new(reader, 1).with(fates).at(&span.start, at)?;
-        let changed = newest.filter(|version| version.commit > *since && version.start != txn);
-        return Ok(changed.map(|version| (span.start.clone(), version.start)));
-    }
-    let mut scan = Scan::new(reader, span, at, false).with(fates);
-    while let Some((key, version)) = scan.next_change(*since)? {
-        if version.start != txn {
-            return Ok(Some((key, version.start)));
-        }
-    }
-    Ok(None)
 }

@@ -22,6 +22,7 @@ use crate::group::{Group, not_leader};
 use crate::node_state::NodeState;
 use crate::request::RangeError;
 use crate::state::gate::Gate;
+use core_domain::LockMode;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::Engine;
@@ -34,11 +35,13 @@ pub(crate) struct RangeContext<'a> {
     pub gate: &'a Arc<Gate>,
     /// Leadership is confirmed by a majority, even while the lease holds.
     pub by_quorum: bool,
+    /// The request is a commit that takes its locks late (rule 25), in these modes for its writes.
+    pub late_locks: Option<&'a [LockMode]>,
 }
 
 impl<'a> RangeContext<'a> {
     pub fn new(node: &'a Arc<NodeState>, group: &'a Arc<dyn Group>, gate: &'a Arc<Gate>) -> Self {
-        Self { node, group, gate, by_quorum: false }
+        Self { node, group, gate, by_quorum: false, late_locks: None }
     }
 
     pub fn engine(&self) -> &dyn Engine {

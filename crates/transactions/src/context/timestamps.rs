@@ -3,8 +3,10 @@
 use super::RangeContext;
 use super::proposal::Obstacle;
 use crate::oracle::{Drawn, has_other_voters};
-use crate::request::RangeError;
-use core_domain::{Key, Timestamp};
+use crate::request::{RangeError, RangeRequest};
+use core_domain::planted::{PlantedBug, is_planted};
+use core_domain::probes::CodeProbe;
+use core_domain::{Key, KvError, Timestamp};
 
 impl RangeContext<'_> {
     /// Where what is decided beside `primary` commits, if not below `lowest`. A change of the schema: above all that
@@ -37,6 +39,22 @@ impl RangeContext<'_> {
             true => Err(RangeError::EpochAdvanced),
             false => Ok(()),
         }
+    }
+
+    /// Replaces the floor of `commit`, up to which its coordinator has verified the schema epoch, by a new timestamp.
+    pub(crate) async fn raise_floor(&self, commit: &mut RangeRequest) -> Result<(), RangeError> {
+        let name = commit.name();
+        let floor = commit.floor_mut();
+        let floor = floor.ok_or_else(|| KvError::Internal(format!("a {name} has no floor")))?;
+        // Otherwise a follower would ask the oracle for nothing.
+        self.admit().await?;
+        let allocated = self.node.source()?.draw().await?;
+        if !is_planted(PlantedBug::NewFloorsSkipTheEpoch) {
+            self.refuse_advanced_epoch(*floor)?;
+        }
+        CodeProbe::FloorAllocatedByLeader.reach();
+        *floor = allocated;
+        Ok(())
     }
 
     /// The first of `count` consecutive timestamps. `changes`: the catalog will at that.

@@ -4,7 +4,7 @@ use super::Evaluator;
 use crate::context::RangeContext;
 use crate::group::Group;
 use crate::read::Reader;
-use crate::read::closed::try_get_closed;
+use crate::read::closed::{try_get_applied, try_get_closed};
 use crate::request::{RangeError, RangeRequest, RangeResponse};
 use crate::state::closed::Closing;
 use core_domain::{Key, KvError, KvResult, LogSequenceNumber, RangeId, Timestamp};
@@ -99,5 +99,10 @@ impl Evaluator {
         after: Timestamp,
     ) -> Option<(Timestamp, Option<Version>)> {
         try_get_closed(&self.node, group, key, after)
+    }
+
+    /// The newest version of `key` that the local replica has, which proves nothing. `None`: it cannot be read now.
+    pub fn try_get_applied(&self, group: &dyn Group, key: &Key) -> Option<Option<Version>> {
+        try_get_applied(&self.node, group, key)
     }
 }

@@ -7,6 +7,7 @@ use crate::context::RangeContext;
 use crate::group::Group;
 use crate::lock::Locker;
 use crate::lock::try_lock::try_lock;
+use crate::oracle::has_other_voters;
 use crate::read::Reader;
 use crate::read::try_read::try_get;
 use crate::request::{RangeError, RangeRequest, RangeResponse};
@@ -31,8 +32,20 @@ impl Evaluator {
             RangeRequest::Confirmed(request) => (*request, true),
             request => (request, false),
         };
-        gate.sampler.note_request(&request);
-        let range = RangeContext { node: &self.node, group, gate: &gate, by_quorum };
+        let (request, has_no_floor) = match request {
+            RangeRequest::WithNewFloor(request) => (*request, true),
+            request => (request, false),
+        };
+        let (mut request, modes) = match request {
+            RangeRequest::WithLateLocks { modes, request } => (*request, Some(modes)),
+            request => (request, None),
+        };
+        gate.sampler.note_request(request.innermost());
+        let late_locks = modes.as_deref();
+        let range = RangeContext { node: &self.node, group, gate: &gate, by_quorum, late_locks };
+        if has_no_floor {
+            Box::pin(range.raise_floor(&mut request)).await?;
+        }
         let (reader, locker) = (Reader(&range), Locker(&range));
         let (committer, maintainer) = (Committer(&range), Maintainer(&range));
         // Rare requests are boxed: this future is as large as the largest of them, and its callers move it.
@@ -121,6 +134,13 @@ impl Evaluator {
                 let first = Box::pin(range.draw(count, changes)).await?;
                 Ok(RangeResponse::Drawn { first, catalog: self.node.oracle.catalog_changed() })
             }
+            // The only voter could not tell a restart from a failover, and would delay schema changes after each.
+            RangeRequest::Lease { .. } if !has_other_voters(&**group) => Ok(RangeResponse::Done),
+            RangeRequest::Lease { count } => {
+                let first = Box::pin(range.draw(count, false)).await?;
+                Ok(RangeResponse::Drawn { first, catalog: self.node.oracle.catalog_changed() })
+            }
+            RangeRequest::IfNewest(read) => Box::pin(reader.read_if_newest(&read)).await,
             RangeRequest::CommitValidated(commit) => {
                 Box::pin(committer.commit_validated(*commit)).await
             }
@@ -149,8 +169,10 @@ impl Evaluator {
             RangeRequest::InGeneration { generation, search } => {
                 Box::pin(search_in(&range, generation, *search)).await
             }
-            RangeRequest::Confirmed(_) => {
-                Err(KvError::Internal("a request to confirm what is confirmed".into()).into())
+            RangeRequest::Confirmed(_)
+            | RangeRequest::WithNewFloor(_)
+            | RangeRequest::WithLateLocks { .. } => {
+                Err(KvError::Internal("a request is wrapped in the wrong order".into()).into())
             }
         }
     }

@@ -2,10 +2,12 @@
 
 use super::Evaluator;
 use crate::clock::ClusterClock;
+use crate::context::RangeContext;
 use crate::group::Group;
+use crate::request::RangeError;
 use cluster::{Peer, Transport};
 use core_domain::{Timeline, Timestamp};
-use replication::Store;
+use replication::{SYSTEM_RANGE, Store};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -49,6 +51,17 @@ impl Evaluator {
     /// If this node serves the oracle, every timestamp below this was issued before the node started.
     pub fn issued_before_start(&self) -> Timestamp {
         self.node.oracle.issued_before_start()
+    }
+
+    /// For how long this node has been serving the oracle.
+    ///
+    /// # Errors
+    /// It does not lead the `system` range.
+    pub async fn oracle_age(&self, system: &Arc<dyn Group>) -> Result<Duration, RangeError> {
+        let gate = self.node.gates.get(SYSTEM_RANGE);
+        RangeContext::new(&self.node, system, &gate).admit().await?;
+        let since = gate.state.lock().since;
+        Ok(self.node.clock.monotonic().saturating_sub(since))
     }
 
     /// The newest schema epoch that this node knows.

@@ -141,13 +141,30 @@ pub(crate) fn try_get_closed(
     key: &Key,
     after: Timestamp,
 ) -> Option<(Timestamp, Option<Version>)> {
+    let closed =
+        || Some(node.gates.closed(group)).filter(|at| *at != Timestamp::ZERO && *at >= after);
+    read_replica(node, group, key, closed)
+}
+
+/// The newest version of `key` that this replica has applied. The leader may have a newer one.
+pub(crate) fn try_get_applied(
+    node: &NodeState,
+    group: &dyn Group,
+    key: &Key,
+) -> Option<Option<Version>> {
+    read_replica(node, group, key, || Some(Timestamp::MAX)).map(|(_, version)| version)
+}
+
+fn read_replica(
+    node: &NodeState,
+    group: &dyn Group,
+    key: &Key,
+    timestamp: impl FnOnce() -> Option<Timestamp>,
+) -> Option<(Timestamp, Option<Version>)> {
     let contents = group.contents()?;
     // In this order: a merge lowers what is closed before it widens the span.
     let descriptor = group.descriptor();
-    let at = node.gates.closed(group);
-    if at == Timestamp::ZERO || at < after || !descriptor.span.contains(key) {
-        return None;
-    }
+    let at = timestamp().filter(|_| descriptor.span.contains(key))?;
     let records = Records::new(&*node.engine, &descriptor.span.start);
     let version = PointReader::new(&*node.engine, 1).with(Some(&records)).at(key, at).ok()?;
     records.check().ok()?;

@@ -6,9 +6,11 @@
 //! export.rs    Export: committed versions, for backups
 //! try_read.rs  the synchronous path for one key
 //! checks.rs    the checks that leader.rs and try_read.rs share
+//! changes.rs   whether keys have changed since a timestamp (rules 5 and 24)
 //! closed.rs    closes timestamps, and reads below them at any replica (rule 18)
 //! ```
 
+pub(crate) mod changes;
 mod checks;
 pub(crate) mod closed;
 mod export;

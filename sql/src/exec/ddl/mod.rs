@@ -85,7 +85,14 @@ impl SchemaChange {
         respell(&mut change, &ctx.catalog, ctx.database, plan.affects_definitions())?;
         change.link_types()?;
         change.check_persistence()?;
-        Ok(Self { update: change.finish().uncommitted(&ctx.catalog), more, job_index: None })
+        let update = change.finish().uncommitted(&ctx.catalog);
+        if !ctx.host.has_feature(Feature::Regions) {
+            let mut tables = ctx.catalog.changed_tables(&update.catalog).filter_map(|(_, new)| new);
+            if tables.any(|table| table.needs_regions()) {
+                ctx.host.require_feature(Feature::Regions)?;
+            }
+        }
+        Ok(Self { update, more, job_index: None })
     }
 
     /// The first step of a concurrent `plan`.

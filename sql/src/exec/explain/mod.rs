@@ -27,6 +27,7 @@ use crate::exec::context::ExecContext;
 use crate::exec::dispatch::{Produced, run_rows, with_values};
 use crate::exec::rows::profile::{Actual, Profile};
 use crate::exec::write::provisional::takes_hints;
+use core_domain::RoundTrips;
 use core_domain::{ConsistencyLevel, Guarantee, Key, NodeId, Span};
 use operators::Describer;
 use output::Report;
@@ -108,7 +109,11 @@ async fn analyze(
     root.measure_as_statement(whole);
     Ok(Report {
         root,
-        guarantee: Guarantee { asked, ..ctx.txn.statement().guarantee },
+        guarantee: Guarantee {
+            asked,
+            round_trips: RoundTrips::current(),
+            ..ctx.txn.statement().guarantee
+        },
         planning,
         execution,
     })

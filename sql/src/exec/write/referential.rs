@@ -115,6 +115,34 @@ impl Effects {
         Self { without_actions: true, at_once: true, ..Self::default() }
     }
 
+    /// `rows` are about to be inserted. The locks of parents that are found by their row keys go out beside those of the rows.
+    pub(super) fn expect_parents<'r>(
+        &self,
+        writer: &Writer<'_>,
+        rows: impl Iterator<Item = &'r Row> + Clone,
+    ) {
+        let (ctx, mut keys) = (writer.ctx, Vec::new());
+        let mut foreign_keys = writer.code.table.foreign_keys().peekable();
+        if foreign_keys.peek().is_none() || !enforces(writer) || !ctx.txn.summary().is_distributed {
+            return;
+        }
+        for (constraint, key) in foreign_keys {
+            // `check_parents` meets the same errors, at their proper time.
+            if !self.waits(ctx, constraint)
+                && let Ok(parent) = parent_of(ctx, key)
+                && parent.table.index(key.referenced_index).is_some_and(|by| by.id == ROWS_INDEX)
+                && !parent.table.is_read_mostly()
+                && let Ok(wanted) =
+                    parents_wanted(writer, constraint, key, &parent, rows.clone().enumerate())
+            {
+                keys.extend(wanted.into_keys());
+            }
+        }
+        keys.sort_unstable();
+        keys.dedup();
+        ctx.txn.expect_key_shares(keys);
+    }
+
     /// Rows were inserted (no old row) or updated: their parents must exist.
     pub async fn rows_written<'r>(
         &mut self,
@@ -164,6 +192,10 @@ impl Effects {
         }
         let mut keys: Vec<Key> = wanted.keys().cloned().collect();
         keys.sort_unstable();
+        // The statement's RowShare lock keeps those out that could remove such a parent (`session/tables.rs`).
+        if parent.table.is_read_mostly() && !self.at_once && !ctx.is_provisional {
+            keys.retain(|key| !ctx.txn.is_present_nearby(key));
+        }
         let found = parents::hold(ctx, &parent, &keys).await?;
         for (parent_key, found) in keys.into_iter().zip(found).filter(|(_, p)| *p != Parent::Held) {
             let (at, row) = wanted[&parent_key];

@@ -133,7 +133,8 @@ pub(super) async fn find<'p>(
             scan.cursor.count_for(source);
             // An UPDATE may put index entries anywhere.
             let stays_behind = set.is_empty() || access.is_by_row_key() && !targets.may_move;
-            if is_plain && stays_behind {
+            // A statement at a recent snapshot must have read it all before it writes.
+            if is_plain && stays_behind && !ctx.is_recent {
                 targets.scan = Some(Box::new(scan));
                 return Ok(targets);
             }
@@ -414,6 +415,11 @@ impl Targets<'_> {
                     row = &mut looking => row,
                 },
             };
+            if let Err(error @ KvError::Behind(_)) = row {
+                // The statement begins again, and must find the key as it was.
+                drop(locking);
+                return ctx.txn.unlock(keys, Unlock::LastRequest).await.and(Err(error));
+            }
             row?.is_some()
         };
         if shows_row {

@@ -9,9 +9,9 @@ use core_domain::kv::insert_by_locks;
 use core_domain::{
     CommitReceipt, Key, KvCommitConditions, KvLocks, KvNoWait, KvReads, KvResult, KvSavepoints,
     KvStatements, KvTransaction, KvWrites, LockMode, LockedValue, PointRead, Pushdown, ReadAt,
-    ReplicationMode, SavepointId, SavepointKind, ScanOptions, Span, SpansPage, StatementMode,
-    StatementState, Timestamp, TxnId, TxnOptions, TxnSettings, TxnSummary, Unlock, Value,
-    WaitPolicy,
+    RecentStatement, RecentUse, ReplicationMode, SavepointId, SavepointKind, ScanOptions, Span,
+    SpansPage, StatementMode, StatementState, Timestamp, TxnId, TxnOptions, TxnSettings,
+    TxnSummary, Unlock, Value, WaitPolicy,
 };
 use parking_lot::Mutex;
 use std::collections::HashSet;
@@ -88,6 +88,14 @@ impl KvStatements for Unseen {
         self.inner.begin_statement(mode).await
     }
 
+    fn try_begin_recent(&self, _statement: RecentStatement) -> Option<Timestamp> {
+        None
+    }
+
+    fn end_recent(&self) -> RecentUse {
+        self.inner.end_recent()
+    }
+
     fn pin_statement(&self) {
         self.inner.pin_statement();
     }
@@ -147,6 +155,10 @@ impl KvLocks for Unseen {
         wait: WaitPolicy,
     ) -> KvResult<Vec<LockedValue>> {
         self.inner.claim(keys, mode, wait).await
+    }
+
+    fn expect_key_shares(&self, keys: Vec<Key>) {
+        self.inner.expect_key_shares(keys);
     }
 
     async fn unlock(&self, keys: &[Key], what: Unlock) -> KvResult<()> {
@@ -260,6 +272,16 @@ impl KvNoWait for Unseen {
 
     fn try_claim(&self, _key: &Key) -> Option<Timestamp> {
         None
+    }
+
+    fn begin_guessing(&self) {}
+
+    fn end_guessing(&self) -> bool {
+        false
+    }
+
+    fn is_present_nearby(&self, key: &Key) -> bool {
+        self.inner.is_present_nearby(key)
     }
 }
 

@@ -120,6 +120,7 @@ impl<'a> Writer<'a> {
         effects: &mut Effects,
     ) -> SqlResult<Vec<Row>> {
         let looked_for = self.looked_for(&placed);
+        effects.expect_parents(self, placed.iter().map(|place| &place.row));
         let mut occupied = self.claim_places(&placed.iter().collect::<Vec<_>>()).await?;
         self.refuse_newer(looked_for, &occupied).await?;
         let mut inserted = Vec::with_capacity(placed.len());

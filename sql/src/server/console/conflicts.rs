@@ -8,7 +8,7 @@ use crate::server::peers::Question;
 use catalog::virtual_tables::{ConflictInfo, ProvisionalInfo};
 use catalog::{Catalog, Rights};
 use core_domain::{
-    ConsistencyLevel, KvTransaction, ReadAt, ReadWish, StatementMode, Timestamp, TxnOptions, Value,
+    ConsistencyLevel, KvTransaction, ReadAt, ReadWish, StatementMode, TxnOptions, Value,
 };
 use datum::TypeContext;
 use serde::Serialize;
@@ -132,14 +132,7 @@ impl Server {
         let read = async |level| -> SqlResult<_> {
             let txn =
                 self.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
-            let wish = ReadWish {
-                level,
-                after: Timestamp::ZERO,
-                floor: Timestamp::ZERO,
-                ceiling: None,
-                staleness_max: None,
-                wait_max: READ_TIMEOUT,
-            };
+            let wish = ReadWish { level, wait_max: READ_TIMEOUT, ..ReadWish::default() };
             txn.begin_statement(StatementMode::Read(&wish, &[record::span()])).await?;
             let all = record::conflicts(&*txn).await?;
             Ok((txn, all))

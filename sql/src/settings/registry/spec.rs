@@ -22,6 +22,7 @@ pub enum Domain {
     ClientEncoding,
     CausalToken,
     LogFilter,
+    Localities,
     BackupUrl,
     TextSearchConfig,
 }
