@@ -46,6 +46,7 @@ mod prometheus;
 mod psql;
 mod random_conversations;
 mod recover;
+mod regions;
 mod remote_reads;
 mod repair;
 mod repairs;

@@ -52,7 +52,7 @@ pub fn until_health(node: &NodeProcess, is_so: impl Fn(&str) -> bool) {
 }
 
 /// Nodes 1 to `regions.len()`.
-fn cluster(regions: &[&str]) -> Vec<NodeProcess> {
+pub fn cluster(regions: &[&str]) -> Vec<NodeProcess> {
     let locality = |region: &str| format!("region={region}");
     let mut first = NodeProcess::new(
         binary(),
@@ -69,7 +69,7 @@ fn cluster(regions: &[&str]) -> Vec<NodeProcess> {
 }
 
 /// Waits until `condition` holds for all ranges that start in `table`, of which there is one at least.
-fn until_ranges(server: &Server, table: &str, condition: &str) {
+pub fn until_ranges(server: &Server, table: &str, condition: &str) {
     let sql = format!(
         "SELECT bool_and({condition}), array_agg(voters::text) FROM shanghai.ranges WHERE table_name = '{table}'"
     );

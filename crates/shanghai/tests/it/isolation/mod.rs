@@ -16,7 +16,7 @@ mod matrix;
 mod missed_changes;
 mod running_commits;
 mod sequences;
-mod session;
+pub mod session;
 mod snapshots;
 
 /// Gives the tables of one of several schedules names of their own: `t#` becomes `t3`.
