@@ -191,10 +191,17 @@ impl ClusterPlan {
                 settings.insert((*name).to_owned(), dice.pick(values).to_owned());
             }
         }
+        let starts_on_previous_release = dice.chance(15);
+        if !starts_on_previous_release && dice.chance(35) {
+            settings.insert("locking".to_owned(), "optimistic".to_owned());
+        }
+        if !starts_on_previous_release && dice.chance(15) {
+            settings.insert("leader_localities".to_owned(), "zone=z0".to_owned());
+        }
         Self {
             nodes: dice.pick(&[1, 3, 3, 3, 3, 3, 3, 3, 4, 4, 5]),
             zones: dice.pick(&[1, 1, 2, 3]),
-            starts_on_previous_release: dice.chance(15),
+            starts_on_previous_release,
             moves_oracle: dice.chance(70),
             latency_ms: dice.pick(&[1, 1, 1, 1, 1, 2, 5, 15]),
             jitter_ms: dice.pick(&[0, 1, 1, 3, 10]),

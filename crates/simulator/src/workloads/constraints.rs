@@ -16,8 +16,8 @@ const ROOMS: i64 = 8;
 const SETUP: &str = "CREATE FUNCTION stamp() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN NEW.is_stamped := true; RETURN NEW; END $$;
     CREATE TABLE bystander (id int PRIMARY KEY, note int)";
 
-const BOOK: &str = "INSERT INTO bookings VALUES ($1, $2, nullif($3::int, 0), int4range($4::int, $4::int + 3), false)
-    ON CONFLICT (id) DO UPDATE SET code = excluded.code, room = excluded.room, during = excluded.during, is_stamped = false";
+const INSERT: &str = "INSERT INTO bookings VALUES ($1, $2, nullif($3::int, 0), int4range($4::int, $4::int + 3), false)";
+const OR_UPDATE: &str = "ON CONFLICT (id) DO UPDATE SET code = excluded.code, room = excluded.room, during = excluded.during, is_stamped = false";
 
 const PRESENT: &str = "SELECT conname FROM pg_constraint WHERE conrelid = 'bookings'::regclass
     UNION ALL SELECT tgname FROM pg_trigger WHERE tgrelid = 'bookings'::regclass";
@@ -30,6 +30,9 @@ pub struct Constraints {
     change_percent: u64,
     /// The same for writers that go on to change the schema themselves.
     own_change_percent: u64,
+    /// The rooms are.
+    #[serde(default)]
+    is_read_mostly: bool,
     layout: Layout,
     holds: Holds,
 }
@@ -55,10 +58,14 @@ pub enum Operation {
         hold_ms: u64,
         changes_schema: bool,
     },
+    /// The same in a statement of its own, and only if the id is free.
+    Insert([i64; 4]),
     Cancel(i64),
     OpenRoom(i64),
     CloseRoom {
         room: i64,
+        #[serde(default)]
+        isolation: IsolationLevel,
         hold_ms: u64,
     },
     Add(Rule),
@@ -151,6 +158,7 @@ impl Workload for Constraints {
             rules,
             change_percent: dice.pick(&[0, 10, 25, 25]),
             own_change_percent,
+            is_read_mostly: is_current && layout.shape != Shape::Partitioned && dice.chance(40),
             layout,
             holds: Holds { any_per_mille: 700, ..Holds::choose(dice) },
         })
@@ -162,14 +170,17 @@ impl Workload for Constraints {
             return if dice.chance(50) { Operation::Add(rule) } else { Operation::Drop(rule) };
         }
         let (room, hold_ms) = (1 + dice.key(ROOMS), self.holds.ms(dice));
-        match dice.within(1..=20) {
+        let values = [dice.key(BOOKINGS), dice.key(60), dice.key(ROOMS + 1), dice.key(60)];
+        let isolation = dice.pick(&ISOLATION_LEVELS);
+        match dice.within(1..=22) {
             1..=3 => Operation::Verify,
             4..=6 => Operation::Cancel(dice.key(BOOKINGS)),
             7 | 8 => Operation::OpenRoom(room),
-            9 => Operation::CloseRoom { room, hold_ms },
+            9 | 10 => Operation::CloseRoom { room, isolation, hold_ms },
+            11 | 12 => Operation::Insert(values),
             _ => Operation::Book {
-                values: [dice.key(BOOKINGS), dice.key(60), dice.key(ROOMS + 1), dice.key(60)],
-                isolation: dice.pick(&ISOLATION_LEVELS),
+                values,
+                isolation,
                 changes_schema: dice.chance(self.own_change_percent),
                 hold_ms,
             },
@@ -191,6 +202,9 @@ impl Workload for Constraints {
     fn setup(&self) -> Vec<String> {
         [SETUP.to_owned()]
             .into_iter()
+            .chain(
+                self.is_read_mostly.then(|| "ALTER TABLE rooms SET (read_mostly = on)".to_owned()),
+            )
             .chain(self.rules.iter().map(|rule| rule.addition()))
             .collect()
     }
@@ -199,7 +213,7 @@ impl Workload for Constraints {
         match operation {
             Operation::Book { values, isolation, hold_ms, changes_schema } => {
                 let body = async |session: &mut Session| {
-                    session.query(BOOK, &values).await?;
+                    session.query(&format!("{INSERT} {OR_UPDATE}"), &values).await?;
                     session.hold(hold_ms).await;
                     if changes_schema {
                         session
@@ -210,6 +224,7 @@ impl Workload for Constraints {
                 };
                 session.transaction(isolation, body).await.1
             }
+            Operation::Insert(values) => session.query(INSERT, &values).await.map(drop),
             Operation::Cancel(id) => {
                 session.query("DELETE FROM bookings WHERE id = $1", &[id]).await.map(drop)
             }
@@ -217,13 +232,13 @@ impl Workload for Constraints {
                 .query("INSERT INTO rooms VALUES ($1, 0) ON CONFLICT DO NOTHING", &[room])
                 .await
                 .map(drop),
-            Operation::CloseRoom { room, hold_ms } => {
+            Operation::CloseRoom { room, isolation, hold_ms } => {
                 let body = async |session: &mut Session| {
                     session.query("DELETE FROM rooms WHERE id = $1", &[room]).await?;
                     session.hold(hold_ms).await;
                     Ok(())
                 };
-                session.transaction(IsolationLevel::ReadCommitted, body).await.1
+                session.transaction(isolation, body).await.1
             }
             Operation::Add(rule) => {
                 let (violators, addition) = (rule.violators(), rule.addition());

@@ -3,7 +3,7 @@
 //! | Workload | Promise |
 //! |---|---|
 //! | `lists.rs` | Each isolation level has only its own anomalies. |
-//! | `registers.rs` | Strong statements on one row are linearizable. |
+//! | `registers.rs` | Strong statements on one row, or on one object of the schema, are linearizable. |
 //! | `bank.rs` | Every snapshot, at every consistency level, has whole transactions. |
 //! | `causal.rs` | A session never loses what its token covers. |
 //! | `on_call.rs` | SERIALIZABLE has no write skew, also with TRUNCATE. |

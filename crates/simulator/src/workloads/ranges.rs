@@ -104,7 +104,8 @@ impl Workload for Ranges {
             }
             Operation::Rule { table, part, rule, lasts_ms } => {
                 let Some(table) = nth_table(session, table) else { return Ok(()) };
-                let leaf = table.leaf(part);
+                // The partitions inherit it.
+                let leaf = if part == 0 { table.name.to_owned() } else { table.leaf(part) };
                 let set = session.run(&format!("ALTER TABLE {leaf} SET ({rule})")).await;
                 sleep_ms(lasts_ms).await;
                 // A cluster with a rule that it cannot meet is not healthy.
