@@ -12,8 +12,8 @@ from psycopg import conninfo  # type: ignore[import-not-found, unused-ignore]
 from servers import Pair, Server, StatementError, database
 
 THREADS = 8
-# The test that writes comes last, so that the others read the same rows on both servers.
-TESTS = ("oltp_read_only", "select_random_ranges", "oltp_read_write")
+# The tests that write come last, so that the others read the same rows on both servers.
+TESTS = ("oltp_read_only", "select_random_ranges", "oltp_read_write", "oltp_write_only", "oltp_insert")
 # sysbench discards its answers. These are its kinds of range query, with its bigint parameters.
 RANGE = "BETWEEN :low::bigint AND :low::bigint + 99"
 ANSWER_CHECKS = (
@@ -48,6 +48,9 @@ def run(servers: Pair[Server]) -> bool:
             if test == "oltp_read_write":
                 # After the writes the servers hold different rows, which KEEP_DATA must not reuse.
                 loaded.postgresql.psql("-c", "DROP TABLE loaded")
+            if test == "oltp_insert":
+                # The copied rows have not advanced the sequence.
+                loaded.shanghai.psql("-c", "SELECT setval('sbtest1_id_seq', max(id)) FROM sbtest1")
             report_best(f"sysbench {test}, {THREADS} threads", rounds(loaded, test, size))
     return len(right) == len(ANSWER_CHECKS)
 

@@ -1,0 +1,238 @@
+#!/usr/bin/python3 -B
+"""The round trips that one client waits for, on three nodes in three regions.
+
+It starts the nodes itself, each behind a relay that delays what other nodes send to it. The oracle is in region a, and each
+table has a range of its own. A figure is the mean time of a transaction, divided by the time of a round trip. Beside it stands the
+mean count of `last_guarantee`, from executions of its own. QUERIES selects lines by name.
+"""
+
+import argparse
+import itertools
+import random
+import re
+import socket
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from statistics import mean
+from tempfile import TemporaryDirectory
+
+import report
+import settings
+from servers import HERE, Rows, Server, Session, StatementError
+
+ROUND_TRIP_SECONDS = 0.04
+REGIONS = "abc"
+# The regions of the client and of the tables' leaders.
+LAYOUTS = {"home": "aa", "remote": "ca", "regional": "bb", "apart": "cb"}
+WARM_UP, EXECUTIONS, COUNTED = 8, 12, 4
+USERS, PRODUCTS, ACCOUNTS = 1000, 5000, 10_000
+SETTLE_SECONDS = 120
+
+SCHEMA = f"""
+    CREATE TABLE users (id int PRIMARY KEY, email text UNIQUE, name text);
+    CREATE TABLE products (id int PRIMARY KEY, price int, stock int);
+    CREATE TABLE orders (id serial PRIMARY KEY, number bigint UNIQUE, user_id int REFERENCES users);
+    CREATE TABLE items (id serial PRIMARY KEY, order_id int REFERENCES orders, product_id int REFERENCES products);
+    CREATE INDEX ON orders (user_id);
+    CREATE INDEX ON items (order_id);
+    CREATE TABLE accounts (id int PRIMARY KEY, balance int);
+    CREATE TABLE tellers (id int PRIMARY KEY, balance int);
+    CREATE TABLE branches (id int PRIMARY KEY, balance int);
+    CREATE TABLE history (account int, teller int, delta int);
+    INSERT INTO users SELECT g, 'u' || g, 'name' FROM generate_series(1, {USERS}) g;
+    INSERT INTO products SELECT g, g % 90, 1000000 FROM generate_series(1, {PRODUCTS}) g;
+    INSERT INTO orders (number, user_id) SELECT -g, g FROM generate_series(1, {USERS}) g;
+    INSERT INTO items (order_id, product_id) SELECT id, id * g FROM orders, generate_series(1, 3) g;
+    INSERT INTO accounts SELECT generate_series(1, {ACCOUNTS}), 0;
+    INSERT INTO tellers SELECT generate_series(1, 10), 0;
+    INSERT INTO branches VALUES (1, 0)"""
+TABLES = ["users", "products", "orders", "items", "accounts", "tellers", "branches", "history"]
+
+Run = Callable[[str], Rows]
+order_numbers = itertools.count(1)
+
+
+def read_by_key(run: Run) -> None:
+    run(f"SELECT * FROM products WHERE id = {random.randint(1, PRODUCTS)}")
+
+
+def join(run: Run) -> None:
+    run(
+        "SELECT o.number, p.price FROM users u JOIN orders o ON o.user_id = u.id JOIN items i ON i.order_id = o.id"
+        f" JOIN products p ON p.id = i.product_id WHERE u.email = 'u{random.randint(1, USERS)}'"
+    )
+
+
+def update(run: Run) -> None:
+    run(f"UPDATE products SET stock = stock - 1 WHERE id = {random.randint(1, PRODUCTS)}")
+
+
+def insert(run: Run, user: int | None = None) -> str | None:
+    values = f"{next(order_numbers)}, {user or random.randint(1, USERS)}"
+    return run(f"INSERT INTO orders (number, user_id) VALUES ({values}) RETURNING id")[0][0]
+
+
+def tpcb(run: Run) -> None:
+    account, teller = random.randint(1, ACCOUNTS), random.randint(1, 10)
+    run("BEGIN")
+    run(f"UPDATE accounts SET balance = balance + 5 WHERE id = {account}")
+    run(f"SELECT balance FROM accounts WHERE id = {account}")
+    run(f"UPDATE tellers SET balance = balance + 5 WHERE id = {teller}")
+    run("UPDATE branches SET balance = balance + 5 WHERE id = 1")
+    run(f"INSERT INTO history VALUES ({account}, {teller}, 5)")
+    run("COMMIT")
+
+
+def checkout(run: Run) -> None:
+    user = random.randint(1, USERS)
+    run("BEGIN")
+    run(f"SELECT * FROM users WHERE id = {user} LIMIT 1")
+    order = insert(run, user)
+    for product in random.sample(range(1, PRODUCTS + 1), 5):
+        stock = run(f"SELECT stock, price FROM products WHERE id = {product} LIMIT 1")[0][0]
+        run(f"UPDATE products SET stock = {int(str(stock)) - 1} WHERE id = {product}")
+        run(f"INSERT INTO items (order_id, product_id) VALUES ({order}, {product}) RETURNING id")
+    run("COMMIT")
+
+
+@dataclass(frozen=True)
+class Work:
+    name: str
+    transaction: Callable[[Run], object]
+    # In the order home, regional, remote, apart.
+    bars: tuple[int, int, int, int]
+    setup: str = ""
+
+    def bar(self, layout: str) -> int:
+        return self.bars[["home", "regional", "remote", "apart"].index(layout)]
+
+
+OPTIMISTIC = "SET default_transaction_isolation = serializable; SET locking = optimistic"
+WORKS = [
+    Work("read by key", read_by_key, (0, 1, 1, 2)),
+    Work("join of four tables", join, (0, 1, 2, 2)),
+    Work("UPDATE by key", update, (1, 2, 2, 3)),
+    Work("INSERT", insert, (1, 2, 3, 4)),
+    Work("TPC-B", tpcb, (1, 3, 7, 8)),
+    Work("checkout", checkout, (1, 4, 20, 21)),
+    Work("checkout, causal", checkout, (1, 2, 15, 16), "SET consistency = causal"),
+    Work("checkout, optimistic", checkout, (2, 4, 8, 8), OPTIMISTIC),
+]
+
+
+def free_ports(count: int) -> list[int]:
+    with ExitStack() as stack:
+        sockets = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
+        return [each.getsockname()[1] for each in sockets]
+
+
+@contextmanager
+def running(*command: object) -> Iterator[None]:
+    with subprocess.Popen([str(word) for word in command], stdout=subprocess.DEVNULL) as process:
+        try:
+            yield
+        finally:
+            process.kill()
+
+
+@contextmanager
+def cluster(binary: str) -> Iterator[dict[str, Server]]:
+    ports = iter(free_ports(4 * len(REGIONS)))
+    relays = {region: next(ports) for region in REGIONS}
+    members = ",".join(f"127.0.0.1:{port}" for port in relays.values())
+    with TemporaryDirectory() as directory, ExitStack() as processes:
+        servers = {}
+        for region, relay in relays.items():
+            sql, rpc, http = itertools.islice(ports, 3)
+            processes.enter_context(running(HERE / "relay.py", relay, rpc, ROUND_TRIP_SECONDS / 2))
+            addresses = {"sql": sql, "rpc": rpc, "http": http, "advertise": relay}
+            flags = [f"--{name}-addr=127.0.0.1:{port}" for name, port in addresses.items()]
+            flags += [f"--data-dir={directory}/{region}", f"--locality=region={region}", f"--join={members}"]
+            processes.enter_context(running(binary, "start", "--log=error", *flags))
+            servers[region] = Server(f"region {region}", f"host=127.0.0.1 port={sql} user=shanghai sslmode=disable")
+        yield servers
+
+
+def wait_until(server: Server, condition: str) -> None:
+    deadline, problem = time.monotonic() + SETTLE_SECONDS, "it is false"
+    while time.monotonic() < deadline:
+        try:
+            if Session(server).query(f"SELECT {condition}") == [("t",)]:
+                return
+        except StatementError as error:
+            problem = str(error)
+        time.sleep(0.5)
+    raise StatementError(server.name, f"{condition}: {problem}")
+
+
+def place_leaders(server: Server, region: str) -> None:
+    server.psql("-c", f"ALTER DATABASE shanghai SET leader_localities = 'region={region}'")
+    is_placed = f"locality = CASE range_id WHEN 1 THEN 'region=a' ELSE 'region={region}' END AND cardinality(voters) = 3"
+    ranges = "shanghai.ranges LEFT JOIN shanghai.nodes ON node_id = leader_node WHERE range_id = 1 OR table_name IS NOT NULL"
+    wait_until(server, f"bool_and(coalesce({is_placed}, false)) FROM {ranges}")
+
+
+def timed(work: Work, session: Session) -> float:
+    started = time.perf_counter()
+    work.transaction(session.query)
+    return (time.perf_counter() - started) / ROUND_TRIP_SECONDS
+
+
+def counted(work: Work, session: Session) -> list[int]:
+    """For each statement."""
+    counts = []
+
+    def run(sql: str) -> Rows:
+        rows = session.query(sql)
+        if sql != "BEGIN":
+            counts.extend(map(int, re.findall(r"round_trips=(\d+)", str(session.query("SHOW last_guarantee")))))
+        return rows
+
+    work.transaction(run)
+    return counts
+
+
+def measure(work: Work, layout: str, server: Server) -> None:
+    session = Session(server)
+    session.query(work.setup)
+    trips = [timed(work, session) for _ in range(WARM_UP + EXECUTIONS)][WARM_UP:]
+    count = mean(sum(counted(work, session)) for _ in range(COUNTED))
+    bar = work.bar(layout)
+    verdict = report.bar(f"about {bar}", mean(trips) <= bar + max(0.15 * bar, 0.7))
+    figures = f"round trips {mean(trips):5.1f}   at worst {max(trips):5.1f}   counted {count:5.1f}"
+    report.line(f"{layout}: {work.name}", f"{figures}   {verdict}")
+
+
+def run_all(servers: dict[str, Server]) -> None:
+    for server in servers.values():
+        wait_until(server, "count(*) = 3 FROM shanghai.nodes")
+    home = servers["a"]
+    home.psql("-c", "ALTER SYSTEM SET leader_localities = 'region=a'", "-c", SCHEMA, "-c", "ANALYZE")
+    for table in TABLES:
+        home.psql("-c", f"ALTER TABLE {table} SPLIT APART")
+    for layout, (client, leaders) in LAYOUTS.items():
+        if works := [work for work in WORKS if re.search(settings.QUERIES, f"{layout}: {work.name}")]:
+            place_leaders(home, leaders)
+        for work in works:
+            measure(work, layout, servers[client])
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("binary")
+    random.seed(1)
+    with cluster(parser.parse_args().binary) as servers:
+        try:
+            run_all(servers)
+        except StatementError as error:
+            print(f"distance FAILED: {error}")
+            return 1
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
