@@ -6,3 +6,5 @@ BEGIN;
 LOCK job;
 SELECT nextval('counter'), pg_try_advisory_lock(1);
 COMMIT;
+SELECT relname, reloptions FROM pg_class WHERE relname IN ('country', 'visit') ORDER BY 1;
+INSERT INTO visit VALUES ('fr') RETURNING country;

@@ -17,3 +17,8 @@ SELECT nextval('counter'), setval('counter', 500), pg_advisory_lock(1);
 BEGIN;
 LOCK job;
 COMMIT;
+CREATE TABLE country (code text PRIMARY KEY) WITH (read_mostly = on);
+CREATE TABLE visit (country text REFERENCES country) PARTITION BY LIST (country) WITH (leader_localities = 'region=eu');
+CREATE TABLE visit_other PARTITION OF visit DEFAULT;
+INSERT INTO country VALUES ('fr');
+INSERT INTO visit VALUES ('fr');
