@@ -171,7 +171,10 @@ impl Identities {
 
     /// Whether a stream that was dialed as `dialed` has reached this node by mistake.
     fn is_misdirected(&self, stream: &Introduction, dialed: &str) -> bool {
-        let Some(node) = self.own.read().node else { return false };
+        let Some(node) = self.own.read().node else {
+            // An empty node may be unable to join until the members have found each other.
+            return stream.to.is_some() && dialed != self.address;
+        };
         match stream.to {
             Some(meant) => meant != node,
             None => {
@@ -273,5 +276,19 @@ impl Kin {
     /// Whether one of the two was given up for lost when the other was recovered.
     pub fn is_parted_from(&self, other: &Self) -> bool {
         self.recovery.zip(other.recovery).is_some_and(|(own, theirs)| own != theirs)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_empty_node_knows_a_call_for_another_address_to_be_misdirected() {
+        let empty = Identities::new("b:1".into(), ClusterVersion::default());
+        let for_member = Introduction { to: Some(NodeId(1)), ..Introduction::default() };
+        assert!(empty.is_misdirected(&for_member, "a:1"));
+        assert!(!empty.is_misdirected(&for_member, "b:1"));
+        assert!(!empty.is_misdirected(&Introduction::default(), "a:1"));
     }
 }
