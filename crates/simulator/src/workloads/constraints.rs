@@ -153,12 +153,17 @@ impl Workload for Constraints {
         );
         let kept = dice.pick(&rules);
         rules.retain(|rule| *rule == kept || dice.chance(30));
+        let is_read_mostly = is_current && layout.shape != Shape::Partitioned && dice.chance(30);
+        if is_read_mostly {
+            // Other rules would refuse most bookings, and a deferred key always locks its parent.
+            rules = vec![dice.pick(&[Rule::ForeignKey, Rule::CascadingKey])];
+        }
         let own_change_percent = if is_current { dice.pick(&[0, 30, 70, 70]) } else { 0 };
         Some(Self {
             rules,
             change_percent: dice.pick(&[0, 10, 25, 25]),
             own_change_percent,
-            is_read_mostly: is_current && layout.shape != Shape::Partitioned && dice.chance(40),
+            is_read_mostly,
             layout,
             holds: Holds { any_per_mille: 700, ..Holds::choose(dice) },
         })
