@@ -27,7 +27,7 @@ from servers import HERE, Rows, Server, Session, StatementError
 ROUND_TRIP_SECONDS = 0.04
 REGIONS = "abc"
 # The regions of the client and of the tables' leaders.
-LAYOUTS = {"home": "aa", "remote": "ca", "regional": "bb", "apart": "cb"}
+LAYOUTS = {"home": ("a", "a"), "remote": ("c", "a"), "regional": ("b", "b"), "apart": ("c", "b")}
 WARM_UP, EXECUTIONS, COUNTED = 8, 12, 4
 USERS, PRODUCTS, ACCOUNTS = 1000, 5000, 10_000
 SETTLE_SECONDS = 120
@@ -184,7 +184,7 @@ def timed(work: Work, session: Session) -> float:
 
 def counted(work: Work, session: Session) -> list[int]:
     """For each statement."""
-    counts = []
+    counts: list[int] = []
 
     def run(sql: str) -> Rows:
         rows = session.query(sql)
