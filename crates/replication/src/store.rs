@@ -665,8 +665,8 @@ async fn keep_house(store: Weak<Store>, mut events: mpsc::UnboundedReceiver<Host
     }
 }
 
-/// A replica that was removed while it was away may know nobody who could tell it. It may also still take itself for the leader:
-/// one that is transferring its range sends nothing, and so never learns of a later term.
+/// A replica that was removed while it was away may know none of the range's present members, so it asks all nodes. That includes
+/// a former leader that was transferring its range: it sends no heartbeats, and so never learns of a later term.
 async fn ask_in_doubt(store: Weak<Store>) {
     let mut before: HashMap<RangeId, LogSequenceNumber> = HashMap::new();
     while let Some(doubt_after) = store.upgrade().map(|store| store.tuning.doubt_after) {
