@@ -203,7 +203,8 @@ impl Transaction {
             && !sender.is_led_by_oracle(descriptor.range)
         {
             let oracle = self.context.oracle.clone();
-            state.early_floor = Some(tokio::spawn(async move { oracle.draw().await }));
+            let allocate = telemetry::trace::inherit(async move { oracle.draw().await });
+            state.early_floor = Some(tokio::spawn(allocate));
         }
     }
 
