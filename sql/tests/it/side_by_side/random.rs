@@ -168,8 +168,13 @@ async fn change_at_random(mut client: Client, mut random: Random) -> usize {
             }
             tokio::task::yield_now().await;
         }
-        client.expect(&[("commit", "COMMIT")]).await;
-        committed += done;
+        let answer = client.run("commit").await;
+        // ROLLBACK TO frees the lock on a table whose definition SERIALIZABLE still validates.
+        let has_conflict = isolation == "serializable"
+            && answer.starts_with("ERROR 40001")
+            && answer.contains("concurrent schema change");
+        assert!(answer == "COMMIT" || has_conflict, "{isolation}: {answer}");
+        committed += if has_conflict { 0 } else { done };
     }
     committed
 }
