@@ -94,6 +94,7 @@ pub(crate) mod statement;
 mod statistics;
 mod suspended;
 mod tables;
+mod templates;
 mod temporary;
 pub(crate) mod transaction;
 mod unavailable;

@@ -11,7 +11,6 @@ use super::tables::{read_tables, written_tables};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::outcome::ColumnDesc;
 use crate::server::plan_cache::CacheKey;
-use crate::session::literals;
 use crate::session::prepared::{PlanKey, Prepared, Statement, VersionedPlan};
 use catalog::Catalog;
 use catalog::deparse::Names;
@@ -55,91 +54,6 @@ impl Session {
             parsed: Arc::new(parsed),
         });
         Ok(statements.collect())
-    }
-
-    /// The plan and the parameters of a simple query that differs only in its integers from one that
-    /// was planned before, and for pg_stat_activity the text itself.
-    ///
-    /// # Errors
-    /// Whatever has become wrong with the statement.
-    pub async fn plan_lifted(
-        &mut self,
-        sql: &str,
-    ) -> SqlResult<Option<(Arc<Prepared>, Vec<Datum>)>> {
-        if self.has_private_catalog() {
-            return Ok(None);
-        }
-        self.follow_system_settings();
-        before_scanning(sql);
-        let Some(lifted) = literals::lift(sql) else { return Ok(None) };
-        let key = self.cache_key(lifted.text.into(), &lifted.types);
-        let Some(Some(prepared)) = self.server.templates.get(&key) else { return Ok(None) };
-        let version = self.server.catalog.known_version();
-        let current = version.is_some_and(|version| {
-            prepared.plan().is_for((version, 0), self.database.oid, &self.effective)
-        });
-        if !current && !matches!(self.is_current(&prepared).await, Ok(true)) {
-            return Ok(None);
-        }
-        // A template is planned again if the schema changes while it runs.
-        if prepared.plan().planned.depends_on_literals {
-            return Ok(None);
-        }
-        self.shown_text = Some(sql.into());
-        Ok(Some((prepared, lifted.values)))
-    }
-
-    /// Remembers how to run texts that differ from `sql` in their integers only, if `planned`, its
-    /// plan, is of a kind that comes often, and parameters change nothing but the values.
-    fn learn_template(&mut self, sql: &str, planned: &Prepared) {
-        let Some(lifted) = literals::lift(sql) else { return };
-        let plan = planned.plan();
-        if !matches!(plan.planned.plan, Plan::Oltp(_) | Plan::Query(_) | Plan::Write(_))
-            || !plan.planned.cacheable
-            || plan.planned.depends_on_literals
-        {
-            return;
-        }
-        // Only a constant can imply the predicate of a partial index, or match an indexed expression.
-        let tables = plan.planned.uses.iter().filter_map(|used| plan.catalog.table(used.relation));
-        let mut indexes = tables.flat_map(|table| table.secondary_indexes());
-        let is_by_key = matches!(&plan.planned.plan, Plan::Oltp(_)) || plan.point_write.is_some();
-        if !is_by_key
-            && indexes.any(|index| {
-                let mut texts =
-                    index.predicate.iter().chain(index.expressions.iter().map(|key| &key.sql));
-                texts.any(|text| text.contains(|c: char| c.is_ascii_digit()))
-            })
-        {
-            return;
-        }
-        let text: Arc<str> = lifted.text.into();
-        let key = self.cache_key(text.clone(), &lifted.types);
-        let is_outdated =
-            |known: Arc<Prepared>| known.plan().made_for.catalog < plan.made_for.catalog;
-        if self.server.templates.get(&key).is_some_and(|known| !known.is_some_and(is_outdated)) {
-            return;
-        }
-        let template = self.bind_template(&plan.catalog, &text, &lifted.types, planned);
-        self.server.templates.put(key, template);
-    }
-
-    fn bind_template(
-        &self,
-        catalog: &Arc<Catalog>,
-        text: &Arc<str>,
-        types: &[SqlType],
-        like: &Prepared,
-    ) -> Option<Arc<Prepared>> {
-        let parsed = Arc::new(planner::parse_one(text).ok()?);
-        let planned = self.bind_on(catalog, &parsed, types).ok()?;
-        let columns = planned.columns.as_deref().map(describe);
-        let same = same_kind(&planned.plan, &like.plan().planned.plan)
-            && planned.params == types
-            && planned.cacheable
-            && columns == like.columns;
-        let plan = self.versioned(catalog, planned);
-        same.then(|| Arc::new(Prepared::new(text.clone(), 0, parsed, columns, plan)))
     }
 
     /// Plans one statement of a simple query.
@@ -290,7 +204,7 @@ impl Session {
 
     /// Whether a cached statement serves a new one of the same text: not after the schema has changed. What was found
     /// out of its parameters and columns then only binds those who have been told.
-    async fn is_current(&mut self, prepared: &Arc<Prepared>) -> SqlResult<bool> {
+    pub(super) async fn is_current(&mut self, prepared: &Arc<Prepared>) -> SqlResult<bool> {
         let version = self.catalog().await?.version();
         Ok(prepared.plan().is_for((version, 0), self.database.oid, &self.effective))
     }
@@ -341,8 +255,8 @@ impl Session {
                 return Ok((plan, true));
             }
         }
-        let Some(parsed) = &prepared.parsed else { return Ok((plan, true)) };
-        let renewed = Arc::new(Box::pin(self.bind(parsed, &prepared.param_types)).await?);
+        let Some(parsed) = prepared.to_plan_again()? else { return Ok((plan, true)) };
+        let renewed = Arc::new(Box::pin(self.bind(&parsed, &prepared.param_types)).await?);
         let columns = renewed.planned.columns.as_deref().map(describe);
         let same = match (&columns, &prepared.columns) {
             (None, None) => true,
@@ -488,7 +402,7 @@ impl Session {
         self.with_temporary(self.with_own_changes(self.server.catalog.current().await?))
     }
 
-    fn cache_key(&self, text: Arc<str>, types: &[SqlType]) -> CacheKey {
+    pub(super) fn cache_key(&self, text: Arc<str>, types: &[SqlType]) -> CacheKey {
         CacheKey {
             text,
             database: self.database.oid,
@@ -496,17 +410,6 @@ impl Session {
             user: self.effective.identity.user.clone(),
             param_types: types.to_vec(),
         }
-    }
-}
-
-/// Whether both go the same way.
-fn same_kind(template: &Plan, plan: &Plan) -> bool {
-    match (template, plan) {
-        (Plan::Oltp(template), Plan::Oltp(plan)) => {
-            std::mem::discriminant(&template.access) == std::mem::discriminant(&plan.access)
-        }
-        (Plan::Query(_), Plan::Query(_)) | (Plan::Write(_), Plan::Write(_)) => true,
-        _ => false,
     }
 }
 

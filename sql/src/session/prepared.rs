@@ -42,6 +42,8 @@ pub struct Prepared {
     pub(crate) has_receipt: bool,
     /// The text that other sessions and the log may see.
     pub(crate) public_text: Arc<str>,
+    /// Of one execution of a template: the text with its literals.
+    as_sent: Option<Arc<str>>,
     plan: RwLock<Arc<VersionedPlan>>,
 }
 
@@ -132,6 +134,7 @@ impl Prepared {
             offset,
             kind,
             writes: plan.planned.plan.writes(),
+            as_sent: None,
             plan: RwLock::new(Arc::new(plan)),
         }
     }
@@ -190,7 +193,30 @@ impl Prepared {
             writes: false,
             has_receipt: false,
             public_text: "".into(),
+            as_sent: None,
             plan,
+        }
+    }
+
+    /// A copy of a template, for one execution in place of `sql`.
+    pub(crate) fn standing_for(&self, sql: Arc<str>) -> Self {
+        Self {
+            text: self.text.clone(),
+            param_types: self.param_types.clone(),
+            columns: self.columns.clone(),
+            parsed: self.parsed.clone(),
+            public_text: self.public_text.clone(),
+            as_sent: Some(sql),
+            plan: RwLock::new(self.plan()),
+            ..*self
+        }
+    }
+
+    /// What to bind on another catalog, where the strings that a template has replaced may have other types.
+    pub(crate) fn to_plan_again(&self) -> planner::Result<Option<Arc<planner::Statement>>> {
+        match &self.as_sent {
+            Some(sql) => Ok(Some(Arc::new(planner::parse_one(sql)?))),
+            None => Ok(self.parsed.clone()),
         }
     }
 

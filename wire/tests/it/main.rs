@@ -12,3 +12,4 @@ mod portals;
 mod protocol;
 mod sessions;
 mod stalled_clients;
+mod templates;

@@ -67,8 +67,9 @@ impl Session {
             _ => false,
         };
         let reduced = self.reduced_catalog(&plan.planned, &plan.shared_tables, &plan.catalog)?;
-        let (Some(reduced), Some(parsed)) = (reduced, &prepared.parsed) else { return Ok(plan) };
-        let planned = self.bind_on(&reduced, parsed, &prepared.param_types)?;
+        let Some(reduced) = reduced else { return Ok(plan) };
+        let Some(parsed) = prepared.to_plan_again()? else { return Ok(plan) };
+        let planned = self.bind_on(&reduced, &parsed, &prepared.param_types)?;
         // A schema change stores what it derives from its catalog.
         let catalog = if is_schema_change { plan.catalog.clone() } else { Arc::new(reduced) };
         Ok(Arc::new(self.versioned(&catalog, planned)))

@@ -1,0 +1,188 @@
+//! Plans that simple queries share if they differ only in their literals.
+//!
+//! ```text
+//! text ─▶ integers and strings lifted ─▶ a template? ─▶ run it, with the literals as parameters
+//!            └─ none ─▶ integers lifted ─▶ a template? ─▶ the same
+//!                          └─ none ─▶ parse and plan the text, then try to make a template of it
+//! ```
+//!
+//! The cache also remembers the texts of which no template can be made.
+
+use super::Session;
+use super::interrupt::before_scanning;
+use super::literals::{Lifted, Literal, Strings, lift};
+use super::planning::describe;
+use super::prepared::{Prepared, VersionedPlan};
+use crate::error::SqlResult;
+use catalog::{Catalog, TableDescriptor};
+use datum::{ColumnType, Datum, SqlType};
+use planner::Plan;
+use std::sync::Arc;
+
+impl Session {
+    /// The plan and the parameters of a simple query that differs only in its literals from one that was planned before.
+    ///
+    /// # Errors
+    /// Whatever has become wrong with the statement.
+    pub async fn plan_lifted(
+        &mut self,
+        sql: &str,
+    ) -> SqlResult<Option<(Arc<Prepared>, Vec<Datum>)>> {
+        if self.has_private_catalog() {
+            return Ok(None);
+        }
+        self.follow_system_settings();
+        before_scanning(sql);
+        let find = |lifted: Lifted<'_>| {
+            let key = self.cache_key(lifted.text.as_str().into(), &lifted.types());
+            let template = self.server.templates.get(&key)??;
+            Some((self.values_of(&lifted, &template.param_types)?, template, lifted.has_strings()))
+        };
+        let Some((values, template, has_strings)) = liftings(sql).find_map(find) else {
+            return Ok(None);
+        };
+        let version = self.server.catalog.known_version();
+        let is_known_current = version.is_some_and(|version| {
+            template.plan().is_for((version, 0), self.database.oid, &self.effective)
+        });
+        if !is_known_current && !matches!(self.is_current(&template).await, Ok(true)) {
+            return Ok(None);
+        }
+        // A template is planned again if the schema changes while it runs.
+        if template.plan().planned.depends_on_literals {
+            return Ok(None);
+        }
+        let sql = self.shown_text.insert(sql.into());
+        let prepared =
+            if has_strings { Arc::new(template.standing_for(sql.clone())) } else { template };
+        Ok(Some((prepared, values)))
+    }
+
+    /// `None` if a string is no value of its type. Planning the text then reports that, with its position.
+    fn values_of(&self, lifted: &Lifted<'_>, types: &[SqlType]) -> Option<Vec<Datum>> {
+        let context = self.input_context(types);
+        let value = |(literal, ty): (&Literal<'_>, &SqlType)| match literal {
+            Literal::Integer(value) => Some(value.clone()),
+            Literal::String(text) if is_temporal(ty) && may_read_clock(text) => None,
+            Literal::String(text) => {
+                datum::text::parse(&ColumnType::plain(ty.clone()), text, &context).ok()
+            }
+        };
+        lifted.literals.iter().zip(types).map(value).collect()
+    }
+
+    /// Makes a template of `sql`, if `planned`, its plan, is of a kind that comes often, and parameters change nothing but the values.
+    pub(super) fn learn_template(&mut self, sql: &str, planned: &Prepared) {
+        let plan = planned.plan();
+        if !matches!(plan.planned.plan, Plan::Oltp(_) | Plan::Query(_) | Plan::Write(_))
+            || !plan.planned.cacheable
+            || plan.planned.depends_on_literals
+            || needs_integers(&plan)
+        {
+            return;
+        }
+        for lifted in liftings(sql).filter(|it| !it.has_strings() || !needs_strings(&plan)) {
+            let (text, types): (Arc<str>, _) = (lifted.text.as_str().into(), lifted.types());
+            let key = self.cache_key(text.clone(), &types);
+            let is_outdated =
+                |known: &Arc<Prepared>| known.plan().made_for.catalog < plan.made_for.catalog;
+            let known = self.server.templates.get(&key);
+            let known = known.filter(|known| !known.as_ref().is_some_and(is_outdated));
+            let template = known.unwrap_or_else(|| {
+                let template = self.bind_template(&plan.catalog, &text, &types, planned);
+                self.server.templates.put(key, template.clone());
+                template
+            });
+            if template.is_some() {
+                return;
+            }
+        }
+    }
+
+    fn bind_template(
+        &self,
+        catalog: &Arc<Catalog>,
+        text: &Arc<str>,
+        types: &[SqlType],
+        like: &Prepared,
+    ) -> Option<Arc<Prepared>> {
+        let parsed = Arc::new(planner::parse_one(text).ok()?);
+        let planned = self.bind_on(catalog, &parsed, types).ok()?;
+        let columns = planned.columns.as_deref().map(describe);
+        let fits = |(lifted, inferred): (&SqlType, &SqlType)| match lifted {
+            SqlType::Unknown => is_read_as_parameter(inferred),
+            _ => lifted == inferred,
+        };
+        let is_same = is_same_kind(&planned.plan, &like.plan().planned.plan)
+            && planned.params.len() == types.len()
+            && types.iter().zip(&planned.params).all(fits)
+            && planned.cacheable
+            && columns == like.columns;
+        let plan = self.versioned(catalog, planned);
+        is_same.then(|| Arc::new(Prepared::new(text.clone(), 0, parsed, columns, plan)))
+    }
+}
+
+/// The templates that `sql` may have, the more general one first.
+fn liftings(sql: &str) -> impl Iterator<Item = Lifted<'_>> {
+    lift(sql, Strings::Lift).into_iter().flat_map(move |lifted| {
+        let narrower = lifted.has_strings().then_some(sql).into_iter();
+        std::iter::once(lifted).chain(narrower.filter_map(|sql| lift(sql, Strings::Keep)))
+    })
+}
+
+fn tables(plan: &VersionedPlan) -> impl Iterator<Item = &Arc<TableDescriptor>> {
+    plan.planned.uses.iter().filter_map(|used| plan.catalog.table(used.relation))
+}
+
+/// The predicates of partial indexes, and indexed expressions. Only a constant can imply the one, or match the other.
+fn index_texts(plan: &VersionedPlan) -> impl Iterator<Item = &str> {
+    let indexes = tables(plan).flat_map(|table| table.secondary_indexes());
+    indexes.flat_map(|index| {
+        let expressions = index.expressions.iter().map(|key| &key.sql);
+        index.predicate.iter().chain(expressions).map(|text| &**text)
+    })
+}
+
+fn needs_integers(plan: &VersionedPlan) -> bool {
+    let is_by_key = matches!(&plan.planned.plan, Plan::Oltp(_)) || plan.point_write.is_some();
+    !is_by_key && index_texts(plan).any(|text| text.contains(|c: char| c.is_ascii_digit()))
+}
+
+/// Whether its strings may have chosen its indexes or partitions, or the plan is worth making for each text.
+fn needs_strings(plan: &VersionedPlan) -> bool {
+    let is_one_row = plan.point.is_some() || plan.point_write.is_some();
+    !is_one_row
+        && (matches!(plan.planned.plan, Plan::Query(_))
+            || index_texts(plan).next().is_some()
+            || tables(plan).any(|table| table.is_partitioned()))
+}
+
+/// Whether a string means the same as a parameter of this type. It does not for `regclass`, for example, which names a dependency, or
+/// for `interval`, which reads it by its column's modifier.
+fn is_read_as_parameter(ty: &SqlType) -> bool {
+    use SqlType::*;
+    let is_number = matches!(ty, Int2 | Int4 | Int8 | Float4 | Float8 | Numeric);
+    is_number
+        || is_temporal(ty)
+        || matches!(ty, Text | Varchar | Bpchar | Bool | Bytea | Uuid | Json | Jsonb | Inet)
+}
+
+fn is_temporal(ty: &SqlType) -> bool {
+    matches!(ty, SqlType::Date | SqlType::Timestamp | SqlType::Timestamptz)
+}
+
+/// As `now` and `today` do. ISO 8601 has no letters but these two.
+fn may_read_clock(text: &str) -> bool {
+    text.bytes().any(|byte| byte.is_ascii_alphabetic() && !b"TZ".contains(&byte))
+}
+
+fn is_same_kind(template: &Plan, plan: &Plan) -> bool {
+    match (template, plan) {
+        (Plan::Oltp(template), Plan::Oltp(plan)) => {
+            std::mem::discriminant(&template.access) == std::mem::discriminant(&plan.access)
+        }
+        (Plan::Query(_), Plan::Query(_)) | (Plan::Write(_), Plan::Write(_)) => true,
+        _ => false,
+    }
+}

@@ -1,0 +1,97 @@
+//! Simple queries that differ only in their strings share a plan, and answer as if each had its own.
+
+use crate::harness::start;
+use std::time::Duration;
+use tokio_postgres::error::{ErrorPosition, SqlState};
+use tokio_postgres::{Client, SimpleQueryMessage};
+
+async fn column(client: &Client, sql: &str) -> Vec<String> {
+    let messages = client.simple_query(sql).await.expect(sql);
+    let value = |message: &SimpleQueryMessage| match message {
+        SimpleQueryMessage::Row(row) => Some(row.get(0).unwrap_or("NULL").to_owned()),
+        _ => None,
+    };
+    messages.iter().filter_map(value).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn strings_keep_their_meaning_in_a_shared_plan() {
+    let server = start().await;
+    let client = server.client().await;
+    let create = "create table t (k text primary key, c char(3), n numeric(4, 1), at timestamptz);
+        create table spans (years interval year)";
+    client.batch_execute(create).await.unwrap();
+    let insert =
+        |row: &str| format!("insert into t values ({row}) returning concat_ws('|', k, c, n, at)");
+    for (zone, row, stored) in [
+        ("UTC", "'a', 'x', '1.25', '2020-01-02 03:00'", "a|x  |1.3|2020-01-02 03:00:00+00"),
+        (
+            "UTC",
+            "'it''s', 'xyz  ', '2', '2020-01-02T03:00Z'",
+            "it's|xyz|2.0|2020-01-02 03:00:00+00",
+        ),
+        ("Asia/Tokyo", "'', '', '-3', '2020-01-02 03:00'", "|   |-3.0|2020-01-02 03:00:00+09"),
+    ] {
+        client.batch_execute(&format!("set timezone = '{zone}'")).await.unwrap();
+        assert_eq!(column(&client, &insert(row)).await, [stored]);
+    }
+    let error = client.simple_query(&insert("'b', 'x', 'one', '2020-01-02'")).await.unwrap_err();
+    assert_eq!(error.code(), Some(&SqlState::INVALID_TEXT_REPRESENTATION));
+    assert_eq!(error.as_db_error().unwrap().position(), Some(&ErrorPosition::Original(33)));
+    let error = client.simple_query(&insert("'b', 'long', '1', '2020-01-02'")).await.unwrap_err();
+    assert_eq!(error.code(), Some(&SqlState::STRING_DATA_RIGHT_TRUNCATION));
+    for (key, found) in [("a", &["1.3"][..]), ("it''s", &["2.0"]), ("b", &[])] {
+        assert_eq!(column(&client, &format!("select n from t where k = '{key}'")).await, found);
+    }
+    for years in ["2", "3"] {
+        let insert = format!("insert into spans values ('{years}') returning years");
+        assert_eq!(column(&client, &insert).await, [format!("{years} years")]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn texts_with_other_strings_are_not_planned_again() {
+    let server = start().await;
+    let client = server.client().await;
+    let create = "create table t (k int primary key, name text, state text);
+        create table jobs (k int primary key, state text);
+        create index on jobs (k) where state = 'open'";
+    client.batch_execute(create).await.unwrap();
+    let (user, database) = ("shanghai".into(), "shanghai".into());
+    let params = sql::ConnectParams { user, database, ..sql::ConnectParams::default() };
+    let mut session = server.sql.connect(params).await.unwrap();
+    for (sql, is_shared) in [
+        ("insert into t values (#, 'name #', 'open')", true),
+        ("insert into t values (1#, 'a#', ''), (2#, 'b#', '')", true),
+        ("update t set name = 'other #' where k = #", true),
+        ("delete from t where name = 'name #'", true),
+        ("insert into jobs values (#, 'state #')", true),
+        ("select k from jobs where state = 'state #'", false),
+        ("select k from jobs where state = 'done' and k > #", true),
+    ] {
+        client.batch_execute(&sql.replace('#', "1")).await.unwrap();
+        let template = session.plan_lifted(&sql.replace('#', "2")).await.unwrap();
+        assert_eq!(template.is_some(), is_shared, "{sql}");
+    }
+    session.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_string_gets_the_type_that_its_column_has_after_a_wait() {
+    let server = start().await;
+    let (client, other) = (server.client().await, server.client().await);
+    client.batch_execute("create table t (k int primary key, v int)").await.unwrap();
+    client.batch_execute("insert into t values (1, '001')").await.unwrap();
+    other.batch_execute("begin; lock table t").await.unwrap();
+    let change = async {
+        let waiting = "select count(*) from pg_locks where not granted";
+        while column(&other, waiting).await != ["1"] {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        other.batch_execute("alter table t alter v type text; commit").await.unwrap();
+    };
+    let (inserted, ()) =
+        tokio::join!(client.batch_execute("insert into t values (2, '007')"), change);
+    inserted.unwrap();
+    assert_eq!(column(&client, "select v from t order by k").await, ["1", "007"]);
+}
