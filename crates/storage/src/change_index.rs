@@ -81,6 +81,12 @@ impl ChangeIndex {
         self.pending.lock().newest
     }
 
+    /// Whether every stored version is known to lie below `at`.
+    pub fn are_all_below(&self, at: Timestamp) -> bool {
+        let pending = self.pending.lock();
+        pending.opened_at.is_some_and(|opened_at| opened_at.max(pending.newest) < at)
+    }
+
     /// Where versions above `after` may be, of those written before this call that are not above `upto`. `None`: anywhere.
     pub fn changed(&self, after: Timestamp, upto: Timestamp) -> Option<Changed> {
         let mut generations = self.generations.lock();
@@ -263,6 +269,18 @@ mod tests {
     fn lists(changed: &mut Changed, row: u32) -> bool {
         let key = encode_key(&row.to_be_bytes());
         changed.next(&key).is_some_and(|(first, _)| first <= key.as_slice())
+    }
+
+    #[test]
+    fn versions_lie_below_only_what_is_above_the_start_and_every_write() {
+        let index = ChangeIndex::default();
+        let are_below = |at| index.are_all_below(Timestamp(at));
+        assert!(!are_below(100));
+        index.start(Timestamp(50));
+        assert_eq!([50, 51].map(are_below), [false, true]);
+        write(&index, 1, 70);
+        write(&index, 2, 60);
+        assert_eq!([70, 71].map(are_below), [false, true]);
     }
 
     #[test]

@@ -388,7 +388,14 @@ impl Committer<'_> {
                 return Ok(Decision::Pushed(above));
             }
             state.fences.admit_or_refuse(txn, locked.iter().map(|locked| &locked.key))?;
-            let newest = self.check_writes(state, txn, &[], &locked, &Concluded::default())?;
+            let newest = self.check_writes(
+                state,
+                txn,
+                Timestamp::ZERO,
+                &[],
+                &locked,
+                &Concluded::default(),
+            )?;
             let at = match commit {
                 Some(at) => at,
                 None => {

@@ -67,18 +67,20 @@ impl Committer<'_> {
         } else {
             state.fences.admit(txn, keys())?;
         }
-        let newest = self.check_writes(state, txn, writes, locked, &Concluded::default())?;
+        let newest = self.check_writes(state, txn, floor, writes, locked, &Concluded::default())?;
         Ok(Checked::From(self.lowest_commit(state, newest, floor)?))
     }
 
     /// Rule 3: `txn` still holds its locks, no other transaction has a conflicting lock or intent, and each locked key is
-    /// unchanged. The disk must have room, too. Returns the timestamp of the newest version of all the keys.
+    /// unchanged. The disk must have room, too. Returns the timestamp of the newest version of all the keys, or less if that
+    /// lies below `floor`, the lowest timestamp at which `txn` may commit.
     ///
     /// An unchanged version does not prove a lock, which also guards other rows, such as the children of a parent.
     pub(super) fn check_writes(
         &self,
         state: &GateState,
         txn: TxnId,
+        floor: Timestamp,
         writes: &[Write],
         locked: &[LockedKey],
         concluded: &Concluded,
@@ -98,8 +100,20 @@ impl Committer<'_> {
         let mut newest_of_all = Timestamp::ZERO;
         let seen = writes.iter().map(|w| (&w.key, w.seen, LockMode::Exclusive));
         let locked = locked.iter().map(|l| (&l.key, Some(l.seen), l.mode));
+        let is_above_all = state.hidden_upto < floor
+            && self.engine().change_index().is_some_and(|index| index.are_all_below(floor));
         for (key, seen, mode) in seen.chain(locked) {
-            let newest = reader.newest(key)?;
+            // A key without a lock, such as an index entry, is read only to place the commit above its versions.
+            let newest = match seen.is_none() && is_above_all {
+                true => {
+                    debug_assert!(
+                        reader.newest(key)?.is_none_or(|version| version.commit < floor),
+                        "rule 1: {txn} could commit at {floor}, below a version of {key}"
+                    );
+                    None
+                }
+                false => reader.newest(key)?,
+            };
             newest_of_all = newest_of_all.max(reader.top());
             let met = reading.as_ref().and_then(hidden::Reading::take_met);
             match in_the_way(met, txn, mode) {

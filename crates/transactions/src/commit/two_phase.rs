@@ -103,7 +103,8 @@ impl Committer<'_> {
         }
         // Not waited for: whoever changes the schema may wait for what is prewritten elsewhere.
         state.fences.admit_or_refuse(txn, keys.iter())?;
-        let newest = self.check_writes(&state, txn, writes, locked, &concluded)?;
+        let floor = of_async.map_or(Timestamp::ZERO, |part| part.floor);
+        let newest = self.check_writes(&state, txn, floor, writes, locked, &concluded)?;
         let mut min_commit = match of_async {
             Some(part) => self.lowest_commit(&state, newest, part.floor)?,
             None => state.min_commit(newest),

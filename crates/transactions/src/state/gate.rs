@@ -16,7 +16,7 @@
 
 use super::closed::{Closed, Closing};
 use super::fences::Fences;
-use super::hidden::HiddenMap;
+use super::hidden::{HiddenMap, highest_commit};
 use super::intents::IntentTable;
 use super::load::Load;
 use super::pushes::Pushes;
@@ -71,6 +71,8 @@ pub(crate) struct GateState {
     pub intents: IntentTable,
     /// Transactions that write ahead of their commit; `None`: never any in this range.
     pub hidden: Option<Arc<HiddenMap>>,
+    /// None of them commits above it. `Timestamp::MAX` while one is undecided.
+    pub hidden_upto: Timestamp,
     /// Where the schema changes, or has lately.
     pub fences: Fences,
     /// From where it is asked.
@@ -122,6 +124,7 @@ impl Gate {
                 flights_of: 0,
                 intents: IntentTable::default(),
                 hidden: None,
+                hidden_upto: Timestamp::ZERO,
                 fences: Fences::default(),
                 load: Load::default(),
                 requests_before: 0,
@@ -321,6 +324,7 @@ impl GateState {
             self.flights.clear();
             self.flights_of = term;
             // Else what is remembered is of this term, and what is in flight is about to change it.
+            self.hidden_upto = highest_commit(&hidden);
             self.hidden = (!hidden.is_empty()).then(|| Arc::new(hidden));
             self.fences = fences;
             self.intents = intents;

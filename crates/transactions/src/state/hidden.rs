@@ -113,6 +113,16 @@ impl Hidden {
     }
 }
 
+/// The highest timestamp at which any of `all` has committed, or may yet.
+pub(super) fn highest_commit(all: &HiddenMap) -> Timestamp {
+    let of = |hidden: &Hidden| match hidden {
+        Hidden::Committed(at) => *at,
+        Hidden::RolledBack => Timestamp::ZERO,
+        Hidden::Open | Hidden::Committing(_) | Hidden::Prepared { .. } => Timestamp::MAX,
+    };
+    all.values().map(of).max().unwrap_or(Timestamp::ZERO)
+}
+
 fn records(beside: Key) -> IterOptions {
     let (lower, upper) = keyspace::span_bounds(&Span::point(beside));
     IterOptions { lower: Some(lower), upper, ..IterOptions::default() }
@@ -226,7 +236,9 @@ impl GateState {
     }
 
     pub fn set_hidden(&mut self, txn: TxnId, state: Hidden) {
-        Arc::make_mut(self.hidden.get_or_insert_default()).insert(txn, state);
+        let all = Arc::make_mut(self.hidden.get_or_insert_default());
+        all.insert(txn, state);
+        self.hidden_upto = highest_commit(all);
     }
 
     /// No large transaction that is prepared here commits below.
