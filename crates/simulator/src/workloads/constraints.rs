@@ -123,7 +123,8 @@ impl Rule {
                 "SELECT b.id FROM bookings a, bookings b WHERE a.id < b.id AND NOT isempty(a.during * b.during)"
             }
             Self::ForeignKey | Self::CascadingKey | Self::DeferredKey => {
-                "SELECT id FROM bookings WHERE room + 0 NOT IN (SELECT id FROM rooms)"
+                // NULL is not in an empty table either.
+                "SELECT id FROM bookings WHERE room IS NOT NULL AND room + 0 NOT IN (SELECT id FROM rooms)"
             }
             Self::Trigger => "SELECT id FROM bookings WHERE NOT is_stamped",
         }
@@ -135,8 +136,11 @@ impl Workload for Constraints {
     /// Violations, and a rule that exists already.
     const EXPECTED: &'static [&'static str] =
         &["23503", "23505", "23514", "23P01", "42710", "42P07"];
-    const FAIL_POINTS: FailPoints =
-        &[(FailPoint::HoldersPresumedDead, None), (FailPoint::TableClaimMissed, None)];
+    const FAIL_POINTS: FailPoints = &[
+        (FailPoint::HoldersPresumedDead, None),
+        (FailPoint::TableClaimMissed, None),
+        (FailPoint::RequestDelayed, Some("one-phase commit")),
+    ];
     type Operation = Operation;
 
     fn choose(dice: &mut Dice, cluster: &ClusterPlan) -> Option<Self> {
@@ -159,14 +163,30 @@ impl Workload for Constraints {
             rules = vec![dice.pick(&[Rule::ForeignKey, Rule::CascadingKey])];
         }
         let own_change_percent = if is_current { dice.pick(&[0, 30, 70, 70]) } else { 0 };
-        Some(Self {
+        let usual = Self {
             rules,
             change_percent: dice.pick(&[0, 10, 25, 25]),
             own_change_percent,
             is_read_mostly,
             layout,
             holds: Holds { any_per_mille: 700, ..Holds::choose(dice) },
+        };
+        // Every writer that misses a new trigger leaves a violation, which makes it the best witness of a missed table lock.
+        Some(match is_current && !is_read_mostly && cluster.nodes > 1 && dice.chance(35) {
+            true => Self {
+                rules: vec![Rule::Trigger],
+                change_percent: 25,
+                own_change_percent: 0,
+                layout: Layout { ranges: 0, ..layout.plain() },
+                ..usual
+            },
+            false => usual,
         })
+    }
+
+    fn tune(&self, _: &mut Dice, cluster: &mut ClusterPlan) {
+        // A leader that runs the oracle checks the epoch for the coordinator.
+        cluster.moves_oracle &= self.rules != [Rule::Trigger];
     }
 
     fn operation(&self, dice: &mut Dice, _: u64) -> Operation {

@@ -107,6 +107,7 @@ const OWNERS: &[Kind] = &[
     Kind::of::<locks::Locks>(),
     Kind::of::<constraints::Constraints>(),
     Kind::of::<constraints::Constraints>(),
+    Kind::of::<constraints::Constraints>(),
     Kind::of::<sequences::Sequences>(),
     Kind::of::<provisional::Provisional>(),
     Kind::of::<notifications::Notifications>(),
