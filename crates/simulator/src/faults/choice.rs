@@ -96,6 +96,8 @@ pub struct Wishes {
     pub has_backups: bool,
     /// Each for one kind of request, or for all.
     pub fail_points: BTreeSet<(FailPoint, Option<&'static str>)>,
+    /// These are not left to chance.
+    pub injections: Vec<Injection>,
 }
 
 pub fn choose(
@@ -109,11 +111,11 @@ pub fn choose(
     let any = FailPoint::ALL.iter().map(|point| (percent, (*point, None)));
     let wished_percent = dice.pick(&[0, 50, 80, 80]);
     let wished = wishes.fail_points.iter().map(|wish| (wished_percent, *wish));
-    for (percent, (point, request)) in any.chain(wished) {
-        if dice.chance(percent) {
-            let fault = Fault::FailPoint(Injection::choose(dice, point, request));
-            faults.push(TimedFault { at_ms: 0, cue: None, lasts_ms: duration_ms, fault });
-        }
+    let chosen = any.chain(wished).filter_map(|(percent, (point, request))| {
+        dice.chance(percent).then(|| Injection::choose(dice, point, request))
+    });
+    for fault in chosen.chain(wishes.injections.iter().cloned()).map(Fault::FailPoint) {
+        faults.push(TimedFault { at_ms: 0, cue: None, lasts_ms: duration_ms, fault });
     }
     if cluster.starts_on_previous_release {
         let at_ms = dice.within(0..=2 * duration_ms).min(duration_ms);

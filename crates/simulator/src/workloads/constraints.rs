@@ -4,6 +4,7 @@
 use super::table::{Layout, Shape, Table};
 use super::{FailPoints, Holds, ISOLATION_LEVELS, Workload};
 use crate::dice::Dice;
+use crate::faults::Injection;
 use crate::schedule::ClusterPlan;
 use crate::session::{Result, Session, require};
 use core_domain::IsolationLevel;
@@ -12,6 +13,8 @@ use serde::{Deserialize, Serialize};
 
 const BOOKINGS: i64 = 30;
 const ROOMS: i64 = 8;
+const FOCUSES: &[Focus] =
+    &[Focus::AllRules, Focus::AllRules, Focus::ReadMostly, Focus::NewTriggers];
 
 const SETUP: &str = "CREATE FUNCTION stamp() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN NEW.is_stamped := true; RETURN NEW; END $$;
     CREATE TABLE bystander (id int PRIMARY KEY, note int)";
@@ -24,17 +27,27 @@ const PRESENT: &str = "SELECT conname FROM pg_constraint WHERE conrelid = 'booki
 
 #[derive(Serialize, Deserialize)]
 pub struct Constraints {
+    #[serde(default)]
+    focus: Focus,
     /// They are there at the start.
     rules: Vec<Rule>,
     /// Of the operations, so many in a hundred add or drop one.
     change_percent: u64,
     /// The same for writers that go on to change the schema themselves.
     own_change_percent: u64,
-    /// The rooms are.
-    #[serde(default)]
-    is_read_mostly: bool,
     layout: Layout,
     holds: Holds,
+}
+
+/// A seed has time for some fifty operations, so a rare race needs a mix of its own.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+enum Focus {
+    #[default]
+    AllRules,
+    /// Few rooms, in a table that foreign keys do not lock.
+    ReadMostly,
+    /// Every writer that misses a new trigger leaves a violation, so none may pass a table lock.
+    NewTriggers,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -136,11 +149,8 @@ impl Workload for Constraints {
     /// Violations, and a rule that exists already.
     const EXPECTED: &'static [&'static str] =
         &["23503", "23505", "23514", "23P01", "42710", "42P07"];
-    const FAIL_POINTS: FailPoints = &[
-        (FailPoint::HoldersPresumedDead, None),
-        (FailPoint::TableClaimMissed, None),
-        (FailPoint::RequestDelayed, Some("one-phase commit")),
-    ];
+    const FAIL_POINTS: FailPoints =
+        &[(FailPoint::HoldersPresumedDead, None), (FailPoint::TableClaimMissed, None)];
     type Operation = Operation;
 
     fn choose(dice: &mut Dice, cluster: &ClusterPlan) -> Option<Self> {
@@ -157,36 +167,49 @@ impl Workload for Constraints {
         );
         let kept = dice.pick(&rules);
         rules.retain(|rule| *rule == kept || dice.chance(30));
-        let is_read_mostly = is_current && layout.shape != Shape::Partitioned && dice.chance(30);
-        if is_read_mostly {
-            // Other rules would refuse most bookings, and a deferred key always locks its parent.
-            rules = vec![dice.pick(&[Rule::ForeignKey, Rule::CascadingKey])];
-        }
-        let own_change_percent = if is_current { dice.pick(&[0, 30, 70, 70]) } else { 0 };
-        let usual = Self {
-            rules,
-            change_percent: dice.pick(&[0, 10, 25, 25]),
-            own_change_percent,
-            is_read_mostly,
-            layout,
-            holds: Holds { any_per_mille: 700, ..Holds::choose(dice) },
+        let holds = Holds { any_per_mille: 700, ..Holds::choose(dice) };
+        let is_spread = is_current && cluster.nodes > 1;
+        let focus = if is_spread { dice.pick(FOCUSES) } else { Focus::AllRules };
+        let (rules, change_percent) = match focus {
+            Focus::AllRules => (rules, dice.pick(&[0, 10, 25, 25])),
+            // A deferred key always locks its parent.
+            Focus::ReadMostly => (vec![dice.pick(&[Rule::ForeignKey, Rule::CascadingKey])], 0),
+            Focus::NewTriggers => (vec![Rule::Trigger], 35),
         };
-        // Every writer that misses a new trigger leaves a violation, which makes it the best witness of a missed table lock.
-        Some(match is_current && !is_read_mostly && cluster.nodes > 1 && dice.chance(35) {
-            true => Self {
-                rules: vec![Rule::Trigger],
-                change_percent: 25,
-                own_change_percent: 0,
-                layout: Layout { ranges: 0, ..layout.plain() },
-                ..usual
+        let is_broad = focus == Focus::AllRules;
+        Some(Self {
+            focus,
+            rules,
+            change_percent,
+            own_change_percent: if is_current && is_broad {
+                dice.pick(&[0, 30, 70, 70])
+            } else {
+                0
             },
-            false => usual,
+            layout: if is_broad { layout } else { Layout { ranges: 0, ..layout.plain() } },
+            holds: if is_broad { holds } else { Holds { long_per_mille: 0, ..holds } },
         })
     }
 
     fn tune(&self, _: &mut Dice, cluster: &mut ClusterPlan) {
-        // A leader that runs the oracle checks the epoch for the coordinator.
-        cluster.moves_oracle &= self.rules != [Rule::Trigger];
+        // A leader that runs the oracle checks the schema epoch for the coordinator.
+        cluster.moves_oracle &= self.focus != Focus::NewTriggers;
+    }
+
+    fn injections(&self) -> Vec<Injection> {
+        let injection = |point, request: Option<&str>, per_mille, delay_ms_max| Injection {
+            point,
+            request: request.map(str::to_owned),
+            per_mille,
+            delay_ms_max,
+        };
+        match self.focus {
+            Focus::AllRules | Focus::ReadMostly => Vec::new(),
+            Focus::NewTriggers => vec![
+                injection(FailPoint::TableClaimMissed, None, 1000, 1),
+                injection(FailPoint::RequestDelayed, Some("one-phase commit"), 250, 700),
+            ],
+        }
     }
 
     fn operation(&self, dice: &mut Dice, _: u64) -> Operation {
@@ -194,12 +217,18 @@ impl Workload for Constraints {
             let rule = dice.pick(&self.rules);
             return if dice.chance(50) { Operation::Add(rule) } else { Operation::Drop(rule) };
         }
-        let (room, hold_ms) = (1 + dice.key(ROOMS), self.holds.ms(dice));
-        let values = [dice.key(BOOKINGS), dice.key(60), dice.key(ROOMS + 1), dice.key(60)];
+        // The rolls select among the operations below.
+        let (rooms, rolls) = match self.focus {
+            Focus::AllRules => (ROOMS, 1..=22),
+            Focus::ReadMostly => (2, 4..=16),
+            Focus::NewTriggers => (ROOMS, 12..=22),
+        };
+        let (room, hold_ms) = (1 + dice.key(rooms), self.holds.ms(dice));
+        let values = [dice.key(BOOKINGS), dice.key(60), dice.key(rooms + 1), dice.key(60)];
         let isolation = dice.pick(&ISOLATION_LEVELS);
-        match dice.within(1..=22) {
-            1..=3 => Operation::Verify,
-            4..=6 => Operation::Cancel(dice.key(BOOKINGS)),
+        match dice.within(rolls) {
+            1..=3 => Operation::Cancel(dice.key(BOOKINGS)),
+            4..=6 => Operation::Verify,
             7 | 8 => Operation::OpenRoom(room),
             9 | 10 => Operation::CloseRoom { room, isolation, hold_ms },
             11 | 12 => Operation::Insert(values),
@@ -228,7 +257,8 @@ impl Workload for Constraints {
         [SETUP.to_owned()]
             .into_iter()
             .chain(
-                self.is_read_mostly.then(|| "ALTER TABLE rooms SET (read_mostly = on)".to_owned()),
+                (self.focus == Focus::ReadMostly)
+                    .then(|| "ALTER TABLE rooms SET (read_mostly = on)".to_owned()),
             )
             .chain(self.rules.iter().map(|rule| rule.addition()))
             .collect()

@@ -62,6 +62,7 @@ impl Mix {
         let Some(workload) = (kind.choose)(dice, cluster).filter(|_| is_new) else { return false };
         workload.tune(dice, cluster);
         self.wishes.fail_points.extend(kind.fail_points);
+        self.wishes.injections.extend(workload.injections());
         self.add_clients(kind.name, &*workload, dice, pace);
         true
     }

@@ -47,6 +47,7 @@ pub use mix::Mix;
 pub use table::Table;
 
 use crate::dice::Dice;
+use crate::faults::Injection;
 use crate::schedule::ClusterPlan;
 use crate::session::{Error, Result, Session};
 use anyhow::Context;
@@ -77,6 +78,11 @@ trait Workload: Serialize + DeserializeOwned + 'static {
 
     /// Makes the settings and limits likely without which it reaches little.
     fn tune(&self, _dice: &mut Dice, _cluster: &mut ClusterPlan) {}
+
+    /// The fail points without which this configuration reaches nothing. Its seeds always have them.
+    fn injections(&self) -> Vec<Injection> {
+        Vec::new()
+    }
 
     fn tables(&self) -> Vec<Table> {
         Vec::new()
@@ -128,6 +134,7 @@ pub trait AnyWorkload {
     fn config(&self) -> Value;
     fn operation(&self, dice: &mut Dice, at_ms: u64) -> Value;
     fn tune(&self, dice: &mut Dice, cluster: &mut ClusterPlan);
+    fn injections(&self) -> Vec<Injection>;
     fn tables(&self) -> Vec<Table>;
     fn setup(&self) -> Vec<String>;
     fn expects(&self, error: &Error) -> bool;
@@ -152,6 +159,10 @@ impl<W: Workload> AnyWorkload for Erased<W> {
 
     fn tune(&self, dice: &mut Dice, cluster: &mut ClusterPlan) {
         self.0.tune(dice, cluster);
+    }
+
+    fn injections(&self) -> Vec<Injection> {
+        self.0.injections()
     }
 
     fn tables(&self) -> Vec<Table> {
