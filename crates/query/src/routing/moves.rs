@@ -9,7 +9,7 @@
 use crate::routing::range_service::{Envelope, Reply, encode};
 use crate::routing::sender::{Miss, RangeSender, Target};
 use core_domain::{Key, KvResult, NodeId, RangeId};
-use replication::{Applied, Leadership, RangeDescriptor, ReplicaPlace};
+use replication::{Applied, Leadership, RangeDescriptor, ReplicaPlace, ReplicationError};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use transactions::{Group, RangeError, kv_error};
@@ -93,7 +93,12 @@ impl RangeSender {
             });
             let address = self.liveness.where_now(heir).address;
             match self.call(&address, payload, self.tuning.call_timeout).await {
-                Ok(Reply::TakenOver) => Ok(replica.transfer_to(node).await?),
+                Ok(Reply::TakenOver) => match replica.transfer_to(node).await {
+                    Ok(()) => Ok(true),
+                    // Its replica was removed meanwhile.
+                    Err(ReplicationError::Refused(_)) => Ok(false),
+                    Err(error) => Err(error.into()),
+                },
                 // Nobody is there to lead: nothing is given up.
                 Ok(_) | Err(_) => {
                     let reason = format!("{node} does not answer");
@@ -101,11 +106,11 @@ impl RangeSender {
                 }
             }
         };
-        let outcome: Result<(), RangeError> = handing.await;
-        if outcome.is_err() {
+        let outcome = handing.await;
+        if !matches!(outcome, Ok(true)) {
             self.evaluator.resume(range);
         }
-        outcome.map(|()| true)
+        outcome
     }
 
     /// A range known by its number.
