@@ -1,7 +1,9 @@
 //! Blocks, savepoints, failed transactions, snapshots, and statements that meet each other.
 
-use crate::harness::Database;
+use crate::harness::{Database, Fault, until};
 use sql::TransactionStatus;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_failed_block_refuses_everything_until_it_ends() {
@@ -279,6 +281,31 @@ async fn what_became_of_a_transaction_is_told_by_its_id() {
             assert_eq!(ended, format!("{status}\nSELECT 1"), "{function} after {end}");
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_status_of_a_commit_under_way_is_waited_for_until_a_timeout() {
+    static IS_COMMITTING: AtomicBool = AtomicBool::new(false);
+    let [_leader, db] = Database::cluster();
+    let (mut writer, mut asker) = (db.connect().await, db.connect().await);
+    writer.run("create table t (id int)").await;
+    writer.run("begin; insert into t values (1)").await;
+    let id = writer.run("select txid_current()").await;
+    let question = format!("select txid_status({})", id.lines().next().unwrap());
+    db.inject(Fault::Refuse(|request| {
+        let is_commit = request.name() == "one-phase commit";
+        IS_COMMITTING.fetch_or(is_commit, Ordering::Relaxed);
+        is_commit
+    }));
+    let commit = tokio::spawn(async move { writer.run("commit").await });
+    until("the commit is sent", async || IS_COMMITTING.load(Ordering::Relaxed)).await;
+    let impatient = asker.run(&format!("set local statement_timeout = 100; {question}")).await;
+    assert!(impatient.contains("ERROR 57014"), "{impatient}");
+    let status = tokio::spawn(async move { asker.run(&question).await });
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    db.heal();
+    assert_eq!(commit.await.unwrap(), "COMMIT");
+    assert_eq!(status.await.unwrap(), "committed\nSELECT 1");
 }
 
 /// Nobody has seen anything yet when a block's first statement loses.
