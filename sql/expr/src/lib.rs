@@ -70,8 +70,8 @@ pub use registry::{
     Kernel, RecordShape, Volatility,
 };
 pub use resolve::{
-    AggregateCall, CallOptions, CoercionContext, ParamTypes, ResolvedCall, Resolver, SetCall,
-    WindowCall,
+    AggregateCall, CallOptions, CoercionContext, ParamModifier, ParamTypes, ResolvedCall, Resolver,
+    SetCall, WindowCall,
 };
 pub use routine_call::{AggregateSteps, BoundRoutine, RoutineForm};
 pub use same::is_identical;

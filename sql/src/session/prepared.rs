@@ -144,6 +144,7 @@ impl Prepared {
         let planned = Planned {
             plan: Plan::Empty,
             params: Vec::new(),
+            param_modifiers: Vec::new(),
             columns: None,
             depends_on_literals: false,
             cacheable: false,

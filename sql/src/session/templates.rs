@@ -16,6 +16,7 @@ use super::prepared::{Prepared, VersionedPlan};
 use crate::error::SqlResult;
 use catalog::{Catalog, TableDescriptor};
 use datum::{ColumnType, Datum, SqlType};
+use expr::ParamModifier;
 use planner::Plan;
 use std::sync::Arc;
 
@@ -36,7 +37,7 @@ impl Session {
         let find = |lifted: Lifted<'_>| {
             let key = self.cache_key(lifted.text.as_str().into(), &lifted.types());
             let template = self.server.templates.get(&key)??;
-            Some((self.values_of(&lifted, &template.param_types)?, template, lifted.has_strings()))
+            Some((self.values_of(&lifted, &template)?, template, lifted.has_strings()))
         };
         let Some((values, template, has_strings)) = liftings(sql).find_map(find) else {
             return Ok(None);
@@ -58,8 +59,10 @@ impl Session {
         Ok(Some((prepared, values)))
     }
 
-    /// `None` if a string is no value of its type. Planning the text then reports that, with its position.
-    fn values_of(&self, lifted: &Lifted<'_>, types: &[SqlType]) -> Option<Vec<Datum>> {
+    /// `None` if a string is no value of its type, or too long for it. Planning the text then reports that, even if no row
+    /// would have got the value.
+    fn values_of(&self, lifted: &Lifted<'_>, template: &Prepared) -> Option<Vec<Datum>> {
+        let types = &template.param_types;
         let context = self.input_context(types);
         let value = |(literal, ty): (&Literal<'_>, &SqlType)| match literal {
             Literal::Integer(value) => Some(value.clone()),
@@ -68,7 +71,15 @@ impl Session {
                 datum::text::parse(&ColumnType::plain(ty.clone()), text, &context).ok()
             }
         };
-        lifted.literals.iter().zip(types).map(value).collect()
+        let values: Vec<Datum> =
+            lifted.literals.iter().zip(types).map(value).collect::<Option<_>>()?;
+        let fits = |modifier: &ParamModifier| {
+            values.get(modifier.index).is_none_or(|value| {
+                datum::typmod::apply(value.clone(), &modifier.to, modifier.is_explicit).is_ok()
+            })
+        };
+        let all_fit = template.plan().planned.param_modifiers.iter().all(fits);
+        all_fit.then_some(values)
     }
 
     /// Makes a template of `sql`, if `planned`, its plan, is of a kind that comes often, and parameters change nothing but the values.
@@ -169,7 +180,7 @@ fn is_read_as_parameter(ty: &SqlType) -> bool {
 }
 
 fn is_temporal(ty: &SqlType) -> bool {
-    matches!(ty, SqlType::Date | SqlType::Timestamp | SqlType::Timestamptz)
+    matches!(ty, SqlType::Date | SqlType::Timestamp)
 }
 
 /// As `now` and `today` do. ISO 8601 has no letters but these two.

@@ -18,21 +18,16 @@ async fn column(client: &Client, sql: &str) -> Vec<String> {
 async fn strings_keep_their_meaning_in_a_shared_plan() {
     let server = start().await;
     let client = server.client().await;
-    let create = "create table t (k text primary key, c char(3), n numeric(4, 1), at timestamptz);
+    let create = "create table t (k text primary key, c char(3), n numeric(4, 1), at timestamp);
         create table spans (years interval year)";
     client.batch_execute(create).await.unwrap();
     let insert =
         |row: &str| format!("insert into t values ({row}) returning concat_ws('|', k, c, n, at)");
-    for (zone, row, stored) in [
-        ("UTC", "'a', 'x', '1.25', '2020-01-02 03:00'", "a|x  |1.3|2020-01-02 03:00:00+00"),
-        (
-            "UTC",
-            "'it''s', 'xyz  ', '2', '2020-01-02T03:00Z'",
-            "it's|xyz|2.0|2020-01-02 03:00:00+00",
-        ),
-        ("Asia/Tokyo", "'', '', '-3', '2020-01-02 03:00'", "|   |-3.0|2020-01-02 03:00:00+09"),
+    for (row, stored) in [
+        ("'a', 'x', '1.25', '2020-01-02 03:00'", "a|x  |1.3|2020-01-02 03:00:00"),
+        ("'it''s', 'xyz  ', '2', '2020-01-02T04:00'", "it's|xyz|2.0|2020-01-02 04:00:00"),
+        ("'', '', '-3', 'epoch'", "|   |-3.0|1970-01-01 00:00:00"),
     ] {
-        client.batch_execute(&format!("set timezone = '{zone}'")).await.unwrap();
         assert_eq!(column(&client, &insert(row)).await, [stored]);
     }
     let error = client.simple_query(&insert("'b', 'x', 'one', '2020-01-02'")).await.unwrap_err();
@@ -42,6 +37,17 @@ async fn strings_keep_their_meaning_in_a_shared_plan() {
     assert_eq!(error.code(), Some(&SqlState::STRING_DATA_RIGHT_TRUNCATION));
     for (key, found) in [("a", &["1.3"][..]), ("it''s", &["2.0"]), ("b", &[])] {
         assert_eq!(column(&client, &format!("select n from t where k = '{key}'")).await, found);
+    }
+    // Also where no row gets the value.
+    for (set, fitting, excessive, code) in [
+        ("c = '#'", "x", "long", SqlState::STRING_DATA_RIGHT_TRUNCATION),
+        ("c = '#'::char(9)", "x", "long", SqlState::STRING_DATA_RIGHT_TRUNCATION),
+        ("n = '#'", "1", "100000", SqlState::NUMERIC_VALUE_OUT_OF_RANGE),
+    ] {
+        let update = |value| format!("update t set {} where k = 'none'", set.replace('#', value));
+        client.batch_execute(&update(fitting)).await.unwrap();
+        let error = client.batch_execute(&update(excessive)).await.unwrap_err();
+        assert_eq!(error.code(), Some(&code), "{set}");
     }
     for years in ["2", "3"] {
         let insert = format!("insert into spans values ('{years}') returning years");

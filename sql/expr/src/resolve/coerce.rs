@@ -152,6 +152,10 @@ impl Resolver<'_> {
         if let Expr::Const(value, _) = expr {
             return Ok(Expr::Const(datum::typmod::apply(value, to, explicit)?, to.clone()));
         }
+        if let Some(index) = parameter_of_type(&expr, &to.ty) {
+            let modifier = super::ParamModifier { index, to: to.clone(), is_explicit: explicit };
+            self.params.modifiers.borrow_mut().push(modifier);
+        }
         let cast = BoundCast::length(expr.ty(), to, explicit);
         Ok(Expr::Cast { cast: Arc::new(cast), arg: Box::new(expr), position: Position(position) })
     }
@@ -184,6 +188,16 @@ impl Resolver<'_> {
             self.note_session_dependence(position, &value, &to.ty);
         }
         Ok(Expr::Const(value, to.clone()))
+    }
+}
+
+/// The parameter that `expr` is, apart from casts to other modifiers of `ty`.
+fn parameter_of_type(expr: &Expr, ty: &SqlType) -> Option<usize> {
+    match expr {
+        _ if expr.sql_type() != ty => None,
+        Expr::Param { index, .. } => Some(*index),
+        Expr::Cast { arg, .. } => parameter_of_type(arg, ty),
+        _ => None,
     }
 }
 

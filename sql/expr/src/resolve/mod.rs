@@ -143,15 +143,24 @@ pub struct ParamTypes {
     types: RefCell<Vec<Option<SqlType>>>,
     /// PREPARE with a list, SQL functions: no parameters besides those declared.
     fixed: bool,
+    modifiers: RefCell<Vec<ParamModifier>>,
+}
+
+/// A type modifier, such as a length, that execution applies to a parameter. Binding would have applied it to a literal.
+#[derive(Clone, Debug)]
+pub struct ParamModifier {
+    pub index: usize,
+    pub to: ColumnType,
+    pub is_explicit: bool,
 }
 
 impl ParamTypes {
     pub fn new(declared: Vec<Option<SqlType>>) -> Self {
-        Self { types: RefCell::new(declared), fixed: false }
+        Self { types: RefCell::new(declared), ..Self::default() }
     }
 
     pub fn fixed(declared: Vec<SqlType>) -> Self {
-        Self { types: RefCell::new(declared.into_iter().map(Some).collect()), fixed: true }
+        Self { fixed: true, ..Self::new(declared.into_iter().map(Some).collect()) }
     }
 
     /// The expression for `$number` (from one).
@@ -187,6 +196,10 @@ impl ParamTypes {
                 Ok(())
             }
         }
+    }
+
+    pub fn take_modifiers(&self) -> Vec<ParamModifier> {
+        self.modifiers.take()
     }
 
     /// All of them, at the end of binding.

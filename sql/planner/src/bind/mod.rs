@@ -187,6 +187,7 @@ fn bind_once(
         (true, false) => ValuesFirst::Computed,
         (true, true) => ValuesFirst::None,
     };
+    planned.param_modifiers = params.take_modifiers();
     planned.params = params.finish().map_err(PlanError::from)?;
     planned.cacheable &= !binder.resolver.is_session_dependent();
     planned.uses = binder.uses();
@@ -614,6 +615,7 @@ pub(crate) fn planned(plan: Plan, tag: Tag) -> Planned {
     Planned {
         plan,
         params,
+        param_modifiers: Vec::new(),
         columns,
         cacheable,
         depends_on_literals: false,

@@ -65,6 +65,7 @@ pub struct Planned {
     pub plan: Plan,
     /// The type of each parameter, `$1` first.
     pub params: Vec<SqlType>,
+    pub param_modifiers: Vec<expr::ParamModifier>,
     /// What Describe answers; `None` for a statement that returns no rows.
     pub columns: Option<Vec<OutColumn>>,
     /// Whether the plan stays right until the catalog, the search path or the parameter types
