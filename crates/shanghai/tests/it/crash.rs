@@ -187,7 +187,8 @@ fn tpcb_balances_after_a_kill_in_the_middle() {
         .stderr(std::process::Stdio::null())
         .spawn()
         .unwrap();
-    std::thread::sleep(Duration::from_millis(1500));
+    let has_begun = "SELECT count(*) > 20 FROM pgbench_history";
+    until("transactions commit", &node.server(), has_begun, |answer| answer == "t");
     node.kill9();
     load.wait().unwrap();
     restart(&mut node);
