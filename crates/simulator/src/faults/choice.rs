@@ -111,10 +111,13 @@ pub fn choose(
     let any = FailPoint::ALL.iter().map(|point| (percent, (*point, None)));
     let wished_percent = dice.pick(&[0, 50, 80, 80]);
     let wished = wishes.fail_points.iter().map(|wish| (wished_percent, *wish));
-    let chosen = any.chain(wished).filter_map(|(percent, (point, request))| {
-        dice.chance(percent).then(|| Injection::choose(dice, point, request))
-    });
-    for fault in chosen.chain(wishes.injections.iter().cloned()).map(Fault::FailPoint) {
+    let mut chosen = Vec::new();
+    for (percent, (point, request)) in any.chain(wished) {
+        if dice.chance(percent) {
+            chosen.push(Injection::choose(dice, point, request));
+        }
+    }
+    for fault in chosen.into_iter().chain(wishes.injections.clone()).map(Fault::FailPoint) {
         faults.push(TimedFault { at_ms: 0, cue: None, lasts_ms: duration_ms, fault });
     }
     if cluster.starts_on_previous_release {
