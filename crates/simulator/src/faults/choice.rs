@@ -94,6 +94,8 @@ const SERVICES: &[&str] = &["range", "rows", "sql", "gossip", "closing", "clock"
 #[derive(Default)]
 pub struct Wishes {
     pub has_backups: bool,
+    /// No faults but fail points.
+    pub is_calm: bool,
     /// Each for one kind of request, or for all.
     pub fail_points: BTreeSet<(FailPoint, Option<&'static str>)>,
     /// These are not left to chance.
@@ -106,7 +108,8 @@ pub fn choose(
     wishes: &Wishes,
     duration_ms: u64,
 ) -> Vec<TimedFault> {
-    let mut faults = episodes(dice, cluster, wishes, duration_ms);
+    let mut faults =
+        if wishes.is_calm { Vec::new() } else { episodes(dice, cluster, wishes, duration_ms) };
     let percent = dice.pick(&[0, 10, 30]);
     let any = FailPoint::ALL.iter().map(|point| (percent, (*point, None)));
     let wished_percent = dice.pick(&[0, 50, 80, 80]);

@@ -207,9 +207,13 @@ impl Workload for Constraints {
             Focus::AllRules | Focus::ReadMostly => Vec::new(),
             Focus::NewTriggers => vec![
                 injection(FailPoint::TableClaimMissed, None, 1000, 1),
-                injection(FailPoint::RequestDelayed, Some("one-phase commit"), 250, 700),
+                injection(FailPoint::RequestDelayed, Some("one-phase commit"), 120, 1000),
             ],
         }
+    }
+
+    fn runs_alone(&self) -> bool {
+        self.focus == Focus::NewTriggers
     }
 
     fn operation(&self, dice: &mut Dice, _: u64) -> Operation {
@@ -218,13 +222,14 @@ impl Workload for Constraints {
             return if dice.chance(50) { Operation::Add(rule) } else { Operation::Drop(rule) };
         }
         // The rolls select among the operations below.
-        let (rooms, rolls) = match self.focus {
-            Focus::AllRules => (ROOMS, 1..=22),
-            Focus::ReadMostly => (2, 4..=16),
-            Focus::NewTriggers => (ROOMS, 12..=22),
+        let (bookings, rooms, rolls) = match self.focus {
+            Focus::AllRules => (BOOKINGS, ROOMS, 1..=22),
+            Focus::ReadMostly => (BOOKINGS, 2, 4..=16),
+            // A writer of an existing row would stop the schema change with its row lock.
+            Focus::NewTriggers => (1000, ROOMS, 12..=22),
         };
         let (room, hold_ms) = (1 + dice.key(rooms), self.holds.ms(dice));
-        let values = [dice.key(BOOKINGS), dice.key(60), dice.key(rooms + 1), dice.key(60)];
+        let values = [dice.key(bookings), dice.key(60), dice.key(rooms + 1), dice.key(60)];
         let isolation = dice.pick(&ISOLATION_LEVELS);
         match dice.within(rolls) {
             1..=3 => Operation::Cancel(dice.key(BOOKINGS)),

@@ -35,6 +35,9 @@ impl Mix {
             let (clients, gap_ms_max) = (dice.within(3..=4), dice.pick(&[50, 120, 300]));
             let pace = Pace { clients, gap_ms_max, duration_ms };
             wanted -= u32::from(mix.add(dice.pick(OWNERS), dice, cluster, pace));
+            if mix.wishes.is_calm {
+                return mix;
+            }
         }
         for (percent, kind) in CROSSERS {
             // The previous release differs most in its schema changes.
@@ -60,6 +63,10 @@ impl Mix {
     fn add(&mut self, kind: Kind, dice: &mut Dice, cluster: &mut ClusterPlan, pace: Pace) -> bool {
         let is_new = !self.configs.contains_key(kind.name);
         let Some(workload) = (kind.choose)(dice, cluster).filter(|_| is_new) else { return false };
+        if workload.runs_alone() {
+            *self = Self::default();
+            self.wishes.is_calm = true;
+        }
         workload.tune(dice, cluster);
         self.wishes.fail_points.extend(kind.fail_points);
         self.wishes.injections.extend(workload.injections());

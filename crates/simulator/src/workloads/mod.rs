@@ -84,6 +84,11 @@ trait Workload: Serialize + DeserializeOwned + 'static {
         Vec::new()
     }
 
+    /// Whether this configuration needs many operations to reach its race. Its seeds have no other workload, and only fail points.
+    fn runs_alone(&self) -> bool {
+        false
+    }
+
     fn tables(&self) -> Vec<Table> {
         Vec::new()
     }
@@ -135,6 +140,7 @@ pub trait AnyWorkload {
     fn operation(&self, dice: &mut Dice, at_ms: u64) -> Value;
     fn tune(&self, dice: &mut Dice, cluster: &mut ClusterPlan);
     fn injections(&self) -> Vec<Injection>;
+    fn runs_alone(&self) -> bool;
     fn tables(&self) -> Vec<Table>;
     fn setup(&self) -> Vec<String>;
     fn expects(&self, error: &Error) -> bool;
@@ -163,6 +169,10 @@ impl<W: Workload> AnyWorkload for Erased<W> {
 
     fn injections(&self) -> Vec<Injection> {
         self.0.injections()
+    }
+
+    fn runs_alone(&self) -> bool {
+        self.0.runs_alone()
     }
 
     fn tables(&self) -> Vec<Table> {
