@@ -13,6 +13,11 @@
 //! shard that is full drops what was not used since it was last full.
 //!
 //! A key without any version is cached as [`ABSENT`]. An INSERT looks its key up twice, when it locks and when it commits.
+//!
+//! Finding the rows of a deleted range means looking at every row, and most such ranges are never used again. So a shard only notes
+//! the range. It is swept before one of that range's keys is used, and when it needs room.
+
+mod erased;
 
 use crate::engine::{BatchOp, Cf};
 use crate::keyspace::version_timestamp;
@@ -20,8 +25,9 @@ use crate::mvcc::{Version, decode_version};
 use bytes::Bytes;
 use core_domain::hash::FastState;
 use core_domain::{Timestamp, TxnId};
+use erased::ErasedRanges;
 use hashbrown::HashTable;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use std::hash::BuildHasher;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -40,6 +46,9 @@ pub(crate) const ABSENT: Version =
 /// From this many operations on, a batch closes every shard once instead of one for each row.
 const LARGE_BATCH_OPS: usize = 4 * SHARDS;
 
+/// Deleted ranges that a shard notes between two sweeps.
+const ERASED_RANGES_MAX: usize = 64;
+
 /// One write more that has begun, in a shard's state; above it are those that have ended.
 const BEGUN: u64 = 1;
 const ENDED: u64 = 1 << 32;
@@ -56,6 +65,8 @@ pub struct RowCache {
 #[derive(Default)]
 struct Shard {
     rows: HashTable<Row>,
+    /// The rows in these are outdated.
+    erased: ErasedRanges,
     bytes: usize,
     hits: u64,
 }
@@ -125,7 +136,7 @@ impl RowCache {
 
     fn with_row<T>(&self, key: &[u8], read: impl FnOnce(&Row) -> T) -> Option<T> {
         let hash = self.hash(key);
-        let mut shard = self.shards[shard_of(hash)].lock();
+        let mut shard = self.lock_for(shard_of(hash), key);
         let row = shard.rows.find_mut(hash, |row| row.key() == key)?;
         // A needless store would take the cache line from the other cores.
         if !row.used {
@@ -143,8 +154,8 @@ impl RowCache {
 
     /// Whether something can be kept without dropping something else, about.
     pub fn has_room(&self, key: &[u8]) -> bool {
-        let shard = self.shards[shard_of(self.hash(key))].lock();
-        shard.bytes + VALUE_BYTES_MAX < self.bytes_per_shard_max
+        let mut shard = self.shards[shard_of(self.hash(key))].lock();
+        shard.has_room(VALUE_BYTES_MAX + 1, self.bytes_per_shard_max)
     }
 
     /// Keeps the newest version of a key, unless something was written since the ticket. Answers
@@ -152,7 +163,7 @@ impl RowCache {
     pub fn fill(&self, ticket: &Ticket, key: &[u8], newest: &Version) -> bool {
         let hash = self.hash(key);
         let at = shard_of(hash);
-        let mut shard = self.shards[at].lock();
+        let mut shard = self.lock_for(at, key);
         let state = self.states[at].load(Ordering::Acquire);
         if shard.rows.find(hash, |row| row.key() == key).is_some() {
             return true;
@@ -169,9 +180,7 @@ impl RowCache {
         if everywhere {
             for (shard, state) in self.shards.iter().zip(&self.states) {
                 let mut shard = shard.lock();
-                if !ranges.is_empty() {
-                    shard.forget(&ranges);
-                }
+                shard.note_erased(&ranges);
                 state.fetch_add(BEGUN, Ordering::AcqRel);
             }
         }
@@ -179,7 +188,7 @@ impl RowCache {
         for key in ops.iter().filter_map(BatchOp::row_key) {
             let hash = self.hash(key);
             let at = shard_of(hash);
-            let mut shard = self.shards[at].lock();
+            let mut shard = self.lock_for(at, key);
             if !everywhere {
                 self.states[at].fetch_add(BEGUN, Ordering::AcqRel);
             }
@@ -199,7 +208,7 @@ impl RowCache {
             let before = replaced.next().flatten();
             let hash = self.hash(key);
             let at = shard_of(hash);
-            let mut shard = self.shards[at].lock();
+            let mut shard = self.lock_for(at, key);
             if !everywhere {
                 self.states[at].fetch_add(ENDED - BEGUN, Ordering::AcqRel);
             }
@@ -235,6 +244,15 @@ impl RowCache {
         })
     }
 
+    /// Locks a shard, which then has no outdated row of `key`.
+    fn lock_for(&self, at: usize, key: &[u8]) -> MutexGuard<'_, Shard> {
+        let mut shard = self.shards[at].lock();
+        if shard.erased.cover(key) {
+            shard.sweep();
+        }
+        shard
+    }
+
     fn hash(&self, key: &[u8]) -> u64 {
         spread(self.hasher.hash_one(key) as u32)
     }
@@ -254,7 +272,7 @@ impl RowCache {
         if value.len() > VALUE_BYTES_MAX {
             return;
         }
-        if shard.bytes + bytes > self.bytes_per_shard_max {
+        if !shard.has_room(bytes, self.bytes_per_shard_max) {
             shard.make_room();
         }
         shard.bytes += bytes;
@@ -302,23 +320,34 @@ impl Row {
 }
 
 /// The bounds of the version keys that an operation deletes.
-fn erased_rows(op: &BatchOp) -> Option<Range<&[u8]>> {
+fn erased_rows(op: &BatchOp) -> Option<Range<Bytes>> {
     match op {
-        BatchOp::DeleteRange { cf: Cf::Data, start, end } => Some(&start[..]..&end[..]),
+        BatchOp::DeleteRange { cf: Cf::Data, start, end } => Some(start.clone()..end.clone()),
         BatchOp::DeleteRange { .. } | BatchOp::Put { .. } | BatchOp::Delete { .. } => None,
     }
 }
 
 impl Shard {
-    /// Drops rows of which versions lie in `ranges`: they begin with the row's key.
-    fn forget(&mut self, ranges: &[Range<&[u8]>]) {
-        let bytes = &mut self.bytes;
+    fn note_erased(&mut self, ranges: &[Range<Bytes>]) {
+        ranges.iter().for_each(|range| self.erased.add(range));
+        if self.erased.count() > ERASED_RANGES_MAX {
+            self.sweep();
+        }
+    }
+
+    /// Whether `bytes` more fit, if need be in place of the outdated rows.
+    fn has_room(&mut self, bytes: usize, bytes_max: usize) -> bool {
+        if self.bytes + bytes > bytes_max && self.erased.count() > 0 {
+            self.sweep();
+        }
+        self.bytes + bytes <= bytes_max
+    }
+
+    /// Drops the outdated rows.
+    fn sweep(&mut self) {
+        let (erased, bytes) = (std::mem::take(&mut self.erased), &mut self.bytes);
         self.rows.retain(|row| {
-            let key = row.key();
-            let lies_in = |range: &Range<&[u8]>| {
-                key < range.end && (key >= range.start || range.start.starts_with(key))
-            };
-            let stays = !ranges.iter().any(lies_in);
+            let stays = !erased.cover(row.key());
             *bytes -= if stays { 0 } else { row.memory() };
             stays
         });
@@ -454,6 +483,34 @@ mod tests {
         engine.write(batch, false).unwrap();
         assert_eq!(names.map(|name| cached(&name)), [true, false, false, true]);
         assert_eq!(newest(&engine, &Key::from(&b"b"[..])).unwrap(), None);
+    }
+
+    #[test]
+    fn the_rows_of_a_deleted_range_stay_until_their_keys_or_their_room_are_needed() {
+        let cache = RowCache::new(SHARDS * 40 * (ENTRY_BYTES + 9 + 1));
+        let key = |table: u8, n: u16| encode_key(&[&[table][..], &n.to_be_bytes()].concat());
+        let fill = |table, rows| {
+            for n in 0..rows {
+                cache.fill(&cache.ticket(), &key(table, n), &version(10, "x"));
+            }
+        };
+        let erase = |table: u8| {
+            let mut batch = WriteBatch::new();
+            batch.delete_range(Cf::Data, encode_key(&[table]), encode_key(&[table + 1]));
+            cache.end(cache.begin(batch.ops()), batch.ops());
+        };
+        let cached =
+            |table, rows| (0..rows).filter(|n| cache.get(&key(table, *n)).is_some()).count();
+        fill(1, 20_000);
+        let (full, _) = cache.metrics();
+        erase(1);
+        assert_eq!(cache.metrics().0, full, "the write has looked at no row");
+        assert!(cache.has_room(&key(2, 0)));
+        fill(2, 1000);
+        assert_eq!((cached(2, 1000), cached(1, 20_000)), (1000, 0));
+        erase(2);
+        fill(2, 100);
+        assert_eq!(cached(2, 1000), 100);
     }
 
     #[test]
