@@ -24,7 +24,7 @@ use crate::snapshot::{LiveSnapshot, SnapshotData};
 use bytes::{BufMut, Bytes, BytesMut};
 use cluster::{Peer, Transport, TransportError};
 use core_domain::{NodeId, RangeId, ReplicaId};
-use futures::Stream;
+use futures::{Stream, StreamExt};
 use message::{Envelope, Message, Reply};
 use openraft::base::BoxFuture;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
@@ -45,7 +45,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 /// The transport service that carries this.
@@ -173,7 +173,8 @@ impl Peers {
     fn outbox(&self, address: &str, is_heartbeat: bool) -> mpsc::UnboundedSender<Outgoing> {
         let mut outboxes = self.outboxes.lock();
         let key = (address.to_owned(), is_heartbeat);
-        if let Some(outbox) = outboxes.get(&key) {
+        // It is closed after a panic.
+        if let Some(outbox) = outboxes.get(&key).filter(|outbox| !outbox.is_closed()) {
             return outbox.clone();
         }
         let (sender, receiver) = mpsc::unbounded_channel();
@@ -183,34 +184,34 @@ impl Peers {
     }
 }
 
-/// Ends when the [`Peers`] are dropped.
+/// Ends when the [`Peers`] are dropped. It makes the calls itself: a task for each would be one more hand-off in every commit.
 async fn run_outbox(
     transport: Arc<dyn Transport>,
     address: String,
-    mut waiting: mpsc::UnboundedReceiver<Outgoing>,
+    waiting: mpsc::UnboundedReceiver<Outgoing>,
 ) {
-    let in_flight = Arc::new(Semaphore::new(FRAMES_IN_FLIGHT_MAX));
-    while let Some(first) = waiting.recv().await {
-        let Ok(permit) = in_flight.clone().acquire_owned().await else { return };
-        // Who commits over several ranges writes to all of them at once: their leaders are about to send, too.
-        for _ in 0..TURNS {
-            tokio::task::yield_now().await;
-        }
-        let mut bytes = first.envelope.len();
-        let mut frame = vec![first];
-        while bytes < FRAME_BYTES_MAX
-            && let Ok(next) = waiting.try_recv()
-        {
-            bytes += next.envelope.len();
-            frame.push(next);
-        }
-        let transport = transport.clone();
-        let address = address.clone();
-        tokio::spawn(async move {
-            deliver(&*transport, &address, frame).await;
-            drop(permit);
-        });
+    let frames = futures::stream::unfold(waiting, |mut waiting| async move {
+        Some((next_frame(&mut waiting).await?, waiting))
+    });
+    let send = |frame| deliver(&*transport, &address, frame);
+    frames.for_each_concurrent(FRAMES_IN_FLIGHT_MAX, send).await;
+}
+
+async fn next_frame(waiting: &mut mpsc::UnboundedReceiver<Outgoing>) -> Option<Vec<Outgoing>> {
+    let first = waiting.recv().await?;
+    // A commit over several ranges writes to all of them at once: their leaders are about to send, too.
+    for _ in 0..TURNS {
+        tokio::task::yield_now().await;
     }
+    let mut bytes = first.envelope.len();
+    let mut frame = vec![first];
+    while bytes < FRAME_BYTES_MAX
+        && let Ok(next) = waiting.try_recv()
+    {
+        bytes += next.envelope.len();
+        frame.push(next);
+    }
+    Some(frame)
 }
 
 async fn deliver(transport: &dyn Transport, address: &str, frame: Vec<Outgoing>) {
