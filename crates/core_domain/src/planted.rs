@@ -91,6 +91,8 @@ listed_enum! {
         NewFloorsSkipTheEpoch,
         /// A statement that deletes from a read-mostly table takes no strong lock (rule 22).
         ReadMostlyDeletesLockNothing,
+        /// A two-phase commit takes the timestamp of its first part's leader, whatever the others answer (rule 5).
+        FirstLeadersTimestampIsTaken,
     }
 }
 

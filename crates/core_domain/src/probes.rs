@@ -87,6 +87,8 @@ listed_enum! {
         ConfirmedReplicaRead,
         /// A leader allocated a commit's floor.
         FloorAllocatedByLeader,
+        /// The leaders of a two-phase commit allocated its timestamp.
+        TimestampCameWithPrewrites,
         /// A commit's floor had been allocated beside its locks.
         FloorAllocatedEarly,
         /// One of the ranges that were asked for locks at once had a busy key.

@@ -174,6 +174,9 @@ pub enum RangeRequest {
     /// As the commit or prewrite inside, whose transaction has not locked its keys (rule 25). Each `seen` is a timestamp up to
     /// which the key's versions are known. `modes` has the lock of each write.
     WithLateLocks { modes: Vec<LockMode>, request: Box<RangeRequest> },
+    /// As the `Prewrite` inside. The leader allocates a timestamp while it replicates the intents → `Drawn`, which is no lower
+    /// than their `min_commit`; or `Prewritten` if it has got none in time.
+    WithTimestamp(Box<RangeRequest>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -219,6 +222,7 @@ impl RangeRequest {
             Self::Confirmed(request)
             | Self::IfNewest(request)
             | Self::WithNewFloor(request)
+            | Self::WithTimestamp(request)
             | Self::WithLateLocks { request, .. } => request.innermost(),
             request => request,
         }
@@ -280,6 +284,7 @@ impl RangeRequest {
             Self::Confirmed(request)
             | Self::IfNewest(request)
             | Self::WithNewFloor(request)
+            | Self::WithTimestamp(request)
             | Self::WithLateLocks { request, .. } => request.name(),
         }
     }

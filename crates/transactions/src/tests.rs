@@ -535,6 +535,29 @@ fn prewrite(txn: u64) -> RangeRequest {
     }
 }
 
+#[tokio::test]
+async fn a_prewrites_timestamp_is_allocated_after_its_latches_and_before_its_entry_is_applied() {
+    let leader = Leader::new(RANGE);
+    let with_timestamp = || RangeRequest::WithTimestamp(Box::new(prewrite(2)));
+    let allocated = |answer| match answer {
+        Ok(RangeResponse::Drawn { first, .. }) => first,
+        other => panic!("no timestamp: {other:?}"),
+    };
+    let pause = || tokio::time::sleep(Duration::from_millis(50));
+    leader.get("a", leader.now()).await;
+    leader.group.hold();
+    let prewriting = leader.spawn(with_timestamp());
+    pause().await;
+    let during_replication = leader.now();
+    // A copy of the request has to wait for the latches.
+    let repeating = leader.spawn(with_timestamp());
+    pause().await;
+    let before_latches = leader.now();
+    leader.group.release();
+    assert!(allocated(prewriting.await.unwrap()) < during_replication);
+    assert!(allocated(repeating.await.unwrap()) > before_latches);
+}
+
 /// What the watcher sees, the evaluation acts on: nothing grows, and room can still be made.
 #[tokio::test]
 async fn a_nearly_full_disk_refuses_rows_and_takes_what_makes_room() {

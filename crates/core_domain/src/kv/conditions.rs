@@ -48,8 +48,8 @@ pub trait KvCommitConditions: Send + Sync {
 /// [schema epoch](super::TimestampOracle::catalog_changed) first.
 #[async_trait]
 pub trait CommitCheck: Send + Sync {
-    /// Fails unless it has held until `at`, a timestamp that was allocated just now. The transaction then commits before
-    /// the epoch passes `at`, or this is called again.
+    /// Fails unless it has held until `at`, a timestamp whose epoch this node knows. The transaction then commits
+    /// before the epoch passes `at`, or this is called again.
     ///
     /// The transaction may have prewritten its keys, so this must not read them or wait for a lock.
     async fn verify(&self, at: Timestamp) -> KvResult<()>;

@@ -113,7 +113,7 @@ impl Commit {
         // Of the answers alone, which are what lies on disk: whoever recovers the transaction finds the
         // same. Intents of an earlier attempt keep the floor that they were prewritten with.
         let none = Timestamp::ZERO;
-        answers.into_iter().try_fold(none, |highest, answer| Ok(highest.max(answer?)))
+        answers.into_iter().try_fold(none, |highest, answer| Ok(highest.max(answer?.min_commit())))
     }
 
     /// Behind the client's back: versions instead of intents, and records that say so.

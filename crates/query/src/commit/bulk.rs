@@ -18,6 +18,7 @@
 use crate::commit::CommitContext;
 use crate::commit::outcome_wait::OutcomeWait;
 use crate::commit::phases::{Commit, Failure};
+use crate::commit::prewrite::Prewritten;
 use crate::routing::sender::surprise;
 use core_domain::key::TABLE_KEY_HEADER;
 use core_domain::limits::Limit;
@@ -389,10 +390,7 @@ impl Commit {
         guards: &[crate::commit::phases::Part],
         started: Instant,
     ) -> Result<Timestamp, Failure> {
-        let mut highest = match guards.is_empty() {
-            true => Timestamp::ZERO,
-            false => self.prewrite(guards).await?,
-        };
+        let mut highest = self.prewrite(guards, false).await?.min_commit();
         let mut prepared: BTreeMap<RangeId, core_domain::Generation> = BTreeMap::new();
         let mut outcome_wait = OutcomeWait::begin();
         loop {
@@ -418,7 +416,8 @@ impl Commit {
                 Err(error) => return Err(self.failure(kv_error(descriptor.range, error))),
             }
         }
-        self.decide_validated(highest, |at| self.commit_prepared(at, started)).await
+        self.decide_validated(Prewritten::From(highest), |at| self.commit_prepared(at, started))
+            .await
     }
 
     async fn commit_prepared(&self, at: Timestamp, started: Instant) -> Result<Timestamp, Failure> {

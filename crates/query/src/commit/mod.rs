@@ -6,6 +6,7 @@
 //! bulk.rs          large transactions, which write ahead of their commit
 //! checks.rs        what a transaction relies on outside its keys
 //! outcome_wait.rs  how long a request with an unknown outcome is repeated
+//! prewrite.rs      the first phase, which may bring the commit timestamp
 //! primary.rs       which range decides a transaction
 //! validate.rs      SERIALIZABLE's check that no read has changed
 //! release.rs       releases the locks of a transaction that has ended
@@ -19,6 +20,7 @@ pub(crate) mod bulk;
 pub(crate) mod checks;
 mod outcome_wait;
 pub(crate) mod phases;
+mod prewrite;
 pub(crate) mod primary;
 pub(crate) mod release;
 pub(crate) mod validate;

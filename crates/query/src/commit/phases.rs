@@ -18,8 +18,8 @@
 use crate::commit::CommitContext;
 use crate::commit::checks::Checks;
 use crate::commit::outcome_wait::OutcomeWait;
+use crate::commit::prewrite::Prewritten;
 use crate::commit::validate::REDRAWS_MAX;
-use crate::routing::by_key::RANGES_AT_ONCE;
 use crate::routing::request_kinds::row_bytes;
 use crate::routing::sender::surprise;
 use crate::waits::FenceWait;
@@ -40,7 +40,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 use transactions::{
-    LockedKey, Outcome, RangeError, RangeRequest, RangeResponse, Share, TXN_EXPIRY, Write, kv_error,
+    LockedKey, Outcome, RangeError, RangeRequest, RangeResponse, Share, Write, kv_error,
 };
 
 /// Most that goes into one entry: commands are refused above 4 MiB.
@@ -55,11 +55,6 @@ const BACKGROUND_PARTS_MAX: usize = 8;
 const ASK_AGAIN: Duration = Duration::from_millis(10);
 /// It is decided all the same: not longer than this.
 const RESOLVE_WAIT_MAX: Duration = Duration::from_secs(60);
-/// After a lost lock, two commits can each wait for the other's intent, and no detector sees that. Abandoned intents go sooner.
-const INTENT_WAIT_MAX: Duration = TXN_EXPIRY.saturating_mul(2);
-
-/// No lock has ordered a commit that takes its locks late, so it waits only for intents that are about to be resolved.
-const LATE_LOCK_ATTEMPTS_MAX: u32 = 3;
 
 // Rule 7.
 const _: () = assert!(PART_BYTES_MAX < COMMAND_BYTES_MAX);
@@ -412,8 +407,8 @@ impl Commit {
         parts: Vec<Part>,
         started: Instant,
     ) -> Result<Timestamp, Failure> {
-        let prewritten = match self.prewrite(&parts).await {
-            Ok(min_commit) => min_commit,
+        let prewritten = match self.prewrite(&parts, self.leaders_allocate()).await {
+            Ok(prewritten) => prewritten,
             Err(failure) => return self.roll_back(failure, &parts).await,
         };
         let decide = |at| self.commit_primary(&parts[0], at, started);
@@ -435,16 +430,18 @@ impl Commit {
         }
     }
 
-    /// Draws a commit timestamp, validates, and has it decided, until nobody has read that it would not be.
+    /// Gets a commit timestamp, validates at it and calls `decide`, again after each push.
     pub(crate) async fn decide_validated<F: Future<Output = Result<Timestamp, Failure>>>(
         &self,
-        prewritten: Timestamp,
+        mut prewritten: Prewritten,
         decide: impl Fn(Timestamp) -> F,
     ) -> Result<Timestamp, Failure> {
-        let mut min_commit = prewritten;
         let mut redraws = 0;
         loop {
-            let commit = self.draw_at_least(min_commit).await;
+            let commit = match prewritten {
+                Prewritten::At(commit) => Ok(commit),
+                Prewritten::From(min_commit) => self.draw_at_least(min_commit).await,
+            };
             let commit = commit.map_err(|error| self.failure(error))?;
             self.checks.verify(commit).await.map_err(Failure::No)?;
             if !self.reads.is_empty() {
@@ -455,7 +452,7 @@ impl Commit {
                     if self.reads.is_empty() || redraws < REDRAWS_MAX =>
                 {
                     CodeProbe::CommitPushed.reach();
-                    min_commit = min_commit.max(above.next());
+                    prewritten = Prewritten::From(prewritten.min_commit().max(above.next()));
                     redraws += 1;
                 }
                 Err(Failure::Pushed { .. }) => {
@@ -463,62 +460,6 @@ impl Commit {
                     return Err(Failure::No(KvError::Conflict { key, other: self.txn }));
                 }
                 decided => return decided,
-            }
-        }
-    }
-
-    /// Prewrites every part; the highest `min_commit`.
-    pub(crate) async fn prewrite(&self, parts: &[Part]) -> Result<Timestamp, Failure> {
-        let mut requests = Vec::with_capacity(parts.len());
-        for part in parts {
-            requests.push(self.prewrite_part(part).boxed());
-        }
-        let is_small = parts.iter().map(|part| part.bytes).sum::<usize>() <= PART_BYTES_MAX;
-        let at_once = if is_small { RANGES_AT_ONCE } else { PARTS_AT_ONCE };
-        let answers: Vec<Result<Timestamp, Failure>> =
-            futures::stream::iter(requests).buffered(at_once).collect().await;
-        let mut highest = Timestamp::ZERO;
-        for answer in answers {
-            highest = highest.max(answer?);
-        }
-        Ok(highest)
-    }
-
-    async fn prewrite_part(&self, part: &Part) -> Result<Timestamp, Failure> {
-        let request = RangeRequest::Prewrite {
-            txn: self.txn,
-            primary: self.primary.clone(),
-            writes: part.writes.clone(),
-            locked: part.locked.clone(),
-        };
-        self.send_prewrite(part, self.with_locks(part, request)).await
-    }
-
-    pub(crate) async fn send_prewrite(
-        &self,
-        part: &Part,
-        request: RangeRequest,
-    ) -> Result<Timestamp, Failure> {
-        let (mut attempt, mut blocked_since) = (0, None);
-        loop {
-            match self.context.sender.send(&part.descriptor, request.clone()).await {
-                Ok((RangeResponse::Prewritten { min_commit }, _)) => return Ok(min_commit),
-                Ok((other, _)) => return Err(Failure::No(surprise("a prewrite", &other))),
-                Err(RangeError::WrongRange { .. }) => return Err(Failure::Moved),
-                Err(RangeError::EpochAdvanced) => return Err(self.checks.note_refusal()),
-                Err(RangeError::Intents(foreign)) => {
-                    let waited = blocked_since.get_or_insert_with(Instant::now).elapsed();
-                    let gives_up = waited > INTENT_WAIT_MAX
-                        || self.late_locks.is_some() && attempt == LATE_LOCK_ATTEMPTS_MAX;
-                    if let Some(intent) = foreign.first().filter(|_| gives_up) {
-                        let (key, other) = (intent.key.clone(), intent.txn);
-                        return Err(Failure::No(KvError::Conflict { key, other }));
-                    }
-                    let cleared = self.context.resolver.clear_intents(foreign, attempt).await;
-                    cleared.map_err(Failure::No)?;
-                    attempt += 1;
-                }
-                Err(error) => return Err(Failure::No(kv_error(part.descriptor.range, error))),
             }
         }
     }

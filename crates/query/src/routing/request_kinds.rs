@@ -37,6 +37,7 @@ pub(crate) fn is_known_to_previous_release(request: &RangeRequest) -> bool {
         | RangeRequest::Lease { .. }
         | RangeRequest::IfNewest(_)
         | RangeRequest::WithNewFloor(_)
+        | RangeRequest::WithTimestamp(_)
         | RangeRequest::WithLateLocks { .. } => false,
         _ => true,
     }
@@ -117,6 +118,7 @@ pub(crate) fn has_effects(request: &RangeRequest) -> bool {
         RangeRequest::Confirmed(inner)
         | RangeRequest::IfNewest(inner)
         | RangeRequest::WithNewFloor(inner)
+        | RangeRequest::WithTimestamp(inner)
         | RangeRequest::WithLateLocks { request: inner, .. } => has_effects(inner),
         RangeRequest::Get { .. }
         | RangeRequest::GetVersion { .. }

@@ -577,6 +577,7 @@ impl RangeSender {
             | RangeRequest::ChangeOwners { .. }
             | RangeRequest::InGeneration { .. }
             | RangeRequest::WithNewFloor(_)
+            | RangeRequest::WithTimestamp(_)
             | RangeRequest::WithLateLocks { .. }
             | RangeRequest::FindTxn { .. } => timeout = self.tuning.outcome_timeout,
             RangeRequest::Confirmed(inner) => {

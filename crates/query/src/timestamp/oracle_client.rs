@@ -75,6 +75,12 @@ impl OracleClient {
         self.sender.evaluator().hear_of_epoch(changed);
     }
 
+    /// Notes a timestamp that another node has got from the oracle, and the schema epoch that came with it.
+    pub(crate) fn adopt(&self, allocated: Timestamp, epoch: Timestamp) {
+        self.hear_of_catalog(epoch);
+        self.note_latest(allocated);
+    }
+
     /// A timestamp greater than every one whose draw had ended when this one began.
     pub async fn draw(&self) -> KvResult<Timestamp> {
         if let Some(drawn) = self.sender.try_draw() {

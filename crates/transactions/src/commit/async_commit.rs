@@ -47,7 +47,7 @@ impl Committer<'_> {
     ) -> Result<RangeResponse, RangeError> {
         let AsyncPrewrite { txn, primary, floor, writes, locked, secondaries } = prewrite;
         let part = AsyncPart { floor, secondaries: secondaries.into() };
-        self.prewrite_as(txn, primary, writes, locked, Some(&part)).await
+        self.prewrite_as(txn, primary, writes, locked, Some(&part), || ()).await
     }
 
     /// One part of a transaction that is committed at `commit`, since all its prewrites are applied.

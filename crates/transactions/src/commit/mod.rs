@@ -4,6 +4,7 @@
 //! checks.rs        the checks that all protocols share (rules 1, 3, 4 and 22)
 //! one_phase.rs     Commit within one range
 //! two_phase.rs     Prewrite, CommitPrimary, Resolve, Rollback, QueryTxn
+//! timestamped.rs   a Prewrite that brings the commit timestamp back
 //! async_commit.rs  PrewriteAsync, ConcludeAsync, SettleSecondaries
 //! one_log.rs       commits over several ranges of a lone node
 //! bulk.rs          large transactions, which write ahead of their commit
@@ -15,6 +16,7 @@ mod bulk;
 mod checks;
 pub(crate) mod one_log;
 mod one_phase;
+mod timestamped;
 mod two_phase;
 mod validate;
 

@@ -3,7 +3,7 @@
 //! ```text
 //! coordinator          range of the primary          other ranges
 //!   Prewrite ─────────▶ intents ◀──────────────────── intents          (parallel)
-//!   C = oracle
+//!   C = oracle, or comes with their answers (timestamped.rs)
 //!   CommitPrimary ────▶ versions at C, status record                   decided here
 //!   ◀── committed
 //!   Resolve ─────────────────────────────────────────▶ versions at C    (in the background)
@@ -46,9 +46,10 @@ impl Committer<'_> {
         writes: Vec<Write>,
         locked: Vec<LockedKey>,
     ) -> Result<RangeResponse, RangeError> {
-        self.prewrite_as(txn, primary, writes, locked, None).await
+        self.prewrite_as(txn, primary, writes, locked, None, || ()).await
     }
 
+    /// Calls `on_latched` once the keys are in flight or are found prewritten, and again if the evaluation is repeated.
     pub(crate) async fn prewrite_as(
         &self,
         txn: TxnId,
@@ -56,12 +57,14 @@ impl Committer<'_> {
         writes: Vec<Write>,
         locked: Vec<LockedKey>,
         of_async: Option<&AsyncPart>,
+        on_latched: impl Fn(),
     ) -> Result<RangeResponse, RangeError> {
         let keys: Vec<Key> =
             writes.iter().map(|w| &w.key).chain(locked.iter().map(|l| &l.key)).cloned().collect();
         self.node.locks.lock().touch(txn, self.node.expiry());
         self.step(&keys, |admission| {
             self.evaluate_prewrite(admission, txn, &primary, &writes, &locked, &keys, of_async)
+                .inspect(|_| on_latched())
         })
         .await
     }

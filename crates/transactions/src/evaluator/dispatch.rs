@@ -36,6 +36,10 @@ impl Evaluator {
             RangeRequest::WithNewFloor(request) => (*request, true),
             request => (request, false),
         };
+        let (request, wants_timestamp) = match request {
+            RangeRequest::WithTimestamp(request) => (*request, true),
+            request => (request, false),
+        };
         let (mut request, modes) = match request {
             RangeRequest::WithLateLocks { modes, request } => (*request, Some(modes)),
             request => (request, None),
@@ -58,6 +62,9 @@ impl Evaluator {
             }
             RangeRequest::Commit { txn, primary, floor, writes, locked } => {
                 committer.commit(txn, primary, floor, writes, locked, None).await
+            }
+            RangeRequest::Prewrite { txn, primary, writes, locked } if wants_timestamp => {
+                Box::pin(committer.prewrite_and_allocate(txn, primary, writes, locked)).await
             }
             RangeRequest::Prewrite { txn, primary, writes, locked } => {
                 Box::pin(committer.prewrite(txn, primary, writes, locked)).await
@@ -171,6 +178,7 @@ impl Evaluator {
             }
             RangeRequest::Confirmed(_)
             | RangeRequest::WithNewFloor(_)
+            | RangeRequest::WithTimestamp(_)
             | RangeRequest::WithLateLocks { .. } => {
                 Err(KvError::Internal("a request is wrapped in the wrong order".into()).into())
             }

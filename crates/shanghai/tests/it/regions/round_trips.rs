@@ -39,7 +39,7 @@ fn statements_wait_for_no_more_round_trips_than_the_manual_says() {
     assert_round_trips(remote, &[INSERT], [3, 0]);
     assert_round_trips(remote, &BLOCK, [6, 1]);
     remote.run(SERIALIZABLE);
-    assert_round_trips(remote, &BLOCK, [8, 2]);
+    assert_round_trips(remote, &BLOCK, [7, 1]);
 
     regions.lead_tables(B);
     let (regional, apart) = (&mut regions.session(B), &mut regions.session(C));
@@ -48,6 +48,9 @@ fn statements_wait_for_no_more_round_trips_than_the_manual_says() {
     regional.run("SET consistency = causal");
     assert_round_trips(regional, &BLOCK, [2, 1]);
     assert_round_trips(apart, &[UPDATE], [3, 1]);
+    let optimistic = &mut regions.session(C);
+    optimistic.run(SERIALIZABLE);
+    assert_round_trips(optimistic, &BLOCK, [7, 1]);
     let plan = apart.rows(&format!("EXPLAIN ANALYZE {}", JOIN.replace("$n", "7"))).join("\n");
     assert!(plan.contains("oracle_trips=1") && !plan.contains("round_trips=0"), "{plan}");
 }
