@@ -340,6 +340,26 @@ fn refused(answer: Result<RangeResponse, RangeError>) {
     assert!(is_for_a_lock, "{error:?}");
 }
 
+#[tokio::test]
+async fn the_next_holder_of_a_lost_lock_does_not_overlook_a_commit_in_flight() {
+    let leader = Leader::new(RANGE);
+    let seen = leader.lock(1, "parent", LockMode::Exclusive).await;
+    let recent = leader.now();
+    leader.get("child", recent).await;
+    leader.group.hold();
+    let committing = leader.spawn(insert_child(1, LockMode::Exclusive, seen));
+    tokio::time::sleep(Duration::from_millis(50)).await;
+    leader.ask(RangeRequest::Release { txn: TxnId(1) }).await.unwrap();
+    leader.lock(2, "parent", LockMode::Exclusive).await;
+    let get = |name| RangeRequest::Get { keys: vec![key(name)], at: recent };
+    let if_newest = |read| leader.ask(RangeRequest::IfNewest(Box::new(read)));
+    assert_eq!(if_newest(get("child")).await, Ok(RangeResponse::Newer));
+    assert_eq!(if_newest(scan_all(recent, false)).await, Ok(RangeResponse::Newer));
+    assert_eq!(if_newest(get("other")).await, Ok(RangeResponse::Values(vec![None])));
+    leader.group.release();
+    assert!(committed(committing.await.unwrap()) > recent);
+}
+
 /// A child row is inserted while its parent is locked against deletion, which was found to have none. A lock is lost.
 #[tokio::test]
 async fn a_child_is_not_orphaned_by_a_lost_lock() {

@@ -167,6 +167,12 @@ impl Flights {
         self.over(span).find(|flight| flight.min_commit <= at)
     }
 
+    /// Whether a flight over `span` may write a version above `since`. A rollback writes none.
+    pub fn writes_above(&self, span: &Span, since: Timestamp) -> bool {
+        self.over(span)
+            .any(|flight| since < flight.min_commit && flight.min_commit < Timestamp::MAX)
+    }
+
     fn over(&self, span: &Span) -> impl Iterator<Item = &Arc<Flight>> {
         let upper = match span.end.is_empty() {
             true => Bound::Unbounded,

@@ -11,8 +11,8 @@ use storage::hidden::Fates;
 use storage::mvcc::{PointReader, Scan};
 
 impl Reader<'_> {
-    /// Answers `read`, unless a later timestamp might give another answer. A commit that was acknowledged before the request
-    /// was sent has left versions or intents, so proposals in flight do not count.
+    /// Answers `read`, unless a later timestamp might give another answer. A commit in flight counts, although it is not
+    /// acknowledged yet: one of its locks may have expired since its evaluation, and the reader may be the next holder.
     pub(crate) async fn read_if_newest(
         &self,
         read: &RangeRequest,
@@ -25,8 +25,12 @@ impl Reader<'_> {
                 if !state.serves(&admission) {
                     continue;
                 }
-                // Intents first: one that is resolved in between is then found as a version.
-                (!reads.iter().any(|read| has_newer_intent(&state, read))).then(|| state.view(None))
+                // These first: what is applied or resolved in between is then found as a version.
+                let is_pending = |read: &ReadSpan| {
+                    state.flights.writes_above(&read.span, read.since)
+                        || has_newer_intent(&state, read)
+                };
+                (!reads.iter().any(is_pending)).then(|| state.view(None))
             };
             let is_newest = match view {
                 _ if is_planted(PlantedBug::RecentSnapshotsAreTrusted) => true,
