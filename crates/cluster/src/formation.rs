@@ -113,6 +113,13 @@ pub fn decide(nonce: u64, join: &[String], heard: &BTreeMap<String, Hello>) -> S
     if let (Some((with, _)), Some((without, _))) = (having(true), having(false)) {
         return Step::Wait(format!("{with} has an initial password, but {without} has none"));
     }
+    let node = NodeId(position as u64 + 1);
+    let has_own_id = |hello: &Hello| {
+        hello.nonce != nonce && hello.identity.as_ref().is_some_and(|other| other.node == node)
+    };
+    if let Some((address, _)) = heard.iter().find(|(_, hello)| has_own_id(hello)) {
+        return Step::Wait(format!("the node at {address} is founding as {node} already"));
+    }
     let majority = join.len() / 2 + 1;
     if heard.len() < majority {
         return Step::Wait(format!(
@@ -121,12 +128,7 @@ pub fn decide(nonce: u64, join: &[String], heard: &BTreeMap<String, Hello>) -> S
             join.len()
         ));
     }
-    Step::Found(Identity {
-        node: NodeId(position as u64 + 1),
-        cluster: None,
-        founders: join.to_vec(),
-        recovery: 0,
-    })
+    Step::Found(Identity { node, cluster: None, founders: join.to_vec(), recovery: 0 })
 }
 
 /// Greets others and answers greetings.
@@ -217,6 +219,7 @@ impl Greeter {
                 Err(reason) => refusals.push(reason),
             }
         }
+        place_at_advertised(self.nonce, transport.local_address(), &join, &mut heard);
         let listed_as = heard
             .iter()
             .find(|(_, hello)| hello.nonce == self.nonce)
@@ -265,6 +268,24 @@ impl Greeter {
         }
         None
     }
+}
+
+/// A connection may date from a time when its address led to another node. So if the list has the address that this node
+/// advertises, that is its position, wherever it has heard itself.
+fn place_at_advertised(
+    nonce: u64,
+    advertised: &str,
+    join: &[String],
+    heard: &mut BTreeMap<String, Hello>,
+) {
+    let is_misplaced =
+        |address: &String, hello: &mut Hello| hello.nonce == nonce && address != advertised;
+    if !join.iter().any(|listed| listed == advertised) {
+        return;
+    }
+    let Some((address, own)) = heard.extract_if(.., is_misplaced).last() else { return };
+    let other = heard.insert(advertised.to_owned(), own).filter(|other| other.nonce != nonce);
+    heard.extend(other.map(|other| (address, other)));
 }
 
 /// A node that is founding cannot change its list any more, although DNS may have gained addresses since. If that list has
@@ -382,6 +403,19 @@ mod tests {
         follow_founders(&"b:1".to_owned(), &mut grown, &mut answers);
         let expected = Identity { node: NodeId(2), cluster: None, founders: list(), recovery: 0 };
         assert_eq!(decide(2, &grown, &answers), Step::Found(expected));
+    }
+
+    #[test]
+    fn swapped_addresses_give_no_two_founders_one_id() {
+        let mut swapped = heard(&[("a:1", empty(2)), ("c:1", with_identity(1, 1, None))]);
+        assert!(matches!(decide(2, &list(), &swapped), Step::Wait(_)));
+        place_at_advertised(2, "b:1", &list(), &mut swapped);
+        let expected = Identity { node: NodeId(2), cluster: None, founders: list(), recovery: 0 };
+        assert_eq!(decide(2, &list(), &swapped), Step::Found(expected));
+
+        let mut twice = heard(&[("a:1", empty(2)), ("b:1", empty(2))]);
+        place_at_advertised(2, "b:1", &list(), &mut twice);
+        assert!(matches!(decide(2, &list(), &twice), Step::Wait(_)), "one node is no majority");
     }
 
     #[test]
