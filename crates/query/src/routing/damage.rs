@@ -5,7 +5,7 @@
 
 use crate::routing::sender::RangeSender;
 use core_domain::{KvError, NodeId, RangeId};
-use replication::Leadership;
+use replication::{Leadership, RangeDescriptor};
 use std::sync::Arc;
 use transactions::{RangeError, RangeResponse};
 
@@ -62,6 +62,13 @@ impl RangeSender {
             self.evacuating.lock().remove(&range);
             tracing::warn!(%range, %heir, ?transferred, is_full, "a replica that is damaged or has no room transfers its leadership");
         }
-        !heirs.is_empty()
+        !heirs.is_empty() || (is_unsound && self.hears_no_other_voter(&replica.descriptor()))
+    }
+
+    /// A leader in that state is about to hear from one of them, or to lose its lease.
+    fn hears_no_other_voter(&self, range: &RangeDescriptor) -> bool {
+        let heard = self.liveness.heard();
+        let is_silent = |node: NodeId| heard.get(&node).is_none_or(|heard| heard.is_silent());
+        range.voters().count() > 1 && range.voters().all(|place| is_silent(place.node))
     }
 }
