@@ -33,7 +33,10 @@ use planner::{Access, Plan};
 use snapshot_schema::concurrent_schema_change;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 use tokio::time::Instant;
+
+const CATALOG_PAUSE: Duration = Duration::from_millis(20);
 
 impl Session {
     /// Holds the tables of a statement and begins it, with the plan that is current at its snapshot: another
@@ -67,6 +70,7 @@ impl Session {
         let mut is_kept = self.txn.as_of.is_some()
             || !is_first && (keeps_snapshot || self.fixed_view().is_some());
         let (kv, snapshot) = loop {
+            let has_ceiling = self.server.catalog.ceiling().is_some();
             let (kv, snapshot) = self.take_snapshot(&plan).await?;
             // In this order: a newer catalog may come in between.
             let is_known = !self.server.catalog.is_outdated()
@@ -74,6 +78,9 @@ impl Session {
             let is_current = self.is_on_known_catalog(&plan);
             if is_current && (is_known || is_kept) {
                 break (kv, snapshot);
+            }
+            if has_ceiling && !is_known {
+                Box::pin(self.pause_for_catalog()).await?;
             }
             // The transaction's first snapshot may be older than the new schema, or newer than the known one.
             let needs_snapshot = keeps_snapshot && !is_kept;
@@ -118,6 +125,16 @@ impl Session {
                 Ok(catalog.is_right_at(snapshot) || catalog.glance().await)
             }
             _ => self.catch_up().await.map(|()| true),
+        }
+    }
+
+    /// There is no snapshot as old as the known catalog, and the leaders of the newer one have just failed to answer. Another
+    /// attempt may need no other node, so without a pause it would keep its thread.
+    async fn pause_for_catalog(&self) -> SqlResult<()> {
+        tokio::select! {
+            biased;
+            error = self.limits().reached(&self.core) => Err(error),
+            () = tokio::time::sleep(CATALOG_PAUSE) => Ok(()),
         }
     }
 
