@@ -177,6 +177,15 @@ impl Catalog {
             .map_or_else(|| ty.clone(), |now| now.ty)
     }
 
+    /// Whether the rows of a table or view have the same types here as in `other`.
+    pub fn has_same_row_types(&self, other: &Self, relation: Oid) -> bool {
+        let types = |catalog: &Self| {
+            let (_, columns) = catalog.row_columns(relation)?;
+            Some(columns.into_iter().map(|(_, column)| column.ty.oid()).collect::<Vec<_>>())
+        };
+        std::ptr::eq(self, other) || types(self) == types(other)
+    }
+
     /// The name and the columns of a table or view.
     pub(crate) fn row_columns(&self, oid: Oid) -> Option<(&str, Vec<(&str, &ColumnType)>)> {
         if let Some(table) = self.table(oid) {

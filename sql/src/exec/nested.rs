@@ -153,6 +153,8 @@ pub(crate) struct TriggerCall {
     /// `INSERT`, `UPDATE`, `DELETE` or `TRUNCATE`.
     pub operation: &'static str,
     pub is_for_row: bool,
+    /// The catalog by which its rows were made.
+    pub made_by: Arc<Catalog>,
     /// The relation's columns, by ordinal.
     pub old: Option<Row>,
     pub new: Option<Row>,

@@ -463,3 +463,16 @@ impl Drop for TableGuards {
         self.release_here(0);
     }
 }
+
+/// For a statement that has met another transaction's change of a relation that it holds.
+pub(crate) fn changed_despite_lock(relation: u32, catalog: &catalog::Catalog) -> SqlError {
+    let name =
+        catalog.relation_by_oid(relation).map_or_else(String::new, |own| own.name().to_owned());
+    let mut error =
+        SqlError::new("40001", "could not serialize access because a table lock was lost")
+            .with_detail(format!(
+                "Table \"{name}\" was changed by a node that could not reach this one."
+            ));
+    error.retryable = true;
+    error
+}

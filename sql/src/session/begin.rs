@@ -462,7 +462,7 @@ impl Session {
             lock_timeout: self.effective.lock_timeout,
             is_provisional: self.txn.replication == Some(ReplicationMode::Provisional),
             calls_routines: plan.calls_routines,
-            cte_rows: self.transition_rows(),
+            cte_rows: self.transition_rows(&plan.catalog)?,
             shared_queries: None,
             current_row,
             named: reads_system.then(|| Arc::new(self.named())),

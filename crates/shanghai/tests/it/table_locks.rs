@@ -396,3 +396,35 @@ async fn ordinary_statements_make_no_call_for_table_locks() {
     run(&mut client, "BEGIN; LOCK t; COMMIT").await;
     assert!(calls() > before);
 }
+
+/// Runs `statement` on a node that is paused while another one runs `change`, and returns its answer. The statement must stop at
+/// advisory lock 1, and is not retried.
+async fn answer_after_missed_change(setup: &str, statement: &'static str, change: &str) -> String {
+    let nodes = cluster();
+    lead_all_at_first(&nodes);
+    let (mut changer, mut missed) = (connect(&nodes[0]).await, connect(&nodes[2]).await);
+    run(&mut changer, setup).await;
+    run(&mut changer, "SELECT pg_advisory_lock(1)").await;
+    run(&mut missed, "BEGIN; SELECT * FROM u").await;
+    let running = start(missed, statement);
+    await_waiters(&mut changer, 1).await;
+    nodes[2].pause();
+    run(&mut changer, change).await;
+    nodes[2].resume();
+    until("the node is back", &nodes[2].server(), "SELECT n FROM u", |n| n == "0");
+    run(&mut changer, "SELECT pg_advisory_unlock(1)").await;
+    running.await.unwrap().1
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_trigger_gets_no_row_of_columns_that_have_changed() {
+    let answer = answer_after_missed_change(
+        "CREATE TABLE w (a int, b int); INSERT INTO w VALUES (1, 1);
+         CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.a := 2; RETURN NEW; END';
+         CREATE TRIGGER keeps BEFORE INSERT ON w FOR EACH ROW EXECUTE FUNCTION keep()",
+        "INSERT INTO w VALUES (length(pg_advisory_xact_lock(1)::text), 2)",
+        "ALTER TABLE w DROP b",
+    )
+    .await;
+    assert_eq!(answer, "ERROR 40001: could not serialize access because a table lock was lost");
+}

@@ -12,6 +12,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::limits::Deadline;
 use crate::exec::nested::TriggerCall;
 use crate::exec::outcome::Row;
+use crate::locks::table_locks::changed_despite_lock;
 use crate::session::Session;
 use crate::session::facts::Facts;
 use crate::session::identity::Authority;
@@ -64,7 +65,18 @@ type View = (StatementState, Arc<Catalog>);
 
 struct Transition {
     relation: Oid,
+    made_by: Arc<Catalog>,
     tables: Vec<(String, Arc<Vec<Row>>)>,
+}
+
+impl Transition {
+    /// A body is compiled and planned on the newest catalog. The relation differs there only if a table lock was lost.
+    fn check_row_types(&self, newest: &Catalog) -> SqlResult<()> {
+        match self.made_by.has_same_row_types(newest, self.relation) {
+            true => Ok(()),
+            false => Err(changed_despite_lock(self.relation, &self.made_by)),
+        }
+    }
 }
 
 /// The session within a call. Dropping it ends the call.
@@ -120,11 +132,17 @@ impl<'s> Body<'s> {
         Ok(Self { session, facts, types, effective })
     }
 
-    pub fn become_trigger(&mut self, call: &TriggerCall) {
+    /// # Errors
+    /// 40001 if the rows of `call` no longer fit their relation.
+    pub fn become_trigger(&mut self, call: &TriggerCall) -> SqlResult<()> {
+        let (made_by, tables) = (call.made_by.clone(), call.transition_tables.clone());
+        let transition = Transition { relation: call.relation, made_by, tables };
+        if call.is_for_row {
+            transition.check_row_types(&self.facts.catalog)?;
+        }
         self.session.core.trigger_depth.fetch_add(1, Ordering::Relaxed);
-        let transition =
-            Transition { relation: call.relation, tables: call.transition_tables.clone() };
         self.frame().trigger = Some(transition);
+        Ok(())
     }
 
     pub fn frame(&mut self) -> &mut Frame {
@@ -353,10 +371,18 @@ impl Session {
     }
 
     /// The transition tables of the running trigger, for `ExecContext::cte_rows`.
-    pub(in crate::session) fn transition_rows(&self) -> HashMap<CteId, Arc<Vec<Row>>> {
+    ///
+    /// # Errors
+    /// 40001 if they do not fit a plan that was made on `catalog`.
+    pub(in crate::session) fn transition_rows(
+        &self,
+        catalog: &Catalog,
+    ) -> SqlResult<HashMap<CteId, Arc<Vec<Row>>>> {
         let trigger = self.routines.frames.last().and_then(|frame| frame.trigger.as_ref());
+        let trigger = trigger.filter(|own| !own.tables.is_empty());
+        trigger.map_or(Ok(()), |own| own.check_row_types(catalog))?;
         let tables = trigger.iter().flat_map(|own| &own.tables).enumerate();
-        tables.map(|(at, (_, rows))| (Variables::table_id(at), rows.clone())).collect()
+        Ok(tables.map(|(at, (_, rows))| (Variables::table_id(at), rows.clone())).collect())
     }
 
     /// After a nested schema change, `command`: the suspended statements must still fit their tables.

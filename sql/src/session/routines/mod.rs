@@ -160,7 +160,7 @@ impl Session {
         let routine = find(catalog, call.function)?;
         self.note_definition(routine.oid);
         let mut body = Body::enter(self, Some(routine), origin)?;
-        body.become_trigger(&call);
+        body.become_trigger(&call)?;
         match body.program(routine, Variant::Trigger(call.relation, call.name.clone()))? {
             Program::Plpgsql(program) => {
                 run_body(Box::pin(plpgsql::fire(&program, call, &mut body))).await

@@ -9,7 +9,7 @@ use crate::error::SqlResult;
 use crate::exec::context::ExecContext;
 use crate::exec::relational::Kept;
 use crate::settings::{Delegate, Restriction};
-use catalog::Oid;
+use catalog::{Catalog, Oid};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -29,6 +29,7 @@ struct DeferredEvent {
     constraint: Oid,
     event: Arc<Event>,
     queued_by: Delegate,
+    made_by: Arc<Catalog>,
 }
 
 /// The state at a savepoint.
@@ -44,10 +45,11 @@ impl DeferredTriggers {
         constraint: Oid,
         event: Arc<Event>,
         queued_by: Delegate,
+        made_by: Arc<Catalog>,
     ) -> SqlResult<()> {
         self.kept.bytes(size_of::<DeferredEvent>() + event.bytes())?;
         self.pending.insert(self.events.len());
-        self.events.push(DeferredEvent { table, constraint, event, queued_by });
+        self.events.push(DeferredEvent { table, constraint, event, queued_by, made_by });
         Ok(())
     }
 
@@ -84,7 +86,9 @@ impl DeferredTriggers {
 pub(crate) async fn fire_deferred(ctx: &ExecContext, constraints: Option<&[Oid]>) -> SqlResult<()> {
     let take = |from| ctx.host.deferred().lock().triggers.take(from, constraints);
     let mut from = 0;
-    while let Some((at, DeferredEvent { table, constraint, event, queued_by })) = take(from) {
+    while let Some((at, DeferredEvent { table, constraint, event, queued_by, made_by })) =
+        take(from)
+    {
         from = at + 1;
         // The transaction may have dropped the trigger since.
         let Some(table) = ctx.catalog.table(table) else { continue };
@@ -96,7 +100,7 @@ pub(crate) async fn fire_deferred(ctx: &ExecContext, constraints: Option<&[Oid]>
             let as_queued = context_for(queued_by, ctx);
             let ctx = as_queued.as_deref().unwrap_or(ctx);
             let triggers = Triggers { ctx, code: &code, assigned: &[] };
-            triggers.call(trigger, Event::clone(&event), Vec::new()).await?;
+            triggers.call_with_rows_of(made_by, trigger, Event::clone(&event), Vec::new()).await?;
         }
     }
     Ok(())

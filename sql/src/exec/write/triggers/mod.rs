@@ -17,9 +17,9 @@ use crate::exec::context::ExecContext;
 use crate::exec::nested::TriggerCall;
 use crate::exec::outcome::Row;
 use crate::exec::table_code::TableCode;
-use catalog::TableDescriptor;
 use catalog::routine::FunctionRef;
 use catalog::trigger::{TriggerDescriptor, TriggerEvent, TriggerTiming};
+use catalog::{Catalog, TableDescriptor};
 use datum::Datum;
 use std::sync::Arc;
 
@@ -119,6 +119,16 @@ impl Triggers<'_> {
         event: Event,
         transition_tables: Vec<(String, Arc<Vec<Row>>)>,
     ) -> SqlResult<Option<Row>> {
+        self.call_with_rows_of(self.ctx.catalog.clone(), trigger, event, transition_tables).await
+    }
+
+    async fn call_with_rows_of(
+        &self,
+        made_by: Arc<Catalog>,
+        trigger: &TriggerDescriptor,
+        event: Event,
+        transition_tables: Vec<(String, Arc<Vec<Row>>)>,
+    ) -> SqlResult<Option<Row>> {
         self.ctx.check_cancel()?;
         let function = match &trigger.function {
             FunctionRef::Routine(oid) => *oid,
@@ -132,6 +142,7 @@ impl Triggers<'_> {
             timing: trigger.timing.sql(),
             operation: event.operation.sql(),
             is_for_row: trigger.for_each_row,
+            made_by,
             old: event.old,
             new: event.new,
             transition_tables,

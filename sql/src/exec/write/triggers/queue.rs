@@ -152,7 +152,13 @@ impl Effects {
                 ctx.refuse_if_restricted(Restriction::Full, "fire deferred trigger")?;
                 let (role, restriction) = (ctx.role(), ctx.host.restriction());
                 let by = Delegate { role, restriction, schema: Some(code.table.schema) };
-                return deferred.lock().triggers.push(code.table.oid, constraint.oid, event, by);
+                return deferred.lock().triggers.push(
+                    code.table.oid,
+                    constraint.oid,
+                    event,
+                    by,
+                    ctx.catalog.clone(),
+                );
             }
         }
         let mut tables = Vec::new();
