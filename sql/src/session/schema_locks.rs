@@ -18,7 +18,7 @@ use super::{Session, now_micros, schema};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::ddl::{self, SchemaChange};
-use crate::locks::table_locks::TableGuards;
+use crate::locks::table_locks::{TableGuards, changed_despite_lock};
 use crate::server::{catalog_cache, catalog_commit};
 use catalog::Catalog;
 use catalog::private::{PrivateCatalog, SchemaLocks};
@@ -172,10 +172,34 @@ impl Session {
         loop {
             schema::refuse_unless_allowed(self, &begun)?;
             if let Some(locked) = Box::pin(self.lock_change(&begun, &mut earlier)).await? {
-                return Box::pin(schema::execute(self, &begun, locked)).await;
+                let indexed = locked.change.indexed_tables();
+                return match Box::pin(schema::execute(self, &begun, locked)).await {
+                    Err(error) if error.sqlstate.starts_with("23") => {
+                        let lost = Box::pin(self.find_taken_index_id(&begun, &indexed)).await;
+                        Err(lost.unwrap_or(error))
+                    }
+                    result => result,
+                };
             }
             begun = Box::pin(self.plan_ddl(source, &begun.ctx.params)).await?;
         }
+    }
+
+    /// After a lost lock, another transaction may have given its own index the id of a new one. The build then meets that
+    /// index's entries, and must not blame the rows.
+    async fn find_taken_index_id(&mut self, begun: &BegunDdl, tables: &[u32]) -> Option<SqlError> {
+        let before = begun.base.as_ref().filter(|_| !tables.is_empty())?.committed();
+        let (core, limits) = (self.core.clone(), self.limits());
+        let newest = tokio::select! {
+            biased;
+            newest = self.newest_catalog(None) => newest.ok()?,
+            _ = limits.reached(&core) => return None,
+        };
+        let next_id =
+            |catalog: &Catalog, table: u32| catalog.table(table).map(|own| own.next_index);
+        let table =
+            tables.iter().find(|table| next_id(before, **table) != next_id(&newest, **table))?;
+        Some(changed_despite_lock(*table, before))
     }
 
     /// `None` if the statement must be planned again.

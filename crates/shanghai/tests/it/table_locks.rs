@@ -428,3 +428,16 @@ async fn a_trigger_gets_no_row_of_columns_that_have_changed() {
     .await;
     assert_eq!(answer, "ERROR 40001: could not serialize access because a table lock was lost");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_index_build_does_not_take_another_index_for_duplicates() {
+    let answer = answer_after_missed_change(
+        "CREATE TABLE w (a int); INSERT INTO w VALUES (1);
+         CREATE FUNCTION gate(int) RETURNS bool IMMUTABLE LANGUAGE plpgsql
+         AS 'BEGIN PERFORM pg_advisory_xact_lock(1); RETURN true; END'",
+        "CREATE INDEX late ON w (a) WHERE gate(a)",
+        "CREATE INDEX early ON w (a)",
+    )
+    .await;
+    assert_eq!(answer, "ERROR 40001: could not serialize access because a table lock was lost");
+}

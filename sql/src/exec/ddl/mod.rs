@@ -147,6 +147,11 @@ impl SchemaChange {
         &self.update.catalog
     }
 
+    /// The tables that get a new index.
+    pub fn indexed_tables(&self) -> Vec<u32> {
+        self.update.new_indexes.iter().map(|(table, _)| *table).collect()
+    }
+
     pub fn created_table(&self) -> Option<u32> {
         self.more.created_table
     }
