@@ -294,11 +294,12 @@ impl<'a> PointReader<'a> {
             if is_first || has_room {
                 cache.fill(ticket, &self.target, newest);
             }
+            let is_warming = has_room && cache.is_warming(&self.target);
             match &mut self.cursor {
-                PointCursor::Many(Some(cursor)) if has_room => {
+                PointCursor::Many(Some(cursor)) if is_warming => {
                     fill_neighbours(cache, ticket, cursor.lend(), &self.target, self.fates)?;
                 }
-                PointCursor::One(_) if is_first && has_room => {
+                PointCursor::One(_) if is_first && is_warming => {
                     let mut cursor = self.reader.iter(Cf::Data, IterOptions::default());
                     cursor.seek(&behind_versions(&self.target));
                     fill_neighbours(cache, ticket, &mut *cursor, &self.target, self.fates)?;

@@ -9,8 +9,8 @@
 //! ```
 //!
 //! A reader between `begin` and `end` asks RocksDB, and what it found is not kept. Only rows that
-//! were read are kept, and their neighbours while there is room; a write renews what is there. A
-//! shard that is full drops what was not used since it was last full.
+//! were read are kept, and their neighbours until the cache first overflows; a write renews what is there.
+//! A full shard evicts by the clock algorithm.
 //!
 //! A key without any version is cached as [`ABSENT`]. An INSERT looks its key up twice, when it locks and when it commits.
 //!
@@ -49,6 +49,10 @@ const LARGE_BATCH_OPS: usize = 4 * SHARDS;
 /// Deleted ranges that a shard notes between two sweeps.
 const ERASED_RANGES_MAX: usize = 64;
 
+/// The clock's hand takes one such class of rows at a time. A row's class is the low bits of its hash, so each is spread over
+/// the whole table. Evicting adjacent buckets would leave the others crowded, and their probe sequences long.
+const CLOCK_CLASSES: u32 = 16;
+
 /// One write more that has begun, in a shard's state; above it are those that have ended.
 const BEGUN: u64 = 1;
 const ENDED: u64 = 1 << 32;
@@ -69,6 +73,10 @@ struct Shard {
     erased: ErasedRanges,
     bytes: usize,
     hits: u64,
+    /// The class that is evicted from next.
+    hand: u32,
+    /// It has evicted rows, and no sweep has halved it since.
+    has_overflowed: bool,
 }
 
 struct Row {
@@ -156,6 +164,11 @@ impl RowCache {
     pub fn has_room(&self, key: &[u8]) -> bool {
         let mut shard = self.shards[shard_of(self.hash(key))].lock();
         shard.has_room(VALUE_BYTES_MAX + 1, self.bytes_per_shard_max)
+    }
+
+    /// Whether rows that were not asked for are worth keeping. Once more is read than fits, they would only displace each other.
+    pub(crate) fn is_warming(&self, key: &[u8]) -> bool {
+        !self.shards[shard_of(self.hash(key))].lock().has_overflowed
     }
 
     /// Keeps the newest version of a key, unless something was written since the ticket. Answers
@@ -272,8 +285,8 @@ impl RowCache {
         if value.len() > VALUE_BYTES_MAX {
             return;
         }
-        if !shard.has_room(bytes, self.bytes_per_shard_max) {
-            shard.make_room();
+        while !shard.has_room(bytes, self.bytes_per_shard_max) && !shard.rows.is_empty() {
+            shard.advance_hand();
         }
         shard.bytes += bytes;
         let row = Row {
@@ -345,12 +358,14 @@ impl Shard {
 
     /// Drops the outdated rows.
     fn sweep(&mut self) {
+        let before = self.bytes;
         let (erased, bytes) = (std::mem::take(&mut self.erased), &mut self.bytes);
         self.rows.retain(|row| {
             let stays = !erased.cover(row.key());
             *bytes -= if stays { 0 } else { row.memory() };
             stays
         });
+        self.has_overflowed &= self.bytes > before / 2;
     }
 
     fn remove(&mut self, hash: u64, key: &[u8]) -> Option<Replaced> {
@@ -361,20 +376,16 @@ impl Shard {
         Some(Replaced { commit, there_since, is_deletion })
     }
 
-    /// Drops an eighth: what was not used since it was looked at last, or anything.
-    fn make_room(&mut self) {
-        let mut left = self.rows.len() / 8 + 1;
-        for spare_used in [true, false] {
-            let bytes = &mut self.bytes;
-            self.rows.retain(|row| {
-                if left == 0 || (spare_used && std::mem::take(&mut row.used)) {
-                    return true;
-                }
-                left -= 1;
-                *bytes -= row.memory();
-                false
-            });
-        }
+    /// Evicts the rows of one class that were not used since the hand last passed.
+    fn advance_hand(&mut self) {
+        let (class, bytes) = (self.hand, &mut self.bytes);
+        self.rows.retain(|row| {
+            let stays = row.hash % CLOCK_CLASSES != class || std::mem::take(&mut row.used);
+            *bytes -= if stays { 0 } else { row.memory() };
+            stays
+        });
+        self.hand = (class + 1) % CLOCK_CLASSES;
+        self.has_overflowed = true;
     }
 }
 
@@ -532,6 +543,46 @@ mod tests {
         assert_eq!(cached("b"), Some(version(20, "new")));
         assert_eq!(cached("c").map(|found| found.value), Some(None));
         assert_eq!(cached("d"), Some(version(20, "new")));
+    }
+
+    #[test]
+    fn neighbours_stay_out_once_more_was_read_than_fits() {
+        const ROWS: usize = 100_000;
+        let dir = tempfile::tempdir().unwrap();
+        let inner = crate::RocksEngine::open(dir.path(), &crate::RocksOptions::default()).unwrap();
+        let engine = CachedEngine::with_row_cache(inner, SHARDS * 200 * ENTRY_BYTES);
+        let cache = engine.row_cache().unwrap();
+        let name = |n: usize| format!("a{n:06}");
+        let mut batch = WriteBatch::new();
+        (0..1000).for_each(|n| put(&mut batch, &name(n), 10, Some("x")));
+        engine.write(batch, false).unwrap();
+        let brought_along = || {
+            for n in (0..1000).step_by(10) {
+                assert!(newest(&engine, &Key::from(name(n).into_bytes())).unwrap().is_some());
+            }
+            let is_cached = |n: &usize| cache.get(&encode_key(name(*n).as_bytes())).is_some();
+            (1..1000).step_by(10).filter(is_cached).count()
+        };
+        for n in 0..ROWS {
+            cache.fill(&cache.ticket(), &encode_key(format!("b{n}").as_bytes()), &version(10, "x"));
+        }
+        assert_eq!(brought_along(), 0);
+
+        let mut batch = WriteBatch::new();
+        batch.delete_range(Cf::Data, encode_key(b"b"), encode_key(b"c"));
+        engine.write(batch, false).unwrap();
+        cache.shards.iter().for_each(|shard| shard.lock().sweep());
+        assert!(cache.is_warming(&encode_key(b"a")), "the rows that overflowed it are gone");
+    }
+
+    #[test]
+    fn unused_rows_are_evicted_wherever_they_lie_in_the_table() {
+        let cache = RowCache::new(SHARDS * 100 * (ENTRY_BYTES + 9 + 1));
+        let key = |n: u32| encode_key(&n.to_be_bytes());
+        for n in 0..200_000 {
+            cache.fill(&cache.ticket(), &key(n), &version(10, "x"));
+        }
+        assert_eq!((0..10_000).filter(|n| cache.get(&key(*n)).is_some()).count(), 0);
     }
 
     #[test]
