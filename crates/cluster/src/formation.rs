@@ -69,6 +69,10 @@ pub struct Hello {
 }
 
 impl Hello {
+    fn is_member(&self) -> bool {
+        self.identity.as_ref().is_some_and(|identity| identity.cluster.is_some())
+    }
+
     /// The list that the node has founded its cluster with, or would.
     fn founders(&self) -> &[String] {
         self.identity.as_ref().map_or(&self.join, |identity| &identity.founders)
@@ -89,10 +93,7 @@ pub enum Step {
 /// Decides from what the listed addresses answered. `heard` has an entry for each that did, this
 /// node included.
 pub fn decide(nonce: u64, join: &[String], heard: &BTreeMap<String, Hello>) -> Step {
-    let member = heard
-        .iter()
-        .find(|(_, hello)| hello.identity.as_ref().is_some_and(|i| i.cluster.is_some()));
-    if let Some((address, _)) = member {
+    if let Some((address, _)) = heard.iter().find(|(_, hello)| hello.is_member()) {
         return Step::Join { via: address.clone() };
     }
     let Some(position) = heard
@@ -280,7 +281,8 @@ fn place_at_advertised(
 ) {
     let is_misplaced =
         |address: &String, hello: &mut Hello| hello.nonce == nonce && address != advertised;
-    if !join.iter().any(|listed| listed == advertised) {
+    // A member is asked for an identity over the connection by which it has answered.
+    if heard.values().any(Hello::is_member) || !join.iter().any(|listed| listed == advertised) {
         return;
     }
     let Some((address, own)) = heard.extract_if(.., is_misplaced).last() else { return };
@@ -416,6 +418,13 @@ mod tests {
         let mut twice = heard(&[("a:1", empty(2)), ("b:1", empty(2))]);
         place_at_advertised(2, "b:1", &list(), &mut twice);
         assert!(matches!(decide(2, &list(), &twice), Step::Wait(_)), "one node is no majority");
+    }
+
+    #[test]
+    fn a_member_at_a_swapped_address_is_joined_where_it_answers() {
+        let mut swapped = heard(&[("a:1", empty(2)), ("b:1", with_identity(1, 1, Some(9)))]);
+        place_at_advertised(2, "b:1", &list(), &mut swapped);
+        assert_eq!(decide(2, &list(), &swapped), Step::Join { via: "b:1".into() });
     }
 
     #[test]
