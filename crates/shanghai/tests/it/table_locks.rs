@@ -422,7 +422,21 @@ async fn a_trigger_gets_no_row_of_columns_that_have_changed() {
         "CREATE TABLE w (a int, b int); INSERT INTO w VALUES (1, 1);
          CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.a := 2; RETURN NEW; END';
          CREATE TRIGGER keeps BEFORE INSERT ON w FOR EACH ROW EXECUTE FUNCTION keep()",
-        "INSERT INTO w VALUES (length(pg_advisory_xact_lock(1)::text), 2)",
+        "INSERT INTO w VALUES ((pg_advisory_xact_lock(1) IS NULL)::int, 2)",
+        "ALTER TABLE w DROP b",
+    )
+    .await;
+    assert_eq!(answer, "ERROR 40001: could not serialize access because a table lock was lost");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_trigger_returns_no_row_of_columns_that_have_changed() {
+    let answer = answer_after_missed_change(
+        "CREATE TABLE w (a int, b int);
+         CREATE FUNCTION swap() RETURNS trigger LANGUAGE plpgsql
+         AS 'BEGIN PERFORM pg_advisory_xact_lock(1); RETURN ROW(2)::w; END';
+         CREATE TRIGGER swaps BEFORE INSERT ON w FOR EACH ROW EXECUTE FUNCTION swap()",
+        "INSERT INTO w VALUES (1, 2)",
         "ALTER TABLE w DROP b",
     )
     .await;

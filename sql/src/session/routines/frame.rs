@@ -145,6 +145,15 @@ impl<'s> Body<'s> {
         Ok(())
     }
 
+    /// For the row that a trigger returns: the catalog may have changed while its body ran.
+    ///
+    /// # Errors
+    /// As [`become_trigger`](Self::become_trigger).
+    pub fn check_trigger_row(&self) -> SqlResult<()> {
+        let trigger = self.session.routines.frames.last().and_then(|frame| frame.trigger.as_ref());
+        trigger.map_or(Ok(()), |own| own.check_row_types(&self.facts.catalog))
+    }
+
     pub fn frame(&mut self) -> &mut Frame {
         self.session.routines.frames.last_mut().expect("a body has a frame")
     }

@@ -163,7 +163,11 @@ impl Session {
         body.become_trigger(&call)?;
         match body.program(routine, Variant::Trigger(call.relation, call.name.clone()))? {
             Program::Plpgsql(program) => {
-                run_body(Box::pin(plpgsql::fire(&program, call, &mut body))).await
+                let row = run_body(Box::pin(plpgsql::fire(&program, call, &mut body))).await?;
+                if row.is_some() {
+                    body.check_trigger_row()?;
+                }
+                Ok(row)
             }
             Program::Sql(_) => {
                 Err(SqlError::new("42P13", "SQL functions cannot return type trigger"))
