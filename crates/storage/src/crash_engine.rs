@@ -58,6 +58,7 @@ struct State {
 pub struct CrashEngine {
     state: RwLock<State>,
     nearly_full: AtomicBool,
+    damaged: AtomicBool,
     garbage: Arc<Garbage>,
 }
 
@@ -96,6 +97,11 @@ impl CrashEngine {
         self.nearly_full.store(full, Ordering::SeqCst);
     }
 
+    /// From now on it says that it has a damaged file.
+    pub fn set_damaged(&self) {
+        self.damaged.store(true, Ordering::SeqCst);
+    }
+
     /// Batches that a crash could lose.
     pub fn unsynced_batches(&self) -> usize {
         self.state.read().unsynced.len()
@@ -122,6 +128,10 @@ impl EngineReader for CrashEngine {
 }
 
 impl Engine for CrashEngine {
+    fn is_damaged(&self) -> bool {
+        self.damaged.load(Ordering::SeqCst)
+    }
+
     fn write(&self, batch: WriteBatch, sync: bool) -> StorageResult<()> {
         let mut state = self.state.write();
         if state.crashed {

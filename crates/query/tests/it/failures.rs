@@ -395,3 +395,25 @@ async fn a_commit_that_may_have_arrived_is_not_called_refused() {
         }
     }
 }
+
+/// Nodes hear of each other only once they close timestamps.
+#[apply(simulated!)]
+async fn a_damaged_leader_that_hears_no_other_voter_waits_for_one() {
+    use storage::{Cf, Engine, WriteBatch, keyspace};
+    let mut cluster = Cluster::start(&[1, 2, 3]).await;
+    cluster.transfer(DATA_RANGE, 1).await;
+    let kv = cluster.kv(1);
+    put(&kv, &[("a", "1")]).await.unwrap();
+    let unreadable = keyspace::version_key(key("a").as_slice(), kv.now().await.unwrap());
+    let mut batch = WriteBatch::new();
+    batch.put(Cf::Data, unreadable, b"?".to_vec());
+    cluster.engines[&1].write(batch, true).unwrap();
+    cluster.engines[&1].set_damaged();
+    let hear = async {
+        tokio::time::sleep(Duration::from_millis(300)).await;
+        cluster.close_timestamps(Duration::from_millis(50));
+    };
+    let (found, ()) = tokio::join!(get(&kv, "a"), hear);
+    assert_eq!(found.as_deref(), Some("1"));
+    assert_ne!(cluster.leader_of(DATA_RANGE).await, 1);
+}
