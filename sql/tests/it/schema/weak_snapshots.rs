@@ -179,3 +179,41 @@ async fn an_isolated_node_serves_what_it_has_and_refuses_a_token_that_has_seen_m
         assert!(answer.contains("ERROR 58030"), "{removal}: {answer}");
     }
 }
+
+/// The first node has the oracle, so a new snapshot needs no other node. The table's leader closes nothing, so there is no old one.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_provisional_write_that_lacks_a_fitting_catalog_heeds_its_timeout() {
+    use core_domain::{TimestampOracle, TxnId};
+    use transactions::{RangeRequest, Write};
+    let cluster = Cluster::start_apart(&[1], &[1, 2, 3], query::SendTuning::default()).await;
+    let kv = cluster.kv(1);
+    kv.take_provisional_writes(1).unwrap();
+    let config = ServerConfig { node: NodeId(1), ..ServerConfig::single(ClusterId(42), [7; 32]) };
+    let server = Server::new(cluster.kv(1), config);
+    let table =
+        "create table t (id int primary key, n int) with (conflict_resolution = 'last_write_wins')";
+    connect(&server, table).await;
+    for replica in cluster.nodes[&1].store.groups() {
+        let range = replica.descriptor().range;
+        if range != replication::SYSTEM_RANGE {
+            cluster.transfer(range, 2).await;
+        }
+    }
+    kv.close_timestamps(CLOSE_INTERVAL);
+    crate::harness::until("the node knows of others", async || !kv.replica_lag().is_zero()).await;
+    let mut writer =
+        connect(&server, "set consistency = eventual; set statement_timeout = 500").await;
+
+    // A schema change has advanced the epoch, and stays undecided until it expires.
+    let primary = catalog::persistence::version_key();
+    let txn = TxnId(kv.now().await.unwrap().0);
+    let writes = vec![Write { key: primary.clone(), value: None, seen: None }];
+    let prewrite = RangeRequest::Prewrite { txn, primary: primary.clone(), writes, locked: vec![] };
+    crate::in_process_cluster::execute(&cluster, &primary, prewrite).await.unwrap();
+    cluster.nodes[&1].evaluator.hear_of_epoch(kv.now().await.unwrap());
+
+    let began = Instant::now();
+    let answer = writer.run("update t set n = 1").await;
+    assert!(answer.starts_with("ERROR 57014"), "{answer}");
+    assert!(began.elapsed() < Duration::from_secs(3), "{:?}", began.elapsed());
+}
