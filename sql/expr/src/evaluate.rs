@@ -108,7 +108,7 @@ impl Expr {
             }
             Self::RowCompare { op, pairs } => row_compare(*op, pairs, row, ctx),
             Self::Field { record, index, .. } => match record.eval(row, ctx)? {
-                Datum::Record(record) => Ok(record.fields.get(*index).cloned().unwrap_or_default()),
+                Datum::Record(value) => Ok(value.field(&record.ty().ty, *index)?),
                 _ => Ok(Datum::Null),
             },
             Self::Subscript { array, subscripts, .. } => subscript(array, subscripts, row, ctx),

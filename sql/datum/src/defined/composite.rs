@@ -2,7 +2,7 @@
 
 use super::{Composite, DefinedType};
 use crate::blanks::is_blank;
-use crate::{Datum, DatumError, RecordValue, Result, TypeContext, text};
+use crate::{Datum, DatumError, RecordValue, Result, SqlType, TypeContext, text};
 use std::sync::Arc;
 
 impl DefinedType {
@@ -16,6 +16,52 @@ impl DefinedType {
             fields,
             of: Some(self.clone()),
         }))
+    }
+}
+
+impl RecordValue {
+    /// The field that `ty` has at `index`. If the type is altered while a routine runs, a plan and a value can have different
+    /// definitions of it. A field that this value lacks is NULL.
+    ///
+    /// # Errors
+    /// 42804 if it has another type there.
+    pub fn field(&self, ty: &SqlType, index: usize) -> Result<Datum> {
+        let at = match self.other_definition(ty) {
+            Some((own, wanted)) => own.find_field(wanted, index)?,
+            None => Some(index),
+        };
+        Ok(at.and_then(|at| self.fields.get(at)).cloned().unwrap_or_default())
+    }
+
+    /// Its own definition and that of `ty`, if they are of one type and may differ.
+    fn other_definition<'a>(&'a self, ty: &'a SqlType) -> Option<(&'a Composite, &'a Composite)> {
+        let (own, wanted) = (self.of.as_ref()?, ty.defined()?);
+        let may_differ = own.oid == wanted.oid && !Arc::ptr_eq(own, wanted);
+        own.composite().zip(wanted.composite()).filter(|_| may_differ)
+    }
+}
+
+impl Composite {
+    /// The position here of the field that `other` has at `index`.
+    fn find_field(&self, other: &Self, index: usize) -> Result<Option<usize>> {
+        let Some(name) = other.names.get(index) else { return Ok(None) };
+        let has_type = |at: usize| self.types[at] == other.types[index];
+        let named = match self.names.get(index) {
+            Some(own) if own == name => Some(index),
+            _ => self.names.iter().position(|own| own == name),
+        };
+        let Some(at) = named else {
+            let is_renamed = self.names.get(index).is_some_and(|own| !other.names.contains(own));
+            return Ok((is_renamed && has_type(index)).then_some(index));
+        };
+        match has_type(at) {
+            true => Ok(Some(at)),
+            false => Err(DatumError::new("42804", format!("attribute \"{name}\" has wrong type"))
+                .with_detail(format!(
+                    "The value has type {}, but the query expects {}.",
+                    self.types[at], other.types[index]
+                ))),
+        }
     }
 }
 

@@ -30,6 +30,7 @@ use super::names::Scope;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::nested::Nested;
 use crate::exec::relational::Kept;
+use catalog::Catalog;
 use context::{Location, StackEntry};
 use datum::{ColumnType, Datum};
 use futures::future::BoxFuture;
@@ -44,6 +45,8 @@ type Typed = (Datum, ColumnType);
 pub(super) struct Frame<'a> {
     program: &'a Program,
     host: &'a mut dyn Nested,
+    /// The catalog that has given the variables their types.
+    declared_in: Arc<Catalog>,
     values: Values,
     /// Types that neither the declaration nor the value shows: of a CASE operand, and of a NULL in a `record`.
     assigned_types: BTreeMap<VariableId, ColumnType>,
@@ -81,6 +84,7 @@ impl<'a> Frame<'a> {
         host.call_stack().push(stack_entry.clone());
         Ok(Self {
             program,
+            declared_in: host.catalog().clone(),
             host,
             values,
             assigned_types: BTreeMap::new(),

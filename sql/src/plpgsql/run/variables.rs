@@ -38,12 +38,14 @@ impl Frame<'_> {
         from: &ColumnType,
     ) -> SqlResult<()> {
         let variable = &self.program.variables[id];
+        let altered = self.altered(&variable.ty);
+        let to = altered.as_ref().unwrap_or(&variable.ty);
         let value = match value {
             _ if variable.ty.ty == SqlType::Record => self.accept_record(id, value, from)?,
             Datum::Record(row) if variable.is_row() && from.ty != variable.ty.ty => {
-                Box::pin(self.convert_row(Arc::unwrap_or_clone(row), &variable.ty)).await?
+                Box::pin(self.convert_row(Arc::unwrap_or_clone(row), to)).await?
             }
-            _ => self.convert(value, from, &variable.ty).await?,
+            _ => self.convert(value, from, to).await?,
         };
         if variable.is_not_null && value.is_null() {
             let name = &variable.name;
@@ -52,6 +54,14 @@ impl Frame<'_> {
             return Err(SqlError::new("22004", message));
         }
         self.values.set(id, value)
+    }
+
+    /// The current definition of a composite type, if the catalog has changed since the call began.
+    fn altered(&self, ty: &ColumnType) -> Option<ColumnType> {
+        ty.ty.composite()?;
+        let catalog = self.host.catalog();
+        (!Arc::ptr_eq(catalog, &self.declared_in))
+            .then(|| ColumnType { ty: catalog.current_type(&ty.ty), ..ty.clone() })
     }
 
     /// Checks a value for a `record` variable. A NULL of a composite type leaves the variable that type's fields.
