@@ -429,7 +429,7 @@ impl CatalogChange {
                 let mut ty = self.edit_type(oid)?;
                 if let TypeKind::Composite(attributes) = &mut ty.kind {
                     self.remove_attribute(oid, attributes, at)?;
-                    ty.layout += 1;
+                    ty.raise_layout(Some(at));
                 }
                 self.put_type(ty);
             }

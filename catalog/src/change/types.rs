@@ -3,7 +3,9 @@
 use super::name::free_name;
 use super::{CatalogChange, DropBehavior, NewCheck, Validation};
 use crate::persistence::ObjectKey;
-use crate::types::{DomainCheck, DomainDescriptor, Label, TypeDescriptor, TypeKind, contains_type};
+use crate::types::{
+    DomainCheck, DomainDescriptor, Label, LayoutChanges, TypeDescriptor, TypeKind, contains_type,
+};
 use crate::virtual_tables::class;
 use crate::{CatalogError, ColumnDescriptor, Oid, Result, TableDescriptor, ViewColumn};
 use datum::ColumnType;
@@ -112,8 +114,17 @@ impl CatalogChange {
         };
         let (oid, database, owner) = (self.allocate_oid(), self.database, self.role);
         let (schema, name) = (new.schema, new.name);
-        let mut ty =
-            TypeDescriptor { oid, database, schema, name, owner, kind, layout: 0, linked: None };
+        let mut ty = TypeDescriptor {
+            oid,
+            database,
+            schema,
+            name,
+            owner,
+            kind,
+            layout: 0,
+            layout_changes: LayoutChanges::default(),
+            linked: None,
+        };
         changes.iter().try_for_each(|change| self.change_type(&mut ty, change))?;
         self.put_type(ty);
         Ok(oid)
@@ -123,11 +134,16 @@ impl CatalogChange {
     /// 42809 for a change that is for another kind of type; otherwise as PostgreSQL.
     pub fn alter_type(&mut self, oid: Oid, change: &TypeChange) -> Result<()> {
         let mut ty = self.edit_type(oid)?;
+        let dropped = match change {
+            TypeChange::DropAttribute { name, .. } => {
+                ty.attributes().iter().position(|attribute| attribute.name == *name)
+            }
+            _ => None,
+        };
         self.change_type(&mut ty, change)?;
-        ty.layout += u32::from(matches!(
-            change,
-            TypeChange::DropAttribute { .. } | TypeChange::RetypeAttribute(_)
-        ));
+        if matches!(change, TypeChange::DropAttribute { .. } | TypeChange::RetypeAttribute(_)) {
+            ty.raise_layout(dropped);
+        }
         self.put_type(ty);
         Ok(())
     }

@@ -241,7 +241,8 @@ impl Linker<'_> {
                 }))
             }
             Some((TypeKind::Composite(_), _)) | None => {
-                composite(oid, name, parts.iter().zip(inner).map(|(part, own)| (part.0, own.ty)))
+                let fields = parts.iter().zip(inner).map(|(part, own)| (part.0, own.ty));
+                composite(catalog, oid, name, fields)
             }
         };
         let linked = Linked { ty, is_new, depth, fields };

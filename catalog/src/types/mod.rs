@@ -10,7 +10,7 @@ use crate::relation::ViewColumn;
 use crate::table::column_type_serde;
 use crate::virtual_tables::SystemSchema;
 use crate::{Catalog, Oid, Relation};
-use datum::defined::{ARRAY_OID_OFFSET, Composite, DefinedKind};
+use datum::defined::{ARRAY_OID_OFFSET, Composite, DefinedKind, FieldIdentity};
 use datum::{ColumnType, DefinedType, SqlType};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -26,10 +26,27 @@ pub struct TypeDescriptor {
     /// Counts the changes after which a composite type cannot read its earlier values.
     #[serde(default)]
     pub(crate) layout: u32,
+    #[serde(skip)]
+    pub(crate) layout_changes: LayoutChanges,
     /// The type as columns and expressions carry it. `None` until it is linked.
     #[serde(skip)]
     pub(crate) linked: Option<ColumnType>,
 }
+
+/// The changes that have raised a type's `layout` since its descriptor was loaded or created, each
+/// with the position of the attribute that it dropped, if any. Attributes have no stored ids, so
+/// theirs are derived from this.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct LayoutChanges(Vec<Option<usize>>);
+
+/// A descriptor must equal the one that is loaded from its record.
+impl PartialEq for LayoutChanges {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Eq for LayoutChanges {}
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TypeKind {
@@ -92,6 +109,23 @@ impl TypeDescriptor {
             TypeKind::Enum(labels) => labels,
             TypeKind::Composite(_) | TypeKind::Domain(_) => &[],
         }
+    }
+
+    /// `dropped` is the position that an attribute had, if the change has dropped one.
+    pub(crate) fn raise_layout(&mut self, dropped: Option<usize>) {
+        self.layout += 1;
+        self.layout_changes.0.push(dropped);
+    }
+
+    /// An attribute's id is its position, counting those that were dropped since the load.
+    fn field_identity(&self) -> FieldIdentity {
+        let changes = &self.layout_changes.0;
+        let count = self.attributes().len() + changes.iter().flatten().count();
+        let mut ids = Vec::from_iter(0..count as u32);
+        for at in changes.iter().flatten() {
+            ids.remove(*at);
+        }
+        FieldIdentity { ids, numbering: self.layout - changes.len() as u32, layout: self.layout }
     }
 
     /// The types that it is made of.
@@ -162,7 +196,8 @@ impl Catalog {
         }
         match self.row_columns(oid) {
             Some((name, columns)) => {
-                Some(composite(oid, name, columns.into_iter().map(|(name, ty)| (name, ty.clone()))))
+                let fields = columns.into_iter().map(|(name, ty)| (name, ty.clone()));
+                Some(composite(self, oid, name, fields))
             }
             None => SqlType::from_oid(oid).map(ColumnType::plain),
         }
@@ -281,12 +316,20 @@ fn built_in(name: &str) -> Option<ColumnType> {
 }
 
 fn composite<'a>(
+    catalog: &Catalog,
     oid: Oid,
     name: &str,
     fields: impl Iterator<Item = (&'a str, ColumnType)>,
 ) -> ColumnType {
-    let kind = DefinedKind::Composite(Composite::new(fields.map(|(name, ty)| (name.into(), ty))));
-    defined(oid, name, kind)
+    let own = Composite::new(fields.map(|(name, ty)| (name.into(), ty)));
+    let lasting = |ids: Vec<u32>| FieldIdentity { ids, numbering: 0, layout: 0 };
+    let identity = match (catalog.defined_type(oid), catalog.table(oid)) {
+        (Some(ty), _) => ty.field_identity(),
+        (None, Some(table)) => lasting(table.columns.iter().map(|c| u32::from(c.id.0)).collect()),
+        // A view cannot drop a column.
+        (None, None) => lasting((0..own.fields.len() as u32).collect()),
+    };
+    defined(oid, name, DefinedKind::Composite(own.with_identity(identity)))
 }
 
 fn defined(oid: Oid, name: &str, kind: DefinedKind) -> ColumnType {

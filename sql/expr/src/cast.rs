@@ -1,7 +1,7 @@
 //! Which casts exist (`pg_cast`, and the I/O conversions that stand in for missing ones), and what they do.
 
 use crate::context::EvalContext;
-use crate::defined::{TypeConstraints, convert_record};
+use crate::defined::{TypeConstraints, convert_record, redefine};
 use crate::error::{EvalResult, ExprError, Result};
 use crate::functions::hstore;
 use crate::registry::Volatility;
@@ -29,6 +29,8 @@ enum Method {
     /// The value stays as it is.
     Relabel,
     Convert,
+    /// Between two definitions of one composite type, or of its array type.
+    Redefine,
 }
 
 /// The least context in which a cast is applied; `None` where there is none. Includes identity.
@@ -161,6 +163,21 @@ impl BoundCast {
         }
     }
 
+    /// To another definition of the same type, as [`redefine`] does it.
+    pub fn redefinition(from: &ColumnType, to: SqlType) -> Self {
+        Self {
+            from: from.clone(),
+            to: ColumnType { ty: to, ..from.clone() },
+            explicit: false,
+            method: Method::Redefine,
+            constraints: None,
+        }
+    }
+
+    pub fn is_redefinition(&self) -> bool {
+        self.method == Method::Redefine
+    }
+
     /// Whether it can fail for NULL, and must not be left out although it changes no value.
     pub fn checks_domain(&self) -> bool {
         self.constraints.is_some()
@@ -177,6 +194,9 @@ impl BoundCast {
         }
         if value.is_null() || self.method == Method::Relabel {
             return Ok(value);
+        }
+        if self.is_redefinition() {
+            return redefine(&value, &self.to.ty, ctx);
         }
         let value = if self.from.ty == self.to.ty {
             value

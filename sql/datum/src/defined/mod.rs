@@ -41,13 +41,33 @@ pub struct Composite {
     pub fields: Vec<ColumnType>,
     /// Those of `fields`, to be shared with values.
     types: Arc<[SqlType]>,
+    /// `None` for a definition that was written next to a value.
+    identity: Option<FieldIdentity>,
+}
+
+/// Tells which fields of two definitions of one type are the same, whatever their names and
+/// positions. The catalog derives it, and it is never stored.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FieldIdentity {
+    /// One for each field. A field keeps its id, and no later field gets that of a dropped one.
+    pub ids: Vec<u32>,
+    /// Ids are comparable only within one numbering.
+    pub numbering: u32,
+    /// Across numberings: if this is equal, no field was dropped between two definitions.
+    pub layout: u32,
 }
 
 impl Composite {
     pub fn new(fields: impl IntoIterator<Item = (Arc<str>, ColumnType)>) -> Self {
         let (names, fields): (Vec<_>, Vec<ColumnType>) = fields.into_iter().unzip();
         let types = fields.iter().map(|field| field.ty.clone()).collect();
-        Self { names: names.into(), fields, types }
+        Self { names: names.into(), fields, types, identity: None }
+    }
+
+    #[must_use]
+    pub fn with_identity(self, identity: FieldIdentity) -> Self {
+        debug_assert_eq!(identity.ids.len(), self.fields.len());
+        Self { identity: Some(identity), ..self }
     }
 }
 

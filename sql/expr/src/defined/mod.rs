@@ -7,3 +7,4 @@ mod records;
 pub use constraints::{DomainRules, TypeConstraints};
 pub(crate) use enums::register;
 pub(crate) use records::convert_record;
+pub use records::redefine;

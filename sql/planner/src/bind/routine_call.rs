@@ -362,11 +362,16 @@ impl<'a> Binder<'a> {
             }
         };
         let routine = routines[placement.overload];
-        let variable = |(parameter, _): (usize, &Parameter)| match args
-            [placement.parameters.iter().position(|own| *own == parameter)?]
-        {
-            Expr::Param { index, .. } => Some(index),
-            _ => None,
+        let variable = |(parameter, _): (usize, &Parameter)| {
+            let at = placement.parameters.iter().position(|own| *own == parameter)?;
+            let written: &Expr = match &args[at] {
+                Expr::Cast { cast, arg, .. } if cast.is_redefinition() => arg,
+                other => other,
+            };
+            match written {
+                Expr::Param { index, .. } => Some(*index),
+                _ => None,
+            }
         };
         let outputs = routine.parameters.iter().enumerate().filter(|(_, own)| own.mode.is_output());
         let outputs = outputs.map(variable).collect();

@@ -9,7 +9,7 @@ use crate::variables::RoutineScope;
 use crate::{BindContext, VariableConflict, VariableName, Variables};
 use catalog::routine::RoutineDescriptor;
 use datum::{ColumnType, SqlType};
-use expr::{CoercionContext, EvalContext, Expr, ParamTypes, Resolver};
+use expr::{BoundCast, CoercionContext, EvalContext, Expr, ParamTypes, Position, Resolver};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -124,7 +124,8 @@ impl Binder<'_> {
         match self.variables.clone() {
             None => Ok(self.resolver.params.reference(number, self.at(pos))?),
             Some(all) if (1..=all.numbered).contains(&number) => {
-                self.read_variable(&all, number - 1, pos)
+                let value = self.read_variable(&all, number - 1, pos)?;
+                Ok(self.with_current_fields(value))
             }
             Some(_) => Err(self.error("42P02", format!("there is no parameter ${number}"), pos)),
         }
@@ -176,21 +177,39 @@ impl Binder<'_> {
             notes.add_variable(parts[0].pos, variable, &all.types[variable].ty, field)
         });
         let value = self.read_variable(&all, variable, name.pos)?;
-        let Some(field) = field else { return Ok(Some(value)) };
+        let Some(field) = field else { return Ok(Some(self.with_current_fields(value))) };
         if *value.sql_type() == SqlType::Record && value.shape().is_none() {
             return Err(not_assigned(name));
         }
+        // As in PostgreSQL, `r.name` reads the fields that the row had when it was assigned.
+        let assigned = value.sql_type().composite();
+        let is_added = assigned.is_some_and(|row| row.names.iter().all(|own| **own != *field.name));
+        let value = if is_added { self.with_current_fields(value) } else { value };
         let Ok(mut value) = self.resolver.field(value, &field.name, None) else {
             let message = format!("record \"{}\" has no field \"{}\"", name.name, field.name);
             return Err(PlanError::new("42703", message));
         };
-        // The call that carries the record's shape has served its purpose.
         if let Expr::Field { record, index, .. } = &mut value {
-            let of_row = Collation::of_column(&all.types[variable].ty, None);
+            let of_row = Collation::of_column(record.ty(), None);
             self.add_collation(self.field_collation(&of_row, *index));
-            **record = Expr::param(variable, all.types[variable].ty.clone(), None);
+            // The call that carries the record's shape has served its purpose.
+            if !is_added {
+                **record = Expr::param(variable, all.types[variable].ty.clone(), None);
+            }
         }
-        Ok(Some(value))
+        Ok(Some(self.with_current_fields(value)))
+    }
+
+    /// Converts the rows in `value` if their type has been altered since they were assigned. The
+    /// variable itself stays as it is, because a rollback can bring a dropped column back.
+    fn with_current_fields(&self, value: Expr) -> Expr {
+        let current = self.context.catalog.current_type(value.sql_type());
+        if !current.is_altered_from(value.sql_type()) {
+            return value;
+        }
+        let cast = Arc::new(BoundCast::redefinition(value.ty(), current));
+        let position = Position(value.position());
+        Expr::Cast { cast, arg: Box::new(value), position }
     }
 
     fn read_variable(&mut self, all: &Variables, variable: usize, pos: Pos) -> Result<Expr> {

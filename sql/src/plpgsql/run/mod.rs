@@ -6,9 +6,10 @@
 //! variables.rs   conversion and assignment                parts.rs    assignment to fields and elements
 //! results.rs     RETURN, RETURN NEXT, RETURN QUERY        cursors.rs  OPEN, FETCH, CLOSE
 //! messages.rs    RAISE, ASSERT, GET DIAGNOSTICS           context.rs  CONTEXT lines
-//! values.rs      the memory of variables
+//! values.rs      the memory of variables                  altered.rs  rows whose type is altered
 //! ```
 
+mod altered;
 mod blocks;
 mod context;
 mod cursors;
@@ -47,8 +48,11 @@ pub(super) struct Frame<'a> {
     host: &'a mut dyn Nested,
     /// The catalog that has given the variables their types.
     declared_in: Arc<Catalog>,
+    /// Whether a variable has held rows with other fields than it was declared with.
+    has_altered_rows: bool,
     values: Values,
-    /// Types that neither the declaration nor the value shows: of a CASE operand, and of a NULL in a `record`.
+    /// Types that the declaration does not show: of a CASE operand, of a NULL in a `record`, and of
+    /// rows with other fields than the declared ones.
     assigned_types: BTreeMap<VariableId, ColumnType>,
     row_count: u64,
     /// The rows of a set-returning function so far.
@@ -82,9 +86,10 @@ impl<'a> Frame<'a> {
         let values = Values::new(values)?;
         let stack_entry = Arc::new(StackEntry::new(program.signature.title.clone()));
         host.call_stack().push(stack_entry.clone());
-        Ok(Self {
+        let mut frame = Self {
             program,
             declared_in: host.catalog().clone(),
+            has_altered_rows: false,
             host,
             values,
             assigned_types: BTreeMap::new(),
@@ -96,7 +101,11 @@ impl<'a> Frame<'a> {
             too_many_rows: None,
             location: None,
             stack_entry,
-        })
+        };
+        for input in &program.signature.inputs {
+            frame.note_definition(*input);
+        }
+        Ok(frame)
     }
 
     /// Returns one value for each row of the result.

@@ -32,16 +32,20 @@ impl Frame<'_> {
     ) -> SqlResult<()> {
         let variable = &self.program.variables[id];
         let mut whole = (self.values[id].clone(), self.current_type(id).ty);
+        // A row keeps the fields that it was assigned with. Anything else gets the current ones.
+        let is_redefined = !matches!(whole.0, Datum::Record(_)) && self.redefine(&mut whole)?;
         let mut enclosing = Vec::with_capacity(path.len());
         for step in path {
-            let (part, inner) = match step {
+            let (part, mut inner) = match step {
                 Step::Field(field) => field_of(&mut whole, &variable.name, field)?,
                 Step::Subscripts(subscripts) => self.subscripted(&whole, subscripts).await?,
             };
+            self.redefine(&mut inner)?;
             enclosing.push((std::mem::replace(&mut whole, inner), part));
         }
         let mut value = self.convert(new.0, &new.1, &whole.1).await?;
         if let [((Datum::Array(array), ty), Part::Element(subscripts))] = enclosing.as_slice()
+            && !is_redefined
             && ty.own_domain().is_none()
             && let Some(offset) = offset_in_place(array, subscripts)
         {

@@ -91,9 +91,16 @@ impl Frame<'_> {
         let Entry { plan, assumed } = entry.as_ref()?;
         let holds = |(variable, assumed): &(VariableId, VariableType)| {
             let actual = self.current_type(*variable);
-            actual.ty == assumed.ty && actual.fields == assumed.fields
+            actual.ty == assumed.ty
+                && actual.fields == assumed.fields
+                && !actual.ty.ty.is_altered_from(&assumed.ty.ty)
         };
-        assumed.iter().all(holds).then(|| plan.clone())
+        let has_left_declared_type = |id: &VariableId| {
+            plan.0.planned().variables.contains(id) && assumed.iter().all(|(own, _)| own != id)
+        };
+        let fits = assumed.iter().all(holds)
+            && !(self.has_altered_rows && self.assigned_types.keys().any(has_left_declared_type));
+        fits.then(|| plan.clone())
     }
 
     async fn new_plan(&mut self, sql: &Sql) -> SqlResult<NestedPlan> {
@@ -109,7 +116,10 @@ impl Frame<'_> {
         let plan = plan.map_err(|error| within(error, Some(&sql.context)))?;
         let read = plan.0.planned().variables.iter().copied();
         let assumed = read
-            .filter(|id| matches!(program.variables[*id].ty.ty, SqlType::Record | SqlType::Unknown))
+            .filter(|id| {
+                matches!(program.variables[*id].ty.ty, SqlType::Record | SqlType::Unknown)
+                    || self.assigned_types.contains_key(id)
+            })
             .map(|id| (id, self.current_type(id)))
             .collect();
         *program.plans.0[sql.id].lock() = Some(Entry { plan: plan.clone(), assumed });

@@ -5,7 +5,7 @@
 use super::{Frame, Typed};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::outcome::Row;
-use crate::plpgsql::ast::{Query, Sql};
+use crate::plpgsql::ast::{Query, Sql, VariableId};
 use crate::plpgsql::signature::Kind;
 use datum::{Datum, SqlType};
 use std::sync::Arc;
@@ -42,7 +42,7 @@ impl Frame<'_> {
                 self.as_result(value, "returned record type does not match expected record type")
                     .await?
             }
-            None if !signature.outputs.is_empty() => self.outputs(),
+            None if !signature.outputs.is_empty() => self.outputs()?,
             None if signature.kind == Kind::Procedure => Datum::Null,
             None if signature.returns.ty == SqlType::Void => Datum::void(),
             None => {
@@ -65,7 +65,7 @@ impl Frame<'_> {
             Some(value) => {
                 self.as_result(value, "wrong record type supplied in RETURN NEXT").await?
             }
-            None => self.outputs(),
+            None => self.outputs()?,
         };
         self.add_result(value)
     }
@@ -120,11 +120,16 @@ impl Frame<'_> {
     }
 
     /// The current values of the output parameters.
-    fn outputs(&self) -> Datum {
+    fn outputs(&self) -> SqlResult<Datum> {
         let signature = &self.program.signature;
+        let output = |id: &VariableId| -> SqlResult<Datum> {
+            let mut own = (self.values[*id].clone(), self.current_type(*id).ty);
+            self.redefine(&mut own)?;
+            Ok(own.0)
+        };
         match signature.outputs.as_slice() {
-            [only] if signature.kind != Kind::Procedure => self.values[*only].clone(),
-            outputs => self.result_row(outputs.iter().map(|id| self.values[*id].clone()).collect()),
+            [only] if signature.kind != Kind::Procedure => output(only),
+            outputs => Ok(self.result_row(outputs.iter().map(output).collect::<SqlResult<_>>()?)),
         }
     }
 

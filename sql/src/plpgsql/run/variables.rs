@@ -53,15 +53,11 @@ impl Frame<'_> {
                 format!("null value cannot be assigned to variable \"{name}\" declared NOT NULL");
             return Err(SqlError::new("22004", message));
         }
-        self.values.set(id, value)
-    }
-
-    /// The current definition of a composite type, if the catalog has changed since the call began.
-    fn altered(&self, ty: &ColumnType) -> Option<ColumnType> {
-        ty.ty.composite()?;
-        let catalog = self.host.catalog();
-        (!Arc::ptr_eq(catalog, &self.declared_in))
-            .then(|| ColumnType { ty: catalog.current_type(&ty.ty), ..ty.clone() })
+        self.values.set(id, value)?;
+        if altered.is_some() {
+            self.note_definition(id);
+        }
+        Ok(())
     }
 
     /// Checks a value for a `record` variable. A NULL of a composite type leaves the variable that type's fields.
