@@ -11,13 +11,14 @@ use wire::config::SOCKETS_BEYOND_LIMIT;
 const AMPLE_MEMORY_BYTES: u64 = 4 << 30;
 /// Budgets shrink no further than to what this much memory gives.
 const SCARCE_MEMORY_BYTES: u64 = 128 << 20;
-/// Of the memory beyond the ample amount, the block cache gets one part in so many. A read that misses it decompresses
-/// a whole block, even if the operating system has cached the file.
-const BLOCK_CACHE_SHARE: u64 = 8;
+/// Of the memory beyond the ample amount, the block cache and the row cache each get one part in so many. A read that misses
+/// both decompresses a whole block, even if the operating system has cached the file.
+const CACHE_SHARE: u64 = 8;
 
 /// Standard streams, listeners, the runtimes, RocksDB's logs and the files that it is writing.
 const OWN_DESCRIPTORS: usize = 48;
 const CLIENTS_MAX: usize = 1000;
+const TABLE_FILES_MAX: usize = 4096;
 const DESCRIPTORS_MIN: usize = 256;
 /// A higher soft limit would be of no use, and the hard one may be infinite.
 const DESCRIPTORS_MAX: libc::rlim_t = 1 << 16;
@@ -94,13 +95,13 @@ impl Budget {
 
 impl Memory {
     fn within(limit: u64) -> Self {
-        let spare = limit.saturating_sub(AMPLE_MEMORY_BYTES);
+        let growth = (limit.saturating_sub(AMPLE_MEMORY_BYTES) / CACHE_SHARE) as usize;
         let limit = limit.clamp(SCARCE_MEMORY_BYTES, AMPLE_MEMORY_BYTES);
         let share = |full: usize| (full as u64 * limit / AMPLE_MEMORY_BYTES) as usize;
         let engine = RocksOptions::default();
         Self {
-            block_cache: share(engine.block_cache_bytes) + (spare / BLOCK_CACHE_SHARE) as usize,
-            row_cache: share(ROW_CACHE_BYTES_DEFAULT),
+            block_cache: share(engine.block_cache_bytes) + growth,
+            row_cache: share(ROW_CACHE_BYTES_DEFAULT) + growth,
             memtables: share(engine.memtable_bytes_max),
             queries: share(sql::QUERY_BYTES_DEFAULT),
             transaction: share(sql::TRANSACTION_BYTES_DEFAULT),
@@ -110,7 +111,7 @@ impl Memory {
 
 impl Descriptors {
     fn within(limit: usize) -> Self {
-        let table_files = (limit / 8).min(RocksOptions::default().open_files_max as usize);
+        let table_files = (limit / 8).min(TABLE_FILES_MAX);
         let peers = (limit / 16).min(256);
         let http = (limit / 32).min(256);
         let spill_files = (limit / 8).min(1024);
@@ -143,9 +144,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_block_cache_grows_beyond_the_ample_memory() {
+    fn only_the_caches_grow_beyond_the_ample_memory() {
         let (ample, large) = (Memory::within(4 << 30), Memory::within(20 << 30));
         assert_eq!((ample.block_cache >> 20, large.block_cache >> 20), (128, 2176));
+        assert_eq!((ample.row_cache >> 20, large.row_cache >> 20), (256, 2304));
         assert_eq!(large.queries, ample.queries);
     }
 }

@@ -15,7 +15,7 @@
 //! A key without any version is cached as [`ABSENT`]. An INSERT looks its key up twice, when it locks and when it commits.
 //!
 //! Finding the rows of a deleted range means looking at every row, and most such ranges are never used again. So a shard only notes
-//! the range. It is swept before one of that range's keys is used, and when it needs room.
+//! the range. It is swept before one of that range's keys is used, when it needs room, and otherwise in the background.
 
 mod erased;
 
@@ -48,6 +48,9 @@ const LARGE_BATCH_OPS: usize = 4 * SHARDS;
 
 /// Deleted ranges that a shard notes between two sweeps.
 const ERASED_RANGES_MAX: usize = 64;
+
+/// Rows that one round of the background sweep looks at, about.
+const SWEPT_ROWS_MAX: usize = 200_000;
 
 /// The clock's hand takes one such class of rows at a time. A row's class is the low bits of its hash, so each is spread over
 /// the whole table. Evicting adjacent buckets would leave the others crowded, and their probe sequences long.
@@ -143,8 +146,8 @@ impl RowCache {
     }
 
     fn with_row<T>(&self, key: &[u8], read: impl FnOnce(&Row) -> T) -> Option<T> {
-        let hash = self.hash(key);
-        let mut shard = self.lock_for(shard_of(hash), key);
+        let (at, hash) = self.place(key);
+        let mut shard = self.lock_for(at, key);
         let row = shard.rows.find_mut(hash, |row| row.key() == key)?;
         // A needless store would take the cache line from the other cores.
         if !row.used {
@@ -162,20 +165,19 @@ impl RowCache {
 
     /// Whether something can be kept without dropping something else, about.
     pub fn has_room(&self, key: &[u8]) -> bool {
-        let mut shard = self.shards[shard_of(self.hash(key))].lock();
+        let mut shard = self.shards[self.place(key).0].lock();
         shard.has_room(VALUE_BYTES_MAX + 1, self.bytes_per_shard_max)
     }
 
     /// Whether rows that were not asked for are worth keeping. Once more is read than fits, they would only displace each other.
     pub(crate) fn is_warming(&self, key: &[u8]) -> bool {
-        !self.shards[shard_of(self.hash(key))].lock().has_overflowed
+        !self.shards[self.place(key).0].lock().has_overflowed
     }
 
     /// Keeps the newest version of a key, unless something was written since the ticket. Answers
     /// whether it was there already.
     pub fn fill(&self, ticket: &Ticket, key: &[u8], newest: &Version) -> bool {
-        let hash = self.hash(key);
-        let at = shard_of(hash);
+        let (at, hash) = self.place(key);
         let mut shard = self.lock_for(at, key);
         let state = self.states[at].load(Ordering::Acquire);
         if shard.rows.find(hash, |row| row.key() == key).is_some() {
@@ -199,8 +201,7 @@ impl RowCache {
         }
         let mut replaced = Vec::with_capacity(ops.len());
         for key in ops.iter().filter_map(BatchOp::row_key) {
-            let hash = self.hash(key);
-            let at = shard_of(hash);
+            let (at, hash) = self.place(key);
             let mut shard = self.lock_for(at, key);
             if !everywhere {
                 self.states[at].fetch_add(BEGUN, Ordering::AcqRel);
@@ -219,8 +220,7 @@ impl RowCache {
         for op in ops {
             let Some(key) = op.row_key() else { continue };
             let before = replaced.next().flatten();
-            let hash = self.hash(key);
-            let at = shard_of(hash);
+            let (at, hash) = self.place(key);
             let mut shard = self.lock_for(at, key);
             if !everywhere {
                 self.states[at].fetch_add(ENDED - BEGUN, Ordering::AcqRel);
@@ -249,6 +249,21 @@ impl RowCache {
         }
     }
 
+    /// Sweeps some of the shards that have noted deleted ranges. Until then, each of their lookups searches those ranges.
+    pub(crate) fn sweep_some(&self) {
+        let mut rows = 0;
+        for shard in &self.shards {
+            let mut shard = shard.lock();
+            if shard.erased.count() > 0 {
+                rows += shard.rows.len();
+                shard.sweep();
+            }
+            if rows >= SWEPT_ROWS_MAX {
+                return;
+            }
+        }
+    }
+
     /// Bytes in use, about, and reads answered.
     pub fn metrics(&self) -> (u64, u64) {
         self.shards.iter().fold((0, 0), |(bytes, hits), shard| {
@@ -266,8 +281,10 @@ impl RowCache {
         shard
     }
 
-    fn hash(&self, key: &[u8]) -> u64 {
-        spread(self.hasher.hash_one(key) as u32)
+    /// A key's shard, and its hash there. They share no bits, or the rows of a large shard would crowd into part of its table.
+    fn place(&self, key: &[u8]) -> (usize, u64) {
+        let hash = self.hasher.hash_one(key);
+        ((hash >> 32) as usize % SHARDS, spread(hash as u32))
     }
 
     /// What is not there yet.
@@ -306,11 +323,6 @@ impl RowCache {
 /// The tables go by the lowest and the highest bits: both are the hash's.
 fn spread(hash: u32) -> u64 {
     u64::from(hash) << 32 | u64::from(hash)
-}
-
-/// By bits that the table inside a shard hardly looks at.
-fn shard_of(hash: u64) -> usize {
-    (hash >> 16) as usize % SHARDS
 }
 
 impl Row {
@@ -458,6 +470,22 @@ mod tests {
             assert_eq!(cached(), Some(version(10, "x")));
             assert_eq!(read_at(&engine, &key, Timestamp(9)).unwrap(), None);
         }
+    }
+
+    #[test]
+    fn garbage_collection_frees_the_rows_of_a_deleted_range() {
+        let engine = CachedEngine::new(crate::CrashEngine::new());
+        let mut batch = WriteBatch::new();
+        put(&mut batch, "a", 10, Some("x"));
+        engine.write(batch, false).unwrap();
+        newest(&engine, &Key::from(&b"a"[..])).unwrap();
+        let mut batch = WriteBatch::new();
+        batch.delete_range(Cf::Data, encode_key(b"a"), encode_key(b"b"));
+        engine.write(batch, false).unwrap();
+        let bytes = || engine.row_cache().unwrap().metrics().0;
+        assert!(bytes() > 0);
+        crate::gc::collect(&engine).unwrap();
+        assert_eq!(bytes(), 0);
     }
 
     #[test]
