@@ -40,6 +40,10 @@ listed_enum! {
         SequenceBlock,
         /// Rows in one transaction of a concurrent index build.
         BackfillRows,
+        /// Parts in a row that append to an index before a large transaction sends long ones.
+        AppendingParts,
+        /// Bytes of versions in one log entry from which a replica ingests them.
+        IngestedBytes,
     }
 }
 
@@ -76,6 +80,8 @@ impl Limit {
             Self::ExportPageSteps => 50,
             Self::SequenceBlock => 2,
             Self::BackfillRows => 3,
+            Self::AppendingParts => 1,
+            Self::IngestedBytes => 400,
         }
     }
 }

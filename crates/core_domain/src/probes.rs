@@ -103,6 +103,10 @@ listed_enum! {
         RowGuessed,
         /// A foreign key found its parent at a follower, without a lock.
         ParentFoundNearby,
+        /// A large transaction sent a long part.
+        LongPartSent,
+        /// A replica handed the versions of a part to its engine as a sorted file.
+        PartIngested,
     }
 }
 

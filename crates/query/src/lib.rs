@@ -33,7 +33,7 @@ mod timestamp;
 mod txn;
 mod waits;
 
-pub use commit::bulk::VALUE_BYTES_MAX;
+pub use commit::parts::VALUE_BYTES_MAX;
 pub use coordinator::TxnCoordinator;
 // The arguments of `TxnCoordinator::start`.
 pub use placement::{PeerList, SendTuning};

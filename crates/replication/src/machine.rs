@@ -8,6 +8,7 @@
 pub mod checksum;
 #[cfg(test)]
 mod golden;
+mod ingestion;
 mod merge;
 pub mod registry;
 #[cfg(test)]
@@ -173,7 +174,7 @@ impl Machine {
 
     /// Applies what the log has, if no other node has a replica: up to where that changes, everything is committed.
     pub async fn apply_alone(&self) -> Result<()> {
-        let machine = &*self.0;
+        let machine = &self.0;
         let descriptor = self.descriptor();
         if !descriptor.replicas.iter().map(|place| place.replica).eq([machine.replica]) {
             return Ok(());
@@ -266,6 +267,8 @@ fn reads_state(entry: &Entry) -> bool {
 
 /// One batch in the making.
 struct Staged {
+    /// Uncommitted versions that are stored before `batch`.
+    ingested: Option<WriteBatch>,
     batch: WriteBatch,
     /// The last word on each key's intents: most are gone again, or replaced, within the batch.
     intents: BTreeMap<Bytes, EngineOp>,
@@ -276,6 +279,8 @@ struct Staged {
     /// Of a split, and who led the left half in which term.
     right: Option<(RangeDescriptor, u64, ReplicaId)>,
     erased: Vec<Span>,
+    /// The first and last version of each entry that removes what a large transaction has rolled back.
+    removed: Vec<(Bytes, Bytes)>,
     /// Large transactions, and when.
     committed: Vec<(TxnId, Timestamp)>,
     /// Of the batch's last entry.
@@ -283,14 +288,21 @@ struct Staged {
     merge: Option<MergeStep>,
 }
 
+impl Staged {
+    fn has_writes(&self) -> bool {
+        self.ingested.is_some() || !self.batch.is_empty() || !self.intents.is_empty()
+    }
+}
+
 impl MachineState {
-    async fn apply_chunk(&self, chunk: Vec<EntryResponder<TypeConfig>>) -> Result<()> {
+    async fn apply_chunk(self: &Arc<Self>, chunk: Vec<EntryResponder<TypeConfig>>) -> Result<()> {
         let mut staged = self.begin();
         for (entry, responder) in chunk {
             if staged.right.is_some()
                 || staged.checksum.is_some()
                 || staged.merge.is_some()
                 || reads_state(&entry)
+                || (ingestion::is_long(&entry) && staged.has_writes())
             {
                 // What follows a split is evaluated against its outcome, and a split copies records
                 // of what precedes it.
@@ -305,6 +317,7 @@ impl MachineState {
 
     fn begin(&self) -> Staged {
         Staged {
+            ingested: None,
             batch: WriteBatch::new(),
             intents: BTreeMap::new(),
             state: self.state.read().clone(),
@@ -313,6 +326,7 @@ impl MachineState {
             answers: Vec::new(),
             right: None,
             erased: Vec::new(),
+            removed: Vec::new(),
             committed: Vec::new(),
             checksum: None,
             merge: None,
@@ -388,7 +402,11 @@ impl MachineState {
         }
         match command.body {
             Body::Boundary(command) => return self.stage_boundary(staged, id, *command),
-            Body::Write { ops } => {
+            Body::Write { mut ops } => {
+                if !staged.has_writes() {
+                    staged.ingested = ingestion::take_versions(&mut ops);
+                }
+                staged.removed.extend(ingestion::removed_versions(&ops));
                 // And for the applied position.
                 staged.batch.reserve(ops.len() + 1);
                 for op in ops {
@@ -432,7 +450,7 @@ impl MachineState {
         Ok(Applied::Ok)
     }
 
-    async fn commit(&self, mut staged: Staged) -> Result<()> {
+    async fn commit(self: &Arc<Self>, mut staged: Staged) -> Result<()> {
         let Some(applied) = staged.state.applied else { return Ok(()) };
         staged.intents.into_values().for_each(|op| op.stage(&mut staged.batch));
         let key = |tag| format::key(self.range, tag);
@@ -458,6 +476,9 @@ impl MachineState {
             }
         }
         self.log.wait_written(applied.index).await;
+        if let Some(versions) = staged.ingested {
+            self.ingest(versions).await?;
+        }
         match staged.merge {
             Some(step) => {
                 self.write_merge_step(step, staged.batch, &staged.state.descriptor, applied)?
@@ -466,6 +487,7 @@ impl MachineState {
         }
         let garbage = self.engine.garbage();
         staged.erased.iter().for_each(|span| garbage.note_erased(span));
+        staged.removed.iter().for_each(|(first, last)| garbage.note_removed(first, last));
         staged.committed.iter().for_each(|(txn, at)| garbage.note_committed(*txn, *at));
         let descriptor = staged.state.descriptor.clone();
         if let Some(request) = staged.checksum {

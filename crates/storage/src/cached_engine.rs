@@ -44,6 +44,23 @@ impl<E: Engine> CachedEngine<E> {
     pub fn inner(&self) -> &E {
         &self.inner
     }
+
+    /// `write` hands `batch` to the wrapped engine.
+    fn write_through(
+        &self,
+        batch: &WriteBatch,
+        write: impl FnOnce() -> StorageResult<()>,
+    ) -> StorageResult<()> {
+        self.changes.note(batch.ops());
+        let _adding = self.keys.begin(batch.ops().iter().filter_map(BatchOp::row_key));
+        let mut writing = self.rows.begin(batch.ops());
+        let written = write();
+        if written.is_err() {
+            writing.cancel_refill();
+        }
+        self.rows.end(writing, batch.ops());
+        written
+    }
 }
 
 impl<E: Engine> EngineReader for CachedEngine<E> {
@@ -70,15 +87,15 @@ impl<E: Engine> Engine for CachedEngine<E> {
     }
 
     fn write_borrowed(&self, batch: &WriteBatch, sync: bool) -> StorageResult<()> {
-        self.changes.note(batch.ops());
-        let _adding = self.keys.begin(batch.ops().iter().filter_map(BatchOp::row_key));
-        let mut writing = self.rows.begin(batch.ops());
-        let written = self.inner.write_borrowed(batch, sync);
-        if written.is_err() {
-            writing.cancel_refill();
-        }
-        self.rows.end(writing, batch.ops());
-        written
+        self.write_through(batch, || self.inner.write_borrowed(batch, sync))
+    }
+
+    fn ingest(&self, versions: &WriteBatch) -> StorageResult<()> {
+        self.write_through(versions, || self.inner.ingest(versions))
+    }
+
+    fn merge_small_files(&self) -> StorageResult<()> {
+        self.inner.merge_small_files()
     }
 
     fn sync_wal(&self) -> StorageResult<()> {

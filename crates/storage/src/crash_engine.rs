@@ -145,6 +145,10 @@ impl Engine for CrashEngine {
         Ok(())
     }
 
+    fn ingest(&self, versions: &WriteBatch) -> StorageResult<()> {
+        self.write_borrowed(versions, versions.fills_a_gap(self))
+    }
+
     fn sync_wal(&self) -> StorageResult<()> {
         let mut state = self.state.write();
         if state.crashed {

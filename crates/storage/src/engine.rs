@@ -14,6 +14,7 @@ use crate::error::{StorageError, StorageResult};
 use crate::gc::Garbage;
 use crate::key_cache::KeyCache;
 use crate::keyspace::SUFFIX;
+use crate::lookup::is_gap;
 use crate::row_cache::RowCache;
 use bytes::Bytes;
 use std::path::Path;
@@ -139,6 +140,18 @@ impl WriteBatch {
     pub fn bytes(&self) -> usize {
         self.bytes
     }
+
+    /// Whether it only puts versions, and `reader` has none from its first key to its last. False if that cannot be read.
+    pub fn fills_a_gap(&self, reader: &dyn EngineReader) -> bool {
+        let (Some(BatchOp::Put { key: first, .. }), Some(BatchOp::Put { key: last, .. })) =
+            (self.ops.first(), self.ops.last())
+        else {
+            return false;
+        };
+        let upper = [&last[..], &[0]].concat();
+        self.ops.iter().all(|op| matches!(op, BatchOp::Put { cf: Cf::Data, .. }))
+            && is_gap(reader, first.to_vec(), Some(upper)).unwrap_or(false)
+    }
 }
 
 /// How an iterator looks at a family.
@@ -233,6 +246,17 @@ pub trait Engine: EngineReader + 'static {
     /// As [`write`](Self::write), for a caller that needs the batch afterwards.
     fn write_borrowed(&self, batch: &WriteBatch, sync: bool) -> StorageResult<()> {
         self.write(batch.clone(), sync)
+    }
+
+    /// As [`write`](Self::write), for many uncommitted versions in ascending order. If no key is stored among them, the engine may
+    /// sync and then add them as one table file. That file survives even the loss of the write-ahead log. Blocks for milliseconds.
+    fn ingest(&self, versions: &WriteBatch) -> StorageResult<()> {
+        self.write_borrowed(versions, false)
+    }
+
+    /// Merges some of the small files that [`ingest`](Self::ingest) has left, if there are too many. Blocks until that is done.
+    fn merge_small_files(&self) -> StorageResult<()> {
+        Ok(())
     }
 
     /// Makes every batch written so far durable.

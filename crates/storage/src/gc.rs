@@ -155,7 +155,9 @@ pub struct Garbage {
     runs: Mutex<Vec<Run>>,
     /// Bounds of spans whose room is to be given back.
     erased: Mutex<Vec<Bounds>>,
-    /// Of those, what lies in files that hold other things, too.
+    /// Bounds of spans in which the versions of a rolled-back transaction were deleted one by one.
+    removed: Mutex<Vec<Bounds>>,
+    /// Of both, what lies in files that hold other things, too.
     remains: Mutex<Vec<Bounds>>,
     /// When transactions committed whose versions are hidden.
     committed: RwLock<HashMap<TxnId, Timestamp>>,
@@ -227,6 +229,11 @@ impl Garbage {
         self.erased.lock().push((lower, upper.unwrap_or_else(end_of_family)));
     }
 
+    /// Versions from `first` to `last` have been deleted. If none is left there, the room is given back like that of an erased span.
+    pub fn note_removed(&self, first: &[u8], last: &[u8]) {
+        self.removed.lock().push((first.to_vec(), [last, &[0]].concat()));
+    }
+
     /// Versions and records dropped since the start.
     pub fn dropped(&self) -> u64 {
         self.dropped.load(Ordering::Relaxed)
@@ -289,6 +296,10 @@ pub fn collect(engine: &dyn Engine) -> StorageResult<u64> {
         engine.compact(Cf::Data, &run.start, &run.upper())?;
     }
     give_back(engine)?;
+    if let Some(cache) = engine.row_cache() {
+        cache.sweep_some();
+    }
+    engine.merge_small_files()?;
     Ok(dropped)
 }
 
@@ -306,6 +317,7 @@ fn give_back(engine: &dyn Engine) -> StorageResult<()> {
         engine.write(again, false)?;
         remains.push((start, end));
     }
+    remains.extend(take_emptied(engine)?);
     let mut taken = 0;
     let mut left = Vec::new();
     for (start, end) in remains.drain(..) {
@@ -319,6 +331,33 @@ fn give_back(engine: &dyn Engine) -> StorageResult<()> {
     }
     drop(remains);
     left.iter().try_for_each(|(start, end)| engine.compact(Cf::Data, start, end))
+}
+
+/// The noted spans that have no version left, joined where none lies between them. Their deletions would otherwise stay in the
+/// first levels, far above the ingested rows that they hide.
+fn take_emptied(engine: &dyn Engine) -> StorageResult<Vec<Bounds>> {
+    let is_empty = |lower: &[u8], upper: &[u8]| {
+        let (lower, upper) = (Some(lower.to_vec()), Some(upper.to_vec()));
+        let options = IterOptions { lower, upper, bulk: true, ..IterOptions::default() };
+        let mut cursor = engine.iter(Cf::Data, options);
+        cursor.seek_to_first();
+        cursor.status().map(|()| !cursor.valid())
+    };
+    let mut removed = std::mem::take(&mut *engine.garbage().removed.lock());
+    removed.sort();
+    let mut emptied: Vec<Bounds> = Vec::new();
+    for (start, end) in removed {
+        if !is_empty(&start, &end)? {
+            continue;
+        }
+        match emptied.last_mut() {
+            Some((_, last)) if *last >= start || is_empty(last, &start)? => {
+                *last = end.max(std::mem::take(last));
+            }
+            _ => emptied.push((start, end)),
+        }
+    }
+    Ok(emptied)
 }
 
 /// Deletes every tombstone of `run` that is the newest version at or below `threshold`, together

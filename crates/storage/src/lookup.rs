@@ -18,7 +18,10 @@ use bytes::Bytes;
 /// From this many keys on a cursor is cheaper.
 const MANY: usize = 16;
 /// Stored keys stepped over before a seek is cheaper.
-const STEPS_MAX: usize = 3;
+const STEPS_MAX: usize = 24;
+/// Where the targets lie far apart, those steps are wasted. There the cursor takes only a few, and all once in so many seeks.
+const FEW_STEPS: usize = 3;
+const SEEKS_BETWEEN_TRIES: usize = 8;
 /// Deleted keys that one step may pass: to read a key by itself costs as much.
 pub(crate) const DELETED_MAX: u64 = 64;
 
@@ -31,25 +34,33 @@ pub(crate) struct Ascending<'a> {
     last: Option<Vec<u8>>,
     /// The cursor is one for a single key by now.
     is_by_key: bool,
+    /// Since more than a few steps last reached a target.
+    seeks: usize,
 }
 
 impl<'a> Ascending<'a> {
     pub fn new(reader: &'a dyn EngineReader, cf: Cf) -> Self {
         let options = IterOptions { deleted_max: Some(DELETED_MAX), ..IterOptions::default() };
-        Self { reader, cf, cursor: reader.iter(cf, options), last: None, is_by_key: false }
+        let cursor = reader.iter(cf, options);
+        Self { reader, cf, cursor, last: None, is_by_key: false, seeks: 0 }
     }
 
     /// The first stored key that is not below `target`, and its value. Perhaps none if that is of another user key.
     pub fn seek(&mut self, target: &[u8]) -> StorageResult<Option<(&[u8], &[u8])>> {
         let ascends = !self.is_by_key && self.last.as_deref().is_some_and(|last| last <= target);
-        let mut steps = 0;
-        while ascends && steps < STEPS_MAX && self.cursor.valid() && self.cursor.key() < target {
+        let is_trying = self.seeks.is_multiple_of(SEEKS_BETWEEN_TRIES);
+        let (mut steps, steps_max) = (0, if is_trying { STEPS_MAX } else { FEW_STEPS });
+        let is_before = |key: &[u8]| key < target;
+        while ascends && steps < steps_max && self.cursor.position().is_some_and(is_before) {
             self.cursor.next();
             steps += 1;
         }
         // Past the end there is nothing for any later target either.
-        if !ascends || (self.cursor.valid() && self.cursor.key() < target) {
+        if !ascends || self.cursor.position().is_some_and(is_before) {
             self.cursor.seek(target);
+            self.seeks += 1;
+        } else if steps > FEW_STEPS {
+            self.seeks = 0;
         }
         if !self.cursor.valid() && self.cursor.has_given_up() {
             let options = IterOptions { one_key: true, ..IterOptions::default() };
@@ -99,6 +110,22 @@ impl<'a> Lookup<'a> {
         let found = cursor.seek(key)?.filter(|(found, _)| *found == key);
         Ok(found.map(|(_, value)| Bytes::copy_from_slice(value)))
     }
+}
+
+/// Whether no version is stored between these engine keys. False also if many were deleted there.
+pub(crate) fn is_gap(
+    reader: &dyn EngineReader,
+    lower: Vec<u8>,
+    upper: Option<Vec<u8>>,
+) -> StorageResult<bool> {
+    let (lower, deleted_max) = (Some(lower), Some(DELETED_MAX));
+    let options = IterOptions { lower, upper, deleted_max, ..IterOptions::default() };
+    let mut cursor = reader.iter(Cf::Data, options);
+    cursor.seek_to_first();
+    if cursor.valid() || cursor.has_given_up() {
+        return Ok(false);
+    }
+    cursor.status().map(|()| true)
 }
 
 pub(crate) fn is_many(count: usize) -> bool {

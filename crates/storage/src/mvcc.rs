@@ -26,7 +26,7 @@ use crate::engine::{Cf, EngineIterator, EngineReader, IterOptions};
 use crate::error::{StorageError, StorageResult};
 use crate::hidden::{Fate, Fates, decode_hidden, is_hidden};
 use crate::keyspace::{SUFFIX, append_key, behind_versions, span_bounds, version_timestamp};
-use crate::lookup::{Ascending, DELETED_MAX, is_many};
+use crate::lookup::{Ascending, is_gap, is_many};
 use crate::row_cache::{ABSENT, RowCache, Ticket};
 use bytes::Bytes;
 use core_domain::{Key, Span, Timestamp, TxnId, Value};
@@ -377,18 +377,7 @@ impl<'a> PointReader<'a> {
 /// Of the disk.
 pub fn has_no_versions(reader: &dyn EngineReader, first: &Key, last: &Key) -> StorageResult<bool> {
     let (lower, upper) = span_bounds(&Span::new(first.clone(), last.next()));
-    let options = IterOptions {
-        lower: Some(lower),
-        upper,
-        deleted_max: Some(DELETED_MAX),
-        ..IterOptions::default()
-    };
-    let mut cursor = reader.iter(Cf::Data, options);
-    cursor.seek_to_first();
-    if cursor.valid() || cursor.has_given_up() {
-        return Ok(false);
-    }
-    cursor.status().map(|()| true)
+    is_gap(reader, lower, upper)
 }
 
 /// Keeps the newest versions of the keys after the one of which `groups` are the groups: one seek for all of them, not

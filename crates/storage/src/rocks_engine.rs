@@ -14,7 +14,10 @@
 
 mod backlog;
 mod damage;
+mod ingestion;
 mod metrics;
+mod options;
+mod small_files;
 mod writes;
 
 use crate::ballast::Ballast;
@@ -24,34 +27,29 @@ use crate::engine::{
 use crate::error::{StorageError, StorageResult};
 use crate::fail_stop::OrStop;
 use crate::gc::{Filter, Garbage};
-use crate::keyspace;
 use crate::space::{Space, space_of};
 use crate::sync_mark::{LogLoss, LossKind, MarkFile, Replayed, Synced, set_logs_aside};
 use bytes::Bytes;
 use damage::{Findings, NamedRecords};
+use ingestion::Ingestion;
+use options::{database_options, family_options};
 use parking_lot::{Mutex, RwLock};
 use rocksdb::compaction_filter::CompactionFilter;
 use rocksdb::compaction_filter_factory::{CompactionFilterContext, CompactionFilterFactory};
 use rocksdb::{
-    BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor,
-    CompactOptions, CompactionDecision, DBCompressionType, DBRawIteratorWithThreadMode,
-    DBRecoveryMode, DBWithThreadMode, IteratorMode, LogLevel, Options, ReadOptions, SingleThreaded,
-    SliceTransform, SnapshotWithThreadMode,
+    Cache, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, CompactionDecision,
+    DBRawIteratorWithThreadMode, DBWithThreadMode, IteratorMode, Options, ReadOptions,
+    SingleThreaded, SnapshotWithThreadMode,
 };
 use std::ffi::CStr;
 use std::mem::ManuallyDrop;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
 use writes::{TABLE_FILES, Writes, flush};
 
 /// Families are made when it is opened, and never later.
 type Db = DBWithThreadMode<SingleThreaded>;
-
-/// Files with versions are compacted at this age, if nothing else made them: garbage that has come
-/// into being since goes then.
-const FILE_AGE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// What is kept free for compactions, at most. Several large ones at once may need more.
 const COMPACTED_BYTES_MAX: u64 = 1 << 30;
@@ -90,6 +88,7 @@ pub struct RocksEngine {
     db: RwLock<Option<Arc<Db>>>,
     opener: Opener,
     writes: Writes,
+    ingestion: Ingestion,
     findings: Arc<Findings>,
     named: NamedRecords,
     dir: PathBuf,
@@ -146,7 +145,6 @@ impl Opener {
                     garbage: self.garbage.clone(),
                     cf,
                 });
-                family.set_periodic_compaction_seconds(FILE_AGE_MAX.as_secs());
             }
             ColumnFamilyDescriptor::new(name, family)
         })
@@ -219,6 +217,7 @@ impl RocksEngine {
         let engine = Self {
             named: NamedRecords::load(&db)?,
             db: RwLock::new(Some(Arc::new(db))),
+            ingestion: Ingestion::new(dir, family_options(Cf::Data, &opener.cache, &opener.limits)),
             opener,
             writes: Writes::default(),
             findings,
@@ -327,85 +326,6 @@ impl RocksOptions {
         }
         self
     }
-}
-
-fn database_options(options: &RocksOptions) -> Options {
-    let mut db = Options::default();
-    db.create_if_missing(true);
-    db.create_missing_column_families(true);
-    db.set_manual_wal_flush(true);
-    // Replay stops at the first unreadable record and reports success. Whether that was only the
-    // torn end of a crash is for `sync_mark.rs` to tell.
-    db.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
-    // Into a file that has its length already, a sync writes the data alone, not also the inode.
-    // Safe as long as every write goes through the log and none is ingested beside it.
-    db.set_recycle_log_file_num(options.recycled_logs);
-    // Each flush begins a new log file. If all families are flushed together, these become equally long: a short one
-    // that is used again would soon grow.
-    db.set_atomic_flush(true);
-    db.set_max_total_wal_size(options.wal_bytes_max);
-    db.set_db_write_buffer_size(options.memtable_bytes_max);
-    db.set_max_open_files(options.open_files_max);
-    db.set_max_background_jobs(options.background_jobs);
-    db.set_bytes_per_sync(1 << 20);
-    db.set_log_level(LogLevel::Warn);
-    db.enable_statistics();
-    db.set_statistics_level(rocksdb::statistics::StatsLevel::ExceptHistogramOrTimers);
-    db
-}
-
-fn family_options(cf: Cf, cache: &Cache, options: &RocksOptions) -> Options {
-    let mut table = BlockBasedOptions::default();
-    table.set_block_cache(cache);
-    table.set_cache_index_and_filter_blocks(true);
-    table.set_pin_l0_filter_and_index_blocks_in_cache(true);
-    // In parts: a whole filter of a large file is larger than a shard of the cache, which then
-    // never holds it, and each lookup would read it from the file.
-    table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
-    table.set_partition_filters(true);
-    table.set_metadata_block_size(16 << 10);
-    table.set_pin_top_level_index_and_filter(true);
-    table.set_block_size(16 << 10);
-    table.set_format_version(5);
-    let mut family = Options::default();
-    match cf {
-        Cf::Data | Cf::Txn => {
-            // Versions of one key share a prefix: a miss costs no block read.
-            table.set_bloom_filter(10.0, false);
-            // Each commit asks for its own status record, beside a key that may have many others.
-            table.set_whole_key_filtering(cf == Cf::Txn);
-            family.set_memtable_whole_key_filtering(cf == Cf::Txn);
-            family.set_prefix_extractor(SliceTransform::create(
-                "shanghai.user_key",
-                without_suffix,
-                Some(keyspace::has_suffix),
-            ));
-            family.set_memtable_prefix_bloom_ratio(0.05);
-            family.set_compression_type(DBCompressionType::Lz4);
-            family.set_level_compaction_dynamic_level_bytes(true);
-        }
-        Cf::Lock => {
-            table.set_bloom_filter(10.0, false);
-        }
-        Cf::Raft => {
-            // Entries are purged soon after they are written: mostly they die in the memory table, and
-            // to compact or compress the others is mostly work for nothing. Also those of a COPY are gone
-            // by the time that so many files are there.
-            family.set_level_zero_file_num_compaction_trigger(16);
-            family.set_level_zero_stop_writes_trigger(48);
-            family.set_compression_type(DBCompressionType::None);
-        }
-        Cf::Local => {}
-    }
-    family.set_level_zero_slowdown_writes_trigger(backlog::level_zero_files_max(cf));
-    // Of one size: whichever is full has all of them flushed.
-    family.set_write_buffer_size(options.memtable_bytes_max / 4);
-    family.set_block_based_table_factory(&table);
-    family
-}
-
-fn without_suffix(key: &[u8]) -> &[u8] {
-    &key[..key.len() - keyspace::SUFFIX]
 }
 
 fn classify(error: rocksdb::Error) -> StorageError {
@@ -566,6 +486,17 @@ impl Engine for RocksEngine {
             false => self.writes.write(&db, rocks, false),
         }
         Ok(())
+    }
+
+    fn ingest(&self, versions: &WriteBatch) -> StorageResult<()> {
+        match self.ingest_as_file(versions) {
+            true => Ok(()),
+            false => self.write_borrowed(versions, false),
+        }
+    }
+
+    fn merge_small_files(&self) -> StorageResult<()> {
+        small_files::merge_some(self)
     }
 
     fn sync_wal(&self) -> StorageResult<()> {

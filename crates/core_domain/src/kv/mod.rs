@@ -107,6 +107,8 @@ pub struct TxnSummary {
     pub buffered_bytes: u64,
     /// It is so large that writes have left the buffer ahead of the commit.
     pub has_spilled: bool,
+    /// It has spilled, and no savepoint holds its further writes back: `insert` sends rows without locking each.
+    pub is_sending: bool,
     /// How many of its reads and lock requests other nodes have answered.
     pub remote_calls: u64,
     /// The newest version that its locks have returned. It may be newer than every snapshot of the transaction.

@@ -17,18 +17,16 @@
 
 use crate::commit::CommitContext;
 use crate::commit::outcome_wait::OutcomeWait;
+use crate::commit::parts::{Part, PartCutter};
 use crate::commit::phases::{Commit, Failure};
 use crate::commit::prewrite::Prewritten;
 use crate::routing::sender::surprise;
-use core_domain::key::TABLE_KEY_HEADER;
-use core_domain::limits::Limit;
 use core_domain::{
     Key, KvError, KvResult, RangeId, Span, Timestamp, TxnId, TxnStatus, Value, WaitPolicy,
 };
 use parking_lot::Mutex;
-use replication::{COMMAND_BYTES_MAX, RangeDescriptor};
+use replication::RangeDescriptor;
 use std::collections::BTreeMap;
-use std::iter::Peekable;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
@@ -39,22 +37,15 @@ use transactions::{
     kv_error,
 };
 
-/// What one entry carries.
-const PART_BYTES: usize = 512 << 10;
-const PART_KEYS_MAX: usize = 8192;
-/// Parts on their way. While one is written, the next are evaluated.
+/// Short parts on their way. While one is written, the next are evaluated. A long one counts twice.
 const PARTS_AT_ONCE: u32 = 4;
-
-/// Largest value of one key: with its key and intent it fits into one log entry.
-pub const VALUE_BYTES_MAX: u64 = 3 << 20;
-
-// Rule 7: a part is cut once it has `PART_BYTES`, so its last row may go beyond.
-const _: () = assert!(PART_BYTES + (VALUE_BYTES_MAX as usize) < COMMAND_BYTES_MAX);
 
 /// What a transaction has sent ahead.
 pub(crate) struct Bulk {
     permits: Arc<Semaphore>,
     state: Mutex<BulkState>,
+    /// Locked after `state`.
+    cutter: Mutex<PartCutter>,
 }
 
 #[derive(Default)]
@@ -63,6 +54,7 @@ struct BulkState {
     /// Rows that must be new, until they fill a part.
     open: Vec<Write>,
     open_bytes: usize,
+    is_open_unsorted: bool,
     wait: Option<WaitPolicy>,
     /// Where parts were sent to.
     spans: Vec<Span>,
@@ -76,9 +68,11 @@ struct BulkState {
 }
 
 impl Bulk {
-    pub fn new() -> Arc<Self> {
+    /// For a transaction that may take `memory_bytes_max`.
+    pub fn new(memory_bytes_max: u64) -> Arc<Self> {
         let permits = Arc::new(Semaphore::new(PARTS_AT_ONCE as usize));
-        Arc::new(Self { permits, state: Mutex::default() })
+        let cutter = Mutex::new(PartCutter::new(memory_bytes_max));
+        Arc::new(Self { permits, state: Mutex::default(), cutter })
     }
 
     /// Adds `bytes` of rows that must be new to the open part. Returns whether that part is full.
@@ -98,16 +92,25 @@ impl Bulk {
         state.wait = Some(wait);
         state.open_bytes += bytes;
         let write = |(key, value)| Write { key, value: Some(value), seen: None };
+        let last_before = state.open.len().saturating_sub(1);
         state.open.extend(rows.into_iter().map(write));
-        Ok(state.open_bytes >= PART_BYTES
-            || state.open.len() >= Limit::LargePartKeys.of(PART_KEYS_MAX))
+        state.is_open_unsorted |= !state.open[last_before..].is_sorted_by(|a, b| a.key <= b.key);
+        Ok(self.cutter.lock().is_due(&state.open, state.open_bytes))
     }
 
-    /// Empties the open part. Returns its rows, and how they wait for locks.
+    /// Empties the open part. Returns its rows in key order, and how they wait for locks.
     pub fn take_open(&self) -> (Vec<Write>, WaitPolicy) {
         let mut state = self.state.lock();
         state.open_bytes = 0;
+        if std::mem::take(&mut state.is_open_unsorted) {
+            state.open.sort_by(|a, b| a.key.cmp(&b.key));
+        }
         (std::mem::take(&mut state.open), state.wait.unwrap_or(WaitPolicy::Wait(None)))
+    }
+
+    /// Takes the next part from `writes`, which are sorted.
+    pub fn cut(&self, writes: &mut std::vec::IntoIter<Write>) -> Option<Part> {
+        self.cutter.lock().cut(writes)
     }
 
     /// The key of a new row that turned out to exist.
@@ -124,8 +127,9 @@ impl Bulk {
     ///
     /// # Errors
     /// That of an earlier part.
-    pub async fn reserve(&self) -> KvResult<OwnedSemaphorePermit> {
-        let Ok(permit) = self.permits.clone().acquire_owned().await else {
+    pub async fn reserve(&self, is_long: bool) -> KvResult<OwnedSemaphorePermit> {
+        let count = 1 + u32::from(is_long);
+        let Ok(permit) = self.permits.clone().acquire_many_owned(count).await else {
             return Err(KvError::Internal("a transaction's permits were closed".into()));
         };
         self.check()?;
@@ -149,7 +153,10 @@ impl Bulk {
         let part = make(sequence);
         let (context, told) = (context.clone(), self.clone());
         let task = tokio::spawn(async move {
-            match deliver(&context, part).await {
+            let began = Instant::now();
+            let delivered = deliver(&context, part).await;
+            told.cutter.lock().note_delivery(permit.num_permits() > 1, began.elapsed());
+            match delivered {
                 Ok(None) => {}
                 Ok(Some(key)) => {
                     told.state.lock().present.get_or_insert(key);
@@ -177,8 +184,15 @@ impl Bulk {
     /// Whether one of the spans that were written may touch `span`.
     pub fn touches(&self, span: &Span) -> bool {
         let state = self.state.lock();
-        state.spans.iter().any(|sent| sent.overlaps(span))
-            || state.open.iter().any(|write| span.contains(&write.key))
+        let is_within = |write: &Write| span.contains(&write.key);
+        let touches_open = match state.is_open_unsorted {
+            true => state.open.iter().any(is_within),
+            false => {
+                let first = state.open.partition_point(|write| write.key < span.start);
+                state.open.get(first).is_some_and(is_within)
+            }
+        };
+        touches_open || state.spans.iter().any(|sent| sent.overlaps(span))
     }
 
     /// The ranges that have some of it, each with a key of its own.
@@ -196,29 +210,6 @@ impl Bulk {
         // Never closed: the permits all come back.
         let _all = self.permits.acquire_many(PARTS_AT_ONCE).await;
         self.check()
-    }
-}
-
-/// As much as one entry carries, of one index: then the spans of parts say where they are.
-pub(crate) fn next_part(writes: &mut Peekable<impl Iterator<Item = Write>>) -> Vec<Write> {
-    let Some(first) = writes.next() else { return Vec::new() };
-    let size = |write: &Write| write.key.len() + write.value.as_ref().map_or(0, |v| v.len());
-    let mut bytes = size(&first);
-    let mut part = vec![first];
-    while bytes < PART_BYTES
-        && part.len() < Limit::LargePartKeys.of(PART_KEYS_MAX)
-        && let Some(write) = writes.next_if(|write| index_of(&write.key) == index_of(&part[0].key))
-    {
-        bytes += size(&write);
-        part.push(write);
-    }
-    part
-}
-
-fn index_of(key: &Key) -> &[u8] {
-    match key.is_system() {
-        true => &[],
-        false => key.as_slice().get(..TABLE_KEY_HEADER).unwrap_or_default(),
     }
 }
 

@@ -6,6 +6,7 @@
 //! bulk.rs          large transactions, which write ahead of their commit
 //! checks.rs        what a transaction relies on outside its keys
 //! outcome_wait.rs  how long a request with an unknown outcome is repeated
+//! parts.rs         how a large transaction's writes are cut into log entries
 //! prewrite.rs      the first phase, which may bring the commit timestamp
 //! primary.rs       which range decides a transaction
 //! validate.rs      SERIALIZABLE's check that no read has changed
@@ -19,6 +20,7 @@ pub(crate) mod async_commit;
 pub(crate) mod bulk;
 pub(crate) mod checks;
 mod outcome_wait;
+pub(crate) mod parts;
 pub(crate) mod phases;
 mod prewrite;
 pub(crate) mod primary;

@@ -49,11 +49,14 @@ impl KvTransaction for Transaction {
     }
 
     fn summary(&self) -> TxnSummary {
-        let (has_spilled, state) = (self.has_spilled(), self.state.lock());
+        let has_spilled = self.has_spilled();
+        let is_sending = has_spilled && self.is_sending();
+        let state = self.state.lock();
         TxnSummary {
             has_writes: has_spilled || !state.buffer.is_empty(),
             buffered_bytes: state.buffer.bytes(),
             has_spilled,
+            is_sending,
             remote_calls: state.remote_calls,
             newest_met: state.newest_met,
             sees_hints: state.hints.is_some(),

@@ -2,7 +2,8 @@
 //!
 //! `commit/bulk.rs` has the protocol.
 
-use crate::commit::bulk::{Bulk, next_part, ranges_of, roll_back_bulk};
+use crate::commit::bulk::{Bulk, ranges_of, roll_back_bulk};
+use crate::commit::parts::Part;
 use crate::commit::phases::{Commit, Failure, spawn_commit};
 use crate::commit::primary::{Redundancy, first_replicated};
 use crate::txn::state::TxnState;
@@ -42,7 +43,7 @@ impl Transaction {
     }
 
     /// Whether it writes ahead, and has no savepoint since the last part that somebody could still go back to.
-    fn is_sending(&self) -> bool {
+    pub(super) fn is_sending(&self) -> bool {
         let state = self.state.lock();
         self.bulk.get().is_some() && state.may_return_to.is_none_or(|last| last.0 < state.sent_upto)
     }
@@ -139,19 +140,15 @@ impl Transaction {
 
     /// From now on this is a transaction that writes ahead, though all of it is still here.
     pub(crate) fn go_bulk(&self) -> Arc<Bulk> {
-        self.bulk.get_or_init(Bulk::new).clone()
+        self.bulk.get_or_init(|| Bulk::new(self.memory_bytes_max())).clone()
     }
 
     /// Sends the rows that are not part of a full part yet.
     async fn send_open(&self, bulk: &Arc<Bulk>) -> KvResult<()> {
         let (mut writes, wait) = bulk.take_open();
-        if !writes.is_sorted_by(|a, b| a.key <= b.key) {
-            writes.sort_by(|a, b| a.key.cmp(&b.key));
-        }
         self.mark_held(&mut writes);
-        let mut writes = writes.into_iter().peekable();
-        while writes.peek().is_some() {
-            let part = next_part(&mut writes);
+        let mut writes = writes.into_iter();
+        while let Some(part) = bulk.cut(&mut writes) {
             self.send_part(bulk, part, |floor, sequence, writes| BulkPart {
                 txn: self.id(),
                 floor,
@@ -202,9 +199,8 @@ impl Transaction {
         // What is overwritten must have arrived.
         self.send_open(&bulk).await?;
         bulk.drain().await?;
-        let mut writes = writes.into_iter().peekable();
-        while writes.peek().is_some() {
-            let part = next_part(&mut writes);
+        let mut writes = writes.into_iter();
+        while let Some(part) = bulk.cut(&mut writes) {
             self.send_part(&bulk, part, |floor, sequence, writes| BulkPart {
                 txn: self.id(),
                 floor,
@@ -223,10 +219,10 @@ impl Transaction {
     async fn send_part(
         &self,
         bulk: &Arc<Bulk>,
-        writes: Vec<Write>,
+        Part { writes, is_long }: Part,
         make: impl FnOnce(Timestamp, u32, Arc<[Write]>) -> BulkPart,
     ) -> KvResult<()> {
-        let permit = bulk.reserve().await?;
+        let permit = bulk.reserve(is_long).await?;
         let floor = self.context.oracle.draw_by(self.is_by_quorum()).await?;
         // A copy: the span stays until the commit, and a key may share its allocation with a whole page of rows.
         let first = Key::from(writes[0].key.as_slice());

@@ -1,6 +1,6 @@
 //! Buffers a transaction's writes within its memory budget, and returns to savepoints.
 
-use crate::commit::bulk::VALUE_BYTES_MAX;
+use crate::commit::parts::{LOADED_ROW_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::handoff::log::HINT_BYTES_MAX;
 use crate::txn::large::check_savepoint;
 use crate::txn::transaction::Transaction;
@@ -53,6 +53,10 @@ impl Transaction {
         self.running()?;
         if self.is_provisional() {
             return insert_by_locks(self, rows, wait).await;
+        }
+        let mut sizes = rows.iter().map(|(key, value)| key.len() + value.len());
+        if let Some(size) = sizes.find(|size| *size > LOADED_ROW_BYTES_MAX) {
+            check_size("a row", size as u64, VALUE_BYTES_MAX)?;
         }
         self.ensure_id().await?;
         self.insert_rows(rows, wait).await

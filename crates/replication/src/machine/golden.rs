@@ -11,7 +11,7 @@
 //!
 //! Every entry is of term 1.
 
-use super::{Machine, MachineState, Spans, Surroundings};
+use super::{Machine, Spans, Surroundings};
 use crate::command::{Body, Command as RangeCommand, EngineOp};
 use crate::descriptor::RangeDescriptor;
 use crate::log::group::GroupLog;
@@ -75,7 +75,7 @@ impl Replica {
     fn apply(&mut self, entry: impl FnOnce(LogId) -> Entry) -> Answer {
         self.index += 1;
         let entry = entry(log_id(1, ReplicaId(1), self.index));
-        let state: &MachineState = &self.machine.0;
+        let state = &self.machine.0;
         let mut staged = state.begin();
         let answer = state.stage(&mut staged, entry)?;
         self.runtime.block_on(state.commit(staged))?;

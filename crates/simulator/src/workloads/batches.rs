@@ -86,6 +86,9 @@ impl Workload for Batches {
         if dice.chance(70) {
             let limits = [Limit::LargeTransactionBytes, Limit::SpillBytes, Limit::LargePartKeys];
             cluster.shrunk_limits.extend(limits);
+            if dice.chance(60) {
+                cluster.shrunk_limits.extend([Limit::AppendingParts, Limit::IngestedBytes]);
+            }
         }
     }
 

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | Crash | A suffix of the unsynced batches is lost. |
 //! | Failed write | The process ends at once. |
-//! | Damaged log | The next crash also loses synced batches, and the next start is told so. |
+//! | Damaged log | The next crash also loses synced batches, but no ingested file, and the next start is told so. |
 //! | Damaged file | Reads of some stored versions fail, until the node drops the file. |
 //! | Slow, full | Syncs take longer; the engine reports that it has no room. |
 
@@ -207,6 +207,18 @@ impl Engine for DiskEngine {
             }
         }
         self.contents.write(batch, sync)
+    }
+
+    fn ingest(&self, versions: &WriteBatch) -> StorageResult<()> {
+        let is_file = versions.fills_a_gap(self);
+        self.write(versions.clone(), is_file)?;
+        // A table file outlives the log.
+        match &self.disk.0.lock().log_damage {
+            Some(damage) if is_file && !self.ended.is_cancelled() => {
+                damage.readable.write(versions.clone(), true)
+            }
+            _ => Ok(()),
+        }
     }
 
     fn sync_wal(&self) -> StorageResult<()> {

@@ -44,6 +44,11 @@ pub(super) fn of(engine: &RocksEngine) -> Vec<EngineMetric> {
             ticker(Ticker::CompactWriteBytes),
         ),
         (
+            "shanghai_storage_ingested_bytes_total",
+            "Bytes of table files that were added without passing a memtable.",
+            engine.ingestion.bytes() as f64,
+        ),
+        (
             "shanghai_storage_write_stall_seconds_total",
             "Time that writes have waited for flushes and compactions.",
             ticker(Ticker::StallMicros) / 1e6,
