@@ -48,6 +48,12 @@ impl PackedRows {
         self.ends.push((key_end, self.bytes.len()));
     }
 
+    /// Removes all rows, and keeps their memory.
+    pub fn clear(&mut self) {
+        self.bytes.clear();
+        self.ends.clear();
+    }
+
     /// The key and value of a row.
     ///
     /// # Panics

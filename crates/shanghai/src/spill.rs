@@ -6,6 +6,8 @@ use std::{fs, io};
 
 /// Spill files take at most this much, and at most a quarter of the room that the disk has at the start.
 const BYTES_MAX: u64 = 32 << 30;
+/// What an index build leaves free for memtables and compactions, at most.
+const SPARED_BYTES: u64 = 2 << 30;
 
 /// Removes what an earlier run has left. The caller holds the engine's lock, so no other node uses the directory.
 pub fn prepare(data_dir: &Path) -> SpillSpace {
@@ -15,7 +17,12 @@ pub fn prepare(data_dir: &Path) -> SpillSpace {
         tracing::warn!(%error, directory = %directory.display(), "failed to empty the spill directory");
     }
     let available = storage::space_of(&directory).map_or(0, |space| space.available);
-    SpillSpace { directory, bytes_max: BYTES_MAX.min(available / 4) }
+    SpillSpace { directory, bytes_max: BYTES_MAX.min(available / 4), has_room }
+}
+
+fn has_room(directory: &Path, bytes: u64) -> bool {
+    storage::space_of(directory)
+        .is_none_or(|space| !space.is_nearly_full(bytes + SPARED_BYTES.min(space.total / 4)))
 }
 
 /// The directory itself stays: it may be a link to another disk, or a mount point.

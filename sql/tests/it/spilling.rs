@@ -9,8 +9,11 @@ use std::path::Path;
 async fn connect(directory: &Path, spill_bytes_max: u64) -> (Database, Client) {
     let db = Database::with(|config| {
         config.query_bytes_max = 48 << 20;
-        config.spill =
-            Some(SpillSpace { directory: directory.to_owned(), bytes_max: spill_bytes_max });
+        config.spill = Some(SpillSpace {
+            directory: directory.to_owned(),
+            bytes_max: spill_bytes_max,
+            has_room: |_, _| true,
+        });
     });
     let client = db.connect().await;
     (db, client)

@@ -10,7 +10,11 @@ use std::path::Path;
 async fn with_table(directory: &Path) -> (Database, Client) {
     let db = Database::with(|config| {
         config.query_bytes_max = 24 << 20;
-        config.spill = Some(SpillSpace { directory: directory.to_owned(), bytes_max: 1 << 30 });
+        config.spill = Some(SpillSpace {
+            directory: directory.to_owned(),
+            bytes_max: 1 << 30,
+            has_room: |_, _| true,
+        });
     });
     let mut c = db.connect().await;
     c.run("create table w (id int primary key, rank int unique, s text)").await;

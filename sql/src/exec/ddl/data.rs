@@ -1,4 +1,4 @@
-//! What a schema change does to rows: copy tables, check constraints.
+//! What a schema change does to rows: write new ones, check constraints.
 //!
 //! All of it reads the newest rows, the transaction's own included: nobody writes to the table, but for VALIDATE.
 
@@ -6,17 +6,12 @@ use super::code_of;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::access::Cursor;
 use crate::exec::context::ExecContext;
-use crate::exec::outcome::Row;
-use crate::exec::statistics::activity::Changes;
-use crate::exec::table_code::{TableCode, TableParts};
+use crate::exec::table_code::TableCode;
 use crate::exec::write::{check_old_rows, check_partition_rows, violation};
+use catalog::ConstraintKind;
 use catalog::change::Validation;
-use catalog::{Catalog, ConstraintKind, Rewrite};
 use core_domain::{Key, ReadAt, Value};
 use datum::Datum;
-use expr::Expr;
-use planner::Check;
-use std::collections::HashMap;
 use std::sync::Arc;
 
 /// Writes what must be new. A duplicate may be found late, at the latest by a call without rows.
@@ -31,113 +26,7 @@ pub(super) async fn insert(
     Ok(ctx.txn.spill().await?)
 }
 
-/// The entries of rows in all indexes. All are new: so are the indexes.
-fn entries(
-    code: &TableCode,
-    rows: &[(Key, Row)],
-    ctx: &ExecContext,
-) -> SqlResult<Vec<(Key, Value)>> {
-    let mut new = Vec::new();
-    for index in &code.indexes {
-        let eval = ctx.eval();
-        for (key, row) in rows {
-            new.extend(index.entry(row, key, &eval)?.map(|entry| (entry.key, entry.value)));
-        }
-    }
-    Ok(new)
-}
-
-/// Copies a table's rows to its new storage, converted to its new columns.
-pub(super) async fn rewrite(
-    rewrite: &Rewrite,
-    old: &Arc<Catalog>,
-    conversions: &HashMap<u32, Vec<(String, Expr)>>,
-    ctx: &Arc<ExecContext>,
-) -> SqlResult<()> {
-    let code = code_of(rewrite.table, ctx)?;
-    let old_table = old.table(rewrite.table).ok_or_else(|| {
-        SqlError::internal(format!("table {} was not there before", rewrite.table))
-    })?;
-    // Not through the cache: it holds one version per table, the new one.
-    let from = Arc::new(TableCode::new(old_table, old)?);
-    let parts = code.parts(&ctx.catalog)?;
-    let as_added = parts_as_added(rewrite, &ctx.catalog)?;
-    let defaults = &as_added.as_ref().unwrap_or(&parts).defaults;
-    // Those that held before.
-    let holds = |check: &&Check| {
-        // Those of domains have no name.
-        code.table.constraint_named(&check.name).is_none_or(|constraint| constraint.validated)
-    };
-    let checks: Vec<&Check> = parts.checks.iter().filter(holds).collect();
-    // Per new column: where its value comes from.
-    let sources: Vec<Option<usize>> =
-        code.table.columns.iter().map(|column| old_table.ordinal(column.id)).collect();
-    let mut converted: HashMap<usize, &Expr> = HashMap::new();
-    for (name, expr) in conversions.get(&rewrite.table).into_iter().flatten() {
-        if let Some((ordinal, _)) = code.table.column_named(name) {
-            converted.insert(ordinal, expr);
-        }
-    }
-    // The statement has chosen the conversions and the new defaults, and the table's owner all other expressions.
-    let as_owner = ctx.maintaining(rewrite.table);
-    let all: Vec<usize> = (0..from.width()).collect();
-    let mut cursor = Cursor::by_key_prefix(&from, &[], ReadAt::Latest)?;
-    while let Some(page) = cursor.next(ctx, &all, usize::MAX).await? {
-        ctx.check_cancel()?;
-        let hidden = match code.row_keys.is_hidden() {
-            true => ctx.host.shared().numbers.row_ids(page.len(), code.table.row_id_min).await?,
-            false => 0..0,
-        };
-        let mut hidden = hidden.into_iter();
-        let mut rows = Vec::with_capacity(page.len());
-        {
-            let (eval, by_owner) = (ctx.eval(), as_owner.eval());
-            for found in page {
-                let mut row = Vec::with_capacity(sources.len());
-                for (ordinal, source) in sources.iter().enumerate() {
-                    row.push(match (converted.get(&ordinal), source) {
-                        (Some(expr), _) => expr.eval(&found.row, &eval)?,
-                        (None, Some(source)) => found.row[*source].clone(),
-                        (None, None) => defaults[ordinal].eval(&[], &eval)?,
-                    });
-                }
-                for (ordinal, expr) in &parts.generated {
-                    row[*ordinal] = expr.eval(&row, &by_owner)?;
-                }
-                let mut columns = code.table.columns.iter().zip(&row);
-                if let Some(ordinal) = columns.position(|(c, value)| c.not_null && value.is_null())
-                {
-                    return Err(contains_nulls(&code, ordinal));
-                }
-                for check in &checks {
-                    if matches!(check.expr.eval(&row, &by_owner)?, Datum::Bool(false)) {
-                        return Err(violated(&code, &check.name));
-                    }
-                }
-                let key = match hidden.next() {
-                    Some(id) => code.row_keys.hidden(id),
-                    None => code.row_keys.of_row(&row)?,
-                };
-                rows.push((key, row));
-            }
-        }
-        ctx.count_changes(&code, Changes::inserted(rows.len()));
-        let mut new = entries(&code, &rows, &as_owner)?;
-        new.extend(rows.into_iter().map(|(key, row)| (key, code.encoder.encode(&row))));
-        insert(&code, new, ctx).await?;
-    }
-    insert(&code, Vec::new(), ctx).await?;
-    super::index_build::fill_inverted(rewrite.table, &as_owner).await
-}
-
-/// The table's expressions with the defaults that its new columns were added with. `None` if they still have those.
-fn parts_as_added(rewrite: &Rewrite, catalog: &Catalog) -> SqlResult<Option<Arc<TableParts>>> {
-    let Some(catalog) = catalog.with_added_defaults(rewrite) else { return Ok(None) };
-    let table = catalog.table(rewrite.table);
-    table.map(|table| TableCode::new(table, &catalog)?.parts(&catalog)).transpose()
-}
-
-fn contains_nulls(code: &TableCode, ordinal: usize) -> SqlError {
+pub(super) fn contains_nulls(code: &TableCode, ordinal: usize) -> SqlError {
     let column = &code.table.columns[ordinal].name;
     SqlError::new(
         "23502",
@@ -244,7 +133,7 @@ async fn now(ctx: &ExecContext) -> SqlResult<ReadAt> {
     Ok(ctx.read_at_now().await?)
 }
 
-fn violated(code: &TableCode, check: &str) -> SqlError {
+pub(super) fn violated(code: &TableCode, check: &str) -> SqlError {
     let table = &code.table.name;
     let message =
         format!("check constraint \"{check}\" of relation \"{table}\" is violated by some row");

@@ -4,7 +4,9 @@
 //! locks.rs      the table locks of a change; the session takes them, and its key locks (session/schema_locks.rs)
 //! change.rs     plan ─▶ CatalogChange ─▶ new catalog, work to do
 //! index_build.rs  fills new indexes
-//! data.rs       copy rewritten tables, check constraints: in the same transaction
+//! rewrite.rs    copies rewritten tables
+//! sorter.rs     sorts the keys of both, with spill files; loader.rs writes them
+//! data.rs       check constraints: in the same transaction
 //! converted.rs  copy restored tables whose values name objects by OID
 //! programs.rs   routines, triggers and policies
 //! role.rs       roles: passwords as SCRAM verifiers
@@ -18,9 +20,12 @@ mod change;
 mod converted;
 mod data;
 mod index_build;
+mod loader;
 mod locks;
 mod programs;
+mod rewrite;
 pub(crate) mod role;
+mod sorter;
 
 pub(crate) use converted::convert_rows;
 pub(crate) use data::validate;
@@ -308,13 +313,19 @@ async fn carry_out(
         changed_sequences.push(*oid);
     }
     for rewrite in &update.rewrites {
-        data::rewrite(rewrite, &old, &more.conversions, &ctx).await?;
+        rewrite::rewrite(rewrite, &old, &more.conversions, &ctx).await?;
     }
     for (table, index) in &update.new_indexes {
         index_build::fill_index(*table, *index, &ctx.maintaining(*table)).await?;
     }
     for validation in &update.validations {
         let as_owner = match *validation {
+            // The rewrite has checked it.
+            Validation::NotNull { table, .. }
+                if update.rewrites.iter().any(|rewrite| rewrite.table == table) =>
+            {
+                continue;
+            }
             Validation::Domain { domain, .. } => {
                 let domain = new.defined_type(domain);
                 ctx.maintaining_for(domain.map(|own| own.owner), domain.map(|own| own.schema))

@@ -13,7 +13,7 @@ use datafusion::execution::memory_pool::{
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datum::Datum;
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, OnceLock};
 
@@ -45,11 +45,20 @@ pub struct SpillSpace {
     pub directory: PathBuf,
     /// Of all spill files together; a statement that needs more ends with 53100.
     pub bytes_max: u64,
+    /// Whether the disk of a directory can take so many bytes more now, without endangering the store.
+    pub has_room: fn(&Path, u64) -> bool,
 }
 
 /// Only the first call counts, and only before any statement. Without it, files go to the system's temporary directory.
 pub fn spill_to(spill: &SpillSpace) {
     let _ = SPILL.set(spill.clone());
+}
+
+/// Whether a statement that could do without may spill `bytes` more. It leaves half of the limit to those that cannot.
+pub(crate) fn may_spill_by_choice(bytes: u64) -> bool {
+    let disk = runtime().disk_manager.clone();
+    disk.used_disk_space() + bytes <= disk.max_temp_directory_size() / 2
+        && SPILL.get().is_none_or(|space| (space.has_room)(&space.directory, bytes))
 }
 
 /// Statements that hold more than a new budget allows keep it, and get no more.
@@ -130,7 +139,7 @@ pub fn runtime() -> Arc<RuntimeEnv> {
                 .build_arc()
         };
         let mut disk = DiskManagerBuilder::default();
-        if let Some(SpillSpace { directory, bytes_max }) = SPILL.get() {
+        if let Some(SpillSpace { directory, bytes_max, .. }) = SPILL.get() {
             disk.set_mode(DiskManagerMode::Directories(vec![directory.clone()]));
             disk.set_max_temp_directory_size(*bytes_max);
         }

@@ -1,0 +1,204 @@
+//! Copies a table's rows to its new storage, converted to its new columns.
+//!
+//! A value is decoded only if a key, an index or an expression needs it. Rows that come in the order of their new keys, as those of a
+//! dump mostly do, are written at once. The other rows and all index entries are sorted first.
+
+use super::data::{contains_nulls, violated};
+use super::loader::Loader;
+use super::sorter::Sorter;
+use super::{code_of, index_build};
+use crate::error::{SqlError, SqlResult};
+use crate::exec::access::Cursor;
+use crate::exec::context::ExecContext;
+use crate::exec::outcome::Row;
+use crate::exec::statistics::activity::Changes;
+use crate::exec::table_code::{TableCode, TableParts};
+use catalog::rows::{Lineage, RowView};
+use catalog::{Catalog, Rewrite};
+use core_domain::{Key, ReadAt, Value};
+use datum::Datum;
+use expr::{EvalContext, Expr};
+use planner::Check;
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+
+const PAGE_ROWS: usize = 1000;
+
+/// Makes new rows of old ones.
+struct Converter<'a> {
+    from: &'a TableCode,
+    to: &'a TableCode,
+    /// For each new column.
+    sources: Vec<Source<'a>>,
+    generated: &'a [(usize, Expr)],
+    checks: Vec<&'a Check>,
+    /// The old row, with only the columns that conversions read.
+    old: Row,
+    old_ordinals: BTreeSet<usize>,
+    /// The new row, without the columns that are copied as bytes.
+    row: Row,
+    is_copied: Vec<bool>,
+}
+
+#[derive(Clone, Copy)]
+enum Source<'a> {
+    /// An expression over the old row, or a default.
+    Computed(&'a Expr),
+    /// By its old ordinal.
+    Decoded(usize),
+    Copied(usize),
+}
+
+pub(super) async fn rewrite(
+    rewrite: &Rewrite,
+    old: &Arc<Catalog>,
+    conversions: &HashMap<u32, Vec<(String, Expr)>>,
+    ctx: &Arc<ExecContext>,
+) -> SqlResult<()> {
+    let code = code_of(rewrite.table, ctx)?;
+    let old_table = old.table(rewrite.table).ok_or_else(|| {
+        SqlError::internal(format!("table {} was not there before", rewrite.table))
+    })?;
+    // Not through the cache: it holds one version per table, the new one.
+    let from = Arc::new(TableCode::new(old_table, old)?);
+    let parts = code.parts(&ctx.catalog)?;
+    let as_added = parts_as_added(rewrite, &ctx.catalog)?;
+    let defaults = &as_added.as_ref().unwrap_or(&parts).defaults;
+    let conversions = conversions.get(&rewrite.table).map_or(&[][..], Vec::as_slice);
+    let mut converter = Converter::new(&from, &code, &parts, defaults, conversions);
+    // The statement has chosen the conversions and the new defaults, and the table's owner all other expressions.
+    let as_owner = ctx.maintaining(rewrite.table);
+    let (mut loader, mut sorter, mut last) = (Loader::new(&code, ctx), Sorter::new(1), Key::MIN);
+    let mut cursor = Cursor::by_key_prefix(&from, &[], ReadAt::Latest)?;
+    while let Some(mut hits) = cursor.hits(ctx, PAGE_ROWS).await? {
+        ctx.check_cancel()?;
+        let mut row_ids = match code.row_keys.is_hidden() {
+            true => ctx.host.shared().numbers.row_ids(hits.left(), code.table.row_id_min).await?,
+            false => 0..0,
+        };
+        ctx.count_changes(&code, Changes::inserted(hits.left()));
+        let (eval, by_owner) = (ctx.eval(), as_owner.eval());
+        while let Some(hit) = hits.take(&from)? {
+            let stored =
+                hit.row().ok_or_else(|| SqlError::internal("a rewrite has read no row"))?;
+            let value = converter.convert(stored, &eval, &by_owner)?;
+            let key = match row_ids.next() {
+                Some(id) => code.row_keys.hidden(id),
+                None => code.row_keys.of_row(&converter.row)?,
+            };
+            for index in &code.indexes {
+                if let Some(entry) = index.entry(&converter.row, &key, &by_owner)? {
+                    sorter.push(entry.key.as_ref(), &entry.value);
+                }
+            }
+            if key > last {
+                loader.push(key.as_ref(), &value);
+                last = key;
+            } else {
+                sorter.push(key.as_ref(), &value);
+            }
+            if loader.is_full() {
+                loader.write_chunk().await?;
+            }
+            if !sorter.make_room() {
+                loader.merge(std::mem::replace(&mut sorter, Sorter::new(1)).finish()).await?;
+            }
+        }
+    }
+    loader.merge(sorter.finish()).await?;
+    loader.finish().await?;
+    index_build::fill_inverted(rewrite.table, &as_owner).await
+}
+
+/// The table's expressions with the defaults that its new columns were added with. `None` if they still have those.
+fn parts_as_added(rewrite: &Rewrite, catalog: &Catalog) -> SqlResult<Option<Arc<TableParts>>> {
+    let Some(catalog) = catalog.with_added_defaults(rewrite) else { return Ok(None) };
+    let table = catalog.table(rewrite.table);
+    table.map(|table| TableCode::new(table, &catalog)?.parts(&catalog)).transpose()
+}
+
+impl<'a> Converter<'a> {
+    fn new(
+        from: &'a TableCode,
+        to: &'a TableCode,
+        parts: &'a TableParts,
+        defaults: &'a [Expr],
+        conversions: &'a [(String, Expr)],
+    ) -> Self {
+        // Those that held before. Those of domains have no name.
+        let holds = |check: &&Check| {
+            to.table.constraint_named(&check.name).is_none_or(|constraint| constraint.validated)
+        };
+        let checks: Vec<&Check> = parts.checks.iter().filter(holds).collect();
+        let mut needed: BTreeSet<usize> = to.row_keys.keys().ordinals().collect();
+        needed.extend(to.indexes.iter().flat_map(|index| index.columns()));
+        needed.extend(checks.iter().flat_map(|check| check.expr.columns()));
+        for (ordinal, expr) in &parts.generated {
+            needed.extend(expr.columns().into_iter().chain([*ordinal]));
+        }
+        let (mut sources, mut old_ordinals) = (Vec::new(), BTreeSet::new());
+        for (ordinal, column) in to.table.columns.iter().enumerate() {
+            let conversion = conversions.iter().rfind(|(name, _)| *name == column.name);
+            old_ordinals.extend(conversion.iter().flat_map(|(_, expr)| expr.columns()));
+            sources.push(match (conversion, from.table.ordinal(column.id)) {
+                (Some((_, expr)), _) => Source::Computed(expr),
+                (None, None) => Source::Computed(&defaults[ordinal]),
+                (None, Some(old)) if needed.contains(&ordinal) => Source::Decoded(old),
+                (None, Some(old)) => Source::Copied(old),
+            });
+        }
+        Self {
+            from,
+            to,
+            sources,
+            generated: &parts.generated,
+            checks,
+            old: vec![Datum::Null; from.width()],
+            old_ordinals,
+            row: vec![Datum::Null; to.width()],
+            is_copied: vec![false; to.width()],
+        }
+    }
+
+    /// Fills `row`, and returns the new row as it is stored.
+    ///
+    /// # Errors
+    /// 23502, 23514, and those of the expressions.
+    fn convert(
+        &mut self,
+        stored: &RowView<'_>,
+        eval: &EvalContext<'_>,
+        by_owner: &EvalContext<'_>,
+    ) -> SqlResult<Value> {
+        let Self { from, to, row, is_copied, .. } = self;
+        for ordinal in &self.old_ordinals {
+            self.old[*ordinal] = from.column(stored, *ordinal)?;
+        }
+        for (ordinal, source) in self.sources.iter().enumerate() {
+            is_copied[ordinal] =
+                matches!(*source, Source::Copied(old) if from.stored(stored, old)?.is_some());
+            row[ordinal] = match *source {
+                Source::Computed(expr) => expr.eval(&self.old, eval)?,
+                Source::Copied(_) if is_copied[ordinal] => Datum::Null,
+                Source::Decoded(old) | Source::Copied(old) => from.column(stored, old)?,
+            };
+        }
+        for (ordinal, expr) in self.generated {
+            row[*ordinal] = expr.eval(row, by_owner)?;
+        }
+        let is_null = |ordinal: usize| !is_copied[ordinal] && row[ordinal].is_null();
+        if let Some(at) = (0..row.len()).find(|at| to.table.columns[*at].not_null && is_null(*at)) {
+            return Err(contains_nulls(to, at));
+        }
+        for check in &self.checks {
+            if matches!(check.expr.eval(row, by_owner)?, Datum::Bool(false)) {
+                return Err(violated(to, &check.name));
+            }
+        }
+        let encoded =
+            to.encoder.encode_changed(stored, |at| !is_copied[at], row, Lineage::default());
+        encoded.ok_or_else(|| {
+            SqlError::new("XX001", format!("a row of table {} is damaged", to.table.name))
+        })
+    }
+}
