@@ -166,6 +166,23 @@ impl Channel {
         }
     }
 
+    /// `data` and that of the CopyData messages that have arrived behind it. Many clients send one message for each row.
+    pub fn join_copy_data(&mut self, data: Bytes) -> Bytes {
+        if data.len() >= READ_BYTES || !self.input.starts_with(b"d") {
+            return data;
+        }
+        let mut joined = BytesMut::with_capacity(2 * READ_BYTES);
+        joined.extend_from_slice(&data);
+        // A malformed message stays in the input, for the next read to report.
+        while joined.len() < READ_BYTES
+            && self.input.starts_with(b"d")
+            && let Ok(Some(frame)) = self.take_frame()
+        {
+            joined.extend_from_slice(&frame.body);
+        }
+        joined.freeze()
+    }
+
     /// Whether a whole Sync has arrived already and comes next. It depends on how the client's bytes were cut into packets,
     /// so it may choose a faster way, but never another answer.
     pub fn sync_is_next(&self) -> bool {

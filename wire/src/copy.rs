@@ -37,7 +37,10 @@ impl Connection {
                 () = stalled_in_drain(&self.drain) => return Err(shutting_down().into()),
             };
             match frontend::decode(frame.tag, &frame.body) {
-                Ok(Message::CopyData) => self.session.copy_write(&mut copy, frame.body).await?,
+                Ok(Message::CopyData) => {
+                    let data = self.channel.join_copy_data(frame.body);
+                    self.session.copy_write(&mut copy, data).await?;
+                }
                 Ok(Message::CopyDone) => {
                     let tag = self.session.copy_finish(copy).await?;
                     return Ok(Ended::Complete(tag.into()));

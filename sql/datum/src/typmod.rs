@@ -56,9 +56,8 @@ pub fn apply(datum: Datum, ty: &ColumnType, explicit: bool) -> Result<Datum> {
 fn pad(text: &str, length: usize) -> Option<String> {
     let have = text.chars().count();
     (have < length).then(|| {
-        let mut padded = String::with_capacity(text.len() + length - have);
-        padded.push_str(text);
-        padded.extend(std::iter::repeat_n(' ', length - have));
+        let mut padded = " ".repeat(text.len() + length - have);
+        padded.replace_range(..text.len(), text);
         padded
     })
 }

@@ -3,6 +3,7 @@
 
 mod activity;
 mod backups;
+mod bulk_loads;
 mod chinook;
 mod client_authentication;
 mod clients;

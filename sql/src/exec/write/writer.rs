@@ -18,6 +18,9 @@ use datum::Datum;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
+/// A larger row without a primary key goes through the write buffer, which enforces the limit on its size.
+const UNBUFFERED_BYTES_MAX: usize = 1 << 20;
+
 pub(crate) struct Writer<'a> {
     pub ctx: &'a Arc<ExecContext>,
     pub code: Arc<TableCode>,
@@ -151,12 +154,16 @@ impl<'a> Writer<'a> {
         let mut placed = self.place(rows, rules).await?;
         self.defer_all(&mut placed)?;
         let mut new = Vec::with_capacity(placed.len());
+        // A hidden key needs no check. It goes with the checked keys once that costs no lock, to bypass the write buffer.
+        let is_sending = self.ctx.txn.summary().is_sending;
         for (at, place) in placed.iter().enumerate() {
             self.write_inverted(None, Some((&place.key, &place.row)))
                 .map_err(|error| self.blame(at, error))?;
             for IndexEntry { key, value, exclusive } in place.writes(lineage, &self.code) {
                 if exclusive {
                     unconfirmed.note(&key, self.lines[at]);
+                    new.push((key, value));
+                } else if is_sending && key == place.key && value.len() <= UNBUFFERED_BYTES_MAX {
                     new.push((key, value));
                 } else {
                     self.ctx.txn.put(key, value).map_err(|error| self.blame(at, error))?;
