@@ -34,6 +34,8 @@ const FEW_KEYS: usize = 8;
 /// A page ends after this many bytes, or spans.
 const PAGE_BYTES: usize = 1 << 20;
 const PAGE_SPANS: usize = 1024;
+/// A page reads at most so many more entries for the sake of an OFFSET.
+const SKIPPED_ENTRIES_MAX: usize = 8192;
 
 /// A row and its key.
 #[derive(Clone, Debug)]
@@ -85,6 +87,8 @@ pub(crate) struct Cursor {
     uncounted_scans: u64,
     /// The average size of the values that it has fetched last.
     fetched_bytes: Option<usize>,
+    /// What is left of an OFFSET.
+    to_skip: usize,
 }
 
 /// In the order of reading.
@@ -206,6 +210,7 @@ impl Cursor {
             is_sequential: false,
             uncounted_scans: 1,
             fetched_bytes: None,
+            to_skip: 0,
         }
     }
 
@@ -256,6 +261,11 @@ impl Cursor {
         }
     }
 
+    /// Leaves out the first `rows`. Of those that a scan of an index finds, it reads only the entries. It must have no filter.
+    pub fn skip(&mut self, rows: usize) {
+        self.to_skip = rows;
+    }
+
     /// Tests the filter that was pushed down. An index entry always passes.
     #[inline]
     pub fn passes(&self, hit: &Hit<'_>) -> SqlResult<bool> {
@@ -295,6 +305,11 @@ impl Cursor {
     /// Adds all that it reads to `prefetched`. It must have no filter.
     pub fn record_in(&mut self, prefetched: Arc<Prefetched>) {
         (self.prefetched, self.records) = (Some(prefetched), true);
+    }
+
+    /// Whether it scans a secondary index, and fetches the rows of its entries.
+    pub fn fetches_rows(&self) -> bool {
+        self.index.is_some() && !self.covering && matches!(self.source, Source::Spans(_))
     }
 
     /// Removes the spans that are left to read, if that is how it reads.
@@ -440,6 +455,7 @@ impl Cursor {
         }
         self.counts.remote += remote_calls();
         self.count_usage(hits.left() as u64 + self.counts.removed - removed_before);
+        self.to_skip -= hits.skip(self.to_skip);
         Ok(Some(hits))
     }
 
@@ -490,8 +506,16 @@ impl Cursor {
     }
 
     async fn scan(&mut self, ctx: &ExecContext, rows_max: usize) -> SqlResult<Hits> {
-        let fetches = self.index.is_some() && !self.covering;
+        let fetches = self.fetches_rows();
+        // Under provisional writes, an entry may lead to no row. A displaced row has no entry.
+        let skips_entries = self.to_skip > 0
+            && fetches
+            && !ctx.txn.summary().sees_hints
+            && !self.may_meet_displaced(ctx);
+        let skipped_max = if skips_entries { self.to_skip } else { 0 };
+        let rows_max = rows_max.saturating_add(self.to_skip - skipped_max);
         let rows_max = if fetches { self.keys_to_fetch(ctx, rows_max) } else { rows_max }.max(1);
+        let rows_max = rows_max.saturating_add(skipped_max.min(SKIPPED_ENTRIES_MAX));
         let (read_at, reverse) = (self.read_at, self.reverse);
         let options = ScanOptions { read_at, reverse, rows_max, bytes_max: PAGE_BYTES };
         let Source::Spans(spans) = &mut self.source else { return Ok(Hits::default()) };
@@ -531,7 +555,14 @@ impl Cursor {
             spans[0] = rest;
         }
         self.counts.removed += page.dropped;
-        self.resolve(ctx, page.rows).await
+        let mut entries = page.rows;
+        if skips_entries {
+            let mut rest = PackedRows::default();
+            entries.iter().skip(skipped_max).for_each(|(key, value)| rest.push(key, value));
+            self.to_skip -= entries.len() - rest.len();
+            entries = rest;
+        }
+        self.resolve(ctx, entries).await
     }
 
     /// How many of `wanted` rows to fetch at once. The store cannot end such a request by size.

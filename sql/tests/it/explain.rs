@@ -39,6 +39,19 @@ Sort (actual rows=4 loops=1)
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_offset_over_an_index_fetches_only_the_rows_behind_it() {
+    let mut c = with_tables().await;
+    c.expect(&[
+        ("create index on t (v)", "CREATE INDEX"),
+        ("set enable_seqscan = off", "SET"),
+        ("set enable_sort = off", "SET"),
+    ])
+    .await;
+    let got = plan(&mut c, COUNTS, "select s from t order by v limit 2 offset 15").await;
+    assert!(got.ends_with("Store: keys=19 requests=2"), "{got}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn reads_and_writes_by_key_count_their_keys() {
     let mut c = with_tables().await;
     for (sql, store) in [

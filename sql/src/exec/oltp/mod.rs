@@ -66,6 +66,9 @@ pub(crate) async fn execute(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> SqlResul
         let rows = window.cut(rows);
         return Ok(RowStream::ready(project_all(&plan.project, &rows, Row::as_slice, ctx).await?));
     }
+    if plan.filter.is_none() && plan.lock.is_none() && cursor.fetches_rows() {
+        cursor.skip(usize::try_from(std::mem::take(&mut window.skip)).unwrap_or(usize::MAX));
+    }
     // The first page is read at once: most results end there.
     let first = match picked(plan) {
         None => page(plan, &code, &mut cursor, &mut window, ctx).await?,

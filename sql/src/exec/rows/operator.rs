@@ -43,6 +43,11 @@ pub(crate) trait Operator: Send + Sync {
     /// may give more.
     async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch;
 
+    /// Offers it to leave out its first `rows`, if that is cheaper than making them. Returns whether it will.
+    fn take_offset(&mut self, _context: &QueryContext, _rows: usize) -> SqlResult<bool> {
+        Ok(false)
+    }
+
     /// For a cursor FOR UPDATE: finds the rows that it will lock, before other statements run.
     async fn find(&mut self, _context: &QueryContext) -> SqlResult<()> {
         Ok(())
@@ -144,6 +149,14 @@ impl Input {
         }
         self.ahead.reserve(rows.len());
         rows.into_iter().rev().for_each(|row| self.ahead.push_front(row));
+    }
+
+    /// As [`Operator::take_offset`].
+    pub fn take_offset(&mut self, context: &QueryContext, rows: usize) -> SqlResult<bool> {
+        match self.operator.as_mut().filter(|_| self.ahead.is_empty()) {
+            Some(operator) => with_stack(|| operator.level().take_offset(context, rows)),
+            None => Ok(false),
+        }
     }
 
     /// As [`Operator::find`].

@@ -218,4 +218,17 @@ impl Operator for Reader {
         let given = self.fill(context, wanted.min(FIRST_PAGE_ROWS_MAX), sink).await?;
         Ok(given.map(|_| rows))
     }
+
+    fn take_offset(&mut self, context: &QueryContext, rows: usize) -> SqlResult<bool> {
+        // In a cursor, an entry does not tell whether its row has been written since.
+        let is_plain = self.plan.filter.is_none()
+            && context.shared_scan.is_none()
+            && !context.exec.is_for_later();
+        if !is_plain || self.cursor.is_some() {
+            return Ok(false);
+        }
+        self.seek(context, [&[][..]].into_iter())?;
+        let cursor = self.cursor.as_mut().filter(|cursor| cursor.fetches_rows());
+        Ok(cursor.map(|cursor| cursor.skip(rows)).is_some())
+    }
 }

@@ -137,6 +137,12 @@ impl Operator for Project {
         Ok(Some(rows))
     }
 
+    /// Expressions are evaluated for skipped rows too, as in PostgreSQL.
+    fn take_offset(&mut self, context: &QueryContext, rows: usize) -> SqlResult<bool> {
+        let only_picks = self.exprs.iter().all(|expr| matches!(expr, Expr::Column { .. }));
+        Ok(only_picks && self.pending.len() == 0 && self.input.take_offset(context, rows)?)
+    }
+
     async fn find(&mut self, context: &QueryContext) -> SqlResult<()> {
         self.input.find(context).await
     }
@@ -212,9 +218,13 @@ pub(crate) fn counts(
 #[async_trait]
 impl Operator for Limit {
     async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
-        let (skip, left) = self.counts(context)?;
+        let (mut skip, left) = self.counts(context)?;
         if left == 0 {
             return self.ties(context).await;
+        }
+        if skip > 0 && self.input.take_offset(context, skip)? {
+            skip = 0;
+            self.counts = Some((skip, left));
         }
         let asked = skip.saturating_add(left.min(wanted));
         let Some(mut rows) = self.input.next(context, asked).await? else { return Ok(None) };
