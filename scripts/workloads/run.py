@@ -14,6 +14,7 @@ import applications
 import calls
 import overload
 import shop
+import size
 import sysbench
 import tpcc
 import tpch
@@ -28,6 +29,7 @@ WORKLOADS = {
     "applications": applications.run,
     "calls": calls.run,
     "overload": overload.run,
+    "size": size.run,
 }
 
 
