@@ -31,6 +31,8 @@ use tokio::time::Instant;
 
 /// Bytes of written entries that one group keeps in memory for followers and apply.
 const TAIL_BYTES_MAX: usize = 2 << 20;
+/// Entries that are not committed yet may take so many times that. The long parts of a load would otherwise be read back at once.
+const UNCOMMITTED_FACTOR: usize = 4;
 /// Bytes of entries in one append message, unless one entry alone is larger.
 const READ_BYTES_MAX: usize = 1 << 20;
 /// After its vote, a replica gives the candidate so long to win and to be heard.
@@ -261,10 +263,13 @@ impl GroupLog {
 impl Tail {
     /// Forgets written entries beyond the budget, oldest first.
     fn evict(&mut self) {
-        while self.bytes > Limit::LogTailBytes.of(TAIL_BYTES_MAX)
+        let bytes_max = Limit::LogTailBytes.of(TAIL_BYTES_MAX);
+        while self.bytes > bytes_max
             && self.truncations_queued == 0
             && let Some(entry) = self.entries.front()
             && Some(entry.index()) <= self.written
+            && (Some(entry.index()) <= self.position.committed.index()
+                || self.bytes > UNCOMMITTED_FACTOR * bytes_max)
         {
             self.bytes -= cost(entry);
             self.entries.pop_front();
