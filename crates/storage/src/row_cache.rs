@@ -9,7 +9,7 @@
 //! ```
 //!
 //! A reader between `begin` and `end` asks RocksDB, and what it found is not kept. Only rows that
-//! were read are kept, and their neighbours until the cache first overflows; a write renews what is there.
+//! were read are kept, and their neighbours until the cache is large or first overflows; a write renews what is there.
 //! A full shard evicts by the clock algorithm.
 //!
 //! A key without any version is cached as [`ABSENT`]. An INSERT looks its key up twice, when it locks and when it commits.
@@ -48,6 +48,9 @@ const LARGE_BATCH_OPS: usize = 4 * SHARDS;
 
 /// Deleted ranges that a shard notes between two sweeps.
 const ERASED_RANGES_MAX: usize = 64;
+
+/// Neighbors are read only into this much of a larger cache. They make a miss five times as slow, and most are never asked for.
+const WARMING_BYTES_MAX: usize = 256 << 20;
 
 /// Rows that one round of the background sweep looks at, about.
 const SWEPT_ROWS_MAX: usize = 200_000;
@@ -171,7 +174,8 @@ impl RowCache {
 
     /// Whether rows that were not asked for are worth keeping. Once more is read than fits, they would only displace each other.
     pub(crate) fn is_warming(&self, key: &[u8]) -> bool {
-        !self.shards[self.place(key).0].lock().has_overflowed
+        let shard = self.shards[self.place(key).0].lock();
+        !shard.has_overflowed && shard.bytes < WARMING_BYTES_MAX / SHARDS
     }
 
     /// Keeps the newest version of a key, unless something was written since the ticket. Answers
@@ -470,6 +474,19 @@ mod tests {
             assert_eq!(cached(), Some(version(10, "x")));
             assert_eq!(read_at(&engine, &key, Timestamp(9)).unwrap(), None);
         }
+    }
+
+    #[test]
+    fn a_large_cache_goes_on_filling_without_neighbours() {
+        let cache = RowCache::new(4 * WARMING_BYTES_MAX);
+        let (ticket, shard) = (cache.ticket(), cache.place(b"a").0);
+        let row = Version { value: Some(vec![0; VALUE_BYTES_MAX].into()), ..version(10, "") };
+        let keys = (0u32..).map(u32::to_be_bytes).filter(|key| cache.place(key).0 == shard);
+        assert!(cache.is_warming(b"a"));
+        for key in keys.take(WARMING_BYTES_MAX / SHARDS / VALUE_BYTES_MAX) {
+            cache.fill(&ticket, &key, &row);
+        }
+        assert!(cache.has_room(b"a") && !cache.is_warming(b"a"));
     }
 
     #[test]
