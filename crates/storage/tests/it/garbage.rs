@@ -337,11 +337,11 @@ fn what_erased_spans_took_is_given_back_when_it_is_much() {
         };
         (0..count << 20).map(|_| next()).collect::<Vec<u8>>()
     };
-    put(&engine, b"a", 10, Some(b"before"));
+    // Each file has a row that stays, so none can be deleted as a whole.
     for n in 0..8u8 {
-        put(&engine, &[b'm', n], 10, Some(&megabytes(5)));
+        put(&engine, &[n, b'm'], 10, Some(&megabytes(5)));
+        put(&engine, &[n, b'z'], 10, Some(b"behind"));
     }
-    put(&engine, b"z", 10, Some(b"behind"));
     compact(&engine);
     let megabytes =
         || engine.approximate_bytes(Cf::Data, &[], &keyspace::end_of_family()).unwrap() >> 20;
@@ -353,12 +353,13 @@ fn what_erased_spans_took_is_given_back_when_it_is_much() {
         batch.delete_range(Cf::Data, lower, upper.unwrap());
         engine.write(batch, false).unwrap();
         engine.garbage().note_erased(&span);
-        gc::collect(&engine).unwrap();
     };
-    erase(&[b'm', 3]);
+    erase(&[0, b'm']);
+    gc::collect(&engine).unwrap();
     assert_eq!(megabytes(), 40, "a file was rewritten for little");
-    erase(&[b'm']);
+    (1..8).for_each(|n| erase(&[n, b'm']));
+    gc::collect(&engine).unwrap();
     assert_eq!(megabytes(), 0);
     let left: Vec<Vec<u8>> = rows(&engine, 20).into_iter().map(|(key, _)| key).collect();
-    assert_eq!(left, [b"a", b"z"]);
+    assert_eq!(left, Vec::from_iter((0..8).map(|n| [n, b'z'])));
 }
