@@ -142,13 +142,15 @@ impl Startup {
         let advertised = [transport.local_address().to_owned()];
         let own = discovery::resolve(&advertised).await.addresses;
         join.retain(|address| !own.contains(address));
-        let others = identity::load_others(engine)?;
+        let mut others = identity::load_others(engine)?;
         others::recall(transport, &saved.identity, &others);
         // Before anything is served: a node of another cluster may have had this address.
         transport.belongs_to(&saved.identity);
         twins::refuse_second(transport, &greeter, &saved.identity, &others).await?;
-        saved.incarnation = next_incarnation(saved.incarnation.max(others.starts));
+        (saved.incarnation, others.starts) =
+            count_start(saved.incarnation.max(others.starts), unix_seconds());
         identity::save(engine, &saved)?;
+        identity::save_others(engine, &others)?;
 
         Ok(Self {
             recovery: Arc::new(AtomicU64::new(saved.identity.recovery)),
@@ -265,10 +267,9 @@ impl Startup {
             http_address,
             locality: self.config.locality.clone(),
             state: NodeState::Joining,
-            // Also at the first start: the node that had this address before counted by the clock.
             incarnation: match is_planted(PlantedBug::WipedNodeStaysUnseen) {
                 true => self.saved.incarnation,
-                false => self.saved.incarnation.max(unix_seconds()),
+                false => self.others.starts,
             } * INCARNATIONS_PER_START,
         };
         let mut seeds =
@@ -538,10 +539,14 @@ fn founders(identity: &Identity) -> Vec<(NodeId, String)> {
     (1..).map(NodeId).zip(identity.founders.iter().cloned()).collect()
 }
 
-/// Provisional writes are numbered by incarnation, so none may be used twice. A directory that is an
-/// older copy has forgotten the latest ones; the clock, if it is right, keeps above them.
-fn next_incarnation(last: u64) -> u64 {
-    if last == 0 { 1 } else { unix_seconds().max(last + 1) }
+/// The incarnation of this start, and the count of starts that gossip announces. `last` is the higher of the two before.
+///
+/// Provisional writes are numbered by incarnation, so none may be used twice. A directory that is an older copy has forgotten the
+/// latest ones; the clock, if it is right, keeps above them. Gossip goes by the clock even at the first start, because the node that
+/// had this address before did.
+fn count_start(last: u64, unix_seconds: u64) -> (u64, u64) {
+    let starts = unix_seconds.max(last + 1);
+    (if last == 0 { 1 } else { starts }, starts)
 }
 
 fn unix_seconds() -> u64 {
@@ -598,5 +603,18 @@ async fn load_settings_and_set_password(
                 bail!("reading the cluster's settings or setting the initial password: {error}")
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::count_start;
+
+    #[test]
+    fn every_start_outranks_the_last_within_a_second_and_after_the_clock_went_back() {
+        assert_eq!(count_start(0, 1000), (1, 1000));
+        assert_eq!(count_start(1000, 1000), (1001, 1001));
+        assert_eq!(count_start(1001, 500), (1002, 1002));
+        assert_eq!(count_start(1002, 2000), (2000, 2000));
     }
 }
