@@ -22,6 +22,7 @@
 //! All three families of a range therefore lie between the same two bounds.
 
 use crate::error::{StorageError, StorageResult};
+use core_domain::key::TABLE_KEY_HEADER;
 use core_domain::{Key, Span, Timestamp, TxnId};
 
 const GROUP: usize = 8;
@@ -49,6 +50,14 @@ pub(crate) fn append_key(out: &mut Vec<u8>, user_key: &[u8]) {
     out.extend_from_slice(rest);
     out.extend_from_slice(&[0; GROUP][rest.len()..]);
     out.push(rest.len() as u8);
+}
+
+/// The start that all engine keys of one index have in common.
+pub(crate) type IndexPrefix = [u8; TABLE_KEY_HEADER + TABLE_KEY_HEADER / GROUP];
+
+/// `None` if the key is too short to have one.
+pub(crate) fn index_prefix(engine_key: &[u8]) -> Option<&IndexPrefix> {
+    engine_key.first_chunk()
 }
 
 pub(crate) fn encoded_len(user_len: usize) -> usize {

@@ -13,7 +13,9 @@
 //! for all memory tables.
 
 mod backlog;
+mod cursors;
 mod damage;
+mod idle_cursors;
 mod ingestion;
 mod metrics;
 mod options;
@@ -30,7 +32,9 @@ use crate::gc::{Filter, Garbage};
 use crate::space::{Space, space_of};
 use crate::sync_mark::{LogLoss, LossKind, MarkFile, Replayed, Synced, set_logs_aside};
 use bytes::Bytes;
+use cursors::RocksIterator;
 use damage::{Findings, NamedRecords};
+use idle_cursors::IdleCursors;
 use ingestion::Ingestion;
 use options::{database_options, family_options};
 use parking_lot::{Mutex, RwLock};
@@ -38,8 +42,7 @@ use rocksdb::compaction_filter::CompactionFilter;
 use rocksdb::compaction_filter_factory::{CompactionFilterContext, CompactionFilterFactory};
 use rocksdb::{
     Cache, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, CompactionDecision,
-    DBRawIteratorWithThreadMode, DBWithThreadMode, IteratorMode, Options, ReadOptions,
-    SingleThreaded, SnapshotWithThreadMode,
+    DBWithThreadMode, IteratorMode, Options, SingleThreaded, SnapshotWithThreadMode,
 };
 use std::ffi::CStr;
 use std::mem::ManuallyDrop;
@@ -89,6 +92,7 @@ pub struct RocksEngine {
     opener: Opener,
     writes: Writes,
     ingestion: Ingestion,
+    idle_cursors: IdleCursors,
     findings: Arc<Findings>,
     named: NamedRecords,
     dir: PathBuf,
@@ -218,6 +222,7 @@ impl RocksEngine {
             named: NamedRecords::load(&db)?,
             db: RwLock::new(Some(Arc::new(db))),
             ingestion: Ingestion::new(dir, family_options(Cf::Data, &opener.cache, &opener.limits)),
+            idle_cursors: IdleCursors::new()?,
             opener,
             writes: Writes::default(),
             findings,
@@ -363,90 +368,6 @@ fn replayed(db: &Db) -> StorageResult<Replayed> {
     Ok(Replayed { numbers, sequence, oldest_log: oldest_log.unwrap_or(0) })
 }
 
-fn read_options(cf: Cf, options: IterOptions) -> ReadOptions {
-    let mut read = ReadOptions::default();
-    if options.one_key && matches!(cf, Cf::Data | Cf::Txn) {
-        read.set_prefix_same_as_start(true);
-    } else {
-        read.set_total_order_seek(true);
-    }
-    if let Some(lower) = options.lower {
-        read.set_iterate_lower_bound(lower);
-    }
-    if let Some(upper) = options.upper {
-        read.set_iterate_upper_bound(upper);
-    }
-    if let Some(deleted_max) = options.deleted_max {
-        read.set_max_skippable_internal_keys(deleted_max);
-    }
-    if options.bulk {
-        read.fill_cache(false);
-        read.set_readahead_size(1 << 20);
-    }
-    read
-}
-
-/// The cursor comes first, so that it is dropped before the database that it may keep open.
-struct RocksIterator<'a>(
-    DBRawIteratorWithThreadMode<'a, Db>,
-    &'a Findings,
-    #[expect(dead_code)] Option<Arc<Db>>,
-);
-
-impl EngineIterator for RocksIterator<'_> {
-    fn seek(&mut self, key: &[u8]) {
-        self.0.seek(key);
-    }
-
-    fn seek_for_prev(&mut self, key: &[u8]) {
-        self.0.seek_for_prev(key);
-    }
-
-    fn seek_to_first(&mut self) {
-        self.0.seek_to_first();
-    }
-
-    fn seek_to_last(&mut self) {
-        self.0.seek_to_last();
-    }
-
-    fn next(&mut self) {
-        self.0.next();
-    }
-
-    fn prev(&mut self) {
-        self.0.prev();
-    }
-
-    fn valid(&self) -> bool {
-        self.0.valid()
-    }
-
-    fn key(&self) -> &[u8] {
-        self.0.key().expect("asked only when valid")
-    }
-
-    fn position(&self) -> Option<&[u8]> {
-        self.0.key()
-    }
-
-    fn value(&self) -> &[u8] {
-        self.0.value().expect("asked only when valid")
-    }
-
-    fn entry(&self) -> Option<(&[u8], &[u8])> {
-        self.0.item()
-    }
-
-    fn status(&self) -> StorageResult<()> {
-        self.0.status().map_err(|error| self.1.of_read(error))
-    }
-
-    fn has_given_up(&self) -> bool {
-        self.0.status().is_err_and(|error| error.kind() == rocksdb::ErrorKind::Incomplete)
-    }
-}
-
 impl EngineReader for RocksEngine {
     fn get(&self, cf: Cf, key: &[u8]) -> StorageResult<Option<Bytes>> {
         let db = self.db();
@@ -456,18 +377,7 @@ impl EngineReader for RocksEngine {
     }
 
     fn iter(&self, cf: Cf, options: IterOptions) -> Box<dyn EngineIterator + '_> {
-        let db = self.db();
-        let cursor = db.raw_iterator_cf_opt(handle(&db, cf), read_options(cf, options));
-        #[allow(unsafe_code)]
-        // SAFETY: the cursor borrows `*db`, which stays where it is as long as the Arc beside it lives. Fields are dropped
-        // in order, and the cursor is never moved out.
-        let cursor = unsafe {
-            std::mem::transmute::<
-                DBRawIteratorWithThreadMode<'_, Db>,
-                DBRawIteratorWithThreadMode<'static, Db>,
-            >(cursor)
-        };
-        Box::new(RocksIterator(cursor, &self.findings, Some(db)))
+        Box::new(RocksIterator::of_engine(self, cf, options))
     }
 }
 
@@ -658,9 +568,7 @@ impl EngineReader for RocksSnapshot {
     }
 
     fn iter(&self, cf: Cf, options: IterOptions) -> Box<dyn EngineIterator + '_> {
-        let cursor =
-            self.snapshot.raw_iterator_cf_opt(handle(&self.db, cf), read_options(cf, options));
-        Box::new(RocksIterator(cursor, &self.findings, None))
+        Box::new(RocksIterator::of_snapshot(self, cf, options))
     }
 }
 

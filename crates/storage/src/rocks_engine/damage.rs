@@ -190,6 +190,7 @@ impl RocksEngine {
         let began = Instant::now();
         let mut slot = loop {
             let slot = self.db.write();
+            self.idle_cursors.release_all();
             if slot.as_ref().is_some_and(|db| Arc::strong_count(db) == 1) {
                 break slot;
             }
