@@ -102,12 +102,18 @@ impl RowKeys {
     /// # Errors
     /// Values that a key cannot hold (too long, not indexable).
     pub fn of_row(&self, row: &[Datum]) -> Result<Key> {
-        debug_assert!(!self.is_hidden(), "a hidden row id is not in the row");
-        let mut buf = self.keys.begin(usize::MAX, 0);
-        for column in &self.keys.columns {
-            column.encode(&row[column.ordinal], &mut buf)?;
-        }
+        let mut buf = self.keys.buffer(usize::MAX, 0);
+        self.write_of_row(row, &mut buf)?;
         Ok(buf.into())
+    }
+
+    /// The same in `key`, whose contents it replaces.
+    ///
+    /// # Errors
+    /// As [`of_row`](Self::of_row).
+    pub fn write_of_row(&self, row: &[Datum], key: &mut Vec<u8>) -> Result<()> {
+        debug_assert!(!self.is_hidden(), "a hidden row id is not in the row");
+        self.keys.write_columns(row, key)
     }
 
     /// The key of the row whose primary key columns, in key order, are `values`.
@@ -116,7 +122,7 @@ impl RowKeys {
     }
 
     pub fn hidden(&self, id: i64) -> Key {
-        let mut buf = self.keys.prefix.as_slice().to_vec();
+        let mut buf = self.keys.begin(0, 1 + size_of::<i64>());
         memcmp::encode(&Datum::Int8(id), &SqlType::Int8, false, false, &mut buf)
             .expect("an int8 always has a key");
         buf.into()
@@ -156,9 +162,16 @@ impl IndexKeys {
         }
     }
 
-    /// The prefix, with room for so many columns and `more` bytes. Integers fill it to the last byte: then it becomes a
-    /// [`Key`] without being moved.
+    /// The prefix, in a [`buffer`](Self::buffer).
     fn begin(&self, columns: usize, more: usize) -> Vec<u8> {
+        let mut buf = self.buffer(columns, more);
+        buf.extend_from_slice(self.prefix.as_slice());
+        buf
+    }
+
+    /// Room for the prefix, so many columns and `more` bytes. Integers fill it to the last byte: then it becomes a
+    /// [`Key`] without being moved.
+    fn buffer(&self, columns: usize, more: usize) -> Vec<u8> {
         let width = |column: &KeyColumn| match column.ty.ty {
             SqlType::Int2 => 3,
             SqlType::Int4 => 5,
@@ -166,9 +179,13 @@ impl IndexKeys {
             _ => 20,
         };
         let width: usize = self.columns.iter().take(columns).map(width).sum();
-        let mut buf = Vec::with_capacity(self.prefix.len() + width + more);
-        buf.extend_from_slice(self.prefix.as_slice());
-        buf
+        Vec::with_capacity(self.prefix.len() + width + more)
+    }
+
+    fn write_columns(&self, row: &[Datum], key: &mut Vec<u8>) -> Result<()> {
+        key.clear();
+        key.extend_from_slice(self.prefix.as_slice());
+        self.columns.iter().try_for_each(|column| column.encode(&row[column.ordinal], key))
     }
 
     /// The entry for a row, given its key and all its columns, with those of `TableDescriptor::with_keys_of`.
@@ -177,20 +194,35 @@ impl IndexKeys {
     /// Values that a key cannot hold.
     pub fn entry(&self, row: &[Datum], row_key: &Key) -> Result<IndexEntry> {
         let suffix = RowKeys::suffix(row_key);
-        let mut buf = self.begin(usize::MAX, if self.unique { 0 } else { suffix.len() });
-        let mut has_null = false;
-        for column in &self.columns {
-            let datum = &row[column.ordinal];
-            has_null |= datum.is_null();
-            column.encode(datum, &mut buf)?;
+        let mut key = self.buffer(usize::MAX, if self.unique { 0 } else { suffix.len() });
+        let value = self.write_entry(row, row_key.as_slice(), &mut key)?;
+        let exclusive = value.is_some();
+        Ok(IndexEntry {
+            key: key.into(),
+            value: Bytes::copy_from_slice(value.unwrap_or_default()),
+            exclusive,
+        })
+    }
+
+    /// The same without allocating. It replaces the contents of `key`. Returns the entry's value if it is exclusive; others have an
+    /// empty one.
+    ///
+    /// # Errors
+    /// As [`entry`](Self::entry).
+    pub fn write_entry<'k>(
+        &self,
+        row: &[Datum],
+        row_key: &'k [u8],
+        key: &mut Vec<u8>,
+    ) -> Result<Option<&'k [u8]>> {
+        let suffix = row_key.get(TABLE_KEY_HEADER..).unwrap_or_default();
+        self.write_columns(row, key)?;
+        if self.unique && (self.nulls_not_distinct || !self.ordinals().any(|at| row[at].is_null()))
+        {
+            return Ok(Some(suffix));
         }
-        let exclusive = self.unique && (!has_null || self.nulls_not_distinct);
-        if exclusive {
-            let value = Bytes::copy_from_slice(suffix);
-            return Ok(IndexEntry { key: buf.into(), value, exclusive });
-        }
-        buf.extend_from_slice(suffix);
-        Ok(IndexEntry { key: buf.into(), value: Bytes::new(), exclusive })
+        key.extend_from_slice(suffix);
+        Ok(None)
     }
 
     /// The key of the row that an entry stands for.

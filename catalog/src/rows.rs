@@ -108,8 +108,15 @@ impl RowEncoder {
 
     /// As [`encode`](Self::encode), of a row that takes the place of another, or of its own last version.
     pub fn encode_with(&self, row: &[Datum], lineage: Lineage) -> Value {
+        let mut out = Vec::with_capacity(self.slots.len() * 20 + 32);
+        self.append(row, lineage, &mut out);
+        Value::copy_from_slice(&out)
+    }
+
+    /// The same, at the end of `out`.
+    pub fn append(&self, row: &[Datum], lineage: Lineage, out: &mut Vec<u8>) {
         let write = |_, ordinal: usize, payload: &mut Vec<u8>| write_value(&row[ordinal], payload);
-        self.encode_slots(self.slots.len() * 16, lineage, write)
+        self.append_slots(lineage, out, write);
     }
 
     /// The row `old` with new values, by ordinal, in some columns. The others are copied without being decoded. `None` if
@@ -121,6 +128,21 @@ impl RowEncoder {
         row: &[Datum],
         lineage: Lineage,
     ) -> Option<Value> {
+        let mut out = Vec::with_capacity(self.slots.len() * 5 + old.payload.len() + 40);
+        self.append_changed(old, changed, row, lineage, &mut out)
+            .then(|| Value::copy_from_slice(&out))
+    }
+
+    /// The same, at the end of `out`. False in place of `None`.
+    #[must_use]
+    pub fn append_changed(
+        &self,
+        old: &RowView<'_>,
+        changed: impl Fn(usize) -> bool,
+        row: &[Datum],
+        lineage: Lineage,
+        out: &mut Vec<u8>,
+    ) -> bool {
         let mut is_whole = true;
         let write = |slot, ordinal: usize, payload: &mut Vec<u8>| match old.slot(slot) {
             _ if changed(ordinal) => write_value(&row[ordinal], payload),
@@ -134,42 +156,45 @@ impl RowEncoder {
                 false
             }
         };
-        let new = self.encode_slots(old.payload.len() + 32, lineage, write);
-        is_whole.then_some(new)
+        self.append_slots(lineage, out, write);
+        is_whole
     }
 
     /// `write` gets a slot and its column's ordinal. It appends the payload, or returns false for NULL.
-    fn encode_slots(
+    fn append_slots(
         &self,
-        expected_bytes: usize,
         lineage: Lineage,
+        out: &mut Vec<u8>,
         mut write: impl FnMut(usize, usize, &mut Vec<u8>) -> bool,
-    ) -> Value {
-        let n = self.slots.len();
-        let mut payload = Vec::with_capacity(expected_bytes);
-        let mut ends = Vec::with_capacity(n);
-        let mut mask = vec![0u8; n.div_ceil(8)];
+    ) {
+        // The offsets are written at full width, and narrowed once the length of the payloads is known.
+        const FULL: usize = size_of::<u32>();
+        let (n, head) = (self.slots.len(), out.len());
+        let mask = head + HEADER_BYTES;
+        let ends = mask + n.div_ceil(8);
+        let payloads = ends + n * FULL;
+        out.resize(payloads, 0);
         for (slot, ordinal) in self.slots.iter().enumerate() {
-            if !ordinal.is_some_and(|ordinal| write(slot, ordinal, &mut payload)) {
-                mask[slot / 8] |= 1 << (slot % 8);
+            if !ordinal.is_some_and(|ordinal| write(slot, ordinal, out)) {
+                out[mask + slot / 8] |= 1 << (slot % 8);
             }
-            ends.push(payload.len());
+            let end = (out.len() - payloads) as u32;
+            out[ends + slot * FULL..][..FULL].copy_from_slice(&end.to_le_bytes());
         }
-        let width = match payload.len() {
+        let width = match out.len() - payloads {
             0..=0xff => 1,
             0x100..=0xffff => 2,
-            _ => 4,
+            _ => FULL,
         };
-        lineage.write(&mut payload);
-        let mut out = Vec::with_capacity(HEADER_BYTES + mask.len() + n * width + payload.len());
-        out.push((FORMAT << 4) | width as u8);
-        out.extend_from_slice(&(n as u16).to_le_bytes());
-        out.extend_from_slice(&mask);
-        for end in ends {
-            out.extend_from_slice(&(end as u32).to_le_bytes()[..width]);
+        let [low, high] = (n as u16).to_le_bytes();
+        out[head..mask].copy_from_slice(&[(FORMAT << 4) | width as u8, low, high]);
+        for slot in 0..n {
+            for byte in 0..width {
+                out[ends + slot * width + byte] = out[ends + slot * FULL + byte];
+            }
         }
-        out.extend_from_slice(&payload);
-        out.into()
+        out.drain(ends + n * width..payloads);
+        lineage.write(out);
     }
 }
 
