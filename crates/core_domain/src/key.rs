@@ -214,7 +214,11 @@ impl Span {
     }
 
     pub fn contains(&self, key: &Key) -> bool {
-        self.start <= *key && (self.end.is_empty() || *key < self.end)
+        self.contains_bytes(key.as_slice())
+    }
+
+    pub fn contains_bytes(&self, key: &[u8]) -> bool {
+        self.start.as_slice() <= key && (self.end.is_empty() || key < self.end.as_slice())
     }
 
     pub fn contains_span(&self, other: &Span) -> bool {

@@ -12,6 +12,7 @@
 //! token.rs        CausalToken: authenticated, versioned
 //! kv/             KvTransaction, KvStore: the one interface between SQL and the ranges
 //! scan.rs         SpansPage, Pushdown: scans over several spans
+//! packed_writes.rs PackedWrites: a part of a large transaction, in one buffer
 //! dropped.rs      spans that a transaction drops, until they are erased
 //! history.rs      Export: committed versions, for backups; holds on garbage collection
 //! handoff.rs      Hint: provisional writes
@@ -50,6 +51,7 @@ pub mod limits;
 mod listed;
 pub mod live;
 pub mod node;
+pub mod packed_writes;
 pub mod placement;
 pub mod planted;
 pub mod probes;
@@ -81,6 +83,7 @@ pub use kv::{
 };
 pub use live::Live;
 pub use node::{Locality, NodeState, ReplicationMode, next_node_key};
+pub use packed_writes::{PackedWrites, WritePacker, WriteRef};
 pub use read_set::{ReadSet, ReadSpan};
 pub use round_trips::RoundTrips;
 pub use scan::{PackedRows, PageBuilder, Pushdown, PushdownDecoder, SpansPage};

@@ -5,6 +5,7 @@ use crate::kv::ScanPage;
 use crate::write_buffer::{covered_span, rest_after};
 use bytes::{Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
+use std::ops::Range;
 
 /// A page also ends when its pushdown has examined this much, so that one request does bounded work.
 const EXAMINED_ROWS_MAX: u64 = 32 << 10;
@@ -34,6 +35,21 @@ pub struct PackedRows {
 }
 
 impl PackedRows {
+    /// Cuts `bytes` into keys and values of these lengths. `None` unless they add up.
+    pub fn from_lengths(
+        bytes: Vec<u8>,
+        lengths: impl Iterator<Item = (usize, usize)>,
+    ) -> Option<Self> {
+        let mut end: usize = 0;
+        let ends = lengths.map(|(key, value)| {
+            let key_end = end.saturating_add(key);
+            end = key_end.saturating_add(value);
+            (key_end, end)
+        });
+        let ends = ends.collect();
+        (end == bytes.len()).then(|| Self { bytes: Bytes::from(bytes).into(), ends })
+    }
+
     /// Makes room for so many more rows and bytes.
     pub fn reserve(&mut self, rows: usize, bytes: usize) {
         self.ends.reserve(rows);
@@ -48,6 +64,20 @@ impl PackedRows {
         self.ends.push((key_end, self.bytes.len()));
     }
 
+    pub fn append(&mut self, other: &Self) {
+        let start = self.bytes.len();
+        self.bytes.extend_from_slice(&other.bytes);
+        self.ends.extend(other.ends.iter().map(|(key, value)| (start + key, start + value)));
+    }
+
+    /// Removes all rows, and leaves room for a few more than those.
+    #[must_use]
+    pub fn take(&mut self) -> Self {
+        let mut empty = Self::default();
+        empty.reserve(self.len() * 9 / 8, self.bytes() * 9 / 8);
+        std::mem::replace(self, empty)
+    }
+
     /// Removes all rows, and keeps their memory.
     pub fn clear(&mut self) {
         self.bytes.clear();
@@ -60,9 +90,39 @@ impl PackedRows {
     /// If there is no such row.
     #[inline]
     pub fn get(&self, row: usize) -> (&[u8], &[u8]) {
-        let start = row.checked_sub(1).map_or(0, |before| self.ends[before].1);
         let (key_end, end) = self.ends[row];
-        (&self.bytes[start..key_end], &self.bytes[key_end..end])
+        (&self.bytes[self.start_of(row)..key_end], &self.bytes[key_end..end])
+    }
+
+    /// The keys and values of these rows, one after the other.
+    pub(crate) fn bytes_of(&self, rows: Range<usize>) -> &[u8] {
+        &self.bytes[self.start_of(rows.start)..self.start_of(rows.end)]
+    }
+
+    #[inline]
+    fn start_of(&self, row: usize) -> usize {
+        row.checked_sub(1).map_or(0, |before| self.ends[before].1)
+    }
+
+    pub fn keys(&self) -> impl ExactSizeIterator<Item = &[u8]> + Clone {
+        (0..self.len()).map(|row| self.get(row).0)
+    }
+
+    /// The first key that is not below `key`. The rows must be in key order.
+    pub fn first_from(&self, key: &[u8]) -> Option<&[u8]> {
+        let row = partition_point(self.len(), |row| self.get(row).0 < key);
+        (row < self.len()).then(|| self.get(row).0)
+    }
+
+    /// In key order. Rows with equal keys keep theirs.
+    #[must_use]
+    pub fn sorted(&self) -> Self {
+        let mut rows: Vec<_> = self.iter().collect();
+        rows.sort_by_key(|(key, _)| *key);
+        let mut sorted = Self::default();
+        sorted.reserve(self.len(), self.bytes());
+        rows.into_iter().for_each(|(key, value)| sorted.push(key, value));
+        sorted
     }
 
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&[u8], &[u8])> {
@@ -87,6 +147,24 @@ impl PackedRows {
     #[inline]
     pub fn bytes(&self) -> usize {
         self.bytes.len()
+    }
+}
+
+/// How many of the positions below `count` pass `test`. Those must be the first ones.
+pub(crate) fn partition_point(count: usize, test: impl Fn(usize) -> bool) -> usize {
+    let (mut low, mut high) = (0, count);
+    while low < high {
+        let middle = low + (high - low) / 2;
+        if test(middle) { low = middle + 1 } else { high = middle }
+    }
+    low
+}
+
+impl<K: AsRef<[u8]>, V: AsRef<[u8]>> FromIterator<(K, V)> for PackedRows {
+    fn from_iter<I: IntoIterator<Item = (K, V)>>(rows: I) -> Self {
+        let mut packed = Self::default();
+        rows.into_iter().for_each(|(key, value)| packed.push(key.as_ref(), value.as_ref()));
+        packed
     }
 }
 

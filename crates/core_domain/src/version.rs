@@ -41,6 +41,8 @@ pub enum Feature {
     OptimisticLocking,
     /// Placement rules of partitioned tables and of the cluster's leaders, and read-mostly tables.
     Regions,
+    /// Log entries that hold a part of a large transaction compressed, for the replicas to ingest.
+    PackedParts,
 }
 
 impl Feature {
@@ -55,7 +57,8 @@ impl Feature {
             | Self::CheckedChains
             | Self::RestoredDependents
             | Self::OptimisticLocking
-            | Self::Regions => 8,
+            | Self::Regions
+            | Self::PackedParts => 8,
         }
     }
 }
@@ -72,6 +75,7 @@ impl fmt::Display for Feature {
             Self::RestoredDependents => "restores of schemas and of dependent objects",
             Self::OptimisticLocking => "transactions with optimistic locking",
             Self::Regions => "read-mostly tables, and placement rules of partitioned tables or of the cluster's leaders,",
+            Self::PackedParts => "compressed parts of large transactions",
         })
     }
 }

@@ -9,12 +9,15 @@
 //! What it does not do: locks, limits, order of commit.
 
 use crate::id::TableId;
-use crate::key::{Key, Span, Value};
+use crate::key::{Key, Span, TABLE_KEY_HEADER, Value};
 use crate::kv::{SavepointId, ScanOptions, ScanPage};
 use crate::scan::SpansPage;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::Bound;
+
+/// So many indexes may take turns among the keys that pass by, and still cost little for each key.
+const INTERLEAVED_INDEXES_MAX: usize = 16;
 
 /// One buffered write: `None` deletes.
 pub type BufferedWrite = Option<Value>;
@@ -129,9 +132,25 @@ impl WriteBuffer {
     }
 
     /// `keys` are written now, without coming here.
-    pub fn pass_by<'k>(&mut self, keys: impl IntoIterator<Item = &'k Key>) {
+    pub fn pass_by<'k>(&mut self, keys: impl IntoIterator<Item = &'k [u8]>) {
         let place = self.mark();
-        keys.into_iter().for_each(|key| self.note_gone(key, place));
+        // The lowest and the highest key of each index.
+        let mut bounds: Vec<[&[u8]; 2]> = Vec::new();
+        for key in keys {
+            if !self.watched.is_empty()
+                && let Some(taken) = self.watched.get_mut(&Key::from(key))
+            {
+                *taken = place;
+            }
+            let header = key.first_chunk::<TABLE_KEY_HEADER>();
+            let mut recent = bounds.iter_mut().rev().take(INTERLEAVED_INDEXES_MAX);
+            match recent.find(|[first, _]| header.is_some() && first.first_chunk() == header) {
+                Some([_, last]) if key > *last => *last = key,
+                Some([first, _]) => *first = key.min(first),
+                None => bounds.push([key, key]),
+            }
+        }
+        bounds.into_iter().flatten().for_each(|key| self.note_gone(&key.into(), place));
     }
 
     fn note_gone(&mut self, key: &Key, place: u64) {

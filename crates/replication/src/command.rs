@@ -6,7 +6,7 @@
 //!
 //! ```text
 //! byte   0      format version, 1
-//!        1      kind: 1 Write, 2 Split, 3 UpdateDescriptor, 4 Noop, 6 Erase, 7 Checksum, 8 Boundary; 5: one that names no threshold
+//!        1      kind: 1 Write, 2 Split, 3 UpdateDescriptor, 4 Noop, 6 Erase, 7 Checksum, 8 Boundary, 9 Part; 5: one that names no threshold
 //!        2..10  range       u64 LE
 //!       10..18  generation  u64 LE
 //!       18..26  term        u64 LE, 0: any
@@ -15,9 +15,12 @@
 //!                 and for a put: u32 LE value length, value
 //!               Split, UpdateDescriptor, Erase, Checksum: postcard
 //!               Boundary: a CBOR record
+//!               Part: its versions (`part.rs`), then as Write
 //! ```
 //!
-//! Decoding shares the input's memory: keys and values are slices of it.
+//! Decoding shares the input's memory: the keys and values of operations are slices of it.
+
+mod part;
 
 use crate::boundary::BoundaryCommand;
 use crate::descriptor::RangeDescriptor;
@@ -25,7 +28,7 @@ use crate::error::ReplicationError;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use core_domain::{Generation, Key, RangeId, Span, Timestamp, record};
 use serde::{Deserialize, Serialize};
-use storage::{Cf, WriteBatch};
+use storage::{Cf, HiddenPart, WriteBatch};
 
 /// The format that this build writes; it reads this one and older.
 pub const COMMAND_VERSION: u8 = 1;
@@ -68,6 +71,11 @@ pub enum Body {
     /// Each replica computes a checksum of what it has at this entry.
     Checksum(ChecksumRequest),
     Boundary(Box<BoundaryCommand>),
+    /// Uncommitted versions of a large transaction, which a replica may ingest, and then other effects.
+    Part {
+        versions: Box<HiddenPart>,
+        ops: Vec<EngineOp>,
+    },
 }
 
 /// The content of a checksum entry.
@@ -109,6 +117,21 @@ impl Command {
         matches!(encoded, [COMMAND_VERSION, 2 | 7 | 8, ..])
     }
 
+    pub(crate) fn has_part(encoded: &[u8]) -> bool {
+        matches!(encoded, [COMMAND_VERSION, 9, ..])
+    }
+
+    /// Its bytes. A part becomes plain writes unless the cluster version `packs` them, or if compression makes it too large.
+    pub(crate) fn encode_for_log(&self, packs: bool) -> Bytes {
+        let Body::Part { versions, ops } = &self.body else { return self.encode() };
+        let packed = (packs && part::is_within_limits(versions)).then(|| self.encode());
+        packed.filter(|bytes| bytes.len() <= COMMAND_BYTES_MAX).unwrap_or_else(|| {
+            let puts = versions.versions().map(|(key, value)| EngineOp::put(Cf::Data, key, value));
+            let ops = puts.chain(ops.iter().cloned()).collect();
+            Self::write(self.range, self.generation, self.term, ops).encode()
+        })
+    }
+
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(self.encoded_bytes_estimate());
         out.put_u8(COMMAND_VERSION);
@@ -117,9 +140,10 @@ impl Command {
         out.put_u64_le(self.generation.0);
         out.put_u64_le(self.term);
         match &self.body {
-            Body::Write { ops } => {
-                out.put_u32_le(ops.len() as u32);
-                ops.iter().for_each(|op| op.encode(&mut out));
+            Body::Write { ops } => encode_ops(ops, &mut out),
+            Body::Part { versions, ops } => {
+                part::encode(versions, &mut out);
+                encode_ops(ops, &mut out);
             }
             Body::Split { at, right } => put_postcard(&mut out, &(at, right)),
             Body::UpdateDescriptor(descriptor) => put_postcard(&mut out, descriptor),
@@ -145,17 +169,7 @@ impl Command {
         let generation = Generation(bytes.get_u64_le());
         let term = bytes.get_u64_le();
         let body = match kind {
-            1 => {
-                let count = bytes.try_get_u32_le().map_err(|_| damaged("no count"))?;
-                let mut ops = Vec::with_capacity(bytes.len().min(count as usize));
-                for _ in 0..count {
-                    ops.push(
-                        EngineOp::decode(&mut bytes)
-                            .ok_or_else(|| damaged("operation cut short"))?,
-                    );
-                }
-                Body::Write { ops }
-            }
+            1 => Body::Write { ops: decode_ops(&mut bytes).map_err(damaged)? },
             2 => {
                 let (at, right) =
                     postcard::from_bytes(&bytes).map_err(|e| damaged(&e.to_string()))?;
@@ -178,6 +192,12 @@ impl Command {
             8 => Body::Boundary(
                 record::decode("its body", &bytes).map_err(|e| damaged(&e.to_string()))?,
             ),
+            9 => Body::Part {
+                versions: part::decode(&mut bytes)
+                    .ok_or_else(|| damaged("unreadable part"))?
+                    .into(),
+                ops: decode_ops(&mut bytes).map_err(damaged)?,
+            },
             other => return Err(damaged(&format!("unknown kind {other}"))),
         };
         Ok(Self { range, generation, term, body })
@@ -191,7 +211,8 @@ impl Command {
             | Body::Noop
             | Body::Erase { .. }
             | Body::Checksum(_)
-            | Body::Boundary(_) => 128,
+            | Body::Boundary(_)
+            | Body::Part { .. } => 128,
         }
     }
 }
@@ -206,6 +227,7 @@ impl Body {
             Body::Erase { .. } => 6,
             Body::Checksum(_) => 7,
             Body::Boundary(_) => 8,
+            Body::Part { .. } => 9,
         }
     }
 }
@@ -249,6 +271,20 @@ impl EngineOp {
         let value = if is_put { Some(take(bytes)?) } else { None };
         Some(Self { cf, key, value })
     }
+}
+
+fn encode_ops(ops: &[EngineOp], out: &mut BytesMut) {
+    out.put_u32_le(ops.len() as u32);
+    ops.iter().for_each(|op| op.encode(out));
+}
+
+fn decode_ops(bytes: &mut Bytes) -> Result<Vec<EngineOp>, &'static str> {
+    let count = bytes.try_get_u32_le().map_err(|_| "no count")?;
+    let mut ops = Vec::with_capacity(bytes.len().min(count as usize));
+    for _ in 0..count {
+        ops.push(EngineOp::decode(bytes).ok_or("operation cut short")?);
+    }
+    Ok(ops)
 }
 
 fn take(bytes: &mut Bytes) -> Option<Bytes> {

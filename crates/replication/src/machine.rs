@@ -268,7 +268,7 @@ fn reads_state(entry: &Entry) -> bool {
 /// One batch in the making.
 struct Staged {
     /// Uncommitted versions that are stored before `batch`.
-    ingested: Option<WriteBatch>,
+    ingested: Option<Box<storage::HiddenPart>>,
     batch: WriteBatch,
     /// The last word on each key's intents: most are gone again, or replaced, within the batch.
     intents: BTreeMap<Bytes, EngineOp>,
@@ -302,7 +302,7 @@ impl MachineState {
                 || staged.checksum.is_some()
                 || staged.merge.is_some()
                 || reads_state(&entry)
-                || (ingestion::is_long(&entry) && staged.has_writes())
+                || (ingestion::has_part(&entry) && staged.has_writes())
             {
                 // What follows a split is evaluated against its outcome, and a split copies records
                 // of what precedes it.
@@ -402,26 +402,13 @@ impl MachineState {
         }
         match command.body {
             Body::Boundary(command) => return self.stage_boundary(staged, id, *command),
-            Body::Write { mut ops } => {
-                if !staged.has_writes() {
-                    staged.ingested = ingestion::take_versions(&mut ops);
+            Body::Write { ops } => self.stage_ops(staged, id, ops)?,
+            Body::Part { versions, ops } => {
+                match !staged.has_writes() && ingestion::is_worth_a_file(&versions) {
+                    true => staged.ingested = Some(versions),
+                    false => versions.stage(&mut staged.batch),
                 }
-                staged.removed.extend(ingestion::removed_versions(&ops));
-                // And for the applied position.
-                staged.batch.reserve(ops.len() + 1);
-                for op in ops {
-                    if !Cf::REPLICATED.contains(&op.cf) {
-                        return Err(ReplicationError::Damaged(format!(
-                            "{}: entry {id} writes to the family {:?}, which is not replicated",
-                            self.range, op.cf
-                        )));
-                    }
-                    staged.committed.extend(self.records.committed_by(&op));
-                    match op.cf {
-                        Cf::Lock => drop(staged.intents.insert(op.key.clone(), op)),
-                        _ => op.stage(&mut staged.batch),
-                    }
-                }
+                self.stage_ops(staged, id, ops)?;
             }
             Body::Split { at, right } => {
                 let Some((left, right)) = staged.state.descriptor.split(&at, right) else {
@@ -448,6 +435,26 @@ impl MachineState {
             }
         }
         Ok(Applied::Ok)
+    }
+
+    fn stage_ops(&self, staged: &mut Staged, id: LogId, ops: Vec<EngineOp>) -> Result<()> {
+        staged.removed.extend(ingestion::removed_versions(&ops));
+        // And for the applied position.
+        staged.batch.reserve(ops.len() + 1);
+        for op in ops {
+            if !Cf::REPLICATED.contains(&op.cf) {
+                return Err(ReplicationError::Damaged(format!(
+                    "{}: entry {id} writes to the family {:?}, which is not replicated",
+                    self.range, op.cf
+                )));
+            }
+            staged.committed.extend(self.records.committed_by(&op));
+            match op.cf {
+                Cf::Lock => drop(staged.intents.insert(op.key.clone(), op)),
+                _ => op.stage(&mut staged.batch),
+            }
+        }
+        Ok(())
     }
 
     async fn commit(self: &Arc<Self>, mut staged: Staged) -> Result<()> {

@@ -260,15 +260,19 @@ impl Replica {
 
     /// Replicates a command; answers once it is applied here.
     pub async fn propose(&self, command: &Command) -> Result<Applied> {
-        if let Body::Write { ops } = &command.body
+        if let Body::Write { ops } | Body::Part { ops, .. } = &command.body
             && let Some(op) = ops.iter().find(|op| !Cf::REPLICATED.contains(&op.cf))
         {
             return Err(ReplicationError::Refused(format!("family {:?} is not replicated", op.cf)));
         }
         assert_eq!(command.range, self.range, "rule 8: a command for another range");
-        let bytes = command.encode();
+        let is_part = matches!(command.body, Body::Part { .. });
+        let packs =
+            is_part && self.peers().cluster_version().allows(core_domain::Feature::PackedParts);
+        let bytes = command.encode_for_log(packs);
         debug_assert!(
-            Command::decode(bytes.clone()).as_ref() == Ok(command),
+            is_part != Command::has_part(&bytes)
+                || Command::decode(bytes.clone()).as_ref() == Ok(command),
             "rule 7: followers would not decode {command:?} as it was evaluated"
         );
         if bytes.len() > COMMAND_BYTES_MAX {

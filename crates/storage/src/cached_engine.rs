@@ -14,6 +14,7 @@ use crate::engine::{
 };
 use crate::error::StorageResult;
 use crate::gc::Garbage;
+use crate::hidden_part::HiddenPart;
 use crate::key_cache::KeyCache;
 use crate::row_cache::RowCache;
 use bytes::Bytes;
@@ -44,23 +45,6 @@ impl<E: Engine> CachedEngine<E> {
     pub fn inner(&self) -> &E {
         &self.inner
     }
-
-    /// `write` hands `batch` to the wrapped engine.
-    fn write_through(
-        &self,
-        batch: &WriteBatch,
-        write: impl FnOnce() -> StorageResult<()>,
-    ) -> StorageResult<()> {
-        self.changes.note(batch.ops());
-        let _adding = self.keys.begin(batch.ops().iter().filter_map(BatchOp::row_key));
-        let mut writing = self.rows.begin(batch.ops());
-        let written = write();
-        if written.is_err() {
-            writing.cancel_refill();
-        }
-        self.rows.end(writing, batch.ops());
-        written
-    }
 }
 
 impl<E: Engine> EngineReader for CachedEngine<E> {
@@ -87,11 +71,25 @@ impl<E: Engine> Engine for CachedEngine<E> {
     }
 
     fn write_borrowed(&self, batch: &WriteBatch, sync: bool) -> StorageResult<()> {
-        self.write_through(batch, || self.inner.write_borrowed(batch, sync))
+        self.changes.note(batch.ops());
+        let _adding = self.keys.begin(batch.ops().iter().filter_map(BatchOp::row_key));
+        let mut writing = self.rows.begin(batch.ops());
+        let written = self.inner.write_borrowed(batch, sync);
+        if written.is_err() {
+            writing.cancel_refill();
+        }
+        self.rows.end(writing, batch.ops());
+        written
     }
 
-    fn ingest(&self, versions: &WriteBatch) -> StorageResult<()> {
-        self.write_through(versions, || self.inner.ingest(versions))
+    fn ingest(&self, versions: &HiddenPart) -> StorageResult<()> {
+        let Some((first, last)) = versions.bounds() else { return Ok(()) };
+        self.changes.note_span(&first, &last, versions.at);
+        let _adding = self.keys.begin_between(&first, &last, versions.row_keys());
+        let writing = self.rows.begin_between(&first, &last, versions.row_keys());
+        let written = self.inner.ingest(versions);
+        self.rows.end(writing, &[]);
+        written
     }
 
     fn merge_small_files(&self) -> StorageResult<()> {

@@ -125,14 +125,13 @@ impl ChangeIndex {
             {
                 last = next;
             }
-            pending.newest = pending.newest.max(at);
-            if at > pending.floor {
-                pending.spans.push(first, last, at);
-            }
+            pending.note(first, last, at);
         }
-        if pending.spans.bytes() > PENDING_BYTES_MAX {
-            pending.floor = pending.floor.max(std::mem::take(&mut pending.spans).newest);
-        }
+    }
+
+    /// Versions at `at` are about to be written from the key `first` to `last`.
+    pub(crate) fn note_span(&self, first: &[u8], last: &[u8], at: Timestamp) {
+        self.pending.lock().note(first, last, at);
     }
 
     /// Seals what is pending if it is much, and forgets the generations that lie below `threshold`.
@@ -146,6 +145,18 @@ impl ChangeIndex {
             let spans = std::mem::take(&mut pending.spans);
             drop(pending);
             seal(&mut generations, spans);
+        }
+    }
+}
+
+impl Pending {
+    fn note(&mut self, first: &[u8], last: &[u8], at: Timestamp) {
+        self.newest = self.newest.max(at);
+        if at > self.floor {
+            self.spans.push(first, last, at);
+        }
+        if self.spans.bytes() > PENDING_BYTES_MAX {
+            self.floor = self.floor.max(std::mem::take(&mut self.spans).newest);
         }
     }
 }

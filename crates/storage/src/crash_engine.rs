@@ -10,6 +10,7 @@
 use crate::engine::{BatchOp, Cf, Engine, EngineIterator, EngineReader, IterOptions, WriteBatch};
 use crate::error::{StorageError, StorageResult};
 use crate::gc::{Filter, Garbage};
+use crate::hidden_part::HiddenPart;
 use bytes::Bytes;
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
@@ -145,8 +146,8 @@ impl Engine for CrashEngine {
         Ok(())
     }
 
-    fn ingest(&self, versions: &WriteBatch) -> StorageResult<()> {
-        self.write_borrowed(versions, versions.fills_a_gap(self))
+    fn ingest(&self, versions: &HiddenPart) -> StorageResult<()> {
+        self.write(versions.to_batch(), versions.fills_a_gap(self))
     }
 
     fn sync_wal(&self) -> StorageResult<()> {

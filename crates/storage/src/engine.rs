@@ -12,9 +12,9 @@
 use crate::change_index::ChangeIndex;
 use crate::error::{StorageError, StorageResult};
 use crate::gc::Garbage;
+use crate::hidden_part::HiddenPart;
 use crate::key_cache::KeyCache;
 use crate::keyspace::SUFFIX;
-use crate::lookup::is_gap;
 use crate::row_cache::RowCache;
 use bytes::Bytes;
 use std::path::Path;
@@ -140,18 +140,6 @@ impl WriteBatch {
     pub fn bytes(&self) -> usize {
         self.bytes
     }
-
-    /// Whether it only puts versions, and `reader` has none from its first key to its last. False if that cannot be read.
-    pub fn fills_a_gap(&self, reader: &dyn EngineReader) -> bool {
-        let (Some(BatchOp::Put { key: first, .. }), Some(BatchOp::Put { key: last, .. })) =
-            (self.ops.first(), self.ops.last())
-        else {
-            return false;
-        };
-        let upper = [&last[..], &[0]].concat();
-        self.ops.iter().all(|op| matches!(op, BatchOp::Put { cf: Cf::Data, .. }))
-            && is_gap(reader, first.to_vec(), Some(upper)).unwrap_or(false)
-    }
 }
 
 /// How an iterator looks at a family.
@@ -248,10 +236,10 @@ pub trait Engine: EngineReader + 'static {
         self.write(batch.clone(), sync)
     }
 
-    /// As [`write`](Self::write), for many uncommitted versions in ascending order. If no key is stored among them, the engine may
+    /// As [`write`](Self::write), for many uncommitted versions. If no key is stored among them, the engine may
     /// sync and then add them as one table file. That file survives even the loss of the write-ahead log. Blocks for milliseconds.
-    fn ingest(&self, versions: &WriteBatch) -> StorageResult<()> {
-        self.write_borrowed(versions, false)
+    fn ingest(&self, versions: &HiddenPart) -> StorageResult<()> {
+        self.write(versions.to_batch(), false)
     }
 
     /// Merges some of the small files that [`ingest`](Self::ingest) has left, if there are too many. Blocks until that is done.

@@ -29,14 +29,12 @@
 //! versions.
 
 use crate::error::{StorageError, StorageResult};
-use crate::keyspace::{SUFFIX, append_key, encoded_len};
-use bytes::Bytes;
 use core_domain::{LockMode, Timestamp, TxnId};
 
 const FORMAT: u8 = 1;
 const DELETION: u8 = 2;
 const VALUE: u8 = 3;
-const HEADER: usize = 15;
+pub(crate) const HEADER: usize = 15;
 
 /// Who wrote a hidden version, and how.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,29 +108,7 @@ pub fn encode_hidden(mark: Mark, value: Option<&[u8]>) -> Vec<u8> {
     out
 }
 
-/// The engine keys and stored bytes of hidden versions at `at`. They share one allocation.
-pub fn hidden_versions<'w>(
-    mark: Mark,
-    at: Timestamp,
-    writes: impl Iterator<Item = (&'w [u8], Option<&'w [u8]>)> + Clone,
-) -> impl Iterator<Item = (Bytes, Bytes)> {
-    let size = |(key, value): (&[u8], Option<&[u8]>)| {
-        encoded_len(key.len()) + SUFFIX + HEADER + value.map_or(0, <[u8]>::len)
-    };
-    let (mut all, mut lengths) = (Vec::with_capacity(writes.clone().map(size).sum()), Vec::new());
-    for (key, value) in writes {
-        let start = all.len();
-        append_key(&mut all, key);
-        all.extend_from_slice(&(!at.0).to_be_bytes());
-        let key_end = all.len();
-        append_hidden(&mut all, mark, value);
-        lengths.push((key_end - start, all.len() - key_end));
-    }
-    let mut all = Bytes::from(all);
-    lengths.into_iter().map(move |(key, stored)| (all.split_to(key), all.split_to(stored)))
-}
-
-fn append_hidden(out: &mut Vec<u8>, mark: Mark, value: Option<&[u8]>) {
+pub(crate) fn append_hidden(out: &mut Vec<u8>, mark: Mark, value: Option<&[u8]>) {
     out.push(FORMAT);
     out.push(if value.is_some() { VALUE } else { DELETION });
     out.extend_from_slice(&mark.start.0.to_be_bytes());

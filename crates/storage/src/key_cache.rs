@@ -78,6 +78,22 @@ impl KeyCache {
         Some(Writing(self))
     }
 
+    /// The same for many keys from `first` to `last`. It looks at them only if a cached span lies there.
+    pub(crate) fn begin_between(
+        &self,
+        first: &[u8],
+        last: &[u8],
+        keys: impl Iterator<Item = Vec<u8>>,
+    ) -> Writing<'_> {
+        let mut state = self.state.write();
+        self.writes.fetch_add(1, Ordering::Relaxed);
+        let below = state.spans.range::<[u8], _>(up_to(last)).next_back();
+        if below.is_some_and(|(_, span)| *first < *span.end) || state.filling.is_some() {
+            state.add(keys);
+        }
+        Writing(self)
+    }
+
     /// Whether `key` is known to have no version.
     pub(crate) fn is_absent(&self, key: &[u8]) -> bool {
         self.state.read().span_at(key).is_some_and(|span| !span.keys.contains(key))
@@ -205,8 +221,9 @@ impl State {
         (*key < *span.end).then_some(span)
     }
 
-    fn add<'k>(&mut self, keys: impl Iterator<Item = &'k [u8]>) {
+    fn add(&mut self, keys: impl Iterator<Item = impl AsRef<[u8]>>) {
         for key in keys {
+            let key = key.as_ref();
             if let Some((start, span)) = &mut self.filling
                 && (&**start..&span.end).contains(&key)
             {

@@ -10,6 +10,7 @@
 //! rocks_engine.rs  the real one, on RocksDB
 //! crash_engine.rs  in memory; a crash discards a suffix of what was not synced
 //! hidden.rs        versions of transactions that were not decided when they wrote them
+//! hidden_part.rs   those of one part, packed
 //! gc.rs           what nobody may ask for any more, and how it goes
 //! key_cache.rs     the keys of hot spans, and gaps without keys
 //! keyspace.rs      user keys to engine keys, spans to bounds
@@ -37,6 +38,7 @@ mod export;
 mod fail_stop;
 pub mod gc;
 pub mod hidden;
+mod hidden_part;
 mod key_cache;
 pub mod keyspace;
 pub mod lookup;
@@ -59,6 +61,7 @@ pub use error::{StorageError, StorageResult};
 pub use export::export;
 pub use fail_stop::{fail_stop, replace_file, sync_directory};
 pub use gc::{Garbage, Marks};
+pub use hidden_part::HiddenPart;
 pub use key_cache::KeyCache;
 pub use lookup::Lookup;
 pub use rocks_engine::{RocksEngine, RocksOptions};

@@ -371,12 +371,12 @@ impl<'a> PointReader<'a> {
     }
 }
 
-/// Whether no key from `first` to `last` has any version, hidden ones and deletions included.
+/// Whether no key of `span` has any version, hidden ones and deletions included.
 ///
 /// # Errors
 /// Of the disk.
-pub fn has_no_versions(reader: &dyn EngineReader, first: &Key, last: &Key) -> StorageResult<bool> {
-    let (lower, upper) = span_bounds(&Span::new(first.clone(), last.next()));
+pub fn has_no_versions(reader: &dyn EngineReader, span: &Span) -> StorageResult<bool> {
+    let (lower, upper) = span_bounds(span);
     is_gap(reader, lower, upper)
 }
 
@@ -562,7 +562,9 @@ mod tests {
     fn any_version_between_two_keys_is_noticed() {
         both(|engine| {
             put(engine, b"c", 10, None);
-            let is_unused = |first, last| has_no_versions(engine, &key(first), &key(last)).unwrap();
+            let is_unused = |first, last| {
+                has_no_versions(engine, &Span::new(key(first), key(last).next())).unwrap()
+            };
             assert!(is_unused("a", "bz") && is_unused("ca", "d"));
             assert!(!is_unused("a", "c") && !is_unused("c", "d") && !is_unused("c", "c"));
         });

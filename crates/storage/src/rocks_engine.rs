@@ -29,6 +29,7 @@ use crate::engine::{
 use crate::error::{StorageError, StorageResult};
 use crate::fail_stop::OrStop;
 use crate::gc::{Filter, Garbage};
+use crate::hidden_part::HiddenPart;
 use crate::space::{Space, space_of};
 use crate::sync_mark::{LogLoss, LossKind, MarkFile, Replayed, Synced, set_logs_aside};
 use bytes::Bytes;
@@ -398,10 +399,10 @@ impl Engine for RocksEngine {
         Ok(())
     }
 
-    fn ingest(&self, versions: &WriteBatch) -> StorageResult<()> {
+    fn ingest(&self, versions: &HiddenPart) -> StorageResult<()> {
         match self.ingest_as_file(versions) {
             true => Ok(()),
-            false => self.write_borrowed(versions, false),
+            false => self.write(versions.to_batch(), false),
         }
     }
 

@@ -20,7 +20,7 @@
 mod erased;
 
 use crate::engine::{BatchOp, Cf};
-use crate::keyspace::version_timestamp;
+use crate::keyspace::{index_prefix, version_timestamp};
 use crate::mvcc::{Version, decode_version};
 use bytes::Bytes;
 use core_domain::hash::FastState;
@@ -30,7 +30,7 @@ use hashbrown::HashTable;
 use parking_lot::{Mutex, MutexGuard};
 use std::hash::BuildHasher;
 use std::ops::Range;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 const SHARDS: usize = 256;
 /// Larger rows are left to the block cache.
@@ -59,6 +59,9 @@ const SWEPT_ROWS_MAX: usize = 200_000;
 /// the whole table. Evicting adjacent buckets would leave the others crowded, and their probe sequences long.
 const CLOCK_CLASSES: u32 = 16;
 
+/// Indexes share so many flags that tell whether a row of theirs has ever been cached.
+const INDEX_FLAGS: usize = 1 << 14;
+
 /// One write more that has begun, in a shard's state; above it are those that have ended.
 const BEGUN: u64 = 1;
 const ENDED: u64 = 1 << 32;
@@ -68,6 +71,8 @@ pub struct RowCache {
     /// Per shard: how many writes are between their begin and their end, and how many have ended.
     /// Changed under the shard's lock.
     states: Box<[AtomicU64]>,
+    /// By the hash of an index's prefix. Set under the lock of the row's shard.
+    has_cached: Box<[AtomicBool]>,
     hasher: FastState,
     bytes_per_shard_max: usize,
 }
@@ -127,6 +132,7 @@ impl RowCache {
         Self {
             shards: (0..SHARDS).map(|_| Mutex::default()).collect(),
             states: (0..SHARDS).map(|_| AtomicU64::new(0)).collect(),
+            has_cached: (0..INDEX_FLAGS).map(|_| AtomicBool::new(false)).collect(),
             hasher: FastState::default(),
             bytes_per_shard_max: bytes_max / SHARDS,
         }
@@ -188,6 +194,9 @@ impl RowCache {
             return true;
         }
         if state.is_multiple_of(ENDED) && state == ticket.0[at] {
+            if let Some(flag) = self.index_flag(key).filter(|flag| !flag.load(Ordering::Relaxed)) {
+                flag.store(true, Ordering::Relaxed);
+            }
             self.insert(&mut shard, hash, key, newest, newest.commit);
         }
         false
@@ -197,11 +206,7 @@ impl RowCache {
         let ranges: Vec<_> = ops.iter().filter_map(erased_rows).collect();
         let everywhere = !ranges.is_empty() || ops.len() >= LARGE_BATCH_OPS;
         if everywhere {
-            for (shard, state) in self.shards.iter().zip(&self.states) {
-                let mut shard = shard.lock();
-                shard.note_erased(&ranges);
-                state.fetch_add(BEGUN, Ordering::AcqRel);
-            }
+            self.close_all(&ranges);
         }
         let mut replaced = Vec::with_capacity(ops.len());
         for key in ops.iter().filter_map(BatchOp::row_key) {
@@ -213,6 +218,37 @@ impl RowCache {
             replaced.push(shard.remove(hash, key));
         }
         Writing { replaced, everywhere }
+    }
+
+    /// For uncommitted versions of many `keys` from `first` to `last`, which renew no entry. A new index has none to remove.
+    pub(crate) fn begin_between(
+        &self,
+        first: &[u8],
+        last: &[u8],
+        keys: impl Iterator<Item = Vec<u8>>,
+    ) -> Writing {
+        self.close_all(&[]);
+        let flag = self.index_flag(first).filter(|_| index_prefix(first) == index_prefix(last));
+        if flag.is_none_or(|flag| flag.load(Ordering::Relaxed)) {
+            for key in keys {
+                let (at, hash) = self.place(&key);
+                self.lock_for(at, &key).remove(hash, &key);
+            }
+        }
+        Writing { replaced: Vec::new(), everywhere: true }
+    }
+
+    /// Begins a write in every shard.
+    fn close_all(&self, erased: &[Range<Bytes>]) {
+        for (shard, state) in self.shards.iter().zip(&self.states) {
+            let mut shard = shard.lock();
+            shard.note_erased(erased);
+            state.fetch_add(BEGUN, Ordering::AcqRel);
+        }
+    }
+
+    fn index_flag(&self, key: &[u8]) -> Option<&AtomicBool> {
+        Some(&self.has_cached[self.hasher.hash_one(index_prefix(key)?) as usize % INDEX_FLAGS])
     }
 
     /// The engine has taken the batch.

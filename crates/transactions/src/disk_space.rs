@@ -1,7 +1,6 @@
 //! Refuses new rows while the disk is nearly full.
 
-use crate::request::Write;
-use core_domain::{KvError, KvResult, RangeId};
+use core_domain::{KvError, KvResult, RangeId, WriteRef};
 use parking_lot::RwLock;
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -40,8 +39,12 @@ impl DiskSpace {
     }
 
     /// Deletes and changes of the catalog, DROP and TRUNCATE among them, may use the reserve: they free space.
-    pub fn refuse_growth(&self, range: RangeId, writes: &[Write]) -> KvResult<()> {
-        let grows = |write: &Write| write.value.is_some() && !write.key.is_system();
+    pub fn refuse_growth<'w>(
+        &self,
+        range: RangeId,
+        mut writes: impl Iterator<Item = WriteRef<'w>>,
+    ) -> KvResult<()> {
+        let grows = |write: WriteRef<'_>| write.value.is_some() && !write.is_system();
         let room =
             self.refuse_more().and_then(|()| match self.short_of_room.read().contains(&range) {
                 true => Err(KvError::DiskFull(format!(
@@ -50,7 +53,7 @@ impl DiskSpace {
                 ))),
                 false => Ok(()),
             });
-        room.or_else(|full| match writes.iter().any(grows) {
+        room.or_else(|full| match writes.any(grows) {
             true => Err(full),
             false => Ok(()),
         })

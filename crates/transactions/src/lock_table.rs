@@ -321,9 +321,15 @@ impl LockTable {
         }
     }
 
-    /// Whether anybody but `txn` holds anything.
-    pub fn others_hold(&self, txn: TxnId) -> bool {
-        self.txns.iter().any(|(other, holdings)| *other != txn && !holdings.keys.is_empty())
+    /// The keys that other transactions than `txn` hold. `None` if there are more than `count_max`.
+    pub fn held_by_others(
+        &self,
+        txn: TxnId,
+        count_max: usize,
+    ) -> Option<impl Iterator<Item = &Key>> {
+        let others = || self.txns.iter().filter(move |(other, _)| **other != txn);
+        let count: usize = others().map(|(_, holdings)| holdings.keys.len()).sum();
+        (count <= count_max).then(|| others().flat_map(|(_, holdings)| holdings.keys.iter()))
     }
 
     /// Heard of the transaction: it lives until `expires`.

@@ -5,8 +5,8 @@ use crate::lock_table::deadlock::{Victim, WaitEdge, WaitReport};
 use crate::record::Outcome;
 use core_domain::history::{Export, ExportPage};
 use core_domain::{
-    Generation, Key, KvError, LockMode, LockedValue, NodeId, RangeId, ReadSpan, Span, SpansPage,
-    Timestamp, TxnId, TxnStatus, Value, WaitPolicy,
+    Generation, Key, KvError, LockMode, LockedValue, NodeId, PackedWrites, RangeId, ReadSpan, Span,
+    SpansPage, Timestamp, TxnId, TxnStatus, Value, WaitPolicy, WriteRef,
 };
 use replication::{OwnerChange, RangeDescriptor, ReplicaPlace, ReplicationError};
 use serde::{Deserialize, Serialize};
@@ -413,7 +413,7 @@ pub struct BulkPart {
     pub mode: LockMode,
     pub wait: WaitPolicy,
     /// In ascending order of their keys.
-    pub writes: Arc<[Write]>,
+    pub writes: PackedWrites,
 }
 
 /// What a commit decides about.
@@ -426,13 +426,22 @@ pub enum BulkScope {
 }
 
 impl Write {
+    pub fn borrowed(&self) -> WriteRef<'_> {
+        WriteRef { key: self.key.as_slice(), value: self.value.as_deref(), seen: self.seen }
+    }
+
     /// The weakest mode in which its transaction holds the key; `None` if it took no lock.
     pub(crate) fn held_mode(&self) -> Option<LockMode> {
-        // A new key that needs no lock may have been locked afterwards, in any mode.
-        self.seen.map(|seen| match seen {
-            Timestamp::ZERO => LockMode::KeyShare,
-            _ => LockMode::NoKeyExclusive,
-        })
+        self.seen.map(mode_held_since)
+    }
+}
+
+/// The weakest mode in which the key of a write is held, if it was locked when its newest version was `seen`.
+pub(crate) fn mode_held_since(seen: Timestamp) -> LockMode {
+    // A new key that needs no lock may have been locked afterwards, in any mode.
+    match seen {
+        Timestamp::ZERO => LockMode::KeyShare,
+        _ => LockMode::NoKeyExclusive,
     }
 }
 

@@ -128,8 +128,11 @@ impl Group for FakeGroup {
         if command.term != 0 && command.term != self.term.load(Ordering::SeqCst) {
             return Ok(Applied::StaleTerm);
         }
-        let Body::Write { ops } = command.body else { return Ok(Applied::Ok) };
-        let mut batch = WriteBatch::new();
+        let (mut batch, ops) = match command.body {
+            Body::Write { ops } => (WriteBatch::new(), ops),
+            Body::Part { versions, ops } => (versions.to_batch(), ops),
+            _ => return Ok(Applied::Ok),
+        };
         for op in ops {
             match op.value {
                 Some(value) => batch.put(op.cf, op.key, value),

@@ -195,7 +195,7 @@ impl RestoreTask {
                 };
                 self.checkpoint = Some((part.link.end, part.number));
             }
-            insert(&*txn, Vec::new()).await?;
+            insert(&*txn, core_domain::PackedRows::default()).await?;
             self.commit(run, &*txn).await?;
         }
         Ok(())
@@ -253,7 +253,7 @@ async fn apply(
 }
 
 /// Without rows, it waits for those before.
-async fn insert(txn: &dyn KvWrites, rows: Vec<(Key, Value)>) -> SqlResult<()> {
+async fn insert(txn: &dyn KvWrites, rows: core_domain::PackedRows) -> SqlResult<()> {
     match txn.insert(rows, WaitPolicy::Wait(None)).await? {
         // The node that has taken the job over was faster.
         Some(key) => Err(SqlError::new("40001", format!("{key} has been restored already"))),

@@ -129,6 +129,11 @@ impl<'h> Hit<'h> {
         self.row().map(|_| Value::copy_from_slice(self.value))
     }
 
+    /// The key of the row or of the index entry, whichever was read.
+    pub fn stored_key(&self) -> &'h [u8] {
+        self.key
+    }
+
     pub fn row_key(&self) -> SqlResult<Key> {
         match self.body {
             Body::Row(_) | Body::RowKey => Ok(Key::from(self.key)),

@@ -231,12 +231,29 @@ impl IndexCode {
         key: &Key,
         eval: &EvalContext<'_>,
     ) -> SqlResult<Option<IndexEntry>> {
-        if let Some(predicate) = &self.predicate
-            && !predicate.holds(row, eval)?
-        {
+        if !self.covers(row, eval)? {
             return Ok(None);
         }
         Ok(Some(self.keys.entry(&self.with_keys(row, eval)?, key)?))
+    }
+
+    /// Lends the key and value of that entry to `take`, if there is one. The key is built in `scratch`.
+    pub fn lend_entry(
+        &self,
+        (row_key, row): (&[u8], &[Datum]),
+        eval: &EvalContext<'_>,
+        scratch: &mut Vec<u8>,
+        take: impl FnOnce(&[u8], &[u8]),
+    ) -> SqlResult<()> {
+        if self.covers(row, eval)? {
+            let value = self.keys.write_entry(&self.with_keys(row, eval)?, row_key, scratch)?;
+            take(scratch, value.unwrap_or_default());
+        }
+        Ok(())
+    }
+
+    fn covers(&self, row: &[Datum], eval: &EvalContext<'_>) -> SqlResult<bool> {
+        self.predicate.as_ref().map_or(Ok(true), |predicate| Ok(predicate.holds(row, eval)?))
     }
 
     /// The entry that a writer adds for a new row.

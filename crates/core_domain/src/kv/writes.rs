@@ -5,6 +5,7 @@ use crate::dropped::dropped_row;
 use crate::error::KvResult;
 use crate::key::{Key, Span, Value};
 use crate::node::ReplicationMode;
+use crate::scan::PackedRows;
 use async_trait::async_trait;
 
 #[async_trait]
@@ -26,7 +27,7 @@ pub trait KvWrites: Send + Sync {
 
     /// Locks and writes keys that must be free now, whatever the snapshot shows. Returns the first key that is taken, possibly
     /// only from a later call. A call without rows waits for the checks of all earlier calls.
-    async fn insert(&self, rows: Vec<(Key, Value)>, wait: WaitPolicy) -> KvResult<Option<Key>>;
+    async fn insert(&self, rows: PackedRows, wait: WaitPolicy) -> KvResult<Option<Key>>;
 
     /// Spills buffered writes if the transaction exceeds its memory. Call it between two chunks of rows.
     async fn spill(&self) -> KvResult<()>;
@@ -45,12 +46,13 @@ pub trait KvWrites: Send + Sync {
 /// Those of `claim` and `put`.
 pub async fn insert_by_locks<T: KvLocks + KvWrites>(
     txn: &T,
-    mut rows: Vec<(Key, Value)>,
+    rows: PackedRows,
     wait: WaitPolicy,
 ) -> KvResult<Option<Key>> {
     if rows.is_empty() {
         return Ok(None);
     }
+    let mut rows: Vec<(Key, Value)> = rows.unpack().collect();
     rows.sort_by(|a, b| a.0.cmp(&b.0));
     if let Some(pair) = rows.windows(2).find(|pair| pair[0].0 == pair[1].0) {
         return Ok(Some(pair[0].0.clone()));

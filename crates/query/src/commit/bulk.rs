@@ -22,7 +22,8 @@ use crate::commit::phases::{Commit, Failure};
 use crate::commit::prewrite::Prewritten;
 use crate::routing::sender::surprise;
 use core_domain::{
-    Key, KvError, KvResult, RangeId, Span, Timestamp, TxnId, TxnStatus, Value, WaitPolicy,
+    Key, KvError, KvResult, PackedRows, PackedWrites, RangeId, Span, Timestamp, TxnId, TxnStatus,
+    WaitPolicy,
 };
 use parking_lot::Mutex;
 use replication::RangeDescriptor;
@@ -33,8 +34,7 @@ use std::time::Instant;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::AbortHandle;
 use transactions::{
-    BulkPart, BulkScope, LockedKey, Outcome, RangeError, RangeRequest, RangeResponse, Write,
-    kv_error,
+    BulkPart, BulkScope, LockedKey, Outcome, RangeError, RangeRequest, RangeResponse, kv_error,
 };
 
 /// Short parts on their way. While one is written, the next are evaluated. A long one counts twice.
@@ -52,8 +52,7 @@ pub(crate) struct Bulk {
 struct BulkState {
     sequence: u32,
     /// Rows that must be new, until they fill a part.
-    open: Vec<Write>,
-    open_bytes: usize,
+    open: PackedRows,
     is_open_unsorted: bool,
     wait: Option<WaitPolicy>,
     /// Where parts were sent to.
@@ -68,48 +67,39 @@ struct BulkState {
 }
 
 impl Bulk {
-    /// For a transaction that may take `memory_bytes_max`.
-    pub fn new(memory_bytes_max: u64) -> Arc<Self> {
+    pub fn new(cutter: PartCutter) -> Arc<Self> {
         let permits = Arc::new(Semaphore::new(PARTS_AT_ONCE as usize));
-        let cutter = Mutex::new(PartCutter::new(memory_bytes_max));
+        let cutter = Mutex::new(cutter);
         Arc::new(Self { permits, state: Mutex::default(), cutter })
     }
 
-    /// Adds `bytes` of rows that must be new to the open part. Returns whether that part is full.
+    /// Adds rows that must be new to the open part. Returns whether that part is full.
     ///
     /// # Errors
     /// The key of an earlier row that turned out to exist. Nothing is added then.
-    pub fn add_new_rows(
-        &self,
-        rows: Vec<(Key, Value)>,
-        bytes: usize,
-        wait: WaitPolicy,
-    ) -> Result<bool, Key> {
+    pub fn add_new_rows(&self, rows: &PackedRows, wait: WaitPolicy) -> Result<bool, Key> {
         let mut state = self.state.lock();
         if let Some(key) = state.present.take() {
             return Err(key);
         }
         state.wait = Some(wait);
-        state.open_bytes += bytes;
-        let write = |(key, value)| Write { key, value: Some(value), seen: None };
-        let last_before = state.open.len().saturating_sub(1);
-        state.open.extend(rows.into_iter().map(write));
-        state.is_open_unsorted |= !state.open[last_before..].is_sorted_by(|a, b| a.key <= b.key);
-        Ok(self.cutter.lock().is_due(&state.open, state.open_bytes))
+        let last = state.open.len().checked_sub(1).map(|last| state.open.get(last).0);
+        let ascends = last.into_iter().chain(rows.keys()).is_sorted();
+        state.is_open_unsorted |= !ascends;
+        state.open.append(rows);
+        Ok(self.cutter.lock().is_due(&state.open))
     }
 
     /// Empties the open part. Returns its rows in key order, and how they wait for locks.
-    pub fn take_open(&self) -> (Vec<Write>, WaitPolicy) {
+    pub fn take_open(&self) -> (PackedWrites, WaitPolicy) {
         let mut state = self.state.lock();
-        state.open_bytes = 0;
-        if std::mem::take(&mut state.is_open_unsorted) {
-            state.open.sort_by(|a, b| a.key.cmp(&b.key));
-        }
-        (std::mem::take(&mut state.open), state.wait.unwrap_or(WaitPolicy::Wait(None)))
+        let rows = state.open.take();
+        let rows = if std::mem::take(&mut state.is_open_unsorted) { rows.sorted() } else { rows };
+        (rows.into(), state.wait.unwrap_or(WaitPolicy::Wait(None)))
     }
 
-    /// Takes the next part from `writes`, which are sorted.
-    pub fn cut(&self, writes: &mut std::vec::IntoIter<Write>) -> Option<Part> {
+    /// Takes the next part from `writes`.
+    pub fn cut(&self, writes: &mut PackedWrites) -> Option<Part> {
         self.cutter.lock().cut(writes)
     }
 
@@ -184,13 +174,10 @@ impl Bulk {
     /// Whether one of the spans that were written may touch `span`.
     pub fn touches(&self, span: &Span) -> bool {
         let state = self.state.lock();
-        let is_within = |write: &Write| span.contains(&write.key);
+        let is_within = |key: &[u8]| span.contains_bytes(key);
         let touches_open = match state.is_open_unsorted {
-            true => state.open.iter().any(is_within),
-            false => {
-                let first = state.open.partition_point(|write| write.key < span.start);
-                state.open.get(first).is_some_and(is_within)
-            }
+            true => state.open.keys().any(is_within),
+            false => state.open.first_from(span.start.as_slice()).is_some_and(is_within),
         };
         touches_open || state.spans.iter().any(|sent| sent.overlaps(span))
     }
@@ -240,14 +227,13 @@ pub(crate) async fn ranges_of(
 /// Brings a part to its ranges, until they have it. A key that should have held nothing, if one did.
 async fn deliver(context: &CommitContext, part: BulkPart) -> KvResult<Option<Key>> {
     let mut outcome_wait = OutcomeWait::begin();
-    let mut left = &part.writes[..];
+    let mut left = part.writes.clone();
     let mut attempt = 0;
-    while !left.is_empty() {
-        let descriptor = context.sender.locate(&left[0].key).await?;
-        let run = left.iter().take_while(|write| descriptor.span.contains(&write.key)).count();
-        let (sent, rest) = left.split_at(run.max(1));
-        let writes =
-            if sent.len() == part.writes.len() { part.writes.clone() } else { sent.into() };
+    while let Some((first, _)) = left.bounds() {
+        let descriptor = context.sender.locate(&first.into()).await?;
+        let run = left.partition_point(|at| descriptor.span.contains_bytes(left.get(at).key));
+        let mut rest = left.clone();
+        let writes = rest.split_to(run.max(1));
         let answer = context
             .sender
             .send(&descriptor, RangeRequest::BulkWrite(BulkPart { writes, ..part }))

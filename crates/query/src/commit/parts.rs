@@ -3,14 +3,13 @@
 //! Parts are short, so that other writes to their range do not wait long behind them. Once a transaction has appended many parts
 //! to an index, it sends long ones. Their leader checks them with a single seek, and the replicas ingest them as files.
 
-use core_domain::Key;
 use core_domain::hash::HashMap;
-use core_domain::key::TABLE_KEY_HEADER;
+use core_domain::key::{SYSTEM_PREFIX, TABLE_KEY_HEADER};
 use core_domain::limits::Limit;
 use core_domain::probes::CodeProbe;
+use core_domain::{Key, PackedRows, PackedWrites};
 use replication::COMMAND_BYTES_MAX;
 use std::time::Duration;
-use transactions::Write;
 
 /// Largest value of one key: with its key and intent it fits into one log entry.
 pub const VALUE_BYTES_MAX: u64 = 3 << 20;
@@ -24,8 +23,8 @@ const SHORT_KEYS_MAX: usize = 8192;
 /// Of a long part in its log entry. It is due at the first size, which leaves room for the batch that crosses it.
 const LONG_BYTES_DUE: usize = 2560 << 10;
 const LONG_BYTES_MAX: usize = 3328 << 10;
-/// What the log entry adds to each write at most, beside an eighth of its key.
-const WRITE_OVERHEAD_BYTES: usize = 48;
+/// What a packed log entry adds to each write before compression.
+const WRITE_OVERHEAD_BYTES: usize = 8;
 
 /// A smaller load would only leave small files.
 const APPENDING_PARTS_MIN: usize = 16;
@@ -41,14 +40,14 @@ const _: () = assert!(LONG_BYTES_MAX < COMMAND_BYTES_MAX);
 
 pub(crate) struct Part {
     /// At least one, in key order.
-    pub writes: Vec<Write>,
+    pub writes: PackedWrites,
     pub is_long: bool,
 }
 
 pub(crate) struct PartCutter {
     /// By the header of an index's keys.
     streaks: HashMap<Vec<u8>, Streak>,
-    has_memory: bool,
+    allows_long: bool,
     is_slow: bool,
 }
 
@@ -59,36 +58,36 @@ struct Streak {
 }
 
 impl PartCutter {
-    /// For a transaction that may take `memory_bytes_max`.
-    pub fn new(memory_bytes_max: u64) -> Self {
-        let has_memory = memory_bytes_max >= LONG_MEMORY_BYTES_MIN;
-        Self { streaks: HashMap::default(), has_memory, is_slow: false }
+    /// For a transaction that may take `memory_bytes_max`. A long part fits into a log entry only if that `is_packed`.
+    pub fn new(memory_bytes_max: u64, is_packed: bool) -> Self {
+        let allows_long = is_packed && memory_bytes_max >= LONG_MEMORY_BYTES_MIN;
+        Self { streaks: HashMap::default(), allows_long, is_slow: false }
     }
 
-    /// Whether `writes`, whose keys and values take `bytes`, are enough for a part.
-    pub fn is_due(&self, writes: &[Write], bytes: usize) -> bool {
-        match writes.first().is_some_and(|first| self.begins_long_part(first)) {
-            true => bytes + writes.len() * WRITE_OVERHEAD_BYTES >= LONG_BYTES_DUE,
-            false => bytes >= SHORT_BYTES || writes.len() >= short_keys_max(),
+    /// Whether these new rows are enough for a part.
+    pub fn is_due(&self, rows: &PackedRows) -> bool {
+        match rows.keys().next().is_some_and(|first| self.begins_long_part(first)) {
+            true => rows.bytes() + rows.len() * WRITE_OVERHEAD_BYTES >= LONG_BYTES_DUE,
+            false => rows.bytes() >= SHORT_BYTES || rows.len() >= short_keys_max(),
         }
     }
 
-    /// Takes the next part from `writes`, which are sorted.
-    pub fn cut(&mut self, writes: &mut std::vec::IntoIter<Write>) -> Option<Part> {
-        let first = writes.as_slice().first()?;
-        let index = index_of(&first.key).to_vec();
-        let of_index = writes.as_slice().iter().take_while(|write| index_of(&write.key) == index);
-        let is_long = self.begins_long_part(first);
-        let count = if is_long { long_count(of_index) } else { short_count(of_index) };
-        let writes: Vec<Write> = writes.by_ref().take(count).collect();
-        let streak = self.streaks.get(&index).filter(|streak| streak.last < writes[0].key);
-        let parts = match writes.iter().all(is_blind_put) {
+    /// Takes the next part from `writes`.
+    pub fn cut(&mut self, writes: &mut PackedWrites) -> Option<Part> {
+        let first = writes.iter().next()?;
+        let index = index_of(first.key).to_vec();
+        let is_long = first.is_blind_put() && self.begins_long_part(first.key);
+        let count = if is_long { long_count(writes) } else { short_count(writes) };
+        let count =
+            writes.partition_point(|at| at < count && index_of(writes.get(at).key) == index);
+        let writes = writes.split_to(count.max(1));
+        let (first, last) = writes.bounds()?;
+        let streak = self.streaks.get(&index).filter(|streak| streak.last.as_slice() < first);
+        let parts = match writes.are_blind_puts() {
             true => streak.map_or(0, |streak| streak.parts) + 1,
             false => 0,
         };
-        // A copy, because a key may share its allocation with a whole page of rows.
-        let last = Key::from(writes[count - 1].key.as_slice());
-        self.streaks.insert(index, Streak { parts, last });
+        self.streaks.insert(index, Streak { parts, last: last.into() });
         CodeProbe::LongPartSent.reach_if(is_long);
         Some(Part { writes, is_long })
     }
@@ -97,13 +96,10 @@ impl PartCutter {
         self.is_slow = took > if is_long { LONG_DELIVERY_MAX } else { SHORT_DELIVERY_MAX };
     }
 
-    fn begins_long_part(&self, first: &Write) -> bool {
+    fn begins_long_part(&self, first: &[u8]) -> bool {
         let parts_min = Limit::AppendingParts.of(APPENDING_PARTS_MIN);
-        let streak = self.streaks.get(index_of(&first.key));
-        self.has_memory
-            && !self.is_slow
-            && is_blind_put(first)
-            && streak.is_some_and(|streak| streak.parts >= parts_min && streak.last < first.key)
+        let goes_on = |streak: &Streak| streak.parts >= parts_min && streak.last.as_slice() < first;
+        self.allows_long && !self.is_slow && self.streaks.get(index_of(first)).is_some_and(goes_on)
     }
 }
 
@@ -111,10 +107,10 @@ fn short_keys_max() -> usize {
     Limit::LargePartKeys.of(SHORT_KEYS_MAX)
 }
 
-fn short_count<'w>(writes: impl Iterator<Item = &'w Write>) -> usize {
+fn short_count(writes: &PackedWrites) -> usize {
     let mut bytes = 0;
-    let fitting = writes.take(short_keys_max()).take_while(|write| {
-        let own = stored_bytes(write);
+    let fitting = writes.iter().take(short_keys_max()).take_while(|write| {
+        let own = write.bytes();
         let has_room = bytes == 0 || (bytes < SHORT_BYTES && own as u64 <= VALUE_BYTES_MAX);
         bytes += own;
         has_room
@@ -123,64 +119,64 @@ fn short_count<'w>(writes: impl Iterator<Item = &'w Write>) -> usize {
 }
 
 /// Writes for two parts are divided evenly, because a small rest would not be ingested.
-fn long_count<'w>(writes: impl Iterator<Item = &'w Write> + Clone) -> usize {
-    let totals = writes.scan(0, |total, write| {
-        *total += stored_bytes(write) + write.key.len() / 8 + WRITE_OVERHEAD_BYTES;
-        Some(*total)
-    });
-    let within = |bytes_max: usize| totals.clone().take_while(move |total| *total <= bytes_max);
-    let total = within(2 * LONG_BYTES_MAX).last().unwrap_or(0);
-    within(if total > LONG_BYTES_MAX { total / 2 } else { LONG_BYTES_MAX }).count().max(1)
+fn long_count(writes: &PackedWrites) -> usize {
+    let index = index_of(writes.get(0).key);
+    let size = |count: usize| writes.bytes_before(count) + count * WRITE_OVERHEAD_BYTES;
+    let within = |bytes_max: usize| {
+        writes.partition_point(|at| {
+            size(at + 1) <= bytes_max && index_of(writes.get(at).key) == index
+        })
+    };
+    let total = size(within(2 * LONG_BYTES_MAX));
+    within(if total > LONG_BYTES_MAX { total / 2 } else { LONG_BYTES_MAX })
 }
 
-fn stored_bytes(write: &Write) -> usize {
-    write.key.len() + write.value.as_ref().map_or(0, |value| value.len())
-}
-
-/// A put without a lock is almost always of a new key.
-fn is_blind_put(write: &Write) -> bool {
-    write.seen.is_none() && write.value.is_some()
-}
-
-fn index_of(key: &Key) -> &[u8] {
-    match key.is_system() {
+fn index_of(key: &[u8]) -> &[u8] {
+    match key.first() == Some(&SYSTEM_PREFIX) {
         true => &[],
-        false => key.as_slice().get(..TABLE_KEY_HEADER).unwrap_or_default(),
+        false => key.get(..TABLE_KEY_HEADER).unwrap_or_default(),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use core_domain::{Timestamp, Value};
+    use core_domain::{Timestamp, WriteRef};
 
-    const ROW_BYTES: usize = 64 << 10;
-
-    fn rows(numbers: std::ops::Range<u32>) -> Vec<Write> {
-        let value = Value::from(vec![0; ROW_BYTES]);
-        let write = |number: u32| {
-            let key = [&[0xf0; TABLE_KEY_HEADER][..], &number.to_be_bytes()].concat();
-            Write { key: Key::from(key), value: Some(value.clone()), seen: None }
-        };
-        numbers.map(write).collect()
+    fn rows(numbers: std::ops::Range<u32>) -> PackedRows {
+        let key = |number: u32| [&[0xf0; TABLE_KEY_HEADER][..], &number.to_be_bytes()].concat();
+        numbers.map(|number| (key(number), vec![0; 64 << 10])).collect()
     }
 
-    fn lengths(cutter: &mut PartCutter, writes: Vec<Write>) -> Vec<usize> {
-        let mut writes = writes.into_iter();
+    fn lengths(cutter: &mut PartCutter, writes: impl Into<PackedWrites>) -> Vec<usize> {
+        let mut writes = writes.into();
         std::iter::from_fn(|| cutter.cut(&mut writes)).map(|part| part.writes.len()).collect()
     }
 
     fn appending(memory_bytes_max: u64) -> PartCutter {
-        let mut cutter = PartCutter::new(memory_bytes_max);
+        let mut cutter = PartCutter::new(memory_bytes_max, true);
         assert_eq!(lengths(&mut cutter, rows(1000..1128)), [8; APPENDING_PARTS_MIN]);
         cutter
     }
 
     #[test]
+    fn parts_stay_short_until_the_cluster_packs_them() {
+        assert_eq!(lengths(&mut PartCutter::new(u64::MAX, false), rows(0..160)), [8; 20]);
+    }
+
+    #[test]
+    fn a_part_ends_with_its_index() {
+        let mut two = rows(2000..2010);
+        two.push(&[0xf1; TABLE_KEY_HEADER], b"");
+        assert_eq!(lengths(&mut appending(u64::MAX), two.clone()), [10, 1]);
+        assert_eq!(lengths(&mut appending(0), two), [8, 2, 1]);
+    }
+
+    #[test]
     fn a_load_in_key_order_goes_on_in_long_parts_of_even_size() {
         let mut cutter = appending(u64::MAX);
-        assert!(!cutter.is_due(&rows(2000..2039), 39 * ROW_BYTES));
-        assert!(cutter.is_due(&rows(2000..2040), 40 * ROW_BYTES));
+        assert!(!cutter.is_due(&rows(2000..2039)));
+        assert!(cutter.is_due(&rows(2000..2040)));
         assert_eq!(lengths(&mut cutter, rows(2000..2051)), [51]);
         assert_eq!(lengths(&mut cutter, rows(3000..3052)), [26, 26]);
         assert_eq!(lengths(&mut cutter, rows(4000..4111)), [51, 30, 30]);
@@ -191,8 +187,9 @@ mod tests {
         let mut cutter = appending(u64::MAX);
         assert_eq!(lengths(&mut cutter, rows(0..16)), [8, 8]);
 
-        let mut locked = rows(2000..2016);
-        locked.iter_mut().for_each(|write| write.seen = Some(Timestamp(1)));
+        let blind = PackedWrites::from(rows(2000..2016));
+        let locked = blind.iter().map(|write| WriteRef { seen: Some(Timestamp(1)), ..write });
+        let locked: PackedWrites = locked.collect();
         assert_eq!(lengths(&mut appending(u64::MAX), locked), [8, 8]);
 
         let mut cutter = appending(u64::MAX);

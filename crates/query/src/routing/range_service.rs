@@ -180,6 +180,11 @@ impl RangeSender {
             || self.has_received_epoch.load(Ordering::Acquire)
     }
 
+    /// Whether the leaders may put packed parts into their logs. Each learns of this node's version with its call.
+    pub(crate) fn allows_packed_parts(&self) -> bool {
+        self.transport.cluster_version().allows(Feature::PackedParts)
+    }
+
     pub(crate) fn envelope(&self, range: RangeId, request: RangeRequest) -> Envelope {
         let (from, epoch) = (self.node(), self.evaluator.catalog_changed());
         match self.sends_epoch() {

@@ -74,15 +74,18 @@ pub(crate) fn written_bytes(request: &RangeRequest) -> usize {
         }
         RangeRequest::CommitValidated(commit) => row_bytes(&commit.writes),
         RangeRequest::PrewriteAsync(prewrite) => row_bytes(&prewrite.writes),
-        RangeRequest::BulkWrite(part) => row_bytes(&part.writes),
+        RangeRequest::BulkWrite(part) => bytes_of_rows(part.writes.iter()),
         _ => 0,
     }
 }
 
 /// Without system keys: settings, the catalog and jobs are never slowed.
 pub(crate) fn row_bytes(writes: &[Write]) -> usize {
-    let rows = writes.iter().filter(|write| !write.key.is_system());
-    rows.map(|write| write.key.len() + write.value.as_ref().map_or(0, |value| value.len())).sum()
+    bytes_of_rows(writes.iter().map(Write::borrowed))
+}
+
+fn bytes_of_rows<'w>(writes: impl Iterator<Item = core_domain::WriteRef<'w>>) -> usize {
+    writes.filter(|write| !write.is_system()).map(|write| write.bytes()).sum()
 }
 
 /// What is left of a wait for a lock that began at `since`; `None` if nothing is, or it is no wait.

@@ -195,7 +195,11 @@ impl KvWrites for Transaction {
         self.write(key, None)
     }
 
-    async fn insert(&self, rows: Vec<(Key, Value)>, wait: WaitPolicy) -> KvResult<Option<Key>> {
+    async fn insert(
+        &self,
+        rows: core_domain::PackedRows,
+        wait: WaitPolicy,
+    ) -> KvResult<Option<Key>> {
         self.insert_new(rows, wait).await
     }
 

@@ -3,7 +3,7 @@
 //! `commit/bulk.rs` has the protocol.
 
 use crate::commit::bulk::{Bulk, ranges_of, roll_back_bulk};
-use crate::commit::parts::Part;
+use crate::commit::parts::{Part, PartCutter};
 use crate::commit::phases::{Commit, Failure, spawn_commit};
 use crate::commit::primary::{Redundancy, first_replicated};
 use crate::txn::state::TxnState;
@@ -11,12 +11,12 @@ use crate::txn::transaction::Transaction;
 use core_domain::kv::insert_by_locks;
 use core_domain::limits::Limit;
 use core_domain::{
-    CommitReceipt, Key, KvError, KvResult, LockMode, ReadAt, Span, Timestamp, TxnId, Value,
-    WaitPolicy,
+    CommitReceipt, Key, KvError, KvResult, LockMode, PackedRows, PackedWrites, ReadAt, Span,
+    Timestamp, TxnId, WaitPolicy, WritePacker, WriteRef,
 };
 use std::sync::Arc;
 use std::time::Instant;
-use transactions::{BulkPart, LockedKey, Write};
+use transactions::{BulkPart, LockedKey};
 
 /// From so many bytes on, a commit writes ahead: it fits into no single entry.
 const BULK_BYTES_MIN: usize = 1 << 20;
@@ -90,26 +90,27 @@ impl Transaction {
 
     pub(crate) async fn insert_rows(
         &self,
-        rows: Vec<(Key, Value)>,
+        rows: PackedRows,
         wait: WaitPolicy,
     ) -> KvResult<Option<Key>> {
-        let bytes: usize = rows.iter().map(|(key, value)| key.len() + value.len()).sum();
         let buffered = self.state.lock().buffer.bytes();
         if !self.is_sending() {
             if rows.is_empty() {
                 return Ok(None);
             }
-            let small = buffered + (bytes as u64) < self.bulk_from(large_bytes_min());
+            let small = buffered + (rows.bytes() as u64) < self.bulk_from(large_bytes_min());
             if small {
                 return insert_by_locks(self, rows, wait).await;
             }
         }
         self.take_deferred_locks().await?;
         let deleted_before = {
-            let keys = || rows.iter().map(|(key, _)| key);
             let buffer = &self.state.lock().buffer;
-            keys().min().zip(keys().max()).is_some_and(|(first, last)| buffer.touches(first, last))
-                && keys().any(|key| buffer.get(key).is_some())
+            let touches =
+                |(first, last): (&[u8], &[u8])| buffer.touches(&first.into(), &last.into());
+            !buffer.is_empty()
+                && rows.keys().min().zip(rows.keys().max()).is_some_and(touches)
+                && rows.keys().any(|key| buffer.get(&key.into()).is_some())
         };
         // The first rows have only locks so far, which a leader change during a long load would lose.
         let flushes = deleted_before || rows.is_empty() || self.bulk.get().is_none();
@@ -127,10 +128,10 @@ impl Transaction {
         bulk.check()?;
         {
             let mut state = self.state.lock();
-            state.buffer.pass_by(rows.iter().map(|(key, _)| key));
+            state.buffer.pass_by(rows.keys());
             state.mark_sent();
         }
-        match bulk.add_new_rows(rows, bytes, wait) {
+        match bulk.add_new_rows(&rows, wait) {
             Ok(true) => self.send_open(&bulk).await?,
             Ok(false) => {}
             Err(present) => return Ok(Some(present)),
@@ -140,14 +141,15 @@ impl Transaction {
 
     /// From now on this is a transaction that writes ahead, though all of it is still here.
     pub(crate) fn go_bulk(&self) -> Arc<Bulk> {
-        self.bulk.get_or_init(|| Bulk::new(self.memory_bytes_max())).clone()
+        let cutter =
+            || PartCutter::new(self.memory_bytes_max(), self.context.sender.allows_packed_parts());
+        self.bulk.get_or_init(|| Bulk::new(cutter())).clone()
     }
 
     /// Sends the rows that are not part of a full part yet.
     async fn send_open(&self, bulk: &Arc<Bulk>) -> KvResult<()> {
-        let (mut writes, wait) = bulk.take_open();
-        self.mark_held(&mut writes);
-        let mut writes = writes.into_iter();
+        let (writes, wait) = bulk.take_open();
+        let mut writes = self.mark_held(writes);
         while let Some(part) = bulk.cut(&mut writes) {
             self.send_part(bulk, part, |floor, sequence, writes| BulkPart {
                 txn: self.id(),
@@ -164,19 +166,21 @@ impl Transaction {
     }
 
     /// Marks the new rows whose keys are locked already. A leader that waits for such a key must not restore a lost lock.
-    fn mark_held(&self, writes: &mut [Write]) {
-        let state = self.state.lock();
-        if !state.locked.is_empty() && self.context.sender.sends_epoch() {
-            for write in writes.iter_mut().filter(|write| state.locked.contains_key(&write.key)) {
-                write.seen = Some(Timestamp::ZERO);
-            }
+    fn mark_held(&self, writes: PackedWrites) -> PackedWrites {
+        let locked = &self.state.lock().locked;
+        let may_be_held = locked.len() > writes.len()
+            || locked.keys().any(|key| writes.find(key.as_slice()).is_some());
+        if !may_be_held || !self.context.sender.sends_epoch() {
+            return writes;
         }
+        let seen = |key: &[u8]| locked.contains_key(&Key::from(key)).then_some(Timestamp::ZERO);
+        writes.iter().map(|write| WriteRef { seen: seen(write.key), ..write }).collect()
     }
 
     /// Sends everything that is buffered; its locks stand for themselves from then on.
     pub(crate) async fn spill(&self) -> KvResult<()> {
         self.take_deferred_locks().await?;
-        let (writes, mode) = {
+        let (mut writes, mode) = {
             let mut state = self.state.lock();
             if state.ended {
                 return Err(KvError::Aborted { txn: self.id() });
@@ -186,20 +190,20 @@ impl Transaction {
             }
             state.mark_sent();
             let state = &mut *state;
-            let mut writes = Vec::with_capacity(state.buffer.len());
+            let mut writes = WritePacker::default();
             let mut mode = LockMode::NoKeyExclusive;
             for (key, value) in state.buffer.take_writes() {
                 let held = state.locked.remove(&key);
                 mode = mode.and(held.map_or(mode, |held| held.mode));
-                writes.push(Write { key, value, seen: held.map(|held| held.seen) });
+                let seen = held.map(|held| held.seen);
+                writes.push(WriteRef { key: key.as_slice(), value: value.as_deref(), seen });
             }
-            (writes, mode)
+            (writes.finish(), mode)
         };
         let bulk = self.go_bulk();
         // What is overwritten must have arrived.
         self.send_open(&bulk).await?;
         bulk.drain().await?;
-        let mut writes = writes.into_iter();
         while let Some(part) = bulk.cut(&mut writes) {
             self.send_part(&bulk, part, |floor, sequence, writes| BulkPart {
                 txn: self.id(),
@@ -220,21 +224,17 @@ impl Transaction {
         &self,
         bulk: &Arc<Bulk>,
         Part { writes, is_long }: Part,
-        make: impl FnOnce(Timestamp, u32, Arc<[Write]>) -> BulkPart,
+        make: impl FnOnce(Timestamp, u32, PackedWrites) -> BulkPart,
     ) -> KvResult<()> {
+        let Some(span) = writes.span() else { return Ok(()) };
         let permit = bulk.reserve(is_long).await?;
         let floor = self.context.oracle.draw_by(self.is_by_quorum()).await?;
-        // A copy: the span stays until the commit, and a key may share its allocation with a whole page of rows.
-        let first = Key::from(writes[0].key.as_slice());
-        let span = Span::new(first, writes[writes.len() - 1].key.next());
         // The leaders must hear that the transaction lives, and of its end.
         for descriptor in ranges_of(&self.context.commit, std::slice::from_ref(&span)).await? {
             let here = span.intersect(&descriptor.span).map_or(span.start.clone(), |s| s.start);
             self.touch(&descriptor, &here);
         }
-        bulk.send(&self.context.commit, permit, span, |sequence| {
-            make(floor, sequence, writes.into())
-        });
+        bulk.send(&self.context.commit, permit, span, |sequence| make(floor, sequence, writes));
         Ok(())
     }
 

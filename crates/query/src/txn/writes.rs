@@ -5,7 +5,7 @@ use crate::handoff::log::HINT_BYTES_MAX;
 use crate::txn::large::check_savepoint;
 use crate::txn::transaction::Transaction;
 use core_domain::kv::insert_by_locks;
-use core_domain::{Key, KvError, KvResult, SavepointId, Value, WaitPolicy};
+use core_domain::{Key, KvError, KvResult, PackedRows, SavepointId, Value, WaitPolicy};
 
 const SYSTEM_SLACK_BYTES: u64 = 4096;
 /// A transaction with no more than this never spills.
@@ -47,15 +47,15 @@ impl Transaction {
     /// Inserts rows whose keys must hold nothing. Returns a key that holds something.
     pub(super) async fn insert_new(
         &self,
-        rows: Vec<(Key, Value)>,
+        rows: PackedRows,
         wait: WaitPolicy,
     ) -> KvResult<Option<Key>> {
         self.running()?;
         if self.is_provisional() {
             return insert_by_locks(self, rows, wait).await;
         }
-        let mut sizes = rows.iter().map(|(key, value)| key.len() + value.len());
-        if let Some(size) = sizes.find(|size| *size > LOADED_ROW_BYTES_MAX) {
+        let size = |(key, value): (&[u8], &[u8])| key.len() + value.len();
+        if let Some(size) = rows.iter().map(size).find(|size| *size > LOADED_ROW_BYTES_MAX) {
             check_size("a row", size as u64, VALUE_BYTES_MAX)?;
         }
         self.ensure_id().await?;

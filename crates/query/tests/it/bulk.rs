@@ -4,8 +4,8 @@ use crate::support::*;
 use core_domain::planted::{PlantedBug, plant};
 use core_domain::{
     IsolationLevel, Key, KvError, KvResult, KvStore, KvTransaction, LockMode, LockedValue,
-    RangeAdmin, ReadAt, SavepointKind, ScanOptions, Span, StatementMode, TxnOptions, TxnSettings,
-    TxnStatus, Value, WaitPolicy,
+    PackedRows, RangeAdmin, ReadAt, SavepointKind, ScanOptions, Span, StatementMode, TxnOptions,
+    TxnSettings, TxnStatus, Value, WaitPolicy,
 };
 use query::TxnCoordinator;
 use replication::SYSTEM_RANGE;
@@ -39,7 +39,7 @@ async fn load(txn: &Arc<dyn KvTransaction>, from: u32, to: u32) {
         let rows = chunk.iter().map(|n| row(*n)).collect();
         assert_eq!(txn.insert(rows, WAIT).await.unwrap(), None);
     }
-    assert_eq!(txn.insert(Vec::new(), WAIT).await.unwrap(), None);
+    assert_eq!(txn.insert(PackedRows::default(), WAIT).await.unwrap(), None);
 }
 
 async fn cluster() -> (Cluster, Arc<TxnCoordinator>) {
@@ -79,7 +79,7 @@ async fn rows_written_ahead_are_the_writers_own_until_it_commits() {
     assert_eq!(kv.active_transactions(), 0);
     // The next writers find versions like any other.
     let next = begin(&kv).await;
-    let again = next.insert(vec![row(7)], WAIT).await.unwrap();
+    let again = next.insert(PackedRows::from_iter([row(7)]), WAIT).await.unwrap();
     assert_eq!(again, Some(row(7).0));
     next.lock(&[row(7).0], LockMode::Exclusive, WAIT).await.unwrap();
     next.put(row(7).0, value("newer")).unwrap();
@@ -140,7 +140,7 @@ async fn others_wait_for_what_was_written_ahead() {
             let locked = other.lock(&[row(25_000).0], LockMode::Exclusive, WAIT).await.unwrap();
             // A row that somebody else is about to insert: the second waits too.
             let inserting = begin(&kv).await;
-            let found = inserting.insert(vec![row(26_000)], WAIT).await.unwrap();
+            let found = inserting.insert(PackedRows::from_iter([row(26_000)]), WAIT).await.unwrap();
             (locked, found)
         })
     };
@@ -156,7 +156,7 @@ async fn others_wait_for_what_was_written_ahead() {
 async fn duplicates_are_found_wherever_they_are() {
     let (_cluster, kv) = cluster().await;
     let first = begin(&kv).await;
-    assert_eq!(first.insert(vec![row(20_000)], WAIT).await.unwrap(), None);
+    assert_eq!(first.insert(PackedRows::from_iter([row(20_000)]), WAIT).await.unwrap(), None);
     first.commit().await.unwrap();
     // Committed before.
     let writer = begin(&kv).await;
@@ -165,17 +165,18 @@ async fn duplicates_are_found_wherever_they_are() {
         let rows = chunk.iter().map(|n| row(*n)).collect();
         found = found.or(writer.insert(rows, WAIT).await.unwrap());
     }
-    found = found.or(writer.insert(Vec::new(), WAIT).await.unwrap());
+    found = found.or(writer.insert(PackedRows::default(), WAIT).await.unwrap());
     assert_eq!(found, Some(row(20_000).0));
     writer.rollback().await;
     // Its own, of an earlier part; and twice in one.
     let writer = begin(&kv).await;
     load(&writer, 50_000, 80_000).await;
-    let mut found = writer.insert(vec![row(75_000)], WAIT).await.unwrap();
-    found = found.or(writer.insert(Vec::new(), WAIT).await.unwrap());
+    let mut found = writer.insert(PackedRows::from_iter([row(75_000)]), WAIT).await.unwrap();
+    found = found.or(writer.insert(PackedRows::default(), WAIT).await.unwrap());
     assert_eq!(found, Some(row(75_000).0));
-    let mut found = writer.insert(vec![row(90_000), row(90_000)], WAIT).await.unwrap();
-    found = found.or(writer.insert(Vec::new(), WAIT).await.unwrap());
+    let mut found =
+        writer.insert(PackedRows::from_iter([row(90_000), row(90_000)]), WAIT).await.unwrap();
+    found = found.or(writer.insert(PackedRows::default(), WAIT).await.unwrap());
     assert_eq!(found, Some(row(90_000).0));
 }
 
@@ -193,7 +194,7 @@ async fn a_rollback_leaves_nothing_to_see_and_soon_nothing_at_all() {
     assert_eq!(count(&reader, false).await, 0);
     // Others find the keys free.
     let next = begin(&kv).await;
-    assert_eq!(next.insert(vec![row(29_000)], WAIT).await.unwrap(), None);
+    assert_eq!(next.insert(PackedRows::from_iter([row(29_000)]), WAIT).await.unwrap(), None);
     next.commit().await.unwrap();
     assert_eq!(count(&begin(&kv).await, true).await, 1);
     let engine = cluster.engines[&1].clone();
@@ -323,7 +324,10 @@ async fn a_large_transaction_over_ranges_is_all_there_or_not_at_all() {
     undone.rollback().await;
     assert_eq!(count(&begin(&kv).await, false).await, 30_000);
     let next = begin(&kv).await;
-    assert_eq!(next.insert(vec![row(31_000), row(45_000)], WAIT).await.unwrap(), None);
+    assert_eq!(
+        next.insert(PackedRows::from_iter([row(31_000), row(45_000)]), WAIT).await.unwrap(),
+        None
+    );
     next.commit().await.unwrap();
 }
 
@@ -344,7 +348,7 @@ async fn after_a_restart_what_was_committed_is_there_and_the_rest_goes() {
     assert_eq!(count(&begin(&kv).await, false).await, 20_000);
     // Its keys are taken until it counts as dead.
     let next = begin(&kv).await;
-    assert_eq!(next.insert(vec![row(30_000)], WAIT).await.unwrap(), None);
+    assert_eq!(next.insert(PackedRows::from_iter([row(30_000)]), WAIT).await.unwrap(), None);
     next.commit().await.unwrap();
     assert_eq!(count(&begin(&kv).await, false).await, 20_001);
 }
@@ -395,7 +399,7 @@ async fn coordinator_dies(split: bool, delay: Duration) {
     let seen = count(&begin(&kv).await, false).await;
     assert!(seen == 0 || seen == 10_000, "{seen} after {delay:?}");
     let next = begin(&kv).await;
-    let found = next.insert(vec![row(9_999)], WAIT).await.unwrap();
+    let found = next.insert(PackedRows::from_iter([row(9_999)]), WAIT).await.unwrap();
     let expected = match &found {
         None => {
             assert_eq!(seen, 0, "it was there, and is gone");
@@ -427,7 +431,7 @@ async fn a_large_transaction_that_another_has_rolled_back_fails_and_misses_no_ro
     cluster.net_cut(1);
     tokio::time::sleep(2 * transactions::TXN_EXPIRY).await;
     let next = begin(&cluster.kv(2)).await;
-    assert_eq!(next.insert(vec![row(0)], WAIT).await.unwrap(), None);
+    assert_eq!(next.insert(PackedRows::from_iter([row(0)]), WAIT).await.unwrap(), None);
     next.commit().await.unwrap();
     cluster.net.heal(&address(1));
     tokio::time::sleep(Duration::from_secs(3)).await;
@@ -454,7 +458,7 @@ async fn a_load_that_waits_for_a_lock_can_be_given_up() {
     loading.abort();
     tokio::time::timeout(Duration::from_secs(2), writer.rollback()).await.expect("at once");
     let next = begin(&kv).await;
-    assert_eq!(next.insert(vec![row(1)], WAIT).await.unwrap(), None);
+    assert_eq!(next.insert(PackedRows::from_iter([row(1)]), WAIT).await.unwrap(), None);
     next.commit().await.unwrap();
     holder.rollback().await;
     assert_eq!(count(&begin(&kv).await, false).await, 1);
@@ -525,7 +529,7 @@ async fn a_savepoint_after_what_was_written_ahead_can_be_returned_to() {
     assert!(writer.summary().has_spilled);
     let savepoint = writer.savepoint(SavepointKind::Writes);
     load(&writer, 15_000, 30_000).await;
-    assert_eq!(writer.insert(vec![row(7)], WAIT).await.unwrap(), Some(row(7).0));
+    assert_eq!(writer.insert(PackedRows::from_iter([row(7)]), WAIT).await.unwrap(), Some(row(7).0));
     writer.rollback_to(savepoint).unwrap();
     writer.release_since(savepoint).await.unwrap();
     writer.commit().await.unwrap();

@@ -4,8 +4,8 @@ use crate::support::*;
 use async_trait::async_trait;
 use core_domain::{
     CommitCheck, IsolationLevel, Key, KvError, KvResult, KvStore, KvTransaction, LockMode,
-    LockedValue, NodeId, RangeAdmin, RangeId, StatementMode, Timestamp, TimestampOracle, TxnId,
-    TxnOptions, TxnSettings, WaitPolicy,
+    LockedValue, NodeId, PackedRows, RangeAdmin, RangeId, StatementMode, Timestamp,
+    TimestampOracle, TxnId, TxnOptions, TxnSettings, WaitPolicy,
 };
 use query::{RANGE_SERVICE, SendTuning};
 use replication::{Observer, SYSTEM_RANGE};
@@ -145,7 +145,7 @@ async fn the_first_rows_of_a_load_need_no_locks_once_it_is_large() {
     txn.configure(TxnSettings { memory_bytes_max: Some(1000), ..TxnSettings::default() });
     for (name, size) in [("b", 10), ("c", 1500)] {
         let row = (key(name), value(&"x".repeat(size)));
-        assert_eq!(txn.insert(vec![row], WAIT).await, Ok(None));
+        assert_eq!(txn.insert(PackedRows::from_iter([row]), WAIT).await, Ok(None));
     }
     lose_locks(&cluster, DATA_RANGE).await;
     txn.commit().await.unwrap();
@@ -179,7 +179,7 @@ async fn locks_are_not_taken_for_lost_without_a_fault() {
     sharer.lock(&[key("a")], LockMode::KeyShare, WAIT).await.unwrap();
     add(&large, "a", 1).await.unwrap();
     make_large(&*large).await;
-    large.insert(Vec::new(), WAIT).await.unwrap();
+    large.insert(PackedRows::default(), WAIT).await.unwrap();
     let refused = sharer.lock(&[key("a")], LockMode::Share, WaitPolicy::NoWait).await;
     assert!(matches!(refused, Err(KvError::LockNotAvailable { .. })), "{refused:?}");
     large.commit().await.unwrap();
@@ -269,14 +269,14 @@ async fn a_large_insert_that_waits_does_not_restore_a_lost_lock() {
         let (txn, rival) = (begin(&cluster.kv(1)).await, begin(&cluster.kv(1)).await);
         txn.put(key("x"), value("1")).unwrap();
         make_large(&*txn).await;
-        txn.insert(Vec::new(), WAIT).await.unwrap();
+        txn.insert(PackedRows::default(), WAIT).await.unwrap();
         txn.lock(&[key(name)], LockMode::Share, WAIT).await.unwrap();
         if is_lost {
             lose_locks(&cluster, DATA_RANGE).await;
         }
         rival.lock(&[key(name)], LockMode::Share, WAIT).await.unwrap();
         let insert = async {
-            txn.insert(vec![(key(name), value("1"))], WAIT).await?;
+            txn.insert(PackedRows::from_iter([(key(name), value("1"))]), WAIT).await?;
             txn.commit().await
         };
         let end_rival = async {

@@ -144,7 +144,7 @@ async fn large_transactions_keep_their_records_through_a_merge() {
         let txn = begin(&kv).await;
         let row = |number| (key(&format!("{prefix}{number:04}")), value(&"x".repeat(1000)));
         assert_eq!(txn.insert((0..1500).map(row).collect(), WAIT).await, Ok(None));
-        assert_eq!(txn.insert(Vec::new(), WAIT).await, Ok(None));
+        assert_eq!(txn.insert(core_domain::PackedRows::default(), WAIT).await, Ok(None));
         txn
     };
     for prefix in ["b", "n"] {

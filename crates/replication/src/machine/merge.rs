@@ -33,6 +33,7 @@ pub(super) fn passes_freeze(body: &Body) -> bool {
         Body::Noop | Body::Checksum(_) => true,
         Body::Boundary(command) => **command == BoundaryCommand::Thaw,
         Body::Write { .. }
+        | Body::Part { .. }
         | Body::Split { .. }
         | Body::UpdateDescriptor(_)
         | Body::Erase { .. } => false,

@@ -209,13 +209,13 @@ impl Engine for DiskEngine {
         self.contents.write(batch, sync)
     }
 
-    fn ingest(&self, versions: &WriteBatch) -> StorageResult<()> {
+    fn ingest(&self, versions: &storage::HiddenPart) -> StorageResult<()> {
         let is_file = versions.fills_a_gap(self);
-        self.write(versions.clone(), is_file)?;
+        self.write(versions.to_batch(), is_file)?;
         // A table file outlives the log.
         match &self.disk.0.lock().log_damage {
             Some(damage) if is_file && !self.ended.is_cancelled() => {
-                damage.readable.write(versions.clone(), true)
+                damage.readable.write(versions.to_batch(), true)
             }
             _ => Ok(()),
         }

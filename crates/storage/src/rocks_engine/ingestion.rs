@@ -9,7 +9,8 @@
 //! a running compaction overlaps it, or if a snapshot is held. The caller then writes the versions as an ordinary batch.
 
 use super::{RocksEngine, handle};
-use crate::engine::{BatchOp, Cf, WriteBatch};
+use crate::engine::Cf;
+use crate::hidden_part::HiddenPart;
 use rocksdb::{IngestExternalFileOptions, Options, SstFileWriter};
 use std::fs::{self, File};
 use std::io;
@@ -62,16 +63,12 @@ impl Ingestion {
     }
 
     /// Returns the size of the file.
-    fn write_file(&self, path: &Path, versions: &WriteBatch) -> io::Result<u64> {
+    fn write_file(&self, path: &Path, versions: &HiddenPart) -> io::Result<u64> {
         // A leftover of this name may be a link to a live table file, which must not be overwritten.
         File::create_new(path)?;
         let mut writer = SstFileWriter::create(&self.file_options);
         writer.open(path).map_err(io::Error::other)?;
-        for op in versions.ops() {
-            if let BatchOp::Put { key, value, .. } = op {
-                writer.put(key, value).map_err(io::Error::other)?;
-            }
-        }
+        versions.try_for_each(|key, stored| writer.put(key, stored)).map_err(io::Error::other)?;
         writer.finish().map_err(io::Error::other)?;
         // The writer evicts its file from the page cache, but an index build or ANALYZE usually reads the rows next.
         Ok(fs::read(path)?.len() as u64)
@@ -80,7 +77,7 @@ impl Ingestion {
 
 impl RocksEngine {
     /// False if the versions are not stored yet. After any failure it is safe to write them again.
-    pub(super) fn ingest_as_file(&self, versions: &WriteBatch) -> bool {
+    pub(super) fn ingest_as_file(&self, versions: &HiddenPart) -> bool {
         let db = self.db();
         let snapshots = db.property_int_value("rocksdb.num-snapshots").ok().flatten();
         if snapshots != Some(0) || !versions.fills_a_gap(self) || self.ingestion.backs_off() {
@@ -126,21 +123,23 @@ fn discard(path: &Path) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::hidden::{Mark, encode_hidden};
+    use crate::hidden::Mark;
     use crate::keyspace::version_key;
-    use crate::{CachedEngine, Engine, EngineReader, IterOptions, RocksOptions};
-    use core_domain::{LockMode, Timestamp, TxnId};
+    use crate::{CachedEngine, Engine, EngineReader, IterOptions, RocksOptions, WriteBatch};
+    use core_domain::{LockMode, PackedRows, Timestamp, TxnId};
     use std::ops::Range;
 
     fn key(row: u32) -> Vec<u8> {
         version_key(&row.to_be_bytes(), Timestamp(7))
     }
 
-    fn versions(rows: Range<u32>) -> WriteBatch {
+    fn versions(rows: Range<u32>) -> HiddenPart {
+        part(rows.map(|row| (row.to_be_bytes(), b"row")).collect())
+    }
+
+    fn part(rows: PackedRows) -> HiddenPart {
         let mark = Mark { start: TxnId(5), sequence: 1, mode: LockMode::Exclusive };
-        let mut batch = WriteBatch::new();
-        rows.for_each(|row| batch.put(Cf::Data, key(row), encode_hidden(mark, Some(b"row"))));
-        batch
+        HiddenPart { mark, at: Timestamp(7), writes: rows.into() }
     }
 
     fn stored(engine: &dyn EngineReader) -> usize {
@@ -166,8 +165,8 @@ mod tests {
     fn versions_in_a_gap_become_a_file_of_the_last_level_without_a_sequence_number() {
         let dir = tempfile::tempdir().unwrap();
         let engine = open(dir.path());
-        engine.write(versions(0..1), false).unwrap();
-        engine.write(versions(900..901), false).unwrap();
+        engine.write(versions(0..1).to_batch(), false).unwrap();
+        engine.write(versions(900..901).to_batch(), false).unwrap();
         engine.flush().unwrap();
         let sequence = || engine.db().latest_sequence_number();
         let before = sequence();
@@ -190,7 +189,7 @@ mod tests {
     fn versions_that_overlap_anything_are_written_as_a_batch() {
         let dir = tempfile::tempdir().unwrap();
         let engine = open(dir.path());
-        engine.write(versions(50..51), false).unwrap();
+        engine.write(versions(50..51).to_batch(), false).unwrap();
         engine.ingest(&versions(0..100)).unwrap();
         for (rows, is_flushed) in [(100..200, false), (200..300, true)] {
             let mut erase = WriteBatch::new();
@@ -212,9 +211,9 @@ mod tests {
     fn a_crash_keeps_an_ingested_file_together_with_all_writes_before_it() {
         let (dir, crashed) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let engine = open(dir.path());
-        engine.write(versions(0..1), false).unwrap();
+        engine.write(versions(0..1).to_batch(), false).unwrap();
         engine.ingest(&versions(100..200)).unwrap();
-        engine.write(versions(1..2), false).unwrap();
+        engine.write(versions(1..2).to_batch(), false).unwrap();
         for entry in fs::read_dir(dir.path()).unwrap().map(Result::unwrap) {
             fs::copy(entry.path(), crashed.path().join(entry.file_name())).unwrap();
         }
@@ -234,16 +233,16 @@ mod tests {
     fn the_room_of_ingested_versions_that_were_removed_is_given_back() {
         let dir = tempfile::tempdir().unwrap();
         let engine = open(dir.path());
-        let (mut load, mut removal, mut noise) = (WriteBatch::new(), WriteBatch::new(), 1u64);
-        for row in 0..600 {
+        let (mut load, mut removal, mut noise) = (PackedRows::default(), WriteBatch::new(), 1u64);
+        for row in 0..600u32 {
             let words = std::iter::repeat_with(|| {
                 noise = noise.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
                 noise.to_be_bytes()
             });
-            load.put(Cf::Data, key(row), words.take(8192).flatten().collect::<Vec<u8>>());
+            load.push(&row.to_be_bytes(), &words.take(8192).flatten().collect::<Vec<u8>>());
             removal.delete(Cf::Data, key(row));
         }
-        engine.ingest(&load).unwrap();
+        engine.ingest(&part(load)).unwrap();
         engine.write(removal, false).unwrap();
         let bytes = || engine.approximate_bytes(Cf::Data, &key(0), &key(600)).unwrap();
         assert!(bytes() > 32 << 20);

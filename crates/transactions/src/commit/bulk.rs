@@ -36,20 +36,22 @@ use crate::lock_table::Standing;
 use crate::propose::flight::Flight;
 use crate::record::{Outcome, outcome_beside, outcome_op};
 use crate::request::{
-    BulkPart, BulkScope, LockedKey, RangeError, RangeResponse, Write, check_keys,
+    BulkPart, BulkScope, LockedKey, RangeError, RangeResponse, check_span, mode_held_since,
 };
 use crate::state::concluded::Concluded;
 use crate::state::gate::Admission;
 use crate::state::hidden::{Hidden, Met, Stage, fates};
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::probes::CodeProbe;
-use core_domain::{Generation, Key, KvError, LockMode, Span, Timestamp, TxnId, WaitPolicy};
-use replication::EngineOp;
+use core_domain::{
+    Generation, Key, KvError, LockMode, PackedWrites, Span, Timestamp, TxnId, WaitPolicy,
+    WritePacker, WriteRef,
+};
 use std::collections::HashSet;
 use std::sync::Arc;
-use storage::hidden::{Mark, decode_hidden, hidden_versions, is_hidden};
+use storage::hidden::{Mark, decode_hidden, is_hidden};
 use storage::mvcc::{PointReader, has_no_versions};
-use storage::{Cf, IterOptions, keyspace};
+use storage::{Cf, HiddenPart, IterOptions, keyspace};
 
 enum Step {
     Propose(Evaluated, Frees),
@@ -61,19 +63,20 @@ enum Step {
 
 impl Committer<'_> {
     pub(crate) async fn bulk_write(&self, part: BulkPart) -> Result<RangeResponse, RangeError> {
-        let keys: Arc<[Key]> = part.writes.iter().map(|write| write.key.clone()).collect();
-        if let Some(pair) = keys.windows(2).find(|pair| pair[0] >= pair[1]) {
+        let Some(span) = part.writes.span() else { return Ok(RangeResponse::Done) };
+        let keys = part.writes.iter().map(|write| write.key);
+        if let Some((key, next)) = keys.clone().zip(keys.skip(1)).find(|(key, next)| key >= next) {
             // The same key twice: the second finds what the first wrote.
-            return match part.absent && pair[0] == pair[1] {
-                true => Ok(RangeResponse::Present { key: pair[0].clone() }),
+            return match part.absent && key == next {
+                true => Ok(RangeResponse::Present { key: key.into() }),
                 false => Err(KvError::Internal("the keys of a part do not ascend".into()).into()),
             };
         }
         let deadline = self.locker().deadline(part.wait);
         loop {
             let admission = self.admit_effects().await?;
-            check_keys(&admission.descriptor, keys.iter())?;
-            self.node.disk.refuse_growth(self.group.range(), &part.writes)?;
+            check_span(&admission.descriptor, &span)?;
+            self.node.disk.refuse_growth(self.group.range(), part.writes.iter())?;
             {
                 let mut locks = self.node.locks.lock();
                 let expires = self.node.expiry();
@@ -86,7 +89,7 @@ impl Committer<'_> {
                     expires,
                 );
             }
-            let flight = match self.latch(&admission, &part, &keys) {
+            let flight = match self.latch(&admission, &part, &span) {
                 Ok(Latched::By(flight)) => flight,
                 Ok(Latched::Decided) => return Ok(RangeResponse::Done),
                 Err(obstacle) => {
@@ -94,7 +97,7 @@ impl Committer<'_> {
                     continue;
                 }
             };
-            let step = self.evaluate_part(&admission, &part, &keys, &flight);
+            let step = self.evaluate_part(&admission, &part, &span, &flight);
             if !matches!(step, Ok(Step::Propose(..))) {
                 self.gate.state.lock().flights.land(&flight, [].iter());
             }
@@ -117,7 +120,8 @@ impl Committer<'_> {
                 }
                 Step::Locked(key) => {
                     let mode = LockMode::Exclusive;
-                    let is_held = part.writes.iter().any(|w| w.key == key && w.seen.is_some());
+                    let is_held =
+                        part.writes.find(key.as_slice()).is_some_and(|write| write.seen.is_some());
                     let acquired =
                         self.locker().request(part.txn, &key, mode, part.wait, is_held)?;
                     let wish = (None, part.wait);
@@ -147,14 +151,16 @@ impl Committer<'_> {
         &self,
         admission: &Admission,
         part: &BulkPart,
-        keys: &Arc<[Key]>,
+        span: &Span,
     ) -> Result<Latched, Obstacle> {
         let mut state = self.gate.state.lock();
         state.check_admission(admission)?;
         if let Some(flight) = state.flights.deciding(part.txn) {
             return Err(Obstacle::Flight(flight));
         }
-        state.fences.admit_or_refuse(part.txn, keys.iter())?;
+        if state.fences.may_refuse(part.txn, span) {
+            state.fences.admit_or_refuse(part.txn, keys_of(&part.writes).iter())?;
+        }
         match state.hidden_of(part.txn) {
             Some(Hidden::Committed(_)) => return Ok(Latched::Decided),
             Some(Hidden::RolledBack | Hidden::Prepared { .. } | Hidden::Committing(_)) => {
@@ -163,11 +169,11 @@ impl Committer<'_> {
             Some(Hidden::Open) => {}
             None => state.set_hidden(part.txn, Hidden::Open),
         }
-        if let Some(flight) = state.flights.on_any(keys) {
+        if let Some(flight) = state.flights.on_any(&part.writes, span) {
             return Err(Obstacle::Flight(flight));
         }
         let flight = Flight::new(part.txn, Timestamp::MAX);
-        state.flights.take_off_many(&flight, keys.clone());
+        state.flights.take_off_many(&flight, part.writes.clone());
         Ok(Latched::By(flight))
     }
 
@@ -176,45 +182,48 @@ impl Committer<'_> {
         &self,
         admission: &Admission,
         part: &BulkPart,
-        keys: &Arc<[Key]>,
+        span: &Span,
         flight: &Arc<Flight>,
     ) -> Result<Step, Obstacle> {
         let txn = part.txn;
         self.refuse_forgotten(txn)?;
-        let foreign = self.locked_by_others(txn, keys);
+        let foreign = self.locked_by_others(part);
         let unguarded = self.written_without_lock(part);
         let view = {
             let state = self.gate.state.lock();
             state.check_admission(admission)?;
-            state.intents.refuse_foreign(txn, keys.iter().map(|key| (key, part.mode)))?;
+            let met = state
+                .intents
+                .keys_in(span)
+                .filter(|key| part.writes.find(key.as_slice()).is_some());
+            state.intents.refuse_foreign(txn, met.map(|key| (key, part.mode)))?;
             state.view(None)
         };
+        // One seek answers for all keys of a new index, or of rows that are appended to a table.
+        let is_unused = has_no_versions(self.engine(), span)?;
+        if is_unused && foreign.is_empty() && part.writes.are_blind_puts() {
+            let at = part.floor.max(Timestamp::ZERO.next());
+            return Ok(self.propose_part(admission, part, part.writes.clone(), at, flight));
+        }
         let own_view = view.clone().of(txn);
         let reading = view.reading(Timestamp::MAX);
-        let mut reader = PointReader::new(self.engine(), keys.len()).with(fates(&reading));
+        let mut reader = PointReader::new(self.engine(), part.writes.len()).with(fates(&reading));
         let own_reading = own_view.reading(Timestamp::MAX);
         let mut own_reader: Option<PointReader<'_>> = None;
         // Readers may have been served above it: what counts for them is the commit.
         let mut at = part.floor;
-        let mut writes: Vec<&Write> = Vec::with_capacity(part.writes.len());
-        // One seek answers for all keys of a new index, or of rows that are appended to a table.
-        let is_unused = match (keys.first(), keys.last()) {
-            (Some(first), Some(last)) => has_no_versions(self.engine(), first, last)?,
-            _ => true,
-        };
+        let mut writes = WritePacker::default();
         for write in part.writes.iter() {
-            let newest = if is_unused { None } else { reader.newest(&write.key)? };
+            let key = Key::from(write.key);
+            let newest = if is_unused { None } else { reader.newest(&key)? };
             at = at.max(reader.top().next());
             let met = reading.as_ref().and_then(|reading| reading.take_met());
             if let Some(Met { mark, .. }) = &met
                 && mark.start == txn
             {
                 // A later part with the same new key has overtaken this one.
-                if part.absent
-                    && mark.sequence > part.sequence
-                    && !self.has_applied(part, &write.key)?
-                {
-                    return Ok(Step::Answer(RangeResponse::Present { key: write.key.clone() }));
+                if part.absent && mark.sequence > part.sequence && !self.has_applied(part, &key)? {
+                    return Ok(Step::Answer(RangeResponse::Present { key }));
                 }
                 if mark.sequence >= part.sequence && !is_planted(PlantedBug::LateCopiesWin) {
                     CodeProbe::LargePartRepeated.reach();
@@ -222,65 +231,74 @@ impl Committer<'_> {
                     continue;
                 }
                 // The earlier version may stand for a weaker lock than this write had.
-                if unguarded.contains(&write.key) {
-                    return Err(KvError::LockLost { key: write.key.clone() }.into());
+                if unguarded.contains(&key) {
+                    return Err(KvError::LockLost { key }.into());
                 }
                 if part.absent {
                     let own = own_reader.get_or_insert_with(|| {
                         PointReader::new(self.engine(), 1).with(fates(&own_reading))
                     });
-                    if own.newest(&write.key)?.is_some_and(|version| version.value.is_some()) {
-                        return Ok(Step::Answer(RangeResponse::Present { key: write.key.clone() }));
+                    if own.newest(&key)?.is_some_and(|version| version.value.is_some()) {
+                        return Ok(Step::Answer(RangeResponse::Present { key }));
                     }
                 }
-                writes.push(write);
+                writes.push(WriteRef { seen: None, ..write });
                 continue;
             }
             // First: once the lock is taken again, nothing tells of the gap.
-            if unguarded.contains(&write.key) {
-                return Err(KvError::LockLost { key: write.key.clone() }.into());
+            if unguarded.contains(&key) {
+                return Err(KvError::LockLost { key }.into());
             }
-            if foreign.contains(&write.key) {
-                return Ok(Step::Locked(write.key.clone()));
+            if foreign.contains(&key) {
+                return Ok(Step::Locked(key));
             }
             if let Some(met) = met {
                 return match part.absent {
-                    true => Ok(Step::Meets(write.key.clone(), met)),
-                    false => Err(self.obstacle_to_write(&self.gate.state.lock(), &write.key, &met)),
+                    true => Ok(Step::Meets(key, met)),
+                    false => Err(self.obstacle_to_write(&self.gate.state.lock(), &key, &met)),
                 };
             }
             if part.absent && newest.as_ref().is_some_and(|version| version.value.is_some()) {
-                return Ok(Step::Answer(RangeResponse::Present { key: write.key.clone() }));
+                return Ok(Step::Answer(RangeResponse::Present { key }));
             }
             let has_changed =
                 |seen| self.has_changed(txn, seen, LockMode::Exclusive, newest.as_ref());
             let changed = !part.absent && write.seen.is_some_and(has_changed);
             let (commit, start) = newest.map_or_else(Default::default, |v| (v.commit, v.start));
             if changed {
-                return Err(KvError::Conflict { key: write.key.clone(), other: start }.into());
+                return Err(KvError::Conflict { key, other: start }.into());
             }
             at = at.max(commit.next());
-            writes.push(write);
+            writes.push(WriteRef { seen: None, ..write });
         }
-        if writes.is_empty() {
-            return Ok(Step::Answer(RangeResponse::Done));
-        }
+        let writes = writes.finish();
+        Ok(match writes.is_empty() {
+            true => Step::Answer(RangeResponse::Done),
+            false => self.propose_part(admission, part, writes, at, flight),
+        })
+    }
+
+    /// The entry that makes `writes`, which are all or some of the part's, hidden versions at `at`.
+    fn propose_part(
+        &self,
+        admission: &Admission,
+        part: &BulkPart,
+        writes: PackedWrites,
+        at: Timestamp,
+        flight: &Arc<Flight>,
+    ) -> Step {
         self.gate.state.lock().raise_to_version(at, part.floor);
-        let mark = Mark { start: txn, sequence: part.sequence, mode: part.mode };
-        let mut ops = Vec::with_capacity(writes.len() + 1);
-        let writes = writes.iter().map(|write| (write.key.as_slice(), write.value.as_deref()));
-        ops.extend(
-            hidden_versions(mark, at, writes)
-                .map(|(key, stored)| EngineOp::put(Cf::Data, key, stored)),
-        );
-        ops.push(Hidden::Open.op(&admission.descriptor.span.start, txn));
+        let mark = Mark { start: part.txn, sequence: part.sequence, mode: part.mode };
+        let versions = Some(Box::new(HiddenPart { mark, at, writes }));
+        let ops = vec![Hidden::Open.op(&admission.descriptor.span.start, part.txn)];
         let frees = match part.absent {
             true => Frees::Nothing,
-            false => Frees::Keys(txn, keys.to_vec()),
+            false => Frees::Keys(part.txn, keys_of(&part.writes)),
         };
-        let flight = flight.clone();
-        let evaluated = Evaluated::new(flight, Vec::new(), ops);
-        Ok(Step::Propose(evaluated, frees))
+        Step::Propose(
+            Evaluated { versions, ..Evaluated::new(flight.clone(), Vec::new(), ops) },
+            frees,
+        )
     }
 
     /// Whether `key` has a version that was written by a copy of `part`.
@@ -302,26 +320,26 @@ impl Committer<'_> {
 
     /// As in [`check_writes`](Self::check_writes): as a rule none.
     fn written_without_lock(&self, part: &BulkPart) -> HashSet<Key> {
-        let mut held = part.writes.iter().filter(|write| write.seen.is_some()).peekable();
-        if held.peek().is_none() {
+        if part.writes.are_blind_puts() {
             return HashSet::new();
         }
         let locks = self.node.locks.lock();
-        let is_lost = |write: &&Write| {
-            write.held_mode().is_some_and(|mode| !locks.holds(part.txn, &write.key, mode))
-        };
-        held.filter(is_lost).map(|write| write.key.clone()).collect()
+        let held = part.writes.iter().filter_map(|write| Some((write.seen?, Key::from(write.key))));
+        let lost = held.filter(|(seen, key)| !locks.holds(part.txn, key, mode_held_since(*seen)));
+        lost.map(|(_, key)| key).collect()
     }
 
-    /// Those of `keys` that others hold in the lock table: as a rule none.
-    fn locked_by_others(&self, txn: TxnId, keys: &[Key]) -> Vec<Key> {
+    /// The part's keys that others hold in the lock table: as a rule none.
+    fn locked_by_others(&self, part: &BulkPart) -> HashSet<Key> {
         let locks = self.node.locks.lock();
-        if !locks.others_hold(txn) {
-            return Vec::new();
-        }
         let mode = LockMode::NoKeyExclusive;
-        let held = |key: &&Key| matches!(locks.standing(txn, key, mode), Standing::Behind(_));
-        keys.iter().filter(held).cloned().collect()
+        let is_held =
+            |key: &Key| matches!(locks.standing(part.txn, key, mode), Standing::Behind(_));
+        let is_own = |key: &Key| part.writes.find(key.as_slice()).is_some();
+        match locks.held_by_others(part.txn, part.writes.len()) {
+            Some(held) => held.filter(|key| is_own(key) && is_held(key)).cloned().collect(),
+            None => keys_of(&part.writes).into_iter().filter(is_held).collect(),
+        }
     }
 
     pub(crate) async fn bulk_prepare(
@@ -442,6 +460,10 @@ impl Committer<'_> {
         }
         Ok(RangeResponse::Done)
     }
+}
+
+fn keys_of(writes: &PackedWrites) -> Vec<Key> {
+    writes.iter().map(|write| write.key.into()).collect()
 }
 
 enum Latched {

@@ -86,7 +86,7 @@ impl Committer<'_> {
         concluded: &Concluded,
     ) -> Result<Timestamp, Obstacle> {
         self.refuse_forgotten(txn)?;
-        self.node.disk.refuse_growth(self.group.range(), writes)?;
+        self.node.disk.refuse_growth(self.group.range(), writes.iter().map(Write::borrowed))?;
         let lost_lock = match self.late_locks {
             None => self.check_held_locks(state, txn, writes, locked, concluded)?,
             Some(modes) => {

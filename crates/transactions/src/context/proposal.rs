@@ -22,6 +22,7 @@ use core_domain::{Key, KvResult, Span, Timestamp, TxnId};
 use replication::{Applied, Command, EngineOp, Guest};
 use std::sync::Arc;
 use std::time::Duration;
+use storage::HiddenPart;
 use tokio::sync::oneshot;
 
 /// What stops an evaluation.
@@ -55,6 +56,8 @@ pub(crate) struct Evaluated {
     /// The keys it is recorded on.
     pub keys: Vec<Key>,
     pub ops: Vec<EngineOp>,
+    /// Of a large transaction. They are written before `ops`.
+    pub versions: Option<Box<HiddenPart>>,
     /// What will be prewritten on some of the keys.
     pub intents: Vec<(Key, Intents)>,
     /// Rare: what becomes of a large transaction by it.
@@ -71,7 +74,7 @@ impl Evaluated {
     pub fn new(flight: Arc<Flight>, keys: Vec<Key>, ops: Vec<EngineOp>) -> Self {
         let (intents, decides, elsewhere, ground) = Default::default();
         let leaves = if flight.lingers() { Leaves::Later } else { Leaves::AtOnce };
-        Self { flight, keys, ops, intents, decides, elsewhere, ground, leaves }
+        Self { flight, keys, ops, versions: None, intents, decides, elsewhere, ground, leaves }
     }
 }
 
@@ -180,8 +183,17 @@ impl RangeContext<'_> {
         frees: Frees,
     ) -> Result<(), RangeError> {
         let (answer, answered) = oneshot::channel();
-        let Evaluated { flight, keys, mut ops, intents, decides, elsewhere, ground, leaves } =
-            evaluated;
+        let Evaluated {
+            flight,
+            keys,
+            mut ops,
+            versions,
+            intents,
+            decides,
+            elsewhere,
+            ground,
+            leaves,
+        } = evaluated;
         let descriptor = &admission.descriptor;
         debug_assert_eq!(
             keys.iter().find(|key| !descriptor.span.contains(key)),
@@ -215,6 +227,7 @@ impl RangeContext<'_> {
             term: admission.term,
             generation: admission.descriptor.generation,
             ops,
+            versions,
             leaves,
             flight: flight.clone(),
             ground,

@@ -15,7 +15,7 @@
 //! that nothing was written to the run between the moment its cursor was pinned and the moment it
 //! tells of it.
 
-use core_domain::{Key, Span, Timestamp};
+use core_domain::{Key, PackedWrites, Span, Timestamp};
 use std::collections::VecDeque;
 use storage::gc::Run;
 use storage::keyspace::{encode_key, span_bounds};
@@ -72,6 +72,18 @@ impl DeadRuns {
         self.count += 1;
     }
 
+    /// Of more keys than it remembers, it notes only the bounds.
+    pub fn wrote_all(&mut self, writes: &PackedWrites) {
+        let Some((first, last)) = writes.bounds().filter(|_| self.watching) else { return };
+        if writes.len() <= WRITTEN_MAX {
+            return writes.iter().for_each(|write| self.wrote(&write.key.into()));
+        }
+        let (first, last) = (encode_key(first), encode_key(last));
+        self.runs.retain(|run| run.end < first || last < run.start);
+        self.written.clear();
+        self.count += 1;
+    }
+
     /// Whether certainly nothing was written to `run` since `moment`. Who leapt asks this after
     /// reading: an intent that was decided in between is now a version that was leapt over.
     pub fn is_untouched(&self, run: &Run, moment: u64) -> bool {
@@ -117,6 +129,22 @@ mod tests {
         let mut run = Run::new(encode_key(&[from]), Timestamp(newest));
         run.join(&Run::new(encode_key(&[to]), Timestamp(newest)));
         run
+    }
+
+    #[test]
+    fn a_long_part_ends_the_runs_between_its_bounds_and_the_scans_under_way() {
+        let mut dead = DeadRuns::default();
+        dead.watch();
+        let moment = dead.moment().unwrap();
+        for (from, to) in [(1, 2), (4, 6), (8, 9)] {
+            dead.record(run(from, to, 50), moment);
+        }
+        let rows =
+            (0..=WRITTEN_MAX as u16).map(|row| ([&[5][..], &row.to_be_bytes()].concat(), []));
+        dead.wrote_all(&rows.collect::<core_domain::PackedRows>().into());
+        dead.wrote(&key(20));
+        assert_eq!(dead.leaps(Timestamp(50), &[Span::all()]).len(), 2);
+        assert!(!dead.is_untouched(&run(4, 6, 50), moment));
     }
 
     #[test]

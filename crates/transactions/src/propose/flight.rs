@@ -12,7 +12,7 @@
 
 use super::dead_runs::DeadRuns;
 use super::pipeline::Hurry;
-use core_domain::{Key, Span, Timestamp, TxnId};
+use core_domain::{Key, PackedWrites, Span, Timestamp, TxnId};
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -102,20 +102,17 @@ struct Covered {
 
 struct Many {
     flight: Arc<Flight>,
-    /// Ascending, not empty.
-    keys: Arc<[Key]>,
+    writes: PackedWrites,
 }
 
 impl Many {
-    fn covers(&self, key: &Key) -> bool {
-        self.keys.binary_search(key).is_ok()
+    fn covers(&self, key: &[u8]) -> bool {
+        self.writes.find(key).is_some()
     }
 
-    fn meets(&self, keys: &[Key]) -> bool {
-        let (Some(first), Some(last)) = (keys.first(), keys.last()) else { return false };
-        self.keys[0] <= *last
-            && *first <= self.keys[self.keys.len() - 1]
-            && keys.iter().any(|key| self.covers(key))
+    /// `span` has all keys of `writes`.
+    fn meets(&self, writes: &PackedWrites, span: &Span) -> bool {
+        self.writes.touches(span) && writes.iter().any(|write| self.covers(write.key))
     }
 }
 
@@ -126,18 +123,18 @@ impl Flights {
 
     pub fn on(&self, key: &Key) -> Option<&Arc<Flight>> {
         let one = if self.by_key.is_empty() { None } else { self.by_key.get(key) };
-        one.or_else(|| self.many.iter().find(|many| many.covers(key)).map(|many| &many.flight))
+        one.or_else(|| {
+            self.many.iter().find(|many| many.covers(key.as_slice())).map(|many| &many.flight)
+        })
     }
 
-    /// A flight on one of `keys`, which ascend.
-    pub fn on_any(&self, keys: &[Key]) -> Option<Arc<Flight>> {
-        if let Some(many) = self.many.iter().find(|many| many.meets(keys)) {
+    /// A flight on a key of `writes`, which all lie in `span`.
+    pub fn on_any(&self, writes: &PackedWrites, span: &Span) -> Option<Arc<Flight>> {
+        if let Some(many) = self.many.iter().find(|many| many.meets(writes, span)) {
             return Some(many.flight.clone());
         }
-        if self.by_key.is_empty() {
-            return None;
-        }
-        keys.iter().find_map(|key| self.by_key.get(key)).cloned()
+        let met = self.within(span).find(|(key, _)| writes.find(key.as_slice()).is_some());
+        met.map(|(_, flight)| flight.clone())
     }
 
     /// A part of `txn` on its way.
@@ -146,11 +143,9 @@ impl Flights {
     }
 
     /// Records a part on its keys, which ascend and are not in flight.
-    pub fn take_off_many(&mut self, flight: &Arc<Flight>, keys: Arc<[Key]>) {
-        if !keys.is_empty() {
-            keys.iter().for_each(|key| self.dead.wrote(key));
-            self.many.push(Many { flight: flight.clone(), keys });
-        }
+    pub fn take_off_many(&mut self, flight: &Arc<Flight>, writes: PackedWrites) {
+        self.dead.wrote_all(&writes);
+        self.many.push(Many { flight: flight.clone(), writes });
     }
 
     /// A record about `txn` on its way.
@@ -174,6 +169,10 @@ impl Flights {
     }
 
     fn over(&self, span: &Span) -> impl Iterator<Item = &Arc<Flight>> {
+        self.within(span).map(|(_, flight)| flight)
+    }
+
+    fn within(&self, span: &Span) -> impl Iterator<Item = (&Key, &Arc<Flight>)> {
         let upper = match span.end.is_empty() {
             true => Bound::Unbounded,
             false => Bound::Excluded(&span.end),
@@ -181,12 +180,12 @@ impl Flights {
         let some = !self.by_key.is_empty() && !span.is_empty();
         let range =
             some.then(|| self.by_key.range::<Key, _>((Bound::Included(&span.start), upper)));
-        range.into_iter().flatten().map(|(_, flight)| flight)
+        range.into_iter().flatten()
     }
 
     /// A flight that writes in `span`, or decides about what was written somewhere in the range.
     pub fn touching(&self, span: &Span) -> Option<Arc<Flight>> {
-        let writes = |many: &&Many| many.keys.iter().any(|key| span.contains(key));
+        let writes = |many: &&Many| many.writes.touches(span);
         let many = self.many.iter().find(writes).map(|many| &many.flight);
         self.over(span).next().or(many).or(self.deciding.first()).cloned()
     }
@@ -253,7 +252,7 @@ impl Flights {
             }
         }
         for many in self.many.extract_if(.., |many| Arc::ptr_eq(&many.flight, flight)) {
-            many.keys.iter().for_each(|key| self.dead.wrote(key));
+            self.dead.wrote_all(&many.writes);
         }
         self.deciding.retain(|deciding| !Arc::ptr_eq(deciding, flight));
         flight.landed.close();

@@ -25,12 +25,13 @@ use core_domain::fail_points::FailPoint;
 use core_domain::limits::Limit;
 use futures::FutureExt;
 use parking_lot::Mutex;
-use replication::{Applied, Command, EngineOp, ReplicationError};
+use replication::{Applied, Body, Command, EngineOp, ReplicationError};
 use std::collections::VecDeque;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use storage::HiddenPart;
 use telemetry::trace;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -66,6 +67,8 @@ pub(crate) struct Submission {
     pub term: u64,
     pub generation: Generation,
     pub ops: Vec<EngineOp>,
+    /// A part of a large transaction gets an entry of its own.
+    pub versions: Option<Box<HiddenPart>>,
     pub leaves: Leaves,
     pub flight: Arc<Flight>,
     /// Flights that this is evaluated on top of.
@@ -290,6 +293,8 @@ impl Queue {
             let fits = batch.first().is_none_or(|first| {
                 first.generation == next.generation
                     && first.term == next.term
+                    && first.versions.is_none()
+                    && next.versions.is_none()
                     && bytes + size <= BATCH_BYTES_MAX
             });
             if !fits {
@@ -354,7 +359,11 @@ async fn propose(group: &dyn Group, mut batch: Vec<Submission>) {
         [one] => std::mem::take(&mut one.ops),
         many => many.iter_mut().flat_map(|one| std::mem::take(&mut one.ops)).collect(),
     };
-    let command = Command::write(group.range(), generation, term, ops);
+    let body = match batch[0].versions.take() {
+        Some(versions) => Body::Part { versions, ops },
+        None => Body::Write { ops },
+    };
+    let command = Command { range: group.range(), generation, term, body };
     if let Some(delay) = FailPoint::ProposalDelayed.hit("") {
         Box::pin(tokio::time::sleep(delay)).await;
     }

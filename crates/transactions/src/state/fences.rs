@@ -202,6 +202,17 @@ impl Fences {
         }
     }
 
+    /// False if [`admit`](Self::admit) would let `txn` write any key of `span`.
+    pub fn may_refuse(&self, txn: TxnId, span: &Span) -> bool {
+        let is_own =
+            self.0.get(&txn).is_some_and(|own| own.spans.iter().any(|own| own.contains_span(span)));
+        self.0.values().any(|fence| {
+            fence.changed.is_none_or(|at| Timestamp(txn.0) < at)
+                && fence.exempt.as_ref().map_or(!is_own, |ids| !ids.contains(&txn))
+                && fence.spans.iter().any(|fenced| fenced.overlaps(span))
+        })
+    }
+
     /// Fences that are undecided, of transactions that began before `before`. `key`: one of the range.
     pub fn undecided_before(&self, before: Timestamp, key: &Key) -> Vec<ForeignIntent> {
         let undecided = self.0.iter().filter(|(_, fence)| fence.changed.is_none());

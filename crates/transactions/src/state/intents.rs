@@ -75,6 +75,11 @@ impl IntentTable {
         met.map(|(key, write)| foreign_write(key, write)).collect()
     }
 
+    /// The keys in `span` that have intents.
+    pub fn keys_in(&self, span: &Span) -> impl Iterator<Item = &Key> {
+        self.within(span).map(|(key, _)| key)
+    }
+
     /// Writes and locks in `span` of transactions that began before `before`; not all if there are many.
     pub fn before(&self, span: &Span, before: Timestamp) -> Vec<ForeignIntent> {
         let old = self.all(span).filter(|intent| Timestamp(intent.txn.0) < before);

@@ -51,12 +51,9 @@ impl Leader {
             wait: WaitPolicy::Wait(None),
             writes: rows
                 .iter()
-                .map(|(name, value)| Write {
-                    key: key(name),
-                    value: Some((*value).into()),
-                    seen: None,
-                })
-                .collect(),
+                .map(|(name, value)| (key(name), value))
+                .collect::<core_domain::PackedRows>()
+                .into(),
         })
     }
 
@@ -79,7 +76,10 @@ impl Leader {
                 None => LockMode::Exclusive,
             },
             wait: WaitPolicy::Wait(None),
-            writes: vec![Write { key: key(name), value: value.map(Into::into), seen }].into(),
+            writes: [Write { key: key(name), value: value.map(Into::into), seen }]
+                .iter()
+                .map(Write::borrowed)
+                .collect(),
         })
     }
 

@@ -26,6 +26,7 @@ use catalog::rows::Lineage;
 use catalog::trigger::TriggerEvent;
 use copy_format::{CopyOptions, Records, excerpt};
 use datum::{ColumnType, Datum};
+use expr::Expr;
 use futures::FutureExt;
 use planner::{CopyDirection, CopyFrom, CopyPlan, CopyTarget};
 use std::sync::Arc;
@@ -40,6 +41,8 @@ pub(crate) struct CopyInState {
     code: Arc<TableCode>,
     records: Records,
     types: Vec<ColumnType>,
+    /// A record has all columns of the row, in their order.
+    is_whole_row: bool,
     batch: Vec<Row>,
     /// The line of each row in `batch`.
     batch_lines: Vec<u64>,
@@ -78,12 +81,17 @@ pub(crate) fn begin_in(
         let keys = &ctx.code(leaf)?.row_keys;
         may_replace |= !keys.is_hidden() && ctx.txn.may_have_written(&keys.span());
     }
+    let is_field =
+        |(at, expr): (usize, &Expr)| matches!(expr, Expr::Column { index, .. } if *index == at);
+    let is_whole_row =
+        from.project.len() == types.len() && from.project.iter().enumerate().all(is_field);
     Ok(CopyIn {
         format,
         columns: names.len(),
         state: CopyInState {
             records: Records::new(options_of(plan, &ctx), names),
             types,
+            is_whole_row,
             code,
             plan: Arc::new(CopyFrom::clone(from)),
             batch: Vec::new(),
@@ -179,7 +187,10 @@ impl CopyInState {
             self.ctx.host.notice(warning.with_context(self.context()));
         }
         let eval = self.ctx.eval();
-        let row = project(&from.project, &values, &eval).map_err(|error| self.in_line(error))?;
+        let row = match self.is_whole_row {
+            true => values,
+            false => project(&from.project, &values, &eval).map_err(|error| self.in_line(error))?,
+        };
         if passes(from.filter.as_ref(), &row, &eval).map_err(|error| self.in_line(error))? {
             self.batch_bytes += row_bytes(&row);
             self.batch.push(row);

@@ -26,7 +26,7 @@ pub(crate) async fn convert_rows(
     let mut cursor = Cursor::by_key_prefix(&loaded, &[], ReadAt::Latest)?;
     while let Some(page) = cursor.next(ctx, &all, usize::MAX).await? {
         ctx.check_cancel()?;
-        let mut rows = Vec::with_capacity(page.len());
+        let mut rows = core_domain::PackedRows::default();
         for mut found in page {
             let row = &mut found.row;
             for &at in &conversion.ordinals {
@@ -41,13 +41,13 @@ pub(crate) async fn convert_rows(
                 }
                 false => code.row_keys.of_row(row)?,
             };
-            rows.push((key, code.encoder.encode(row)));
+            rows.push(key.as_ref(), &code.encoder.encode(row));
         }
         if !rows.is_empty() {
             insert(&code, rows, ctx).await?;
         }
     }
-    insert(&code, Vec::new(), ctx).await?;
+    insert(&code, core_domain::PackedRows::default(), ctx).await?;
     for index in table.secondary_indexes() {
         index_build::fill_index(table.oid, index.id, ctx).await?;
     }

@@ -10,16 +10,12 @@ use crate::exec::table_code::TableCode;
 use crate::exec::write::{check_old_rows, check_partition_rows, violation};
 use catalog::ConstraintKind;
 use catalog::change::Validation;
-use core_domain::{Key, ReadAt, Value};
+use core_domain::{PackedRows, ReadAt};
 use datum::Datum;
 use std::sync::Arc;
 
 /// Writes what must be new. A duplicate may be found late, at the latest by a call without rows.
-pub(super) async fn insert(
-    code: &TableCode,
-    new: Vec<(Key, Value)>,
-    ctx: &ExecContext,
-) -> SqlResult<()> {
+pub(super) async fn insert(code: &TableCode, new: PackedRows, ctx: &ExecContext) -> SqlResult<()> {
     if let Some(key) = ctx.txn.insert(new, ctx.wait()).await? {
         return Err(violation::duplicate_in_new(code, &key, &ctx.types)?);
     }

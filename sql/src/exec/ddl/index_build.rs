@@ -90,6 +90,7 @@ impl Build {
         let (mut sorter, mut row) = (Sorter::new(self.readers), vec![Datum::Null; code.width()]);
         let mut cursor = Cursor::by_key_prefix(code, &[], ReadAt::Latest)?;
         cursor.read_instead(Vec::new());
+        let mut scratch = Vec::new();
         loop {
             let Some(mut hits) = cursor.hits(ctx, PAGE_ROWS).await? else {
                 let Some(piece) = self.unread.lock().pop() else { break };
@@ -100,8 +101,12 @@ impl Build {
             let eval = ctx.eval();
             while let Some(hit) = hits.take(code)? {
                 hit.decode(&wanted, &mut row)?;
-                for entry in index.entries(code, &row, &hit.row_key()?, &eval)? {
-                    sorter.push(entry.key.as_ref(), &entry.value);
+                if index.index.is_ordered() {
+                    let push = |key: &[u8], value: &[u8]| sorter.push(key, value);
+                    index.lend_entry((hit.stored_key(), &row), &eval, &mut scratch, push)?;
+                } else {
+                    let keys = index.term_entries(code, &row, &hit.row_key()?, &eval)?;
+                    keys.iter().for_each(|key| sorter.push(key.as_ref(), &[]));
                 }
             }
             if !sorter.make_room() {

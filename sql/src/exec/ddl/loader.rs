@@ -8,7 +8,7 @@ use super::sorter::{Merge, Run};
 use crate::error::SqlResult;
 use crate::exec::context::ExecContext;
 use crate::exec::table_code::TableCode;
-use core_domain::{Key, Value};
+use core_domain::PackedRows;
 
 /// The first chunk is large enough to be written without a lock for each key.
 const FIRST_CHUNK_BYTES: usize = 1 << 20;
@@ -17,38 +17,29 @@ const CHUNK_BYTES: usize = 128 << 10;
 pub(super) struct Loader<'a> {
     code: &'a TableCode,
     ctx: &'a ExecContext,
-    /// The chunk's keys and values, and their lengths. One buffer saves two allocations for each entry.
-    bytes: Vec<u8>,
-    lengths: Vec<(usize, usize)>,
+    chunk: PackedRows,
     bytes_max: usize,
 }
 
 impl<'a> Loader<'a> {
     pub fn new(code: &'a TableCode, ctx: &'a ExecContext) -> Self {
-        Self { code, ctx, bytes: Vec::new(), lengths: Vec::new(), bytes_max: FIRST_CHUNK_BYTES }
+        Self { code, ctx, chunk: PackedRows::default(), bytes_max: FIRST_CHUNK_BYTES }
     }
 
     pub fn push(&mut self, key: &[u8], value: &[u8]) {
-        self.bytes.extend_from_slice(key);
-        self.bytes.extend_from_slice(value);
-        self.lengths.push((key.len(), value.len()));
+        self.chunk.push(key, value);
     }
 
     pub fn is_full(&self) -> bool {
-        self.bytes.len() >= self.bytes_max
+        self.chunk.bytes() >= self.bytes_max
     }
 
     /// # Errors
     /// 23505, perhaps for a key of an earlier chunk.
     pub async fn write_chunk(&mut self) -> SqlResult<()> {
         self.ctx.check_cancel()?;
-        let mut bytes = Value::copy_from_slice(&self.bytes);
-        let entries = self.lengths.drain(..);
-        let chunk = entries.map(|(key, value)| (Key(bytes.split_to(key)), bytes.split_to(value)));
-        let chunk = chunk.collect();
-        self.bytes.clear();
         self.bytes_max = CHUNK_BYTES;
-        insert(self.code, chunk, self.ctx).await
+        insert(self.code, self.chunk.take(), self.ctx).await
     }
 
     /// # Errors
@@ -68,9 +59,9 @@ impl<'a> Loader<'a> {
     /// # Errors
     /// 23505.
     pub async fn finish(mut self) -> SqlResult<()> {
-        if !self.lengths.is_empty() {
+        if !self.chunk.is_empty() {
             self.write_chunk().await?;
         }
-        insert(self.code, Vec::new(), self.ctx).await
+        insert(self.code, PackedRows::default(), self.ctx).await
     }
 }

@@ -15,14 +15,14 @@ use crate::exec::statistics::activity::Changes;
 use crate::exec::table_code::{TableCode, TableParts};
 use catalog::rows::{Lineage, RowView};
 use catalog::{Catalog, Rewrite};
-use core_domain::{Key, ReadAt, Value};
+use core_domain::ReadAt;
 use datum::Datum;
 use expr::{EvalContext, Expr};
 use planner::Check;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-const PAGE_ROWS: usize = 1000;
+const PAGE_ROWS: usize = 4096;
 
 /// Makes new rows of old ones.
 struct Converter<'a> {
@@ -68,7 +68,8 @@ pub(super) async fn rewrite(
     let mut converter = Converter::new(&from, &code, &parts, defaults, conversions);
     // The statement has chosen the conversions and the new defaults, and the table's owner all other expressions.
     let as_owner = ctx.maintaining(rewrite.table);
-    let (mut loader, mut sorter, mut last) = (Loader::new(&code, ctx), Sorter::new(1), Key::MIN);
+    let (mut loader, mut sorter) = (Loader::new(&code, ctx), Sorter::new(1));
+    let [mut key, mut value, mut entry, mut last]: [Vec<u8>; 4] = Default::default();
     let mut cursor = Cursor::by_key_prefix(&from, &[], ReadAt::Latest)?;
     while let Some(mut hits) = cursor.hits(ctx, PAGE_ROWS).await? {
         ctx.check_cancel()?;
@@ -81,21 +82,20 @@ pub(super) async fn rewrite(
         while let Some(hit) = hits.take(&from)? {
             let stored =
                 hit.row().ok_or_else(|| SqlError::internal("a rewrite has read no row"))?;
-            let value = converter.convert(stored, &eval, &by_owner)?;
-            let key = match row_ids.next() {
-                Some(id) => code.row_keys.hidden(id),
-                None => code.row_keys.of_row(&converter.row)?,
-            };
+            converter.convert(stored, &eval, &by_owner, &mut value)?;
+            match row_ids.next() {
+                Some(id) => code.row_keys.hidden(id).as_slice().clone_into(&mut key),
+                None => code.row_keys.write_of_row(&converter.row, &mut key)?,
+            }
             for index in &code.indexes {
-                if let Some(entry) = index.entry(&converter.row, &key, &by_owner)? {
-                    sorter.push(entry.key.as_ref(), &entry.value);
-                }
+                let push = |key: &[u8], value: &[u8]| sorter.push(key, value);
+                index.lend_entry((&key, &converter.row), &by_owner, &mut entry, push)?;
             }
             if key > last {
-                loader.push(key.as_ref(), &value);
-                last = key;
+                loader.push(&key, &value);
+                std::mem::swap(&mut key, &mut last);
             } else {
-                sorter.push(key.as_ref(), &value);
+                sorter.push(&key, &value);
             }
             if loader.is_full() {
                 loader.write_chunk().await?;
@@ -160,7 +160,7 @@ impl<'a> Converter<'a> {
         }
     }
 
-    /// Fills `row`, and returns the new row as it is stored.
+    /// Fills `row`, and replaces the contents of `value` by the new row as it is stored.
     ///
     /// # Errors
     /// 23502, 23514, and those of the expressions.
@@ -169,7 +169,8 @@ impl<'a> Converter<'a> {
         stored: &RowView<'_>,
         eval: &EvalContext<'_>,
         by_owner: &EvalContext<'_>,
-    ) -> SqlResult<Value> {
+        value: &mut Vec<u8>,
+    ) -> SqlResult<()> {
         let Self { from, to, row, is_copied, .. } = self;
         for ordinal in &self.old_ordinals {
             self.old[*ordinal] = from.column(stored, *ordinal)?;
@@ -195,9 +196,10 @@ impl<'a> Converter<'a> {
                 return Err(violated(to, &check.name));
             }
         }
-        let encoded =
-            to.encoder.encode_changed(stored, |at| !is_copied[at], row, Lineage::default());
-        encoded.ok_or_else(|| {
+        value.clear();
+        let is_whole =
+            to.encoder.append_changed(stored, |at| !is_copied[at], row, Lineage::default(), value);
+        is_whole.then_some(()).ok_or_else(|| {
             SqlError::new("XX001", format!("a row of table {} is damaged", to.table.name))
         })
     }

@@ -84,11 +84,10 @@ async fn take_sample(
     let mut reserved = 0;
     while let Some(span) = rest {
         ctx.check_cancel()?;
-        let page = txn.scan(&span, options).await?;
-        page.rows.iter().try_for_each(|(_, value)| sample.offer(value))?;
+        let page = txn.scan_spans(std::slice::from_ref(&span), options, None).await?;
+        rest = sample.offer_page(page, span)?;
         kept.bytes(sample.kept_bytes().saturating_sub(reserved))?;
         reserved = reserved.max(sample.kept_bytes());
-        rest = page.rest;
     }
     Ok(sample)
 }

@@ -11,7 +11,7 @@ use crate::exec::relational::memory;
 use catalog::rows::{RowEncoder, RowView, Slot, decode_missing};
 use catalog::statistics::{Analysis, ColumnStatistics, TableStatistics};
 use catalog::{ColumnId, IndexDescriptor, IndexState, TableDescriptor};
-use core_domain::Timestamp;
+use core_domain::{Span, SpansPage, Timestamp};
 use datum::{Datum, codec};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -83,11 +83,20 @@ impl Sample {
         self.bytes
     }
 
+    /// Offers the rows of a page of `span`, and returns what is left of that.
+    ///
+    /// # Errors
+    /// XX001 for a damaged row.
+    pub fn offer_page(&mut self, page: SpansPage, span: Span) -> SqlResult<Option<Span>> {
+        page.rows.iter().try_for_each(|(_, value)| self.offer(value))?;
+        Ok((page.finished == 0).then(|| page.rest.unwrap_or(span)))
+    }
+
     /// Counts a stored row, and perhaps keeps it.
     ///
     /// # Errors
     /// XX001 for a damaged row.
-    pub fn offer(&mut self, value: &[u8]) -> SqlResult<()> {
+    fn offer(&mut self, value: &[u8]) -> SqlResult<()> {
         self.offered += 1;
         if self.rows.len() == self.rows_max {
             let at = self.random.random_range(0..self.offered);

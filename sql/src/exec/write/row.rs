@@ -89,26 +89,15 @@ impl Placed {
         row.into_iter().chain(entries.map(|entry| &entry.key))
     }
 
-    /// What is stored for the row: its encoding under its key, then its index entries.
-    pub fn writes(&self, lineage: Lineage, code: &TableCode) -> impl Iterator<Item = IndexEntry> {
-        let row = self.stored(self.key.clone(), lineage, code);
-        std::iter::once(row).chain(self.entries.iter().flatten().cloned())
-    }
-
-    /// The row and its [`writes`](Self::writes). It clones no key or value.
+    /// The row, and what is stored for it: its encoding under its key, then its index entries.
     pub fn into_writes(
-        mut self,
+        self,
         lineage: Lineage,
         code: &TableCode,
     ) -> (Row, impl Iterator<Item = IndexEntry> + use<>) {
-        let key = std::mem::take(&mut self.key);
-        let row = self.stored(key, lineage, code);
-        (self.row, std::iter::once(row).chain(self.entries.into_iter().flatten()))
-    }
-
-    fn stored(&self, key: Key, lineage: Lineage, code: &TableCode) -> IndexEntry {
         let value = code.encoder.encode_with(&self.row, lineage);
-        IndexEntry { key, value, exclusive: !code.row_keys.is_hidden() }
+        let row = IndexEntry { key: self.key, value, exclusive: !code.row_keys.is_hidden() };
+        (self.row, std::iter::once(row).chain(self.entries.into_iter().flatten()))
     }
 }
 

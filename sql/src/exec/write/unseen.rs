@@ -187,7 +187,11 @@ impl KvWrites for Unseen {
     }
 
     /// Not forwarded: the rows must go through `put`, so that they can be hidden.
-    async fn insert(&self, rows: Vec<(Key, Value)>, wait: WaitPolicy) -> KvResult<Option<Key>> {
+    async fn insert(
+        &self,
+        rows: core_domain::PackedRows,
+        wait: WaitPolicy,
+    ) -> KvResult<Option<Key>> {
         insert_by_locks(self, rows, wait).await
     }
 

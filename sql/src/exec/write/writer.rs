@@ -13,7 +13,7 @@ use crate::exec::statistics::activity::Changes;
 use crate::exec::table_code::{IndexCode, TableCode};
 use catalog::keys::IndexEntry;
 use catalog::rows::Lineage;
-use core_domain::{Key, ReadAt, SavepointKind};
+use core_domain::{Key, PackedRows, ReadAt, SavepointKind, Value};
 use datum::Datum;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -153,20 +153,30 @@ impl<'a> Writer<'a> {
     ) -> SqlResult<()> {
         let mut placed = self.place(rows, rules).await?;
         self.defer_all(&mut placed)?;
-        let mut new = Vec::with_capacity(placed.len());
+        let (mut new, mut value) = (PackedRows::default(), Vec::new());
         // A hidden key needs no check. It goes with the checked keys once that costs no lock, to bypass the write buffer.
         let is_sending = self.ctx.txn.summary().is_sending;
-        for (at, place) in placed.iter().enumerate() {
-            self.write_inverted(None, Some((&place.key, &place.row)))
-                .map_err(|error| self.blame(at, error))?;
-            for IndexEntry { key, value, exclusive } in place.writes(lineage, &self.code) {
-                if exclusive {
-                    unconfirmed.note(&key, self.lines[at]);
-                    new.push((key, value));
-                } else if is_sending && key == place.key && value.len() <= UNBUFFERED_BYTES_MAX {
-                    new.push((key, value));
+        let is_hidden = self.code.row_keys.is_hidden();
+        for (at, Placed { row, key, entries, .. }) in placed.iter().enumerate() {
+            let put = |key: &Key, value| {
+                self.ctx.txn.put(key.clone(), value).map_err(|error| self.blame(at, error))
+            };
+            self.write_inverted(None, Some((key, row))).map_err(|error| self.blame(at, error))?;
+            value.clear();
+            self.code.encoder.append(row, lineage, &mut value);
+            if !is_hidden {
+                unconfirmed.note(key, self.lines[at]);
+            }
+            match !is_hidden || (is_sending && value.len() <= UNBUFFERED_BYTES_MAX) {
+                true => new.push(key.as_ref(), &value),
+                false => put(key, Value::copy_from_slice(&value))?,
+            }
+            for IndexEntry { key, value, exclusive } in entries.iter().flatten() {
+                if *exclusive {
+                    unconfirmed.note(key, self.lines[at]);
+                    new.push(key.as_ref(), value);
                 } else {
-                    self.ctx.txn.put(key, value).map_err(|error| self.blame(at, error))?;
+                    put(key, value.clone())?;
                 }
             }
         }
@@ -188,7 +198,7 @@ impl<'a> Writer<'a> {
     /// # Errors
     /// 23505.
     pub async fn settle(&self, unconfirmed: &mut KeyLines) -> SqlResult<()> {
-        if let Some(key) = self.ctx.txn.insert(Vec::new(), self.ctx.wait()).await? {
+        if let Some(key) = self.ctx.txn.insert(PackedRows::default(), self.ctx.wait()).await? {
             return Err(self.blame_line(unconfirmed.line_of(&key), self.duplicate(&[], &key)?));
         }
         unconfirmed.clear();
@@ -471,9 +481,9 @@ impl<'a> Writer<'a> {
             false => 0..0,
         };
         let mut hidden = hidden.into_iter();
-        let mut placed = Vec::with_capacity(rows.len());
+        let (mut placed, eval) = (Vec::with_capacity(rows.len()), self.ctx.eval());
         for (at, row) in rows.into_iter().enumerate() {
-            let place = Placed::new(row, hidden.next(), rules, &self.code, &self.ctx.eval());
+            let place = Placed::new(row, hidden.next(), rules, &self.code, &eval);
             placed.push(place.map_err(|error| self.blame(at, error))?);
         }
         Ok(placed)

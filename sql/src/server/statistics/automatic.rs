@@ -15,7 +15,7 @@ use crate::exec::statistics::activity::{Next, Priority};
 use crate::exec::statistics::sample::{Request, Sample};
 use catalog::TableDescriptor;
 use catalog::keys::RowKeys;
-use core_domain::{ScanOptions, ScanPage, Span, StatementMode, TableId, TxnOptions};
+use core_domain::{Key, ScanOptions, Span, SpansPage, StatementMode, TableId, TxnOptions};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -84,19 +84,18 @@ impl StatisticsService {
         let mut sample = Sample::new(table.clone(), self.kv.now().await?);
         let all = RowKeys::new(&table).span();
         let last = ScanOptions { reverse: true, rows_max: 1, ..ScanOptions::default() };
-        let last = self.read_page(&all, last).await?.rows.pop();
+        let last = self.read_page(&all, last).await?.rows.keys().next().map(Key::from);
         throttle.charge_request(began);
         if last.is_none() && self.cache.committed(id).is_none() {
             // A new table is about to be filled: plans made for zero rows would be worse than the default.
             return Ok(true);
         }
-        let mut rest = last.map(|(key, _)| Span::new(all.start, key.next()));
+        let mut rest = last.map(|key| Span::new(all.start, key.next()));
         while let Some(span) = rest {
             let began = Instant::now();
             let options = ScanOptions { bytes_max: PAGE_BYTES, ..ScanOptions::default() };
             let page = self.read_page(&span, options).await?;
-            page.rows.iter().try_for_each(|(_, value)| sample.offer(value))?;
-            rest = page.rest;
+            rest = sample.offer_page(page, span)?;
             throttle.charge_request(began);
             throttle.wait().await;
             let is_overtaken =
@@ -119,10 +118,10 @@ impl StatisticsService {
         Ok(true)
     }
 
-    async fn read_page(&self, span: &Span, options: ScanOptions) -> SqlResult<ScanPage> {
+    async fn read_page(&self, span: &Span, options: ScanOptions) -> SqlResult<SpansPage> {
         let txn = self.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
         txn.begin_statement(StatementMode::Strong).await?;
-        Ok(txn.scan(span, options).await?)
+        Ok(txn.scan_spans(std::slice::from_ref(span), options, None).await?)
     }
 }
 
