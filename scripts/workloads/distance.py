@@ -10,8 +10,6 @@ import argparse
 import itertools
 import random
 import re
-import socket
-import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
@@ -22,6 +20,7 @@ from tempfile import TemporaryDirectory
 
 import report
 import settings
+from processes import free_ports, running, wait_until
 from servers import HERE, Rows, Server, Session, StatementError
 
 ROUND_TRIP_SECONDS = 0.04
@@ -30,7 +29,6 @@ REGIONS = "abc"
 LAYOUTS = {"home": ("a", "a"), "remote": ("c", "a"), "regional": ("b", "b"), "apart": ("c", "b")}
 WARM_UP, EXECUTIONS, COUNTED = 8, 12, 4
 USERS, PRODUCTS, ACCOUNTS = 1000, 5000, 10_000
-SETTLE_SECONDS = 120
 
 SCHEMA = f"""
     CREATE TABLE users (id int PRIMARY KEY, email text UNIQUE, name text);
@@ -124,21 +122,6 @@ WORKS = [
 ]
 
 
-def free_ports(count: int) -> list[int]:
-    with ExitStack() as stack:
-        sockets = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
-        return [each.getsockname()[1] for each in sockets]
-
-
-@contextmanager
-def running(*command: object) -> Iterator[None]:
-    with subprocess.Popen([str(word) for word in command], stdout=subprocess.DEVNULL) as process:
-        try:
-            yield
-        finally:
-            process.kill()
-
-
 @contextmanager
 def cluster(binary: str) -> Iterator[dict[str, Server]]:
     ports = iter(free_ports(4 * len(REGIONS)))
@@ -155,18 +138,6 @@ def cluster(binary: str) -> Iterator[dict[str, Server]]:
             processes.enter_context(running(binary, "start", "--log=error", *flags))
             servers[region] = Server(f"region {region}", f"host=127.0.0.1 port={sql} user=shanghai sslmode=disable")
         yield servers
-
-
-def wait_until(server: Server, condition: str) -> None:
-    deadline, problem = time.monotonic() + SETTLE_SECONDS, "it is false"
-    while time.monotonic() < deadline:
-        try:
-            if Session(server).query(f"SELECT {condition}") == [("t",)]:
-                return
-        except StatementError as error:
-            problem = str(error)
-        time.sleep(0.5)
-    raise StatementError(server.name, f"{condition}: {problem}")
 
 
 def place_leaders(server: Server, region: str) -> None:

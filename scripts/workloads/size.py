@@ -55,8 +55,8 @@ def create_index(server: Server) -> float:
     return rate
 
 
-def throughput(script: str, server: Server) -> float:
-    output = drive(server, script, "-T", str(settings.SECONDS_EACH))
+def throughput(script: str, server: Server, seconds: int = settings.SECONDS_EACH) -> float:
+    output = drive(server, script, "-T", str(seconds))
     return float(re.findall(r"^tps = ([\d.]+)", output, re.MULTILINE)[0])
 
 

@@ -1,0 +1,124 @@
+#!/usr/bin/python3 -B
+"""How the time and the memory of work on a whole database grow with ten times the rows.
+
+For each size it starts a node in a control group, loads pgbench's tables, backs them up and restores them. It then adds a
+node and moves the database there. The limit fixes the nodes' caches, which would otherwise grow into the machine's memory.
+"""
+
+import argparse
+import re
+import sys
+import time
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import ExitStack
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import report
+import settings
+from processes import Node, NoMemoryLimit, memory_limit, node, wait_until
+from servers import Server, Session, StatementError
+from size import pgbench
+
+MEGABYTES = 4096
+GROWTH = 10
+TIME_RATIO_MAX = 15
+# What the allocator keeps varies between runs.
+MEMORY_RATIO_MAX = 1.1
+SAMPLE_SECONDS = 0.1
+MOVE_SECONDS_MAX = 3600
+ACCOUNTS_PER_SCALE = 100_000
+
+
+@dataclass(frozen=True)
+class Cost:
+    seconds: float
+    # The peak of the larger node, without the pages of files.
+    megabytes: int
+
+
+def anonymous_megabytes(of: Node) -> int:
+    status = Path(f"/proc/{of.process.pid}/status").read_text()
+    return sum(int(kilobytes) for kilobytes in re.findall(r"^RssAnon:\s+(\d+)", status, re.MULTILINE)) >> 10
+
+
+def measure(nodes: Sequence[Node], work: Callable[[], object]) -> Cost:
+    started, peak = time.perf_counter(), 0
+    with ThreadPoolExecutor(1) as executor:
+        working = executor.submit(work)
+        while wait([working], SAMPLE_SECONDS).not_done:
+            peak = max(peak, *map(anonymous_megabytes, nodes))
+        working.result()
+    return Cost(time.perf_counter() - started, peak)
+
+
+def check_last_account(server: Server, scale: int) -> None:
+    found = Session(server).query("SELECT max(aid) FROM pgbench_accounts")
+    if found != [(str(scale * ACCOUNTS_PER_SCALE),)]:
+        raise StatementError(server.name, f"the last account is {found}")
+
+
+def move_to_added_node(server: Server) -> None:
+    server.psql("-c", "ALTER DATABASE bank SET replica_localities = 'zone=b'")
+    is_moved = "voters = ARRAY(SELECT node_id FROM shanghai.nodes WHERE locality = 'zone=b')"
+    wait_until(server, f"bool_and({is_moved}) FROM shanghai.ranges WHERE database = 'bank'", MOVE_SECONDS_MAX)
+
+
+def costs(binary: str, scale: int) -> dict[str, Cost]:
+    with TemporaryDirectory() as name, ExitStack() as started:
+
+        def start(zone: str, *flags: str) -> Node:
+            command = [*started.enter_context(memory_limit(MEGABYTES)), binary]
+            return started.enter_context(node(command, Path(name, zone), f"--locality=zone={zone}", *flags))
+
+        first = start("a")
+        run, bank = partial(first.server.psql, "-c"), first.server.with_database("bank")
+        # Otherwise the move would only measure this limit.
+        run("ALTER SYSTEM SET snapshot_bytes_per_second = '10GB'")
+        run("CREATE DATABASE bank")
+        run("ALTER DATABASE bank SET replica_localities = 'zone=a'")
+        backups = Path(name, "backups").as_uri()
+        found = {
+            "load": measure([first], partial(pgbench, bank, "-i", "-q", "-s", str(scale))),
+            "backup": measure([first], partial(run, f"BACKUP INTO '{backups}'")),
+            "restore": measure([first], partial(run, f"RESTORE DATABASE bank FROM '{backups}' AS restored")),
+        }
+        check_last_account(first.server.with_database("restored"), scale)
+        run("DROP DATABASE restored")
+        # Replicas move only in a cluster of three.
+        _, added = (start(zone, f"--join={first.rpc_address}") for zone in "cb")
+        found["a node added"] = measure([first, added], partial(move_to_added_node, first.server))
+        check_last_account(added.server.with_database("bank"), scale)
+        return found
+
+
+def compare(name: str, small: Cost, large: Cost) -> None:
+    ratio = large.seconds / small.seconds
+    verdict = report.bar(f"at most {TIME_RATIO_MAX}", ratio <= TIME_RATIO_MAX)
+    report.line(f"large: {name}, s", f"{small.seconds:10.1f} {large.seconds:10.1f}   ratio {ratio:.1f}   {verdict}")
+    verdict = report.bar("no more", large.megabytes <= MEMORY_RATIO_MAX * small.megabytes)
+    report.line(f"large: {name}, MB", f"{small.megabytes:10} {large.megabytes:10}   {verdict}")
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("binary")
+    binary = parser.parse_args().binary
+    try:
+        small, large = (costs(binary, settings.SIZE_SCALE * factor) for factor in (1, GROWTH))
+    except NoMemoryLimit as error:
+        print(f"large SKIPPED: {error}")
+        return 0
+    except StatementError as error:
+        print(f"large FAILED: {error}")
+        return 1
+    for name, cost in small.items():
+        compare(name, cost, large[name])
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

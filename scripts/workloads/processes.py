@@ -1,0 +1,90 @@
+"""Servers that a workload starts itself, and limits on their memory."""
+
+import os
+import signal
+import socket
+import subprocess
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from itertools import count
+from pathlib import Path
+
+from servers import Server, Session, StatementError
+
+SETTLE_SECONDS = 120
+CGROUPS = Path("/sys/fs/cgroup")
+group_numbers = count()
+
+
+class NoMemoryLimit(Exception):
+    pass
+
+
+@dataclass(frozen=True)
+class Node:
+    server: Server
+    rpc_address: str
+    process: "subprocess.Popen[bytes]"
+
+
+def free_ports(count: int) -> list[int]:
+    with ExitStack() as stack:
+        sockets = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
+        return [each.getsockname()[1] for each in sockets]
+
+
+@contextmanager
+def running(*command: object, stop: signal.Signals = signal.SIGKILL) -> Iterator["subprocess.Popen[bytes]"]:
+    with subprocess.Popen([str(word) for word in command], stdout=subprocess.DEVNULL) as process:
+        try:
+            yield process
+        finally:
+            process.send_signal(stop)
+
+
+def wait_until(server: Server, condition: str, seconds: float = SETTLE_SECONDS) -> None:
+    deadline, problem = time.monotonic() + seconds, "it is false"
+    while time.monotonic() < deadline:
+        try:
+            if Session(server).query(f"SELECT {condition}") == [("t",)]:
+                return
+        except StatementError as error:
+            problem = str(error)
+        time.sleep(0.5)
+    raise StatementError(server.name, f"{condition}: {problem}")
+
+
+@contextmanager
+def memory_limit(megabytes: int) -> Iterator[list[str]]:
+    """The start of a command line whose processes, with their page cache, get that much memory.
+
+    It makes a control group below this process's own, so it needs the right to do that.
+    """
+    groups = dict(line.split(":", 2)[1:] for line in Path("/proc/self/cgroup").read_text().splitlines())
+    if "memory" in groups:
+        parent, limit = CGROUPS / "memory" / groups["memory"].lstrip("/"), "memory.limit_in_bytes"
+    else:
+        parent, limit = CGROUPS / groups[""].lstrip("/"), "memory.max"
+    group = parent / f"shanghai-bench-{os.getpid()}-{next(group_numbers)}"
+    with ExitStack() as cleanup:
+        try:
+            group.mkdir()
+            cleanup.callback(group.rmdir)
+            (group / limit).write_text(str(megabytes << 20))
+        except OSError as error:
+            raise NoMemoryLimit(f"no control group with a memory limit can be made in {parent}: {error}") from error
+        yield ["sh", "-c", 'echo $$ >"$0" && exec "$@"', str(group / "cgroup.procs")]
+
+
+@contextmanager
+def node(command: list[str], directory: Path, *flags: str) -> Iterator[Node]:
+    """A node that answers. `command` ends with the binary."""
+    sql, rpc, http = (f"127.0.0.1:{port}" for port in free_ports(3))
+    addresses = [f"--sql-addr={sql}", f"--rpc-addr={rpc}", f"--http-addr={http}"]
+    options = [f"--data-dir={directory}", "--log=error", *addresses, *flags]
+    with running(*command, "start", *options, stop=signal.SIGTERM) as process:
+        server = Server("shanghai", f"postgresql://shanghai@{sql}/shanghai?sslmode=disable")
+        wait_until(server, "true")
+        yield Node(server, rpc, process)
