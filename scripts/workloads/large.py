@@ -30,6 +30,8 @@ TIME_RATIO_MAX = 15
 MEMORY_RATIO_MAX = 1.1
 SAMPLE_SECONDS = 0.1
 MOVE_SECONDS_MAX = 3600
+# So little of an erased database may stay in files that it shares.
+ERASED_BYTES_MAX = 40 << 20
 ACCOUNTS_PER_SCALE = 100_000
 
 
@@ -88,6 +90,9 @@ def costs(binary: str, scale: int) -> dict[str, Cost]:
         }
         check_last_account(first.server.with_database("restored"), scale)
         run("DROP DATABASE restored")
+        # The new nodes would otherwise get replicas of the dropped rows too.
+        dropped = "sum(size_bytes) FROM shanghai.ranges WHERE database IS DISTINCT FROM 'bank'"
+        wait_until(first.server, f"(SELECT {dropped}) < {ERASED_BYTES_MAX}", MOVE_SECONDS_MAX)
         # Replicas move only in a cluster of three.
         _, added = (start(zone, f"--join={first.rpc_address}") for zone in "cb")
         found["a node added"] = measure([first, added], partial(move_to_added_node, first.server))
