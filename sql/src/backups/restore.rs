@@ -30,7 +30,8 @@ use std::time::Instant;
 
 /// A transaction ends with the file that takes it past this. After a failure at most so much is loaded again.
 const BATCH_RAW_BYTES: u64 = 256 << 20;
-const TRANSACTION_MEMORY: u64 = 16 << 20;
+/// The least with which a transaction sends long parts, which the replicas ingest.
+const TRANSACTION_MEMORY: u64 = 32 << 20;
 const FILES_AT_ONCE: usize = 3;
 const TABLE_PREFIX_BYTES: usize = 9;
 

@@ -80,6 +80,20 @@ fn a_load_its_primary_key_and_an_index_are_ingested_and_survive_a_crash() {
 }
 
 #[test]
+fn a_restore_is_ingested() {
+    let (node, folder) = (node(), tempfile::tempdir().unwrap());
+    let (server, url) = (node.server(), format!("file://{}/backups", folder.path().display()));
+    psql(&server, "CREATE TABLE t (id int PRIMARY KEY, body text)");
+    load(&server);
+    psql(&server, &format!("BACKUP INTO '{url}'"));
+    until_ingested(&node, "the restore", || {
+        psql(&server, "DROP TABLE t");
+        psql(&server, &format!("RESTORE TABLE t FROM '{url}'"));
+    });
+    assert_eq!(psql(&server, DIGEST).trim(), WHOLE);
+}
+
+#[test]
 fn an_ingested_load_that_fails_or_is_rolled_back_leaves_no_row() {
     let node = node();
     let server = node.server();
