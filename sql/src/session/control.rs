@@ -372,6 +372,7 @@ impl Session {
         if let Some(kv) = &self.txn.kv {
             kv.rollback().await;
         }
+        self.txn.await_rollback().await;
         self.txn.release_tables().await;
         self.go_by(TxnId(0));
         self.core.advisory.end_transaction().await;
@@ -521,6 +522,7 @@ impl Session {
             self.saw(kv.summary().newest_met);
             kv.rollback().await;
         }
+        txn.await_rollback().await;
         txn.release_tables().await;
         self.core.advisory.end_transaction().await;
         self.after_rollback();

@@ -469,13 +469,10 @@ impl Session {
     /// A transaction block has failed.
     pub(super) fn note_failure(&mut self) {
         if self.txn.block == Block::Explicit && self.txn.savepoints.is_empty() {
-            // Nothing of it will be asked for again. Dropped, it is rolled back in the background.
+            // Nothing of it will be asked for again.
             if let Some(kv) = self.txn.kv.take() {
                 self.saw(kv.summary().newest_met);
-                // A portal that is half fetched keeps it from being dropped.
-                if Arc::strong_count(&kv) > 1 {
-                    tokio::spawn(async move { kv.rollback().await });
-                }
+                self.txn.rollback = Some(tokio::spawn(async move { kv.rollback().await }));
             }
             // They know it, too.
             self.cursors.retain(|_, cursor| cursor.is_held());

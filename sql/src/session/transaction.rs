@@ -18,6 +18,7 @@ use crate::exec::suspended::SuspendedQueries;
 use crate::exec::write::deferred;
 use crate::locks::table_locks::TableGuards;
 use crate::server::Server;
+use admission::wait_limit;
 use catalog::{Catalog, Oid};
 use core_domain::{
     IsolationLevel, KvResult, KvTransaction, ReplicationMode, SavepointId, SavepointKind,
@@ -27,7 +28,12 @@ use datum::TypeContext;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+use tokio::task::JoinHandle;
 use tokio::time::Instant;
+
+/// A failed block's rollback is awaited for so long, even if its statement was cancelled or has timed out.
+const ROLLBACK_WAIT_MIN: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Block {
@@ -45,6 +51,8 @@ pub(crate) struct Transaction {
     /// Set by a row stream that failed after its statement had answered.
     pub stream_failed: Arc<AtomicBool>,
     pub kv: Option<Arc<dyn KvTransaction>>,
+    /// The task that rolls `kv` back, if the block failed where the session could not wait.
+    pub rollback: Option<JoinHandle<()>>,
     /// Of `kv`, if that keeps its snapshot.
     pub displaced: Option<Arc<Displaced>>,
     pub isolation: IsolationLevel,
@@ -145,6 +153,14 @@ impl Transaction {
     pub async fn release_tables(&mut self) {
         if let Some(guards) = self.guards.take() {
             guards.release().await;
+        }
+    }
+
+    /// Waits until a rollback in the background has released its row locks.
+    pub async fn await_rollback(&mut self) {
+        if let Some(task) = self.rollback.take() {
+            // The task goes on if the wait is interrupted.
+            let _ = Box::pin(wait_limit::within(ROLLBACK_WAIT_MIN, task)).await;
         }
     }
 
