@@ -79,6 +79,10 @@ impl Transaction {
             return None;
         }
         let (sender, leader) = (&self.context.sender, follower.leader()?);
+        // A commit without an answer has an unknown outcome, while a lock without one merely fails.
+        if sender.liveness.is_silent(leader.node) {
+            return None;
+        }
         let applied = sender.evaluator().try_get_applied(follower, key)?;
         let applied = applied.map(|version| (version.commit, version.value));
         let known = applied.into_iter().chain(self.context.own_rows.get(key));

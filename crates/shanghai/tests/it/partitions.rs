@@ -68,6 +68,9 @@ fn the_table_of_promises_holds_on_both_sides_of_a_cut() {
     cluster.keeps_what_it_acknowledges(|| {
         cluster.network.around(LAST, Link::Cut);
         cluster.goes_on_at(0);
+        // Until the last node has noticed the cut, it sends commits into it, and those end with 40003.
+        let noticed = cluster.session(LAST, "strong").ask("SELECT n FROM plain_sum WHERE id = 4");
+        assert_eq!(outcome(&noticed), "58030", "{noticed:?}");
         std::thread::scope(|scope| {
             for (id, (node, level, promised)) in (1..).zip(promises) {
                 let cluster = &cluster;
