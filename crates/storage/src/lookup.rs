@@ -81,12 +81,6 @@ impl<'a> Ascending<'a> {
     pub fn sees_all_keys(&self) -> bool {
         !self.is_by_key
     }
-
-    /// The cursor, to be moved at will.
-    pub fn lend(&mut self) -> &mut (dyn EngineIterator + 'a) {
-        self.last = None;
-        &mut *self.cursor
-    }
 }
 
 /// Exact reads in one family, all by one cursor if they are many.

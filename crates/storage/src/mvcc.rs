@@ -158,6 +158,8 @@ pub struct PointReader<'a> {
     /// The last look at the engine passed over a version.
     passed: bool,
     cache_use: CacheUse,
+    /// It reads one key. Only such reads bring neighbors into the cache: for each key of a batch, that would cost too much.
+    is_single: bool,
     /// Taken before the cursor was made: through an older cursor an outdated version could be cached.
     ticket: Option<Box<Ticket>>,
 }
@@ -192,6 +194,7 @@ impl<'a> PointReader<'a> {
             there_since: None,
             passed: false,
             cache_use: if is_many(count) { CacheUse::None } else { CacheUse::Fill },
+            is_single: count == 1,
             ticket: None,
         }
     }
@@ -294,17 +297,10 @@ impl<'a> PointReader<'a> {
             if is_first || has_room {
                 cache.fill(ticket, &self.target, newest);
             }
-            let is_warming = has_room && cache.is_warming(&self.target);
-            match &mut self.cursor {
-                PointCursor::Many(Some(cursor)) if is_warming => {
-                    fill_neighbours(cache, ticket, cursor.lend(), &self.target, self.fates)?;
-                }
-                PointCursor::One(_) if is_first && is_warming => {
-                    let mut cursor = self.reader.iter(Cf::Data, IterOptions::default());
-                    cursor.seek(&behind_versions(&self.target));
-                    fill_neighbours(cache, ticket, &mut *cursor, &self.target, self.fates)?;
-                }
-                PointCursor::Many(_) | PointCursor::One(_) => {}
+            if self.is_single && is_first && has_room && cache.is_warming(&self.target) {
+                let mut cursor = self.reader.iter(Cf::Data, IterOptions::default());
+                cursor.seek(&behind_versions(&self.target));
+                fill_neighbours(cache, ticket, &mut *cursor, &self.target, self.fates)?;
             }
         }
         if let (None, Some(ticket), false, true) = (&newest, &self.ticket, self.passed, is_first) {
