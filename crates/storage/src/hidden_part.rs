@@ -50,6 +50,13 @@ impl HiddenPart {
         })
     }
 
+    /// Its versions in at most `count` parts of equal length.
+    pub(crate) fn divide(&self, count: usize) -> Vec<Self> {
+        let (mut rest, length) = (self.writes.clone(), self.writes.len().div_ceil(count));
+        let next = || (!rest.is_empty()).then(|| Self { writes: rest.split_to(length), ..*self });
+        std::iter::from_fn(next).collect()
+    }
+
     /// Adds the versions to `batch`.
     pub fn stage(&self, batch: &mut WriteBatch) {
         batch.reserve(self.writes.len());

@@ -1,8 +1,10 @@
-//! Adds sorted versions as one table file, so that they pass neither the write-ahead log, nor a memtable, nor a compaction.
+//! Adds sorted versions as table files, so that they pass neither the write-ahead log, nor a memtable, nor a compaction.
 //!
 //! ```text
 //! write and sync ingest-N.tmp ─▶ sync the log ─▶ RocksDB links the file into the lowest level with a gap for it
 //! ```
+//!
+//! Many versions are divided among a few files, which are written side by side and added atomically.
 //!
 //! The sync keeps the state after a crash a prefix of the writes. The file must not need a sequence number: the log would lack
 //! that number, and the replay of a recycled log would stop there. So RocksDB is told to refuse a file if a stored key, a deletion or
@@ -16,15 +18,20 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::thread;
 
 const PREFIX: &str = "ingest-";
 /// Only RocksDB sees an overlapping range deletion, and a refused file is wasted work. So after each refusal in a row, a quarter of
 /// a batch more is skipped, up to this many.
 const SKIPPED_MAX: u64 = 16;
+/// Writing a file takes processor time by the version. Each further thread needs so many to be worth its file.
+const THREAD_VERSIONS_MIN: usize = 40_000;
+const THREADS_MAX: usize = 4;
 
 pub(super) struct Ingestion {
     /// Those of the versions' family, so that the files have its filters and compression.
     file_options: Options,
+    threads_max: usize,
     next_file: AtomicU64,
     bytes: AtomicU64,
     /// Files that RocksDB has refused in a row, and batches since the last one.
@@ -44,7 +51,16 @@ impl Ingestion {
         }
         let (next_file, bytes, refusals, since_refusal) = Default::default();
         let has_added_files = AtomicBool::new(true);
-        Self { file_options, next_file, bytes, refusals, since_refusal, has_added_files }
+        let threads_max = thread::available_parallelism().map_or(1, usize::from).min(THREADS_MAX);
+        Self {
+            file_options,
+            threads_max,
+            next_file,
+            bytes,
+            refusals,
+            since_refusal,
+            has_added_files,
+        }
     }
 
     /// Of all files that were ingested since the start.
@@ -58,8 +74,29 @@ impl Ingestion {
         self.since_refusal.fetch_add(1, Ordering::Relaxed) < skipped_max
     }
 
-    fn next_path(&self, dir: &Path) -> PathBuf {
-        dir.join(format!("{PREFIX}{}.tmp", self.next_file.fetch_add(1, Ordering::Relaxed)))
+    /// Divides the versions among new names in `dir`.
+    fn plan_files(&self, dir: &Path, versions: &HiddenPart) -> Vec<(PathBuf, HiddenPart)> {
+        let count = (versions.writes.len() / THREAD_VERSIONS_MIN).clamp(1, self.threads_max);
+        let path =
+            || dir.join(format!("{PREFIX}{}.tmp", self.next_file.fetch_add(1, Ordering::Relaxed)));
+        std::iter::repeat_with(path).zip(versions.divide(count)).collect()
+    }
+
+    /// Writes the first file on this thread and each other on its own. Returns their size.
+    fn write_files(&self, files: &[(PathBuf, HiddenPart)]) -> io::Result<u64> {
+        let Some(((path, versions), others)) = files.split_first() else { return Ok(0) };
+        thread::scope(|scope| {
+            let mut writers = Vec::new();
+            for (path, versions) in others {
+                let builder = thread::Builder::new().name("ingestion".into());
+                writers.push(builder.spawn_scoped(scope, move || self.write_file(path, versions))?);
+            }
+            let mut bytes = self.write_file(path, versions)?;
+            for writer in writers {
+                bytes += writer.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+            }
+            Ok(bytes)
+        })
     }
 
     /// Returns the size of the file.
@@ -83,14 +120,15 @@ impl RocksEngine {
         if snapshots != Some(0) || !versions.fills_a_gap(self) || self.ingestion.backs_off() {
             return false;
         }
-        let path = self.ingestion.next_path(&self.dir);
-        let ingested = self.ingestion.write_file(&path, versions).and_then(|bytes| {
+        let files = self.ingestion.plan_files(&self.dir, versions);
+        let paths = || files.iter().map(|(path, _)| path);
+        let ingested = self.ingestion.write_files(&files).and_then(|bytes| {
             self.write_synced(&db, rocksdb::WriteBatch::default());
             let mut options = IngestExternalFileOptions::default();
             options.set_move_files(true);
             options.set_allow_global_seqno(false);
             options.set_allow_blocking_flush(false);
-            db.ingest_external_file_cf_opts(handle(&db, Cf::Data), &options, vec![&path])
+            db.ingest_external_file_cf_opts(handle(&db, Cf::Data), &options, paths().collect())
                 .map_err(io::Error::other)?;
             Ok(bytes)
         });
@@ -104,7 +142,7 @@ impl RocksEngine {
                 tracing::debug!(%error, "a file was not ingested: writing its versions as a batch");
                 self.ingestion.refusals.fetch_add(1, Ordering::Relaxed);
                 self.ingestion.since_refusal.store(0, Ordering::Relaxed);
-                discard(&path);
+                paths().for_each(|path| discard(path));
             }
         }
         ingested.is_ok()
@@ -182,6 +220,26 @@ mod tests {
         let mut cursor = engine.iter(Cf::Data, IterOptions { one_key: true, ..Default::default() });
         cursor.seek(&version_key(&150u32.to_be_bytes(), Timestamp::MAX));
         assert_eq!(cursor.position(), Some(&key(150)[..]));
+        assert!(!has_leftovers(dir.path()));
+    }
+
+    #[test]
+    fn many_versions_become_several_files_all_or_none() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut engine = open(dir.path());
+        engine.ingestion.threads_max = 3;
+        let count = 3 * THREAD_VERSIONS_MIN as u32 + 1;
+        engine.ingest(&versions(0..count)).unwrap();
+        let files = engine.db().live_files().unwrap();
+        assert_eq!(files.iter().filter(|file| file.level == 6).count(), 3, "{files:?}");
+        assert_eq!(stored(&engine), count as usize);
+
+        // Only the last of the next three files overlaps the deletion.
+        let (mut erase, ingested) = (WriteBatch::new(), engine.ingestion.bytes());
+        erase.delete_range(Cf::Data, key(2 * count - 9), key(2 * count));
+        engine.write(erase, false).unwrap();
+        engine.ingest(&versions(count..2 * count)).unwrap();
+        assert_eq!((stored(&engine), engine.ingestion.bytes()), (2 * count as usize, ingested));
         assert!(!has_leftovers(dir.path()));
     }
 
