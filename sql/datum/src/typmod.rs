@@ -56,8 +56,13 @@ pub fn apply(datum: Datum, ty: &ColumnType, explicit: bool) -> Result<Datum> {
 fn pad(text: &str, length: usize) -> Option<String> {
     let have = text.chars().count();
     (have < length).then(|| {
-        let mut padded = " ".repeat(text.len() + length - have);
-        padded.replace_range(..text.len(), text);
+        const BLANKS: &str = "                                                                ";
+        let bytes = text.len() + length - have;
+        let mut padded = String::with_capacity(bytes);
+        padded.push_str(text);
+        while padded.len() < bytes {
+            padded.push_str(&BLANKS[..BLANKS.len().min(bytes - padded.len())]);
+        }
         padded
     })
 }
