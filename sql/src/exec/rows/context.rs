@@ -41,10 +41,14 @@ impl QueryContext {
 
     /// How many rows to read at once, if `wanted` would do for a statement that calls no other node.
     pub(super) fn read_size(&self, wanted: usize) -> usize {
-        match wanted < REMOTE_ROWS_MIN && self.exec.txn.summary().remote_calls > 0 {
+        match wanted < REMOTE_ROWS_MIN && self.has_called_other_nodes() {
             true => REMOTE_ROWS_MIN,
             false => wanted,
         }
+    }
+
+    pub(super) fn has_called_other_nodes(&self) -> bool {
+        self.exec.txn.summary().remote_calls > 0
     }
 
     pub fn sharing(&self, scan: Arc<SharedScan>) -> Self {

@@ -7,10 +7,12 @@ use super::context::QueryContext;
 use super::join::{Probes, Table};
 use super::operator::{ALL, BATCH_ROWS, Batch, Demand, Input, Operator};
 use super::read::Reader;
+use super::read_sizes::ReadSizes;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::outcome::Row;
 use crate::exec::relational::row_bytes;
 use async_trait::async_trait;
+use planner::Access;
 use planner::physical::{Join, JoinType, Op};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,6 +23,14 @@ const PARTNER_BYTES_MAX: usize = 8 << 20;
 
 /// Keys or spans of one batch, where IN lists give a left row several.
 const BATCH_KEYS_MAX: usize = 16 << 10;
+
+/// A batch of left rows is at most so many times the last one.
+const BATCH_GROWTH: usize = 2;
+
+/// A semi or anti join reads row by row if it expects more partners than this for each: of those in a scan, and of those that
+/// must be fetched one by one.
+const SCANNED_PARTNERS_MAX: f64 = 8.0;
+const FETCHED_PARTNERS_MAX: f64 = 2.0;
 
 pub(super) struct LookupJoin {
     plan: Arc<Join>,
@@ -36,8 +46,7 @@ pub(super) struct LookupJoin {
     is_batching: bool,
     /// It reads row by row only to stop at the first partner, which does not pay if each row costs a call to another node.
     batches_if_remote: bool,
-    /// The size of the last batch.
-    batch_rows: usize,
+    batch_sizes: ReadSizes,
     batch_rows_max: usize,
 }
 
@@ -50,8 +59,12 @@ impl LookupJoin {
             _ => (None, 1),
         };
         // One partner decides a semi or anti join, and a batch would read them all.
-        let needs_few =
-            matches!(plan.kind, JoinType::Semi | JoinType::Anti) && plan.right.estimate.rows > 8.0;
+        let partners_max = match &plan.right.op {
+            Op::Read(read) if fetches_rows(&read.access) => FETCHED_PARTNERS_MAX,
+            _ => SCANNED_PARTNERS_MAX,
+        };
+        let needs_few = matches!(plan.kind, JoinType::Semi | JoinType::Anti)
+            && plan.right.estimate.rows > partners_max;
         Self {
             plan: plan.clone(),
             left: Input::open(&plan.left, Demand::All),
@@ -62,7 +75,7 @@ impl LookupJoin {
             single: None,
             is_batching: !plan.on.is_empty() && !needs_few,
             batches_if_remote: !plan.on.is_empty() && needs_few,
-            batch_rows: 0,
+            batch_sizes: ReadSizes::default(),
             batch_rows_max: (BATCH_KEYS_MAX / keys_per_row).clamp(1, BATCH_ROWS),
         }
     }
@@ -123,39 +136,38 @@ impl LookupJoin {
     }
 }
 
+fn fetches_rows(access: &Access) -> bool {
+    matches!(access, Access::Index { covering: false, .. }) && !access.is_by_row_key()
+}
+
 #[async_trait]
 impl Operator for LookupJoin {
     async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
-        if self.batches_if_remote
-            && self.single.is_none()
-            && context.exec.txn.summary().remote_calls > 0
-        {
+        if self.batches_if_remote && self.single.is_none() && context.has_called_other_nodes() {
             (self.batches_if_remote, self.is_batching) = (false, true);
             self.left.unread(context, std::mem::take(&mut self.singles).into());
         }
         if self.probes.is_empty() && self.single.is_none() && self.singles.is_empty() {
-            // Batches grow, in case few left rows have partners.
-            self.batch_rows =
-                context.read_size(wanted.max(2 * self.batch_rows)).min(self.batch_rows_max);
-            let Some(rows) = self.left.next(context, self.batch_rows).await? else {
-                return Ok(None);
-            };
+            let count = self.batch_sizes.next(context, wanted, BATCH_GROWTH, self.batch_rows_max);
+            let Some(rows) = self.left.next(context, count).await? else { return Ok(None) };
+            self.batch_sizes.count(rows.len(), 0);
             self.is_batching = self.is_batching && self.load(context, &rows, wanted).await?;
             *if self.is_batching { &mut self.probes.waiting } else { &mut self.singles } =
                 rows.into();
         }
-        if self.is_batching {
-            return self.probes.run(&mut self.table, wanted, &context.eval.borrow()).map(Some);
-        }
-        let mut out = Vec::new();
+        let mut out = match self.is_batching {
+            true => self.probes.run(&mut self.table, wanted, &context.eval.borrow())?,
+            false => Vec::new(),
+        };
         while out.len() < wanted.min(BATCH_ROWS)
             && (self.single.is_some() || !self.singles.is_empty())
         {
             out.append(&mut self.step(context, wanted - out.len()).await?);
-            if self.batches_if_remote && context.exec.txn.summary().remote_calls > 0 {
+            if self.batches_if_remote && context.has_called_other_nodes() {
                 break;
             }
         }
+        self.batch_sizes.count(0, out.len());
         Ok(Some(out))
     }
 }

@@ -9,7 +9,7 @@
 //! apply.rs      subqueries and LATERAL          with.rs       WITH and recursion
 //! aggregate.rs  GROUP BY and DISTINCT           sort.rs       sorts
 //! window_stream.rs  the window operator         window.rs     one call over a partition
-//! range_frame.rs  the edges of RANGE frames
+//! range_frame.rs  the edges of RANGE frames     read_sizes.rs  how many rows to read next
 //! read_ahead.rs batched reads for subqueries    sets.rs       INTERSECT, EXCEPT, DISTINCT ON
 //! lock.rs       FOR UPDATE                      to_lock.rs    the same for cursors
 //! profile.rs    counters for EXPLAIN ANALYZE    shared_scan.rs  one scan read by several threads
@@ -33,6 +33,7 @@ pub(crate) mod profile;
 mod range_frame;
 mod read;
 mod read_ahead;
+mod read_sizes;
 mod sets;
 mod shared_scan;
 mod sort;

@@ -2,6 +2,7 @@
 
 use super::context::QueryContext;
 use super::operator::{Batch, Operator};
+use super::read_sizes::ReadSizes;
 use crate::error::SqlResult;
 use crate::exec::access::Cursor;
 use crate::exec::calls;
@@ -17,7 +18,7 @@ use expr::work::STEP;
 use planner::physical::{Node, Read};
 use std::sync::Arc;
 
-/// The first page has as many rows as are wanted; each further one this many times more.
+/// The first page has as many rows as are wanted; each further one at most this many times more.
 const PAGE_GROWTH: usize = 4;
 const FIRST_PAGE_ROWS_MAX: usize = 1024;
 const PAGE_ROWS_MAX: usize = 8192;
@@ -29,8 +30,7 @@ pub(crate) struct Reader {
     cursor: Option<Cursor>,
     filter: Option<Filter>,
     hits: Hits,
-    /// Of the last page.
-    page_rows: usize,
+    page_sizes: ReadSizes,
     /// The current row by ordinal, then its hidden id.
     scratch: Row,
 }
@@ -57,7 +57,7 @@ impl Reader {
             cursor: None,
             filter: None,
             hits: Hits::default(),
-            page_rows: 0,
+            page_sizes: ReadSizes::default(),
             scratch: vec![Datum::Null; plan.table.columns.len() + 1],
         }
     }
@@ -94,7 +94,8 @@ impl Reader {
             Cursor::for_rows(&self.plan.access, &filter.code, rows, &eval, exec.read_at)?;
         cursor.push_down(filter.stored.clone());
         cursor.prefetched.clone_from(&context.prefetched);
-        (self.cursor, self.hits, self.page_rows) = (Some(cursor), Hits::default(), 0);
+        (self.cursor, self.hits) = (Some(cursor), Hits::default());
+        self.page_sizes = ReadSizes::default();
         Ok(())
     }
 
@@ -119,9 +120,9 @@ impl Reader {
         if context.exec.is_for_later() {
             cursor.go_on_at(context.exec.read_at);
         }
-        let grown = wanted.min(FIRST_PAGE_ROWS_MAX).max(PAGE_GROWTH * self.page_rows);
-        self.page_rows = context.read_size(grown).min(PAGE_ROWS_MAX);
-        let hits = cursor.hits(&context.exec, self.page_rows).await?;
+        let wanted = wanted.min(FIRST_PAGE_ROWS_MAX);
+        let rows_max = self.page_sizes.next(context, wanted, PAGE_GROWTH, PAGE_ROWS_MAX);
+        let hits = cursor.hits(&context.exec, rows_max).await?;
         Ok(hits.map(|hits| self.hits = hits).is_some())
     }
 
@@ -140,6 +141,7 @@ impl Reader {
         let eval = context.eval.borrow();
         eval.charge(STEP * self.hits.left().min(wanted))?;
         let (mut given, mut bytes, bytes_max) = (0, 0, batch_bytes_max());
+        let unread = self.hits.left();
         while given < wanted
             && bytes < bytes_max
             && let Some(hit) = self.hits.take(&filter.code)?
@@ -164,6 +166,10 @@ impl Reader {
                 }
                 false => cursor.counts.removed += 1,
             }
+        }
+        // A caller that wants a whole batch is likely to read to the end, so pages grow at the full rate.
+        if wanted < FIRST_PAGE_ROWS_MAX {
+            self.page_sizes.count(unread - self.hits.left(), given);
         }
         self.report(context);
         Ok(Some(given))
