@@ -24,6 +24,7 @@ struct BlockStart {
     settings: usize,
     constraints: deferred::Mark,
     cursors: usize,
+    analyses: usize,
 }
 
 impl Session {
@@ -85,6 +86,7 @@ impl Session {
             settings: self.core.settings.lock().mark(),
             constraints: self.core.deferred.lock().mark(),
             cursors: self.txn.cursors,
+            analyses: self.core.uncommitted.lock().analyses.len(),
         }
     }
 
@@ -93,6 +95,7 @@ impl Session {
         self.core.settings.lock().rollback_to(start.settings);
         self.core.deferred.lock().rollback_to(&start.constraints);
         self.cursors.retain(|_, cursor| cursor.is_of_before(start.cursors));
+        self.core.uncommitted.lock().analyses.truncate(start.analyses);
         self.begin_block_again().await;
         self.txn.temporary = None;
         self.txn.stream_failed = Arc::default();

@@ -164,7 +164,45 @@ async fn every_kind_of_write_leads_to_an_automatic_analysis() {
         until_reltuples(&mut c, table, rows).await;
     }
     let counts = "select count(last_analyze), count(last_autoanalyze) from pg_stat_user_tables";
-    c.expect(&[(counts, "2|7\nSELECT 1")]).await;
+    c.expect(&[(counts, "3|7\nSELECT 1")]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rewrite_gives_a_table_the_statistics_of_its_new_rows_at_once() {
+    let db = Database::new();
+    let mut c = db.connect().await;
+    manual_table(&mut c, "never_analyzed", 100).await;
+    succeed(&mut c, "alter table never_analyzed alter n type text").await;
+    assert_eq!(reltuples(&mut c, "never_analyzed").await, "-1");
+
+    manual_table(&mut c, "t", 100).await;
+    succeed(&mut c, "analyze t; insert into t values (101, 0)").await;
+    let rewrite = "alter table t alter n type text using 'n' || id / 90";
+    succeed(&mut c, &format!("begin; {rewrite}; rollback")).await;
+    assert_eq!(reltuples(&mut c, "t").await, "100");
+    succeed(&mut c, rewrite).await;
+    let common = "select most_common_vals from pg_stats where tablename = 't' and attname = 'n'";
+    c.expect(&[(common, "{n0,n1}\nSELECT 1")]).await;
+    until_reltuples(&mut db.another_node().connect().await, "t", "101").await;
+
+    // As in a dump. No background analysis can see the rows before the commit.
+    succeed(&mut c, "begin; create table loaded as select generate_series(1, 30000) id").await;
+    succeed(&mut c, "alter table loaded add primary key (id)").await;
+    assert_eq!(reltuples(&mut c, "loaded").await, "30000");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn analyze_counts_each_row_of_a_large_table_once_also_those_of_its_transaction() {
+    let db = Database::new();
+    let mut c = db.connect().await;
+    manual_table(&mut c, "t", 130_000).await;
+    succeed(&mut c, "begin; delete from t where id between 120001 and 120010").await;
+    succeed(&mut c, "insert into t select g, 1 from generate_series(130001, 160000) g").await;
+    succeed(&mut c, "analyze t").await;
+    assert_eq!(reltuples(&mut c, "t").await, "159990");
+    let last_share = "select round(most_common_freqs[2]::numeric, 1) from pg_stats
+        where tablename = 't' and attname = 'n'";
+    c.expect(&[(last_share, "0.2\nSELECT 1")]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

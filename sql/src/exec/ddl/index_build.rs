@@ -49,7 +49,7 @@ pub(super) async fn fill_index(
     // Routines run one at a time, in the statement's own task.
     let readers = if own.calls_routine() { 1 } else { readers_max(ctx) };
     // This read also waits for the transaction's own rows that are on their way, which readers cannot do side by side.
-    let mut pieces = cut_span(&code.row_keys.span(), readers, ReadAt::Latest, ctx).await?;
+    let mut pieces = cut_span(&code.row_keys.span(), readers, ReadAt::Latest, &*ctx.txn).await?;
     pieces.reverse();
     let unread = Mutex::new(pieces);
     let build = Arc::new(Build { ctx: ctx.clone(), code: code.clone(), index, unread, readers });

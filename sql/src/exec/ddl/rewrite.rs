@@ -11,7 +11,8 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::access::Cursor;
 use crate::exec::context::ExecContext;
 use crate::exec::outcome::Row;
-use crate::exec::statistics::activity::Changes;
+use crate::exec::statistics::rewritten;
+use crate::exec::statistics::sample::Sample;
 use crate::exec::table_code::{TableCode, TableParts};
 use catalog::rows::{Lineage, RowView};
 use catalog::{Catalog, Rewrite};
@@ -70,19 +71,22 @@ pub(super) async fn rewrite(
     let as_owner = ctx.maintaining(rewrite.table);
     let (mut loader, mut sorter) = (Loader::new(&code, ctx), Sorter::new(1));
     let [mut key, mut value, mut entry, mut last]: [Vec<u8>; 4] = Default::default();
+    let shared = ctx.host.shared();
+    let _sampling = shared.statistics.activity.sampling(old_table.id);
+    let mut sample = Sample::new(code.table.clone(), shared.kv.now().await?);
     let mut cursor = Cursor::by_key_prefix(&from, &[], ReadAt::Latest)?;
     while let Some(mut hits) = cursor.hits(ctx, PAGE_ROWS).await? {
         ctx.check_cancel()?;
         let mut row_ids = match code.row_keys.is_hidden() {
-            true => ctx.host.shared().numbers.row_ids(hits.left(), code.table.row_id_min).await?,
+            true => shared.numbers.row_ids(hits.left(), code.table.row_id_min).await?,
             false => 0..0,
         };
-        ctx.count_changes(&code, Changes::inserted(hits.left()));
         let (eval, by_owner) = (ctx.eval(), as_owner.eval());
         while let Some(hit) = hits.take(&from)? {
             let stored =
                 hit.row().ok_or_else(|| SqlError::internal("a rewrite has read no row"))?;
             converter.convert(stored, &eval, &by_owner, &mut value)?;
+            sample.offer(&value)?;
             match row_ids.next() {
                 Some(id) => code.row_keys.hidden(id).as_slice().clone_into(&mut key),
                 None => code.row_keys.write_of_row(&converter.row, &mut key)?,
@@ -107,6 +111,7 @@ pub(super) async fn rewrite(
     }
     loader.merge(sorter.finish()).await?;
     loader.finish().await?;
+    rewritten::analyze(&code, old_table.id, sample, ctx)?;
     index_build::fill_inverted(rewrite.table, &as_owner).await
 }
 

@@ -6,7 +6,7 @@
 use crate::error::SqlResult;
 use crate::exec::access::Cursor;
 use crate::exec::context::ExecContext;
-use core_domain::{Key, ReadAt, ScanOptions, Span};
+use core_domain::{Key, KvReads, ReadAt, ScanOptions, Span};
 use planner::physical::Node;
 use std::collections::VecDeque;
 use std::sync::{Arc, LazyLock};
@@ -46,7 +46,7 @@ impl SharedScan {
         } else {
             for span in &spans {
                 all.extend(
-                    cut_span(span, self.readers / spans.len(), ctx.read_at, ctx)
+                    cut_span(span, self.readers / spans.len(), ctx.read_at, &*ctx.txn)
                         .await?
                         .into_iter()
                         .map(|piece| vec![piece]),
@@ -76,11 +76,11 @@ pub(crate) async fn cut_span(
     span: &Span,
     readers: usize,
     read_at: ReadAt,
-    ctx: &ExecContext,
+    txn: &dyn KvReads,
 ) -> SqlResult<Vec<Span>> {
     let end = async |reverse| {
         let options = ScanOptions { read_at, reverse, rows_max: 1, ..ScanOptions::default() };
-        ctx.txn.scan(span, options).await.map(|mut page| page.rows.pop())
+        txn.scan(span, options).await.map(|mut page| page.rows.pop())
     };
     let cuts = match (end(false).await?, end(true).await?) {
         (Some((first, _)), Some((last, _))) => {

@@ -87,8 +87,25 @@ pub(crate) struct Claim {
 #[derive(Default)]
 pub(crate) struct Activity {
     tables: Mutex<HashMap<TableId, Table>>,
+    /// The tables that statements are sampling, once for each statement.
+    sampled: Mutex<Vec<TableId>>,
     /// By priority.
     wake: [Notify; 2],
+}
+
+/// While it lasts, the background tasks leave a table to the statement that samples it.
+pub(crate) struct Sampling<'a> {
+    activity: &'a Activity,
+    table: TableId,
+}
+
+impl Drop for Sampling<'_> {
+    fn drop(&mut self) {
+        let mut sampled = self.activity.sampled.lock();
+        if let Some(at) = sampled.iter().position(|table| *table == self.table) {
+            sampled.swap_remove(at);
+        }
+    }
 }
 
 #[derive(Default)]
@@ -146,6 +163,15 @@ impl Activity {
             table.changes = Changes::default();
             table.resets += 1;
         }
+    }
+
+    pub fn sampling(&self, table: TableId) -> Sampling<'_> {
+        self.sampled.lock().push(table);
+        Sampling { activity: self, table }
+    }
+
+    pub(super) fn is_being_sampled(&self, table: TableId) -> bool {
+        self.sampled.lock().contains(&table)
     }
 
     pub fn wake_all(&self) {

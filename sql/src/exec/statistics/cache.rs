@@ -69,6 +69,14 @@ impl Statistics {
         self.tables.read().committed.get(&table).map(|known| known.newest.clone())
     }
 
+    /// Whether a running transaction of this node is analyzing all columns of the table, or has done so.
+    pub fn is_being_analyzed(&self, table: TableId) -> bool {
+        let is_complete =
+            |previews: &Vec<Arc<Analysis>>| previews.iter().any(|own| own.is_complete);
+        self.activity.is_being_sampled(table)
+            || self.tables.read().previews.get(&table).is_some_and(is_complete)
+    }
+
     pub fn analyzed_tables(&self) -> Vec<TableId> {
         self.tables.read().committed.keys().copied().collect()
     }

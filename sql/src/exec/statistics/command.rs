@@ -2,14 +2,20 @@
 //! SERIALIZABLE transaction does not validate these reads. COMMIT stores the results.
 
 use super::sample::{Request, Sample};
+use crate::cpu::supervised;
 use crate::error::{Severity, SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::relational::memory::Kept;
+use crate::exec::rows::{cut_span, readers_max};
 use catalog::keys::RowKeys;
 use catalog::{ColumnId, Oid, Securable, TableDescriptor};
-use core_domain::{KvReads, ReadAt, ScanOptions, TxnOptions};
+use core_domain::{KvTransaction, ReadAt, ScanOptions, TxnOptions};
 use planner::MaintainedTable;
 use std::sync::Arc;
+use tokio::task::JoinSet;
+
+/// So many rows are read in key order, which makes the statistics of smaller tables repeatable. The rest is read on all cores.
+const ORDERED_ROWS_MAX: u64 = 100_000;
 
 /// Analyzes `tables`, or all of the database if there are none. System relations are skipped.
 pub(crate) async fn analyze(
@@ -28,7 +34,8 @@ pub(crate) async fn analyze(
             continue;
         }
         let kept = Kept::new();
-        let sample = take_sample(table, &*txn, &kept, ctx).await?;
+        let _sampling = columns.is_empty().then(|| shared.statistics.activity.sampling(table.id));
+        let sample = take_sample(table, &txn, &kept, ctx).await?;
         let previous = ctx.host.uncommitted().lock().visible(&shared.statistics, table.id);
         let request = Request { columns, is_automatic: false, previous };
         let analysis = sample.analyze(&request, || ctx.check_cancel())?;
@@ -73,21 +80,40 @@ fn targets<'a>(
 
 async fn take_sample(
     table: &Arc<TableDescriptor>,
-    txn: &dyn KvReads,
+    txn: &Arc<dyn KvTransaction>,
     kept: &Kept,
     ctx: &ExecContext,
 ) -> SqlResult<Sample> {
     let now = ctx.host.shared().kv.now().await?;
     let options = ScanOptions { read_at: ReadAt::Sample(now), ..ScanOptions::default() };
     let mut sample = Sample::new(table.clone(), now);
-    let mut rest = Some(RowKeys::new(table).span());
     let mut reserved = 0;
-    while let Some(span) = rest {
+    let mut offer = |sample: &mut Sample, page, span| -> SqlResult<_> {
         ctx.check_cancel()?;
-        let page = txn.scan_spans(std::slice::from_ref(&span), options, None).await?;
-        rest = sample.offer_page(page, span)?;
+        let rest = sample.offer_page(page, span)?;
         kept.bytes(sample.kept_bytes().saturating_sub(reserved))?;
         reserved = reserved.max(sample.kept_bytes());
+        Ok(rest)
+    };
+    let mut span = RowKeys::new(table).span();
+    while sample.offered_rows() < ORDERED_ROWS_MAX {
+        let page = txn.scan_spans(std::slice::from_ref(&span), options, None).await?;
+        let Some(rest) = offer(&mut sample, page, span)? else { return Ok(sample) };
+        span = rest;
     }
-    Ok(sample)
+    let (readers, mut reads) = (readers_max(ctx), JoinSet::new());
+    let mut unread = cut_span(&span, readers, options.read_at, &**txn).await?;
+    loop {
+        while reads.len() < readers
+            && let Some(span) = unread.pop()
+        {
+            let txn = txn.clone();
+            reads.spawn(supervised(async move {
+                (txn.scan_spans(std::slice::from_ref(&span), options, None).await, span)
+            }));
+        }
+        let Some(read) = reads.join_next().await else { return Ok(sample) };
+        let (page, span) = read.map_err(|error| SqlError::internal(format!("ANALYZE: {error}")))?;
+        unread.extend(offer(&mut sample, page?, span)?);
+    }
 }

@@ -4,6 +4,7 @@
 //! sample.rs       a uniform sample of a table's rows, in bounded memory
 //! summary.rs      a column's statistics from its sampled values; pure
 //! command.rs      ANALYZE
+//! rewritten.rs    the analysis that a table rewrite makes on its way
 //! uncommitted.rs  the rows that a transaction has changed and the tables that it has analyzed
 //! cache.rs        the statistics that the planner asks for
 //! activity.rs     committed changes per table, and which table is due for an automatic analysis
@@ -19,6 +20,7 @@
 pub(crate) mod activity;
 mod cache;
 pub(crate) mod command;
+pub(crate) mod rewritten;
 pub(crate) mod sample;
 mod summary;
 pub(crate) mod uncommitted;

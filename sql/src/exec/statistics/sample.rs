@@ -2,8 +2,8 @@
 //!
 //! The caller scans the whole table and offers each row, so the row count is exact. A reservoir keeps
 //! up to [`ROWS_MAX`] of them, still encoded and without their wide values. When the reservoir outgrows
-//! its memory, it gives up random rows and stays smaller. The seed is fixed: the same rows give the
-//! same statistics.
+//! its memory, it gives up random rows and stays smaller. The seed is fixed: the same rows in the same
+//! order give the same statistics.
 
 use super::summary::{Column, ColumnSample, summarize};
 use crate::error::SqlResult;
@@ -75,6 +75,10 @@ impl Sample {
         }
     }
 
+    pub fn offered_rows(&self) -> u64 {
+        self.offered
+    }
+
     pub fn kept_rows(&self) -> usize {
         self.rows.len()
     }
@@ -96,7 +100,7 @@ impl Sample {
     ///
     /// # Errors
     /// XX001 for a damaged row.
-    fn offer(&mut self, value: &[u8]) -> SqlResult<()> {
+    pub fn offer(&mut self, value: &[u8]) -> SqlResult<()> {
         self.offered += 1;
         if self.rows.len() == self.rows_max {
             let at = self.random.random_range(0..self.offered);

@@ -1,11 +1,11 @@
 //! Analyzes the tables that are due, in the background.
 //!
 //! There is one task for each priority, and each analyzes one table at a time. A task works in steps,
-//! a page of the scan or the final computation, and sleeps between them to stay within [`SHARE`] of one
+//! a page of the scan or the final computation, and sleeps between them to stay within its share of one
 //! core. The urgent task saves up several seconds while it is idle, so that it analyzes a freshly loaded
 //! table at full speed.
 //!
-//! A large table can take hours at that rate. Each page is therefore read at a new timestamp, which holds
+//! A large table can take hours at the routine rate. Each page is therefore read at a new timestamp, which holds
 //! back no garbage collection, and the scan ends at the key that was last when it began.
 
 use super::StatisticsService;
@@ -20,8 +20,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// A task works for one part in so many of the time.
-const SHARE: u32 = 50;
+/// A task works for one part in so many of the time. The urgent one reads a growing table only each time that it has doubled.
+const URGENT_SHARE: u32 = 4;
+const ROUTINE_SHARE: u32 = 50;
 const URGENT_BURST: Duration = Duration::from_secs(5);
 const ROUTINE_BURST: Duration = Duration::from_millis(100);
 /// A read or write that takes longer has mostly waited, as for an election. It is charged this much.
@@ -33,11 +34,11 @@ const RETRY_PAUSE: Duration = Duration::from_secs(2);
 
 impl StatisticsService {
     pub(super) async fn analyze_due_tables(self: Arc<Self>, priority: Priority) {
-        let burst = match priority {
-            Priority::Urgent => URGENT_BURST,
-            Priority::Routine => ROUTINE_BURST,
+        let (burst, share) = match priority {
+            Priority::Urgent => (URGENT_BURST, URGENT_SHARE),
+            Priority::Routine => (ROUTINE_BURST, ROUTINE_SHARE),
         };
-        let mut throttle = Throttle::new(burst, Instant::now());
+        let mut throttle = Throttle::new(burst, share, Instant::now());
         let activity = &self.cache.activity;
         drop(self.is_loaded.subscribe().wait_for(|is_loaded| *is_loaded).await);
         loop {
@@ -79,7 +80,8 @@ impl StatisticsService {
     /// False if the analysis has become pointless on the way.
     async fn analyze(&self, id: TableId, throttle: &mut Throttle) -> SqlResult<bool> {
         throttle.wait().await;
-        let Some(table) = self.table(id) else { return Ok(false) };
+        let table = self.table(id).filter(|_| !self.cache.is_being_analyzed(id));
+        let Some(table) = table else { return Ok(false) };
         let began = Instant::now();
         let mut sample = Sample::new(table.clone(), self.kv.now().await?);
         let all = RowKeys::new(&table).span();
@@ -98,8 +100,11 @@ impl StatisticsService {
             rest = sample.offer_page(page, span)?;
             throttle.charge_request(began);
             throttle.wait().await;
-            let is_overtaken =
-                self.cache.committed(id).is_some_and(|known| known.sampled_at > sample.started_at);
+            let is_overtaken = self.cache.is_being_analyzed(id)
+                || self
+                    .cache
+                    .committed(id)
+                    .is_some_and(|known| known.sampled_at > sample.started_at);
             if is_overtaken || !self.table(id).is_some_and(|table| table.is_auto_analyzed()) {
                 return Ok(false);
             }
@@ -125,20 +130,21 @@ impl StatisticsService {
     }
 }
 
-/// A token bucket of working time, which fills at one part in [`SHARE`].
+/// A token bucket of working time, which fills at one part in `share`.
 struct Throttle {
     burst: Duration,
+    share: u32,
     /// When the bucket is full again.
     full_at: Instant,
 }
 
 impl Throttle {
-    fn new(burst: Duration, now: Instant) -> Self {
-        Self { burst, full_at: now }
+    fn new(burst: Duration, share: u32, now: Instant) -> Self {
+        Self { burst, share, full_at: now }
     }
 
     fn charge(&mut self, work: Duration, now: Instant) {
-        self.full_at = self.full_at.max(now) + work * SHARE;
+        self.full_at = self.full_at.max(now) + work * self.share;
     }
 
     fn charge_request(&mut self, began: Instant) {
@@ -147,7 +153,7 @@ impl Throttle {
 
     /// When work may go on.
     fn resumes_at(&self, now: Instant) -> Instant {
-        now + self.full_at.saturating_duration_since(now).saturating_sub(self.burst * SHARE)
+        now + self.full_at.saturating_duration_since(now).saturating_sub(self.burst * self.share)
     }
 
     async fn wait(&self) {
@@ -163,7 +169,7 @@ mod tests {
     fn endless_work_gets_the_burst_at_once_and_then_its_share() {
         let start = Instant::now();
         let (step, mut now) = (Duration::from_millis(10), start);
-        let mut throttle = Throttle::new(Duration::from_secs(1), start);
+        let mut throttle = Throttle::new(Duration::from_secs(1), 50, start);
         let mut work_until = |end: Duration| {
             let mut worked = Duration::ZERO;
             while now < start + end {
