@@ -93,7 +93,7 @@ def measure(
 
 
 def summarize(
-    title: str, seconds: Mapping[str, Pair[float]], asked: int, *, total: bool, bars: tuple[float, float]
+    title: str, seconds: Mapping[str, Pair[float]], asked: int, *, total: bool, bars: tuple[float, float | None]
 ) -> None:
     """Prints the total or the geometric mean, and the worst ratio, each against its bar."""
     if not seconds:

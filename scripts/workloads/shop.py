@@ -15,6 +15,9 @@ COUNT = queries.Query("count(*)", "SELECT count(*) FROM order_items")
 INDEXES = {"integers": "order_items (product_id, quantity)", "text": "orders (reference)"}
 BULK_RATIO_MAX = 2.5
 GROWTH_MAX = 2.0
+# Time ratios: the geometric mean, and the worst query.
+BARS = (1.0, 3.0)
+GROWN_MEAN_MAX = 1.3
 
 
 def run(servers: Pair[Server]) -> bool:
@@ -25,7 +28,7 @@ def run(servers: Pair[Server]) -> bool:
         for protocol, prepared in PROTOCOLS.items():
             title = f"shop, {protocol}"
             seconds = queries.measure(title, loaded, asked, shop.parameters(), prepared)
-            queries.summarize(title, seconds, len(asked), total=False, bars=(1.5, 10))
+            queries.summarize(title, seconds, len(asked), total=False, bars=BARS)
             right &= len(seconds) == len(asked)
         report.duration(
             "shop: count(*)", queries.Measurement(loaded, COUNT, {}, prepared=False).best_round(), BULK_RATIO_MAX
@@ -44,6 +47,7 @@ def run_growth(servers: Pair[Server]) -> bool:
         for protocol, prepared in PROTOCOLS.items():
             before = queries.measure(f"1x rows, {protocol}", small_loaded, asked, small.parameters(), prepared)
             after = queries.measure(f"10x rows, {protocol}", large_loaded, asked, large.parameters(), prepared)
+            queries.summarize(f"10x rows, {protocol}", after, len(asked), total=False, bars=(GROWN_MEAN_MAX, None))
             report_growth(f"growth, {protocol}", before, after)
             right &= len(before) == len(after) == len(asked)
     return right
