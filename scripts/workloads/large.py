@@ -80,6 +80,8 @@ def costs(binary: str, scale: int) -> dict[str, Cost]:
         run, bank = partial(first.server.psql, "-c"), first.server.with_database("bank")
         # Otherwise the move would only measure this limit.
         run("ALTER SYSTEM SET snapshot_bytes_per_second = '10GB'")
+        # Otherwise dropped rows would wait for the next backup.
+        run("ALTER SYSTEM SET backup_gc_wait_max = '1s'")
         run("CREATE DATABASE bank")
         run("ALTER DATABASE bank SET replica_localities = 'zone=a'")
         backups = Path(name, "backups").as_uri()
