@@ -158,8 +158,8 @@ pub struct PointReader<'a> {
     /// The last look at the engine passed over a version.
     passed: bool,
     cache_use: CacheUse,
-    /// It reads one key. Only such reads bring neighbors into the cache: for each key of a batch, that would cost too much.
-    is_single: bool,
+    /// Only a statement's single key brings neighbors into the cache. For each row of a query, that would cost too much.
+    fills_neighbours: bool,
     /// Taken before the cursor was made: through an older cursor an outdated version could be cached.
     ticket: Option<Box<Ticket>>,
 }
@@ -194,14 +194,14 @@ impl<'a> PointReader<'a> {
             there_since: None,
             passed: false,
             cache_use: if is_many(count) { CacheUse::None } else { CacheUse::Fill },
-            is_single: count == 1,
+            fills_neighbours: count == 1,
             ticket: None,
         }
     }
 
     /// Uses the cache of rows for any number of keys. For queries, which tend to read the same rows again.
     pub fn cached(self) -> Self {
-        Self { cache_use: CacheUse::Fill, ..self }
+        Self { cache_use: CacheUse::Fill, fills_neighbours: false, ..self }
     }
 
     /// For any number of keys, most of which have just been read one by one and so are in the cache of rows.
@@ -297,7 +297,7 @@ impl<'a> PointReader<'a> {
             if is_first || has_room {
                 cache.fill(ticket, &self.target, newest);
             }
-            if self.is_single && is_first && has_room && cache.is_warming(&self.target) {
+            if self.fills_neighbours && is_first && has_room && cache.is_warming(&self.target) {
                 let mut cursor = self.reader.iter(Cf::Data, IterOptions::default());
                 cursor.seek(&behind_versions(&self.target));
                 fill_neighbours(cache, ticket, &mut *cursor, &self.target, self.fates)?;

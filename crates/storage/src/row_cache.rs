@@ -627,7 +627,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_of_keys_brings_in_no_neighbours() {
+    fn the_rows_of_a_query_bring_in_no_neighbours() {
         let dir = tempfile::tempdir().unwrap();
         let engine = CachedEngine::open(dir.path());
         let mut batch = WriteBatch::new();
@@ -635,7 +635,7 @@ mod tests {
         engine.write(batch, false).unwrap();
         let key = |row: u32| Key::from(format!("{row:02}").as_bytes());
         let is_cached = |row| engine.row_cache().unwrap().get(&encode_key(key(row).as_ref()));
-        for (first, count) in [(0, 2), (50, 20)] {
+        for (first, count) in [(0, 1), (50, 20)] {
             let mut reader = crate::mvcc::PointReader::new(&engine, count).cached();
             assert!(reader.newest(&key(first)).unwrap().is_some());
             assert!(is_cached(first).is_some() && is_cached(first + 1).is_none());
