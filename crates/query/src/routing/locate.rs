@@ -36,8 +36,11 @@ impl RangeSender {
         loop {
             let known = if before { self.cache.before(key) } else { self.cache.at(key) };
             let local = self.local(key, before);
-            if let Some(found) = newer(local, known) {
-                return Ok(found);
+            match newer(local, known) {
+                Some(found) if covers(&found, key, before) => return Ok(found),
+                // The replica here has split or merged since it was picked.
+                Some(_) => continue,
+                None => {}
             }
             let is_wanted = |found: &RangeDescriptor| {
                 // After `shanghai recover`, the higher generations in the cache may be those of ranges that are lost.
@@ -62,13 +65,7 @@ impl RangeSender {
         if !before {
             return self.store.group_at(key);
         }
-        self.store.groups().into_iter().find(|replica| {
-            let descriptor = replica.descriptor();
-            let span = &descriptor.span;
-            let starts_below = key.is_empty() || span.start < *key;
-            let reaches = span.end.is_empty() || (!key.is_empty() && *key <= span.end);
-            !span.is_empty() && starts_below && reaches
-        })
+        self.store.groups().into_iter().find(|replica| covers(&replica.descriptor(), key, true))
     }
 
     /// With fewer, one round of calls asks them all, and the directory would save nothing.
@@ -173,6 +170,16 @@ impl RangeSender {
         }
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
+}
+
+/// Whether the range has `key`, or the keys just `before` it. Before the empty key lies the end of the keyspace.
+fn covers(RangeDescriptor { span, .. }: &RangeDescriptor, key: &Key, before: bool) -> bool {
+    if !before {
+        return span.contains(key);
+    }
+    let starts_below = key.is_empty() || span.start < *key;
+    let reaches = span.end.is_empty() || (!key.is_empty() && *key <= span.end);
+    !span.is_empty() && starts_below && reaches
 }
 
 /// The descriptor of a leader with a lease is right. That of any other replica may be behind what other nodes told.
