@@ -10,6 +10,7 @@ pub mod checksum;
 mod golden;
 mod ingestion;
 mod merge;
+mod proposed;
 pub mod registry;
 #[cfg(test)]
 mod suite;
@@ -98,6 +99,7 @@ pub struct MachineState {
     /// Changes when a snapshot replaces the data; zero while it does, and once retired.
     contents: AtomicU64,
     checksums: Checksums,
+    proposed: proposed::Proposed,
     /// It has met a merge whose right range is not on this node.
     needs_snapshot: AtomicBool,
 }
@@ -156,6 +158,7 @@ impl Machine {
             retired: Mutex::new(false),
             contents: AtomicU64::new(CONTENTS.fetch_add(1, Ordering::Relaxed)),
             checksums: Checksums::default(),
+            proposed: proposed::Proposed::default(),
             needs_snapshot: AtomicBool::new(false),
         });
         slots.set(range, Slot::Open(Arc::downgrade(&machine)));
@@ -356,7 +359,7 @@ impl MachineState {
                 Ok(Applied::Ok)
             }
             EntryPayload::Normal(proposal) => {
-                let command = Command::decode(proposal.0)?;
+                let command = self.proposed.decode(proposal.0)?;
                 self.stage_command(staged, id, command)
             }
         }

@@ -282,6 +282,8 @@ impl Replica {
             )));
         }
         self.rouse();
+        let _expected =
+            Command::has_part(&bytes).then(|| self.running().machine.expect(&bytes, command));
         let mut timeout = self.tuning.propose_timeout + transfer_time(bytes.len());
         let _round = self.writer.round_seconds.start_timer();
         let mut proposed = std::pin::pin!(self.propose_encoded(Proposal(bytes)));
