@@ -127,6 +127,14 @@ impl Records {
         self.fields[i].clone().map(|range| &bytes[range])
     }
 
+    /// The fields of the current line as texts, which saves validating each. `None` in the binary format, and if an escape has made
+    /// the line invalid. A field is `None` if it is NULL, or begins or ends within a character.
+    pub fn texts(&self) -> Option<impl Iterator<Item = Option<&str>>> {
+        let is_text = self.options.format != CopyFormat::Binary;
+        let all = datum::binary::text_of(&self.scratch).ok().filter(|_| is_text)?;
+        Some(self.fields.iter().map(|range| all.get(range.clone()?)))
+    }
+
     /// The name of column `i`.
     pub fn name(&self, i: usize) -> &str {
         &self.names[i]

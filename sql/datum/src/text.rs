@@ -33,6 +33,9 @@ pub fn parse(ty: &ColumnType, input: &str, ctx: &TypeContext) -> Result<Datum> {
             let element = ColumnType::new((**element).clone(), ty.typmod);
             return array::parse(&element, input, ctx);
         }
+        SqlType::Varchar | SqlType::Bpchar if ty.typmod >= 0 => {
+            return Ok(typmod::fitted(input, ty, false)?.unwrap_or_else(|| Datum::text(input)));
+        }
         plain => parse_plain(plain, input, ctx)?,
     };
     if ty.typmod < 0 { Ok(datum) } else { typmod::apply(datum, ty, false) }
@@ -245,6 +248,9 @@ pub fn decimal(v: i64, digits: &mut [u8; 20]) -> &[u8] {
 }
 
 fn parse_int<T: TryFrom<i64>>(input: &str, name: &'static str) -> Result<T> {
+    if let Some(value) = input.parse::<i64>().ok().and_then(|wide| T::try_from(wide).ok()) {
+        return Ok(value);
+    }
     let text = trim(input);
     let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
     if digits.is_empty() || !digits.bytes().all(|b| b.is_ascii_digit()) {

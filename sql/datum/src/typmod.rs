@@ -14,20 +14,7 @@ pub fn apply(datum: Datum, ty: &ColumnType, explicit: bool) -> Result<Datum> {
     }
     match datum {
         Datum::Numeric(n) => apply_numeric(n, ty).map(Datum::Numeric),
-        Datum::Text(text) => match (ty.length(), &ty.ty) {
-            (Some(length), SqlType::Varchar) => Ok(match fit_text(&text, length, ty, explicit)? {
-                Some(cut) => Datum::text(cut),
-                None => Datum::Text(text),
-            }),
-            (Some(length), SqlType::Bpchar) => {
-                let kept = match fit_text(&text, length, ty, explicit)? {
-                    Some(cut) => cut,
-                    None => &text,
-                };
-                Ok(pad(kept, length).map_or_else(|| Datum::text(kept), Datum::from))
-            }
-            _ => Ok(Datum::Text(text)),
-        },
+        Datum::Text(text) => Ok(fitted(&text, ty, explicit)?.unwrap_or(Datum::Text(text))),
         Datum::Bits(bits) => Ok(bits.fit(ty, explicit)?.into()),
         Datum::Time(micros) => Ok(Datum::Time(round_micros(micros, ty))),
         Datum::Timetz { micros, offset } => {
@@ -52,18 +39,28 @@ pub fn apply(datum: Datum, ty: &ColumnType, explicit: bool) -> Result<Datum> {
     }
 }
 
+/// As [`apply`], for a text. `None` if it stays as it is.
+pub(crate) fn fitted(text: &str, ty: &ColumnType, explicit: bool) -> Result<Option<Datum>> {
+    let (Some(length), SqlType::Varchar | SqlType::Bpchar) = (ty.length(), &ty.ty) else {
+        return Ok(None);
+    };
+    Ok(match fit_text(text, length, ty, explicit)? {
+        Some(cut) => Some(Datum::text(cut)),
+        None if ty.ty == SqlType::Bpchar => pad(text, length),
+        None => None,
+    })
+}
+
 /// `char(n)` is stored padded to n characters. `None` if it is long enough.
-fn pad(text: &str, length: usize) -> Option<String> {
-    let have = text.chars().count();
-    (have < length).then(|| {
-        const BLANKS: &str = "                                                                ";
-        let bytes = text.len() + length - have;
-        let mut padded = String::with_capacity(bytes);
-        padded.push_str(text);
-        while padded.len() < bytes {
-            padded.push_str(&BLANKS[..BLANKS.len().min(bytes - padded.len())]);
+fn pad(text: &str, length: usize) -> Option<Datum> {
+    let blanks = length.checked_sub(text.chars().count()).filter(|blanks| *blanks > 0)?;
+    let mut short = [b' '; 128];
+    Some(match short.get_mut(..text.len() + blanks) {
+        Some(padded) => {
+            padded[..text.len()].copy_from_slice(text.as_bytes());
+            Datum::text(std::str::from_utf8(padded).ok()?)
         }
-        padded
+        None => Datum::from([text, &" ".repeat(blanks)].concat()),
     })
 }
 

@@ -209,7 +209,9 @@ impl CopyInState {
     /// The fields of the current record as values.
     fn values(&self) -> SqlResult<Row> {
         let mut row = Vec::with_capacity(self.types.len());
+        let mut texts = self.records.texts();
         for (i, ty) in self.types.iter().enumerate() {
+            let text = texts.as_mut().and_then(Iterator::next).flatten();
             let Some(bytes) = self.records.field(i) else {
                 row.push(Datum::Null);
                 continue;
@@ -217,7 +219,8 @@ impl CopyInState {
             let value = match self.binary {
                 true => (self.records.encoding().decode_binary(&ty.ty, bytes))
                     .and_then(|bytes| datum::binary::decode(ty, &bytes)),
-                false => datum::binary::text_of(bytes)
+                false => text
+                    .map_or_else(|| datum::binary::text_of(bytes), Ok)
                     .and_then(|text| datum::text::parse(ty, text, &self.ctx.types)),
             };
             row.push(value.map_err(|error| {
