@@ -4,7 +4,7 @@
 //! locks.rs      the table locks of a change; the session takes them, and its key locks (session/schema_locks.rs)
 //! change.rs     plan ─▶ CatalogChange ─▶ new catalog, work to do
 //! index_build.rs  fills new indexes
-//! rewrite.rs    copies rewritten tables
+//! rewrite.rs    copies rewritten tables; pages.rs reads them ahead
 //! sorter.rs     sorts the keys of both, with spill files; loader.rs writes them
 //! data.rs       check constraints: in the same transaction
 //! converted.rs  copy restored tables whose values name objects by OID
@@ -22,6 +22,7 @@ mod data;
 mod index_build;
 mod loader;
 mod locks;
+mod pages;
 mod programs;
 mod rewrite;
 pub(crate) mod role;

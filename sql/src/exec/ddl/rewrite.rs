@@ -5,10 +5,10 @@
 
 use super::data::{contains_nulls, violated};
 use super::loader::Loader;
+use super::pages::Pages;
 use super::sorter::Sorter;
 use super::{code_of, index_build};
 use crate::error::{SqlError, SqlResult};
-use crate::exec::access::Cursor;
 use crate::exec::context::ExecContext;
 use crate::exec::outcome::Row;
 use crate::exec::statistics::rewritten;
@@ -16,14 +16,11 @@ use crate::exec::statistics::sample::Sample;
 use crate::exec::table_code::{TableCode, TableParts};
 use catalog::rows::{Lineage, RowView};
 use catalog::{Catalog, Rewrite};
-use core_domain::ReadAt;
 use datum::Datum;
 use expr::{EvalContext, Expr};
 use planner::Check;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
-
-const PAGE_ROWS: usize = 4096;
 
 /// Makes new rows of old ones.
 struct Converter<'a> {
@@ -74,8 +71,8 @@ pub(super) async fn rewrite(
     let shared = ctx.host.shared();
     let _sampling = shared.statistics.activity.sampling(old_table.id);
     let mut sample = Sample::new(code.table.clone(), shared.kv.now().await?);
-    let mut cursor = Cursor::by_key_prefix(&from, &[], ReadAt::Latest)?;
-    while let Some(mut hits) = cursor.hits(ctx, PAGE_ROWS).await? {
+    let mut pages = Pages::open(&from, ctx)?;
+    while let Some(mut hits) = pages.next().await? {
         ctx.check_cancel()?;
         let mut row_ids = match code.row_keys.is_hidden() {
             true => shared.numbers.row_ids(hits.left(), code.table.row_id_min).await?,
