@@ -25,7 +25,7 @@ const PREFIX: &str = "ingest-";
 /// a batch more is skipped, up to this many.
 const SKIPPED_MAX: u64 = 16;
 /// Writing a file takes processor time by the version. Each further thread needs so many to be worth its file.
-const THREAD_VERSIONS_MIN: usize = 40_000;
+const THREAD_VERSIONS_MIN: usize = 25_000;
 const THREADS_MAX: usize = 4;
 
 pub(super) struct Ingestion {
