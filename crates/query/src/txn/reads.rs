@@ -71,6 +71,8 @@ impl Transaction {
         };
         let mut values = vec![None; keys.len()];
         let mut left: Vec<usize> = (0..keys.len()).collect();
+        // An index gives them in its own order. In theirs, the engine steps to neighbors instead of seeking each.
+        left.sort_unstable_by_key(|at| &keys[*at]);
         while !left.is_empty() {
             let shares = self.context.sender.take_by_range(&mut left, |i| &keys[i]).await?;
             let mut requests = Vec::with_capacity(shares.len());
