@@ -70,10 +70,11 @@ pub use lock_table::deadlock::{Victim, WaitEdge, WaitReport};
 pub use lock_table::hand_over::{HeldLocks, Holder};
 pub use lock_table::{Acquired, LockTable, TXN_EXPIRY, TXN_QUIET, Ticket, Wake};
 pub use node_state::TimestampSource;
+pub use read::try_read::KeyUse;
 pub use record::{Intents, LockIntent, Outcome, WriteIntent};
 pub use request::{
-    AsyncPrewrite, BulkPart, BulkScope, ForeignIntent, LockedKey, RangeError, RangeRequest,
-    RangeResponse, ScanRequest, ValidatedCommit, Write, kv_error,
+    AsyncPrewrite, BulkPart, BulkScope, ChangesRequest, ForeignIntent, LockedKey, RangeError,
+    RangeRequest, RangeResponse, ScanRequest, ValidatedCommit, Write, kv_error,
 };
 pub use state::closed::Closing;
 pub use state::gate::Admission;

@@ -209,3 +209,22 @@ async fn insert_outside_a_block_claims_its_key_on_the_fast_path() {
     let answer = db.connect().await.run("insert into t values (2, 21)").await;
     assert!(answer.starts_with("ERROR 23505"), "{answer}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_statement_on_one_key_brings_its_neighbors_into_the_row_cache() {
+    let db = Database::new();
+    let table = "create table t (id int primary key, code int unique, note text);
+        insert into t select g, g, 'marked' from generate_series(1, 1000) g";
+    assert!(!db.connect().await.run(table).await.contains("ERROR"));
+    let db = db.restart();
+    let mut c = db.connect().await;
+    let rows = db.stored(core_domain::Span::all()).await;
+    let cached = || {
+        let own = rows.iter().filter(|(_, value)| value.ends_with(b"marked"));
+        own.filter(|(key, _)| db.is_in_row_cache(key)).count()
+    };
+    c.expect(&[("select note from t where code = 500", "marked\nSELECT 1")]).await;
+    assert_eq!(cached(), 1);
+    c.expect(&[("select note from t where id = 700", "marked\nSELECT 1")]).await;
+    assert!(cached() > 100, "{}", cached());
+}

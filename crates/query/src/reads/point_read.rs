@@ -29,7 +29,7 @@ use core_domain::{ConsistencyLevel, Key, KvResult, PointRead, Timestamp, Value};
 use placement::Snapshots;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use transactions::{RangeError, RangeRequest, RangeResponse, kv_error};
+use transactions::{KeyUse, RangeError, RangeRequest, RangeResponse, kv_error};
 
 /// Reads at leaders without a transaction.
 pub(crate) struct LeaderReads {
@@ -43,8 +43,10 @@ impl LeaderReads {
     /// If the oracle and the key are led here and nothing has to be waited for.
     pub(crate) fn try_read_point(&self, key: &Key) -> Option<PointRead> {
         let at = self.sender.try_draw()?;
-        let (seen, value) =
-            self.sender.try_get(key, at)?.unwrap_or_else(|| no_version(&self.sender, at));
+        let (seen, value) = self
+            .sender
+            .try_get(key, at, KeyUse::Statement)?
+            .unwrap_or_else(|| no_version(&self.sender, at));
         Some(PointRead { seen, ..self.point_here(value, at) })
     }
 

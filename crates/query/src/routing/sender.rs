@@ -132,9 +132,10 @@ impl RangeSender {
         &self,
         key: &Key,
         at: Timestamp,
+        by: transactions::KeyUse,
     ) -> Option<Option<(Timestamp, Option<core_domain::Value>)>> {
         let replica = self.store.group_at(key)?;
-        let version = self.evaluator.try_get(&*replica, key, at)?;
+        let version = self.evaluator.try_get(&*replica, key, at, by)?;
         Some(version.map(|version| (version.commit, version.value)))
     }
 

@@ -131,7 +131,7 @@ impl Transaction {
             return None;
         }
         let sender = &self.context.sender;
-        let version = sender.try_get(key, at)?;
+        let version = sender.try_get(key, at, transactions::KeyUse::Query)?;
         self.served(Served { node: sender.node(), ..Served::default() });
         Some(version.and_then(|(_, value)| value))
     }

@@ -9,7 +9,7 @@ use crate::lock::Locker;
 use crate::lock::try_lock::try_lock;
 use crate::oracle::has_other_voters;
 use crate::read::Reader;
-use crate::read::try_read::try_get;
+use crate::read::try_read::{KeyUse, try_get};
 use crate::request::{RangeError, RangeRequest, RangeResponse};
 use crate::system::Maintainer;
 use core_domain::{Generation, Key, KvError, LockMode, LockedValue, Timestamp, TxnId};
@@ -186,8 +186,14 @@ impl Evaluator {
     }
 
     /// The version of `key` at `at`, without waiting. `None`: send an ordinary request.
-    pub fn try_get(&self, group: &dyn Group, key: &Key, at: Timestamp) -> Option<Option<Version>> {
-        try_get(&self.node, group, key, at)
+    pub fn try_get(
+        &self,
+        group: &dyn Group,
+        key: &Key,
+        at: Timestamp,
+        by: KeyUse,
+    ) -> Option<Option<Version>> {
+        try_get(&self.node, group, key, at, by)
     }
 
     /// Locks `key` in the first of `modes`, without waiting, if its newest version is `acceptable`. The second is the mode

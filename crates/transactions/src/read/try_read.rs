@@ -11,12 +11,22 @@ use crate::state::hidden::fates;
 use core_domain::{Key, Timestamp};
 use storage::mvcc::{PointReader, Version};
 
+/// What a key is read for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum KeyUse {
+    /// A statement on this key alone. A miss may bring its neighbors into the row cache.
+    Statement,
+    /// One of the rows of a query.
+    Query,
+}
+
 /// The version of `key` at `at`. `None`: send an ordinary request.
 pub(crate) fn try_get(
     node: &NodeState,
     group: &dyn Group,
     key: &Key,
     at: Timestamp,
+    by: KeyUse,
 ) -> Option<Option<Version>> {
     let admission = admit_by_lease(group, key)?;
     let _span = telemetry::trace::span("get").with("shanghai.range", group.range().0);
@@ -30,7 +40,8 @@ pub(crate) fn try_get(
         state.view(None)
     };
     let reading = view.reading(at);
-    let mut reader = PointReader::new(&*node.engine, 1).with(fates(&reading));
+    let reader = PointReader::new(&*node.engine, 1).with(fates(&reading));
+    let mut reader = if by == KeyUse::Query { reader.cached() } else { reader };
     let version = reader.at(key, at).ok()?;
     check_after_read(&*node.engine, reading.as_ref(), keys, at).ok()?;
     holds_lease(group, &admission).then_some(version)

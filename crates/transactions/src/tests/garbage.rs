@@ -85,7 +85,8 @@ async fn reads_and_locks_below_the_threshold_are_refused() {
         wait: WaitPolicy::NoWait,
         snapshot: Some(at),
     };
-    let try_get = |at| leader.evaluator.try_get(&*leader.group, &key("a"), at);
+    let try_get =
+        |at| leader.evaluator.try_get(&*leader.group, &key("a"), at, crate::KeyUse::Statement);
     assert!(try_get(old).is_some_and(|found| found.is_some()));
     leader.collect(deleted, &[("a", deleted)]).await;
     for request in [get(old), scan(old), lock(old)] {

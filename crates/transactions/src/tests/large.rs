@@ -167,7 +167,11 @@ async fn readers_pass_what_is_open_and_wait_for_what_commits_below_them() {
     assert_eq!(leader.get("a", served).await, None, "the commit will be above");
     let reading = leader.spawn(read("c", LATER));
     let scanning = leader.spawn(scan_all(LATER, true));
-    assert_eq!(leader.evaluator.try_get(&*leader.group, &key("b"), LATER), None, "asks later");
+    assert_eq!(
+        leader.evaluator.try_get(&*leader.group, &key("b"), LATER, crate::KeyUse::Statement),
+        None,
+        "asks later"
+    );
     soon().await;
     assert!(!reading.is_finished() && !scanning.is_finished());
     leader.group.release();
@@ -180,9 +184,15 @@ async fn readers_pass_what_is_open_and_wait_for_what_commits_below_them() {
         assert_eq!(leader.names(at.prev(), reverse).await, [""; 0]);
         assert_eq!(leader.names(at, reverse).await.len(), 3);
     }
-    let found = leader.evaluator.try_get(&*leader.group, &key("b"), at).expect("decided");
+    let found = leader
+        .evaluator
+        .try_get(&*leader.group, &key("b"), at, crate::KeyUse::Statement)
+        .expect("decided");
     assert_eq!(found.expect("there").commit, at);
-    assert_eq!(leader.evaluator.try_get(&*leader.group, &key("b"), at.prev()), Some(None));
+    assert_eq!(
+        leader.evaluator.try_get(&*leader.group, &key("b"), at.prev(), crate::KeyUse::Statement),
+        Some(None)
+    );
     // Told twice, and found by its number.
     assert_eq!(committed(leader.ask(leader.only(1, "a")).await), at);
     let found = leader.ask(RangeRequest::FindTxn { txn: TxnId(1) }).await;
@@ -354,7 +364,15 @@ async fn over_several_ranges_the_primary_is_asked_from_the_lowest_commit_on() {
             let Err(RangeError::Intents(met)) = leader.ask(request).await else { panic!("asks") };
             assert_eq!((met[0].txn, &met[0].primary), (TxnId(1), &key("a")));
         }
-        assert_eq!(leader.evaluator.try_get(&*leader.group, &key("a"), min_commit), None);
+        assert_eq!(
+            leader.evaluator.try_get(
+                &*leader.group,
+                &key("a"),
+                min_commit,
+                crate::KeyUse::Statement
+            ),
+            None
+        );
         leader.change_leader();
     }
     // A validated reader has passed: whoever commits below is told to draw again.

@@ -69,7 +69,11 @@ async fn nobody_is_answered_while_half_of_what_is_remembered_has_left() {
     let (low, _) = begin_split(&left, "m", RIGHT);
     let at = Timestamp(9000);
     let group = &*left.group;
-    assert_eq!(left.evaluator.try_get(group, &key("z"), at), None, "nor at once");
+    assert_eq!(
+        left.evaluator.try_get(group, &key("z"), at, crate::KeyUse::Statement),
+        None,
+        "nor at once"
+    );
     assert!(
         left.evaluator
             .try_lock(group, TxnId(2), &key("z"), (LockMode::Exclusive, None), |_| true)
@@ -196,7 +200,12 @@ async fn what_is_handed_over_is_what_is_held() {
         let refused = leader.ask(request).await;
         assert!(matches!(refused, Err(RangeError::NotLeader { .. })), "{refused:?}");
     }
-    assert!(leader.evaluator.try_get(&*leader.group, &key("a"), Timestamp(9000)).is_none());
+    assert!(
+        leader
+            .evaluator
+            .try_get(&*leader.group, &key("a"), Timestamp(9000), crate::KeyUse::Statement)
+            .is_none()
+    );
 
     let heir = Leader::new(RANGE);
     heir.group.term.store(held.term + 1, Ordering::SeqCst);

@@ -175,6 +175,11 @@ impl Database {
         rows
     }
 
+    pub fn is_in_row_cache(&self, key: &Key) -> bool {
+        let cache = storage::EngineReader::row_cache(&*self.engine).expect("it is a cached engine");
+        cache.get(&storage::keyspace::encode_key(key.as_ref())).is_some()
+    }
+
     /// Runs garbage collection until all dropped tables and indexes are erased. The node must be alone in its cluster.
     pub async fn erase_dropped(&self) {
         let gc = &self.kv.placement().gc;
