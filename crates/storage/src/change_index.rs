@@ -52,6 +52,8 @@ struct Spans {
     entries: Vec<Entry>,
     /// Of all entries.
     newest: Timestamp,
+    /// Some entry has more than one key.
+    has_wide: bool,
 }
 
 /// The first key is `keys[start..middle]`, and the last `keys[middle..end]` unless that is empty.
@@ -162,15 +164,19 @@ impl Pending {
 }
 
 fn seal(generations: &mut Vec<Arc<Spans>>, spans: Spans) {
-    generations.push(Arc::new(Spans::sorted(spans.iter().collect(), usize::MAX)));
-    // Every reload of the catalog seals a few keys. That must not merge the oldest generations each time.
-    while let [.., older, newer] = generations.as_slice()
-        && older.entries.len() <= 2 * newer.entries.len()
-        && older.entries.len() + newer.entries.len() <= SMALL_SPANS_MAX
-    {
-        let merged = Spans::sorted(older.iter().chain(newer.iter()).collect(), usize::MAX);
-        generations.truncate(generations.len() - 2);
-        generations.push(Arc::new(merged));
+    // Overlapping entries are joined. Beside the span of a load, each later write to one key would list that whole span.
+    let (keys, wide): (Vec<_>, Vec<_>) = spans.iter().partition(|(first, last, _)| first == last);
+    for listed in [wide, keys].into_iter().filter(|listed| !listed.is_empty()) {
+        let mut newer = Spans::sorted(listed, usize::MAX);
+        // Every reload of the catalog seals a few keys. That must not merge the oldest generations each time.
+        while let Some(at) = generations.iter().rposition(|own| own.has_wide == newer.has_wide)
+            && generations[at].entries.len() <= 2 * newer.entries.len()
+            && generations[at].entries.len() + newer.entries.len() <= SMALL_SPANS_MAX
+        {
+            let older = generations.remove(at);
+            newer = Spans::sorted(older.iter().chain(newer.iter()).collect(), usize::MAX);
+        }
+        generations.push(Arc::new(newer));
     }
     let is_too_large = |all: &[Arc<Spans>]| {
         all.iter().map(|spans| spans.bytes()).sum::<usize>() > SEALED_BYTES_MAX
@@ -228,6 +234,7 @@ impl Spans {
         let middle = self.keys.len() as u32;
         if last != first {
             self.keys.extend_from_slice(last);
+            self.has_wide = true;
         }
         self.entries.push(Entry { start, middle, end: self.keys.len() as u32, newest });
         self.newest = self.newest.max(newest);
