@@ -75,11 +75,12 @@ pub use id::{
 };
 pub use key::{Key, Span, Value};
 pub use kv::{
-    CommitCheck, CommitReceipt, Cutoff, KvCommitConditions, KvLocks, KvNoWait, KvReads,
-    KvSavepoints, KvStatements, KvStore, KvTransaction, KvWrites, LockMode, LockWait, LockedValue,
-    OtherWaits, PointRead, RangeAdmin, ReadAt, RecentStatement, RecentUse, SavepointId,
-    SavepointKind, ScanOptions, ScanPage, StatementMode, StatementState, TimestampOracle,
-    TxnOptions, TxnSettings, TxnStatus, TxnSummary, Unlock, WaitGraph, WaitLimit, WaitPolicy,
+    ChangeList, Changes, CommitCheck, CommitReceipt, Cutoff, KvCommitConditions, KvCommitted,
+    KvLocks, KvNoWait, KvReads, KvSavepoints, KvStatements, KvStore, KvTransaction, KvWrites,
+    LockMode, LockWait, LockedValue, OtherWaits, PointRead, RangeAdmin, RangeVersion, ReadAt,
+    RecentStatement, RecentUse, SavepointId, SavepointKind, ScanOptions, ScanPage, StatementMode,
+    StatementState, TimestampOracle, TxnOptions, TxnSettings, TxnStatus, TxnSummary, Unlock,
+    WaitGraph, WaitLimit, WaitPolicy,
 };
 pub use live::Live;
 pub use node::{Locality, NodeState, ReplicationMode, next_node_key};

@@ -44,6 +44,8 @@ listed_enum! {
         AppendingParts,
         /// Bytes of versions in one log entry from which a replica ingests them.
         IngestedBytes,
+        /// Rows in one segment of the column cache.
+        SegmentRows,
     }
 }
 
@@ -82,6 +84,7 @@ impl Limit {
             Self::BackfillRows => 3,
             Self::AppendingParts => 1,
             Self::IngestedBytes => 400,
+            Self::SegmentRows => 4,
         }
     }
 }

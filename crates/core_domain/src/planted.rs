@@ -93,6 +93,8 @@ listed_enum! {
         ReadMostlyDeletesLockNothing,
         /// A two-phase commit takes the timestamp of its first part's leader, whatever the others answer (rule 5).
         FirstLeadersTimestampIsTaken,
+        /// A list of changes misses a large transaction that wrote before its earlier timestamp, and committed after it.
+        ChangesIgnoreLargeCommits,
     }
 }
 

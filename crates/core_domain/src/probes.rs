@@ -107,6 +107,10 @@ listed_enum! {
         LongPartSent,
         /// A replica handed the versions of a part to its engine as a sorted file.
         PartIngested,
+        /// A scan merged a segment of the column cache with later versions.
+        SegmentPatched,
+        /// A scan used a segment that is newer than its snapshot.
+        SegmentReadInThePast,
     }
 }
 

@@ -151,7 +151,7 @@ impl PackedRows {
 }
 
 /// How many of the positions below `count` pass `test`. Those must be the first ones.
-pub(crate) fn partition_point(count: usize, test: impl Fn(usize) -> bool) -> usize {
+pub fn partition_point(count: usize, test: impl Fn(usize) -> bool) -> usize {
     let (mut low, mut high) = (0, count);
     while low < high {
         let middle = low + (high - low) / 2;

@@ -43,6 +43,8 @@ pub enum Feature {
     Regions,
     /// Log entries that hold a part of a large transaction compressed, for the replicas to ingest.
     PackedParts,
+    /// Requests for the keys that have changed between two timestamps, which keep the column cache current.
+    ChangeLists,
 }
 
 impl Feature {
@@ -58,7 +60,8 @@ impl Feature {
             | Self::RestoredDependents
             | Self::OptimisticLocking
             | Self::Regions
-            | Self::PackedParts => 8,
+            | Self::PackedParts
+            | Self::ChangeLists => 8,
         }
     }
 }
@@ -76,6 +79,7 @@ impl fmt::Display for Feature {
             Self::OptimisticLocking => "transactions with optimistic locking",
             Self::Regions => "read-mostly tables, and placement rules of partitioned tables or of the cluster's leaders,",
             Self::PackedParts => "compressed parts of large transactions",
+            Self::ChangeLists => "scans of the column cache",
         })
     }
 }

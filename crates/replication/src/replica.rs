@@ -206,6 +206,11 @@ impl Replica {
         if serving { Leadership::Serving { term } } else { Leadership::Unconfirmed { term } }
     }
 
+    /// The latest term that it knows of.
+    pub fn current_term(&self) -> u64 {
+        self.running().metrics.borrow_watched().current_term
+    }
+
     /// Who leads, as far as known here.
     pub fn leader(&self) -> Option<ReplicaPlace> {
         let running = self.running();

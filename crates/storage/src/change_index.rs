@@ -1,4 +1,4 @@
-//! Which keys were written lately, so that an incremental export visits only those.
+//! Which keys were written lately, so that an incremental export, or the refresh of a cached column, visits only those.
 //!
 //! ```text
 //! writes ─▶ pending, unsorted ─▶ seal ─▶ generations, each sorted      newest: single keys
@@ -10,9 +10,10 @@
 //! not be sealed in time. A key is listed before it is written.
 
 use crate::engine::{BatchOp, Cf};
+use crate::error::StorageResult;
 use crate::hidden::is_hidden;
-use crate::keyspace::{has_suffix, version_timestamp};
-use core_domain::Timestamp;
+use crate::keyspace::{behind_versions, decode_key, has_suffix, span_bounds, version_timestamp};
+use core_domain::{Span, Timestamp};
 use parking_lot::Mutex;
 use std::sync::Arc;
 
@@ -191,6 +192,27 @@ fn seal(generations: &mut Vec<Arc<Spans>>, spans: Spans) {
 }
 
 impl Changed {
+    /// At most `count_max` disjoint spans of user keys in `span`, ascending, and the start of `span` for which they are complete.
+    ///
+    /// # Errors
+    /// `Corruption` if a listed key is malformed.
+    pub fn within(mut self, span: &Span, count_max: usize) -> StorageResult<(Vec<Span>, Span)> {
+        let (mut from, mut found) = (span_bounds(span).0, Vec::<Span>::new());
+        while let Some((first, last)) = self.next(&from) {
+            let listed = Span::new(decode_key(first)?.0, decode_key(last)?.0.next());
+            from = behind_versions(last);
+            let Some(listed) = listed.intersect(span) else { break };
+            if let Some(before) = found.last_mut().filter(|before| before.end >= listed.start) {
+                before.end = listed.end;
+            } else if found.len() < count_max {
+                found.push(listed);
+            } else {
+                return Ok((found, Span::new(span.start.clone(), listed.start)));
+            }
+        }
+        Ok((found, span.clone()))
+    }
+
     /// The first and the last key of the span that begins first among those that end at or above `from`. `from` must not
     /// fall from one call to the next.
     pub(crate) fn next(&mut self, from: &[u8]) -> Option<(&[u8], &[u8])> {
@@ -299,6 +321,41 @@ mod tests {
         write(&index, 1, 70);
         write(&index, 2, 60);
         assert_eq!([70, 71].map(are_below), [false, true]);
+    }
+
+    #[test]
+    fn spans_of_user_keys_are_clipped_joined_and_paged() {
+        let index = ChangeIndex::default();
+        index.start(Timestamp(0));
+        let key = |row: u32| core_domain::Key::from(&row.to_be_bytes()[..]);
+        for (first, last) in [(1, 12), (20, 30), (25, 35), (40, 40), (48, 60), (70, 70)] {
+            let [first, last] = [first, last].map(|row| encode_key(key(row).as_ref()));
+            index.note_span(&first, &last, Timestamp(5));
+            index.changed(Timestamp(0), Timestamp(5));
+        }
+        write(&index, 15, 4);
+        let asked = Span::new(key(10), key(50));
+        let within = |count_max| {
+            index.changed(Timestamp(4), Timestamp(5)).unwrap().within(&asked, count_max).unwrap()
+        };
+        let upto = |first, last| Span::new(key(first), key(last).next());
+        let all = [upto(10, 12), upto(20, 35), upto(40, 40), Span::new(key(48), key(50))];
+        assert_eq!(within(9), (all.to_vec(), asked.clone()));
+        assert_eq!(within(2), (all[..2].to_vec(), Span::new(key(10), key(40))));
+    }
+
+    #[test]
+    fn a_write_into_a_loaded_span_lists_only_its_key() {
+        let index = ChangeIndex::default();
+        index.start(Timestamp(0));
+        let [first, last] = [0u32, 100].map(|row| encode_key(&row.to_be_bytes()));
+        index.note_span(&first, &last, Timestamp(1));
+        for at in 2..10 {
+            write(&index, 10 * at as u32, at);
+            let mut changed = index.changed(Timestamp(at - 1), Timestamp(at)).unwrap();
+            assert!(!lists(&mut changed, 5) && lists(&mut changed, 10 * at as u32));
+            assert!(lists(&mut index.changed(Timestamp(0), Timestamp(at)).unwrap(), 5));
+        }
     }
 
     #[test]

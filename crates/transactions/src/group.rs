@@ -23,6 +23,10 @@ pub trait Group: Send + Sync + 'static {
     fn contents(&self) -> Option<u64>;
     /// Another replica that is believed to lead.
     fn leader(&self) -> Option<ReplicaPlace>;
+    /// The latest term that it knows of.
+    fn current_term(&self) -> u64 {
+        self.leadership().term().unwrap_or_default()
+    }
     async fn confirm_leadership(&self) -> Result<()>;
     /// Answers once the command is applied here.
     async fn propose(&self, command: Command) -> Result<Applied>;
@@ -81,6 +85,10 @@ impl Group for Replica {
     fn leader(&self) -> Option<ReplicaPlace> {
         let own = self.id();
         Replica::leader(self).filter(|place| place.replica != own)
+    }
+
+    fn current_term(&self) -> u64 {
+        Replica::current_term(self)
     }
 
     async fn confirm_leadership(&self) -> Result<()> {

@@ -5,8 +5,8 @@ use crate::lock_table::deadlock::{Victim, WaitEdge, WaitReport};
 use crate::record::Outcome;
 use core_domain::history::{Export, ExportPage};
 use core_domain::{
-    Generation, Key, KvError, LockMode, LockedValue, NodeId, PackedWrites, RangeId, ReadSpan, Span,
-    SpansPage, Timestamp, TxnId, TxnStatus, Value, WaitPolicy, WriteRef,
+    ChangeList, Generation, Key, KvError, LockMode, LockedValue, NodeId, PackedWrites, RangeId,
+    ReadSpan, Span, SpansPage, Timestamp, TxnId, TxnStatus, Value, WaitPolicy, WriteRef,
 };
 use replication::{OwnerChange, RangeDescriptor, ReplicaPlace, ReplicationError};
 use serde::{Deserialize, Serialize};
@@ -177,6 +177,17 @@ pub enum RangeRequest {
     /// As the `Prewrite` inside. The leader allocates a timestamp while it replicates the intents → `Drawn`, which is no lower
     /// than their `min_commit`; or `Prewritten` if it has got none in time.
     WithTimestamp(Box<RangeRequest>),
+    /// → `Changes`.
+    Changes(ChangesRequest),
+}
+
+/// Asks where versions above `after` and up to `at` may be.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChangesRequest {
+    /// Within the range.
+    pub span: Span,
+    pub after: Timestamp,
+    pub at: Timestamp,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -273,6 +284,7 @@ impl RangeRequest {
                 "allocate timestamps"
             }
             Self::Export(_) => "export",
+            Self::Changes(_) => "list changes",
             Self::ChangeOwners { .. } => "change boundary",
             Self::Validate { .. } => "validate reads",
             Self::ReportWaits { .. } | Self::ListWaits => "detect deadlocks",
@@ -337,6 +349,7 @@ pub enum RangeResponse {
     },
     /// Nothing was read: the reader needs a new snapshot.
     Newer,
+    Changes(Box<ChangeList>),
 }
 
 /// Another transaction's intent that is in the way.

@@ -6,6 +6,7 @@
 //! ```text
 //! statements.rs   KvStatements        the snapshot of each statement
 //! reads.rs        KvReads             keys and spans, under the transaction's own writes
+//! committed.rs    KvCommitted         reads for a cache, which `KvReads` hands out
 //! locks.rs        KvLocks             row locks and advisory locks at the leaders
 //! writes.rs       KvWrites            buffered until the commit
 //! savepoints.rs   KvSavepoints        undoing writes and locks
@@ -17,6 +18,7 @@
 //! An UPDATE calls `begin_statement`, `lock` and `put`, and then its transaction calls `commit`. Constraints, rows, types and
 //! retries of statements belong to SQL.
 
+mod committed;
 mod conditions;
 mod locks;
 mod no_wait;
@@ -26,6 +28,7 @@ mod statements;
 mod store;
 mod writes;
 
+pub use committed::{ChangeList, Changes, KvCommitted, RangeVersion};
 pub use conditions::{CommitCheck, KvCommitConditions};
 pub use locks::{KvLocks, LockMode, LockedValue, Unlock, WaitPolicy};
 pub use no_wait::KvNoWait;

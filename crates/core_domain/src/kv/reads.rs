@@ -1,6 +1,6 @@
 //! Reads of keys and spans. They see the transaction's own writes on top of the committed versions.
 
-use super::SavepointId;
+use super::{KvCommitted, SavepointId};
 use crate::consistency::ConsistencyLevel;
 use crate::error::KvResult;
 use crate::id::{NodeId, TxnId};
@@ -33,6 +33,9 @@ pub trait KvReads: Send + Sync {
         let page = self.scan_spans(spans, options, None).await?;
         Ok(if spans.is_empty() { ScanPage::default() } else { page.into_page(span) })
     }
+
+    /// `None` if its reads must not be answered from a cache.
+    fn committed(&self) -> Option<&dyn KvCommitted>;
 
     /// Whether `key` is in the read set. Only a SERIALIZABLE transaction that may write has one.
     fn has_read(&self, key: &Key) -> bool;

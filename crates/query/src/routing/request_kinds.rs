@@ -25,6 +25,7 @@ pub(crate) fn is_quick(request: &RangeRequest) -> bool {
             | RangeRequest::Scan { .. }
             | RangeRequest::OwnGet { .. }
             | RangeRequest::OwnScan { .. }
+            | RangeRequest::Changes(_)
     )
 }
 
@@ -38,6 +39,7 @@ pub(crate) fn is_known_to_previous_release(request: &RangeRequest) -> bool {
         | RangeRequest::IfNewest(_)
         | RangeRequest::WithNewFloor(_)
         | RangeRequest::WithTimestamp(_)
+        | RangeRequest::Changes(_)
         | RangeRequest::WithLateLocks { .. } => false,
         _ => true,
     }
@@ -151,6 +153,7 @@ pub(crate) fn has_effects(request: &RangeRequest) -> bool {
         | RangeRequest::MoveMarks { .. }
         | RangeRequest::FindIntents { .. }
         | RangeRequest::Export(_)
+        | RangeRequest::Changes(_)
         | RangeRequest::AdvanceOracle { .. }
         | RangeRequest::ChangeOwners { .. }
         | RangeRequest::InGeneration { .. }

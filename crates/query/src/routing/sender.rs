@@ -602,6 +602,7 @@ impl RangeSender {
             | RangeRequest::Heartbeat { .. }
             | RangeRequest::Report { .. }
             | RangeRequest::IfNewest(_)
+            | RangeRequest::Changes(_)
             | RangeRequest::Lease { .. }
             | RangeRequest::Draw { .. } => {}
         }

@@ -5,11 +5,11 @@ use crate::txn::state::Locking;
 use crate::txn::transaction::Transaction;
 use async_trait::async_trait;
 use core_domain::{
-    CommitReceipt, Key, KvCommitConditions, KvLocks, KvNoWait, KvReads, KvResult, KvSavepoints,
-    KvStatements, KvTransaction, KvWrites, LockMode, LockedValue, PointRead, Pushdown, ReadAt,
-    ReadSpan, RecentStatement, RecentUse, ReplicationMode, SavepointId, SavepointKind, ScanOptions,
-    Span, SpansPage, StatementMode, StatementState, Timestamp, TxnId, TxnOptions, TxnSettings,
-    TxnSummary, Unlock, Value, WaitPolicy,
+    CommitReceipt, Key, KvCommitConditions, KvCommitted, KvLocks, KvNoWait, KvReads, KvResult,
+    KvSavepoints, KvStatements, KvTransaction, KvWrites, LockMode, LockedValue, PointRead,
+    Pushdown, ReadAt, ReadSpan, RecentStatement, RecentUse, ReplicationMode, SavepointId,
+    SavepointKind, ScanOptions, Span, SpansPage, StatementMode, StatementState, Timestamp, TxnId,
+    TxnOptions, TxnSettings, TxnSummary, Unlock, Value, WaitPolicy,
 };
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -122,6 +122,10 @@ impl KvReads for Transaction {
         pushdown: Option<&dyn Pushdown>,
     ) -> KvResult<SpansPage> {
         self.read_spans(spans, options, pushdown).await
+    }
+
+    fn committed(&self) -> Option<&dyn KvCommitted> {
+        Some(self)
     }
 
     fn has_read(&self, key: &Key) -> bool {

@@ -9,6 +9,7 @@
 //! requests.rs         sends its requests, and waits for intents in their way
 //! reads.rs            committed rows, gathered from their ranges
 //! confirmed_reads.rs  the same at followers on this node
+//! committed.rs        the same for the column cache, and which of them have changed
 //! visible.rs          its own and provisional writes, over those rows
 //! writes.rs           the write buffer and savepoints
 //! at_once.rs          reads and locks at a local leader, without a request
@@ -28,6 +29,7 @@
 mod advisory;
 mod at_once;
 mod commit;
+mod committed;
 mod confirmed_reads;
 mod deferred_locks;
 mod duplicate_locks;

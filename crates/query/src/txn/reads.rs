@@ -18,7 +18,7 @@ use transactions::{RangeError, RangeRequest, RangeResponse, ScanRequest, kv_erro
 
 impl Transaction {
     /// As [`ask`](Self::ask), for a read at `at`.
-    async fn ask_for_rows(
+    pub(super) async fn ask_for_rows(
         &self,
         descriptor: &RangeDescriptor,
         request: RangeRequest,
@@ -55,7 +55,10 @@ impl Transaction {
             }
         } else if is_snapshot
             && !self.is_by_quorum()
-            && matches!(request, RangeRequest::Get { .. } | RangeRequest::Scan(_))
+            && matches!(
+                request,
+                RangeRequest::Get { .. } | RangeRequest::Scan(_) | RangeRequest::Changes(_)
+            )
             && let Some(replica) = self.context.sender.store.group(descriptor.range)
             && replica.leadership() == Leadership::Follower
         {
@@ -97,7 +100,7 @@ impl Transaction {
         Ok(values)
     }
 
-    /// One page of committed rows, from the first range (in scan order) that has any.
+    /// One page of stored rows, with those that the transaction has sent ahead of its commit.
     pub(crate) async fn read_page(
         &self,
         spans: &[Span],
@@ -111,6 +114,18 @@ impl Transaction {
                 own = own || Box::pin(self.settle_for(span)).await?;
             }
         }
+        self.read_first_range(spans, options, pushdown, at, own).await
+    }
+
+    /// One page, from the first range (in scan order) that has any rows. Without `own` these are the committed ones.
+    pub(super) async fn read_first_range(
+        &self,
+        spans: &[Span],
+        options: &ScanOptions,
+        pushdown: Option<&dyn Pushdown>,
+        at: Timestamp,
+        own: bool,
+    ) -> KvResult<SpansPage> {
         let reverse = options.reverse;
         let (mut finished, mut rest) = (0, None::<Span>);
         while let Some((whole, later)) = spans[finished..].split_first() {

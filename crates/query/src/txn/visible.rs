@@ -93,7 +93,7 @@ impl Transaction {
     }
 
     /// Notes for the commit what was read; `spans` is not asked where nothing has to be noted.
-    fn note_reads<I: IntoIterator<Item = Span>>(
+    pub(super) fn note_reads<I: IntoIterator<Item = Span>>(
         &self,
         read_at: ReadAt,
         at: Timestamp,

@@ -167,6 +167,7 @@ impl Evaluator {
                 Box::pin(committer.push_txn(txn, primary, seen, now, above)).await
             }
             RangeRequest::Export(export) => Box::pin(reader.export(*export)).await,
+            RangeRequest::Changes(request) => Box::pin(reader.changes(&request)).await,
             RangeRequest::AdvanceOracle { above } => {
                 Box::pin(range.advance_oracle(above)).await.map(|()| RangeResponse::Done)
             }

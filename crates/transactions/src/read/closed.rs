@@ -24,11 +24,11 @@ use crate::context::checks::{check_threshold, holds_lease};
 use crate::group::Group;
 use crate::node_state::NodeState;
 use crate::request::{
-    RangeError, RangeRequest, RangeResponse, ScanRequest, check_keys, check_span,
+    ChangesRequest, RangeError, RangeRequest, RangeResponse, ScanRequest, check_keys, check_span,
 };
 use crate::state::closed::Closing;
 use crate::state::gate::Admission;
-use crate::state::hidden::Hidden;
+use crate::state::hidden::{Hidden, View};
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{Key, KvError, KvResult, LogSequenceNumber, Timestamp, TxnId};
 use replication::Leadership;
@@ -92,7 +92,9 @@ impl Reader<'_> {
     }
 
     pub(crate) fn read_closed(&self, request: &RangeRequest) -> Result<RangeResponse, RangeError> {
-        let (RangeRequest::Get { at, .. } | RangeRequest::Scan(ScanRequest { at, .. })) = request
+        let (RangeRequest::Get { at, .. }
+        | RangeRequest::Scan(ScanRequest { at, .. })
+        | RangeRequest::Changes(ChangesRequest { at, .. })) = request
         else {
             return Err(KvError::Internal("not a read at a timestamp".into()).into());
         };
@@ -119,6 +121,11 @@ impl Reader<'_> {
             RangeRequest::Scan(scan) => {
                 scan.spans.iter().try_for_each(|span| check_span(&descriptor, span))?;
                 RangeResponse::Page(self.fill_page(scan, &[], Some(&records))?.0)
+            }
+            RangeRequest::Changes(changes) => {
+                check_span(&descriptor, &changes.span)?;
+                let view = View::stored(self.engine(), &descriptor.span.start)?;
+                self.list_changes(changes, &descriptor, self.group.current_term(), &view)?
             }
             _ => unreachable!("refused above"),
         };

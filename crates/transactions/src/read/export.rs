@@ -2,15 +2,23 @@
 
 use super::Reader;
 use crate::request::{RangeError, RangeResponse, check_span};
-use crate::state::hidden::fates;
+use crate::state::gate::Admission;
+use crate::state::hidden::{View, fates};
 use crate::state::intents::refuse;
-use core_domain::KvError;
 use core_domain::blocking::spawn_blocking;
 use core_domain::history::Export;
+use core_domain::{KvError, Span, Timestamp};
 
 impl Reader<'_> {
-    pub(crate) async fn export(&self, export: Export) -> Result<RangeResponse, RangeError> {
-        let (span, at) = (&export.span, export.upto);
+    /// Waits until `span` has the versions of all commits up to `at`, and makes later ones commit above it.
+    ///
+    /// # Errors
+    /// `Intents` if some are in the way.
+    pub(super) async fn await_commits(
+        &self,
+        span: &Span,
+        at: Timestamp,
+    ) -> Result<(Admission, View), RangeError> {
         loop {
             let admission = self.admit().await?;
             check_span(&admission.descriptor, span)?;
@@ -23,11 +31,17 @@ impl Reader<'_> {
                 let met = state.intents.writes_in(span, |write| write.min_commit <= at);
                 (state.flights.under(span, at).cloned(), met, state.view(None))
             };
-            if let Some(flight) = flight {
-                self.landed(&flight).await?;
-                continue;
-            }
-            refuse(met)?;
+            match flight {
+                Some(flight) => self.landed(&flight).await?,
+                None => return refuse(met).map(|()| (admission, view)),
+            };
+        }
+    }
+
+    pub(crate) async fn export(&self, export: Export) -> Result<RangeResponse, RangeError> {
+        let (span, at) = (&export.span, export.upto);
+        loop {
+            let (admission, view) = self.await_commits(span, at).await?;
             let (engine, export) = (self.node.engine.clone(), export.clone());
             let oldest = export.after.unwrap_or(at);
             let read = spawn_blocking(move || {

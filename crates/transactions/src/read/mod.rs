@@ -4,12 +4,14 @@
 //! leader.rs    Get and GetVersion at the leader (rule 1)
 //! scan.rs      Scan
 //! export.rs    Export: committed versions, for backups
+//! change_list.rs  Changes: which keys a cached copy must read again
 //! try_read.rs  the synchronous path for one key
 //! checks.rs    the checks that leader.rs and try_read.rs share
 //! changes.rs   whether keys have changed since a timestamp (rules 5 and 24)
 //! closed.rs    closes timestamps, and reads below them at any replica (rule 18)
 //! ```
 
+mod change_list;
 pub(crate) mod changes;
 mod checks;
 pub(crate) mod closed;

@@ -290,6 +290,11 @@ impl GateState {
 }
 
 impl View {
+    /// From the records that a replica has applied. Its range begins at `start`.
+    pub fn stored(reader: &dyn EngineReader, start: &Key) -> Result<Self, KvError> {
+        Ok(Self { map: Some(Arc::new(load(reader, start)?)), own: None })
+    }
+
     /// The same, for a reader that is `own`.
     pub fn of(mut self, own: TxnId) -> Self {
         self.own = Some(own);

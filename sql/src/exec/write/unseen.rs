@@ -7,11 +7,11 @@ use super::Effects;
 use async_trait::async_trait;
 use core_domain::kv::insert_by_locks;
 use core_domain::{
-    CommitReceipt, Key, KvCommitConditions, KvLocks, KvNoWait, KvReads, KvResult, KvSavepoints,
-    KvStatements, KvTransaction, KvWrites, LockMode, LockedValue, PointRead, Pushdown, ReadAt,
-    RecentStatement, RecentUse, ReplicationMode, SavepointId, SavepointKind, ScanOptions, Span,
-    SpansPage, StatementMode, StatementState, Timestamp, TxnId, TxnOptions, TxnSettings,
-    TxnSummary, Unlock, Value, WaitPolicy,
+    CommitReceipt, Key, KvCommitConditions, KvCommitted, KvLocks, KvNoWait, KvReads, KvResult,
+    KvSavepoints, KvStatements, KvTransaction, KvWrites, LockMode, LockedValue, PointRead,
+    Pushdown, ReadAt, RecentStatement, RecentUse, ReplicationMode, SavepointId, SavepointKind,
+    ScanOptions, Span, SpansPage, StatementMode, StatementState, Timestamp, TxnId, TxnOptions,
+    TxnSettings, TxnSummary, Unlock, Value, WaitPolicy,
 };
 use parking_lot::Mutex;
 use std::collections::HashSet;
@@ -126,6 +126,10 @@ impl KvReads for Unseen {
         pushdown: Option<&dyn Pushdown>,
     ) -> KvResult<SpansPage> {
         self.inner.scan_spans(spans, options, pushdown).await
+    }
+
+    fn committed(&self) -> Option<&dyn KvCommitted> {
+        None
     }
 
     fn has_read(&self, key: &Key) -> bool {
