@@ -66,6 +66,7 @@ pub use backup::Bucket;
 pub use backups::schedule::BackupStatus;
 pub use cpu::{release_worker, supervised};
 pub use error::{Notice, Severity, SqlError, SqlResult};
+pub use exec::columns::COLUMN_BYTES_DEFAULT;
 pub use exec::outcome::{
     ColumnDesc, CopyFormat, CopyIn, CopyOut, Outcome, Row, RowSource, RowStream,
 };

@@ -127,6 +127,11 @@ fn samples(node: &Node) -> Vec<Metric> {
             "Memory that running statements hold.",
             server.query_bytes() as f64,
         ),
+        Metric::gauge(
+            "shanghai_column_cache_bytes",
+            "Memory that the column cache holds.",
+            server.column_cache_bytes() as f64,
+        ),
         Metric::counter(
             "shanghai_replicas_replaced_total",
             "Replicas that were damaged or differed from the others, and were emptied to be rebuilt.",

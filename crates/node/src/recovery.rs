@@ -128,10 +128,11 @@ impl RecoveryService {
             Request::SkipIds { last_node, last_range } => {
                 self.skip_ids(last_node, last_range).await?
             }
-            Request::Finish => identity::save(
-                &**self.store.engine(),
-                &identity::Saved { is_recovering: false, ..self.saved()? },
-            )?,
+            Request::Finish => {
+                self.server.clear_column_cache();
+                let saved = identity::Saved { is_recovering: false, ..self.saved()? };
+                identity::save(&**self.store.engine(), &saved)?;
+            }
         }
         Ok(Bytes::new())
     }

@@ -28,6 +28,7 @@ const DESCRIPTORS_MAX: libc::rlim_t = 1 << 16;
 pub struct Memory {
     pub block_cache: usize,
     pub row_cache: usize,
+    pub column_cache: usize,
     pub memtables: usize,
     /// All running statements together.
     pub queries: usize,
@@ -75,6 +76,7 @@ impl Budget {
             source = limit.as_ref().and_then(|limit| limit.source.to_str()),
             block_cache_mb = memory.block_cache >> 20,
             row_cache_mb = memory.row_cache >> 20,
+            column_cache_mb = memory.column_cache >> 20,
             memtables_mb = memory.memtables >> 20,
             queries_mb = memory.queries >> 20,
             transaction_mb = memory.transaction >> 20,
@@ -102,6 +104,7 @@ impl Memory {
         Self {
             block_cache: share(engine.block_cache_bytes) + growth,
             row_cache: share(ROW_CACHE_BYTES_DEFAULT) + growth,
+            column_cache: share(sql::COLUMN_BYTES_DEFAULT) + growth,
             memtables: share(engine.memtable_bytes_max),
             queries: share(sql::QUERY_BYTES_DEFAULT),
             transaction: share(sql::TRANSACTION_BYTES_DEFAULT),
@@ -148,6 +151,7 @@ mod tests {
         let (ample, large) = (Memory::within(4 << 30), Memory::within(20 << 30));
         assert_eq!((ample.block_cache >> 20, large.block_cache >> 20), (128, 2176));
         assert_eq!((ample.row_cache >> 20, large.row_cache >> 20), (256, 2304));
+        assert_eq!((ample.column_cache >> 20, large.column_cache >> 20), (256, 2304));
         assert_eq!(large.queries, ample.queries);
     }
 }

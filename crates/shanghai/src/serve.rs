@@ -154,6 +154,7 @@ fn node_config(config: &Config, budget: &Budget, traces: Option<sql::TraceSink>)
             defaults: vec![
                 ("max_connections", budget.descriptors.clients.to_string()),
                 ("cache_memory", (budget.memory.block_cache >> 10).to_string()),
+                ("column_memory", (budget.memory.column_cache >> 10).to_string()),
             ],
             limits: vec![("max_connections", budget.descriptors.clients_max as u64)],
             ..NodeSettings::default()

@@ -459,6 +459,15 @@ impl Cursor {
         Ok(Some(hits))
     }
 
+    /// Counts a read of the column cache that has taken the place of its own, and given `rows`.
+    pub fn count_cached(&mut self, ctx: &ExecContext, counts: ReadCounts, rows: usize) {
+        self.counts += counts;
+        if let Some(profile) = &ctx.profile {
+            self.counts.remote += profile.claim_remote_calls(ctx.txn.summary().remote_calls);
+        }
+        self.count_usage(rows as u64 + counts.removed);
+    }
+
     /// A union's branches count for it, and what is read ahead counts when it is used.
     fn count_usage(&mut self, rows: u64) {
         if self.records || matches!(self.source, Source::Merged { .. } | Source::Postings(..)) {

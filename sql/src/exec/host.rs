@@ -1,5 +1,6 @@
 //! All that execution may ask of the session and the server that run it.
 
+use super::columns::ColumnCache;
 use super::context::ExecContext;
 use super::current_rows::CurrentRows;
 use super::limits::{Deadline, Limits};
@@ -25,6 +26,7 @@ use std::sync::Arc;
 pub(crate) struct Shared {
     pub kv: Arc<dyn KvStore>,
     pub codes: TableCodes,
+    pub columns: Arc<ColumnCache>,
     pub numbers: NumberBlocks,
     pub statistics: Arc<Statistics>,
 }
@@ -33,6 +35,7 @@ impl Shared {
     pub fn new(kv: Arc<dyn KvStore>) -> Self {
         Self {
             codes: TableCodes::default(),
+            columns: Arc::default(),
             numbers: NumberBlocks::new(kv.clone()),
             statistics: Arc::default(),
             kv,

@@ -16,6 +16,7 @@
 //! partitions.rs     the partitions that a statement needs
 //! hits.rs           those rows before they are decoded
 //! stored_filter.rs  conditions that are tested on them, here or at the range
+//! columns/          the column cache, for scans of whole tables
 //! prefetch.rs       keys that were read ahead for a subquery
 //! statistics/       what the optimizer knows of tables
 //! write/            the Write operator: constraints, indexes, foreign keys, RETURNING
@@ -40,6 +41,7 @@
 
 pub(crate) mod access;
 pub(crate) mod calls;
+pub(crate) mod columns;
 pub(crate) mod context;
 pub(crate) mod copy;
 pub(crate) mod current_rows;

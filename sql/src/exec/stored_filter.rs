@@ -3,6 +3,8 @@
 //! They compare a column with a constant, a list, a LIKE pattern or another column, and may be joined by AND and OR. They
 //! cannot fail, and they are plain data, so a scan can take them to a range on another node as its [`Pushdown`].
 
+mod columns;
+
 use crate::exec::table_code::TableCode;
 use bytes::Bytes;
 use catalog::rows::{RowView, Slot};
@@ -170,8 +172,6 @@ impl Test {
             Slot::Payload(bytes) => Some(Some(bytes)),
             Slot::Null | Slot::Absent => Some(None),
         };
-        let unless_null =
-            |slot, test: &dyn Fn(&[u8]) -> Option<bool>| payload(slot)?.map_or(Some(false), test);
         match self {
             Self::All(tests) => all_hold(tests, row),
             Self::Any(tests) => tests
@@ -180,28 +180,39 @@ impl Test {
                 .find(|holds| *holds != Some(false))
                 .unwrap_or(Some(false)),
             Self::Null { slot, negated } => Some(payload(slot)?.is_some() == *negated),
-            Self::Between { slot, low, high } => match payload(slot)? {
-                Some(own) => Some((*low..=*high).contains(&codec::read_int(own)?)),
-                None => Some(false),
-            },
-            Self::Compare { slot, order, accepts, payload } => {
-                unless_null(slot, &|own| Some(accepts.has(order.compare(own, payload)?)))
-            }
             Self::Columns { slots: [a, b], order, accepts } => match (payload(a)?, payload(b)?) {
                 (Some(a), Some(b)) => Some(accepts.has(order.compare(a, b)?)),
                 _ => Some(false),
             },
-            Self::In { slot, order, payloads, negated } => unless_null(slot, &|own| {
+            Self::Between { slot, .. }
+            | Self::Compare { slot, .. }
+            | Self::In { slot, .. }
+            | Self::Like { slot, .. } => {
+                payload(slot)?.map_or(Some(false), |own| self.holds_for(own))
+            }
+        }
+    }
+
+    /// For a test of one value, which is not NULL.
+    #[inline]
+    fn holds_for(&self, own: &[u8]) -> Option<bool> {
+        match self {
+            Self::Between { low, high, .. } => {
+                Some((*low..=*high).contains(&codec::read_int(own)?))
+            }
+            Self::Compare { order, accepts, payload, .. } => {
+                Some(accepts.has(order.compare(own, payload)?))
+            }
+            Self::In { order, payloads, negated, .. } => {
                 let before = payloads
                     .partition_point(|item| order.compare(item, own) == Some(Ordering::Less));
                 let next = payloads
                     .get(before)
                     .map_or(Some(Ordering::Greater), |item| order.compare(item, own));
                 Some(next?.is_eq() != *negated)
-            }),
-            Self::Like { slot, parts, negated } => {
-                unless_null(slot, &|own| Some(is_like(own, parts) != *negated))
             }
+            Self::Like { parts, negated, .. } => Some(is_like(own, parts) != *negated),
+            Self::All(_) | Self::Any(_) | Self::Null { .. } | Self::Columns { .. } => None,
         }
     }
 }

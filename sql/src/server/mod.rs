@@ -5,6 +5,7 @@
 //! catalog_cache.rs  the newest catalog that this process knows
 //! cluster_settings.rs  what ALTER SYSTEM stores
 //! alter_system.rs   changes one of those settings
+//! column_upkeep.rs  sizes the column cache
 //! console/          what the dashboard shows and does
 //! plan_cache.rs     prepared statements by their text
 //! login.rs          which clients get a session
@@ -27,6 +28,7 @@ pub(crate) mod catalog_commit;
 pub(crate) mod catalog_copy;
 mod change_times;
 pub(crate) mod cluster_settings;
+mod column_upkeep;
 pub mod console;
 pub(crate) mod guarantees;
 mod login;
@@ -282,7 +284,9 @@ impl Server {
         let (events, cache) = (config.events.clone(), shared.statistics.clone());
         let statistics = StatisticsService::new(kv.clone(), catalog.clone(), events, cache);
         let mut tasks = statistics.start();
+        column_upkeep::obey(&shared.columns, &settings.current());
         if tokio::runtime::Handle::try_current().is_ok() {
+            tasks.spawn(column_upkeep::follow(shared.columns.clone(), settings.subscribe()));
             tasks.spawn(settings.clone().follow());
         }
         let readers = Readers::new(kv.clone(), config.cluster_view.cluster_version(), config.node);
@@ -547,6 +551,10 @@ impl Server {
     /// Bytes of the rows that statements keep at the moment.
     pub fn query_bytes(&self) -> usize {
         memory::kept_bytes()
+    }
+
+    pub fn column_cache_bytes(&self) -> usize {
+        self.shared.columns.bytes()
     }
 
     /// Refuses new sessions and ends the others with 57P01 at their next statement.

@@ -54,6 +54,11 @@ impl Server {
         spans.collect()
     }
 
+    /// After a recovery, the cache may have rows that are lost.
+    pub fn clear_column_cache(&self) {
+        self.shared.columns.clear();
+    }
+
     /// After a recovery, the counters in the system range may be behind the keys in other ranges. This skips far past them.
     ///
     /// # Errors

@@ -40,6 +40,14 @@ use std::sync::Arc;
 use std::time::Duration;
 use system::SystemSettings;
 
+/// Which scans of whole tables use the column cache.
+#[derive(Clone, Copy)]
+pub enum ColumnCacheMode {
+    Auto,
+    On,
+    Off,
+}
+
 /// What execution reads on its way, parsed.
 #[derive(Clone)]
 pub struct Effective {
@@ -55,6 +63,7 @@ pub struct Effective {
     pub planner: Options,
     /// `max_parallel_workers_per_gather`.
     pub parallel_workers: usize,
+    pub column_cache: ColumnCacheMode,
     pub max_staleness: Option<Duration>,
     pub causal_timeout: Duration,
     pub handoff_copies: usize,
@@ -151,6 +160,7 @@ impl Settings {
                 is_optimistic: false,
                 planner: Options::default(),
                 parallel_workers: 0,
+                column_cache: ColumnCacheMode::Auto,
                 max_staleness: None,
                 causal_timeout: Duration::ZERO,
                 handoff_copies: 1,
@@ -525,6 +535,11 @@ impl Settings {
                     .map(|cost| cost as u64),
             },
             parallel_workers,
+            column_cache: match position("column_cache").map(text) {
+                Some("on") => ColumnCacheMode::On,
+                Some("off") => ColumnCacheMode::Off,
+                _ => ColumnCacheMode::Auto,
+            },
             max_staleness: position("max_staleness").and_then(timeout),
             causal_timeout: position("causal_timeout").and_then(timeout).unwrap_or_default(),
             handoff_copies: position("handoff_copies")

@@ -437,6 +437,12 @@ pub static SPECS: &[Spec] = &[
         "Sets which executor runs queries: by estimated size, always row by row, or on DataFusion where it can.",
     ),
     user(
+        "column_cache",
+        "auto",
+        Domain::Enum(&["auto", "on", "off"]),
+        "Sets which scans of whole tables use the column cache: those of large tables, all that can, or none.",
+    ),
+    user(
         "strong_reads",
         "lease",
         Domain::Enum(&["lease", "quorum"]),
@@ -634,6 +640,12 @@ pub static SPECS: &[Spec] = &[
         "131072",
         Domain::Int { min: 4096, max: i32::MAX as i64, unit: Unit::Kilobytes },
         "Sets the memory for decompressed blocks of a node's files. A smaller value takes effect as new blocks are read.",
+    ),
+    node(
+        "column_memory",
+        "262144",
+        Domain::Int { min: 0, max: i32::MAX as i64, unit: Unit::Kilobytes },
+        "Sets the memory for the columns that scans have read. 0 turns the column cache off.",
     ),
     node(
         "max_connections",

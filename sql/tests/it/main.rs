@@ -1,6 +1,7 @@
 //! Statements through sessions. One binary, since each would link DataFusion.
 
 mod collations;
+mod column_cache;
 mod constraints;
 mod copying;
 mod deep_calls;

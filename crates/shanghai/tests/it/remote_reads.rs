@@ -1,4 +1,5 @@
-//! Queries at a node that leads none of their ranges: calls grow with joins and ranges, not with rows.
+//! Queries at a node that leads none of their ranges: calls grow with joins and ranges, not with rows, and its column
+//! cache stays current.
 
 use crate::binary;
 use crate::consistency::{ask, has_three_replicas};
@@ -83,5 +84,40 @@ fn calls_to_other_nodes_do_not_grow_with_rows() {
         let (calls, plan) = attempts.find(|(calls, _)| *calls > 0).unwrap_or_default();
         assert!((1..=calls_max).contains(&calls), "{calls} calls: {sql}\n{plan}");
         assert_eq!(psql(&gateway, sql), psql(&leader, sql), "{sql}");
+    }
+}
+
+#[test]
+fn a_follower_keeps_its_columns_current_at_every_consistency_level() {
+    const SUM: &str = "SELECT sum(total) FROM sale";
+    let mut nodes = NodeProcess::cluster(binary(), 3, &[]);
+    nodes.iter_mut().for_each(NodeProcess::wait_ready);
+    let (leader, gateway) = (nodes[0].server(), nodes[1].server());
+    psql(&leader, TABLES);
+    psql(&leader, "ALTER TABLE sale SPLIT AT VALUES (3000)");
+    has_three_replicas(&leader);
+    let node = ask(&leader, "SELECT node_id FROM shanghai.nodes WHERE is_local").0.unwrap();
+    let mut sum: u64 = ask(&leader, SUM).0.unwrap().parse().unwrap();
+    for level in ["strong", "causal", "eventual"] {
+        let at_level =
+            |sql: &str| format!("SET consistency = {level}; SET column_cache = on; {sql}");
+        let await_at_gateway = |sql: &str, wanted: &str| {
+            let deadline = std::time::Instant::now() + overtime::LIMIT;
+            loop {
+                gather_leaders(&leader, &node);
+                let answer = psql(&gateway, &at_level(sql));
+                if answer.contains(wanted) {
+                    return;
+                }
+                assert!(std::time::Instant::now() < deadline, "{level}: no {wanted} in {answer}");
+            }
+        };
+        await_at_gateway(&format!("EXPLAIN ANALYZE {SUM}"), "Column Cache: rows=6000");
+        psql(&leader, "UPDATE sale SET total = total + 1 WHERE id IN (7, 5000)");
+        sum += 2;
+        match level {
+            "strong" => assert_eq!(ask(&gateway, &at_level(SUM)).0.unwrap(), sum.to_string()),
+            _ => await_at_gateway(SUM, &sum.to_string()),
+        }
     }
 }

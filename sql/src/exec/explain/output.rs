@@ -76,6 +76,9 @@ fn text_entry(
         let remote =
             if reads.remote > 0 { format!(" remote={}", reads.remote) } else { String::new() };
         line("Store", &format!("keys={} requests={}{remote}", reads.keys, reads.requests));
+        if reads.cached > 0 {
+            line("Column Cache", &format!("rows={}", reads.cached));
+        }
     }
     for child in children(entry) {
         let mut column = column;
@@ -146,6 +149,9 @@ fn json_entry(entry: &Entry, place: Option<&Child>, options: ExplainOptions, jso
         json.raw("Store Keys", &reads.keys.to_string());
         json.raw("Store Requests", &reads.requests.to_string());
         json.raw("Store Remote Calls", &reads.remote.to_string());
+        if reads.cached > 0 {
+            json.raw("Column Cache Rows", &reads.cached.to_string());
+        }
     }
     if !entry.children.is_empty() {
         json.open(Some("Plans"), '[');

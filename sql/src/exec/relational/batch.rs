@@ -15,6 +15,8 @@
 
 use crate::error::{SqlError, SqlResult};
 use crate::exec::outcome::Row;
+use crate::exec::table_code::TableCode;
+use catalog::rows::{RowView, Slot};
 use datafusion::arrow::array::{
     Array, ArrayRef, AsArray, BinaryBuilder, BooleanBuilder, FixedSizeBinaryBuilder,
     Float32Builder, Float64Builder, Int16Builder, Int32Builder, Int64Builder, StringBuilder,
@@ -181,12 +183,26 @@ impl ColumnBuilder {
         Ok(())
     }
 
-    /// Appends a payload of a stored row without decoding it. False if it must be decoded, or is damaged.
+    /// Appends a column of a stored row.
     ///
     /// # Errors
-    /// 53200 beyond [`COLUMN_BYTES_MAX`].
+    /// 53200 beyond [`COLUMN_BYTES_MAX`]. XX001 if the row is damaged.
     #[inline]
-    pub fn append_stored(&mut self, payload: &[u8]) -> SqlResult<bool> {
+    pub fn append_column(
+        &mut self,
+        code: &TableCode,
+        row: &RowView<'_>,
+        ordinal: usize,
+    ) -> SqlResult<()> {
+        match row.slot(code.slot(ordinal))? {
+            Slot::Payload(payload) if self.append_stored(payload)? => Ok(()),
+            _ => self.append(&code.column(row, ordinal)?),
+        }
+    }
+
+    /// Appends a payload without decoding it. False if it must be decoded, or is damaged.
+    #[inline]
+    fn append_stored(&mut self, payload: &[u8]) -> SqlResult<bool> {
         let appended = match self {
             Self::Int32(b) => {
                 codec::read_int(payload).and_then(|v| v.try_into().ok()).map(|v| b.append_value(v))

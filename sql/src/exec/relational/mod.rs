@@ -39,7 +39,7 @@ mod source;
 mod wide_runs;
 mod widths;
 
-pub(crate) use batch::sort_key;
+pub(crate) use batch::{ColumnBuilder, arrow_type, read as read_value, sort_key};
 pub(crate) use group_state::{CallShape, GroupState};
 pub(crate) use grouping::shape_of;
 pub(crate) use memory::{Computed, Kept, batch_bytes_max, row_bytes};

@@ -6,10 +6,11 @@ use super::fault::into_datafusion;
 use super::lower::BATCH_ROWS;
 use super::memory::{batch_bytes_max, row_bytes};
 use crate::error::{SqlError, SqlResult};
+use crate::exec::columns::Columns;
 use crate::exec::hits::Hit;
 use crate::exec::outcome::Row;
-use crate::exec::rows::{Demand, Input, QueryContext, Reader, readers_max};
-use catalog::rows::Slot;
+use crate::exec::rows::{Demand, Input, QueryContext, Reader, Use, readers_max};
+use datafusion::arrow::array::ArrayRef;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::arrow::record_batch::{RecordBatch, RecordBatchOptions};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
@@ -131,6 +132,13 @@ impl PartitionStream for Source {
 
 impl Batches {
     async fn next(&mut self) -> SqlResult<Option<RecordBatch>> {
+        if let Feed::Table(reader, _) = &mut self.feed
+            && let Some(Columns { arrays, rows }) =
+                reader.cached(&self.context, Use::Arrays).await?
+        {
+            reader.count(&self.context, 0, rows);
+            return self.batch(arrays, rows).map(Some);
+        }
         let mut builders: Vec<ColumnBuilder> =
             self.types.iter().map(|ty| ColumnBuilder::new(ty, 1024)).collect();
         let count;
@@ -144,10 +152,7 @@ impl Batches {
                         hit.decode(&plan.columns, row)?;
                         return columns.try_for_each(|(builder, at)| builder.append(&row[*at]));
                     };
-                    columns.try_for_each(|(builder, at)| match stored.slot(code.slot(*at))? {
-                        Slot::Payload(payload) if builder.append_stored(payload)? => Ok(()),
-                        _ => builder.append(&code.column(stored, *at)?),
-                    })
+                    columns.try_for_each(|(builder, at)| builder.append_column(&code, stored, *at))
                 };
                 let given = match plan.columns.is_empty() {
                     true => reader.skip(&self.context, BATCH_ROWS).await?,
@@ -178,9 +183,12 @@ impl Batches {
                 }
             }
         }
-        let columns = builders.into_iter().map(ColumnBuilder::finish).collect();
-        let options = RecordBatchOptions::new().with_row_count(Some(count));
+        self.batch(builders.into_iter().map(ColumnBuilder::finish).collect(), count).map(Some)
+    }
+
+    fn batch(&self, columns: Vec<ArrayRef>, rows: usize) -> SqlResult<RecordBatch> {
+        let options = RecordBatchOptions::new().with_row_count(Some(rows));
         let batch = RecordBatch::try_new_with_options(self.schema.clone(), columns, &options);
-        batch.map(Some).map_err(|error| SqlError::internal(error.to_string()))
+        batch.map_err(|error| SqlError::internal(error.to_string()))
     }
 }

@@ -47,7 +47,7 @@ pub(crate) use context::QueryContext;
 pub(crate) use keys::compare_keys;
 pub(crate) use operator::{Batch, Demand, Input, Operator};
 pub(crate) use planning::{choose_access, plan, plan_once, table_plan};
-pub(crate) use read::Reader;
+pub(crate) use read::{Reader, Use};
 pub(crate) use shared_scan::{SharedScan, cut_span, readers_max};
 pub(crate) use streaming::counts;
 pub(crate) use to_lock::ToLock;

@@ -28,6 +28,8 @@ pub(crate) struct ReadCounts {
     pub remote: u64,
     /// The rows that the filter removed.
     pub removed: u64,
+    /// The rows that the column cache had, before the filter.
+    pub cached: u64,
 }
 
 impl std::ops::AddAssign for ReadCounts {
@@ -36,6 +38,7 @@ impl std::ops::AddAssign for ReadCounts {
         self.requests += other.requests;
         self.remote += other.remote;
         self.removed += other.removed;
+        self.cached += other.cached;
     }
 }
 

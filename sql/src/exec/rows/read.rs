@@ -1,11 +1,16 @@
 //! Reads a table. The filter runs on the stored bytes as far as it can; a row is decoded only as far as it passes.
 
+mod cached;
+
+pub(crate) use cached::Use;
+
 use super::context::QueryContext;
 use super::operator::{Batch, Operator};
 use super::read_sizes::ReadSizes;
 use crate::error::SqlResult;
 use crate::exec::access::Cursor;
 use crate::exec::calls;
+use crate::exec::columns::{ColumnScan, Columns};
 use crate::exec::hits::{Hit, Hits};
 use crate::exec::outcome::Row;
 use crate::exec::relational::batch_bytes_max;
@@ -29,6 +34,10 @@ pub(crate) struct Reader {
     /// Both `None` until it is positioned.
     cursor: Option<Cursor>,
     filter: Option<Filter>,
+    /// If it reads through the column cache. The cursor then gets only the spans that this cannot serve.
+    columns: Option<Box<ColumnScan>>,
+    /// What that has given beyond one batch of rows.
+    undecoded: Option<Columns>,
     hits: Hits,
     page_sizes: ReadSizes,
     /// The current row by ordinal, then its hidden id.
@@ -56,6 +65,8 @@ impl Reader {
             plan: plan.clone(),
             cursor: None,
             filter: None,
+            columns: None,
+            undecoded: None,
             hits: Hits::default(),
             page_sizes: ReadSizes::default(),
             scratch: vec![Datum::Null; plan.table.columns.len() + 1],
@@ -99,22 +110,27 @@ impl Reader {
         Ok(())
     }
 
+    async fn open(&mut self, context: &QueryContext) -> SqlResult<()> {
+        self.seek(context, [&[][..]].into_iter())?;
+        match (context.shared_scan.as_ref().filter(|own| own.is_of(&self.node)), &mut self.cursor) {
+            (Some(shared), Some(cursor)) => Box::pin(shared.join(cursor, &context.exec)).await,
+            _ => Ok(()),
+        }
+    }
+
     /// Makes sure that `hits` has been read. False if there was nothing left to read.
     async fn read_page(&mut self, context: &QueryContext, wanted: usize) -> SqlResult<bool> {
-        let is_first = self.cursor.is_none();
-        if is_first {
-            self.seek(context, [&[][..]].into_iter())?;
+        if self.cursor.is_none() {
+            self.open(context).await?;
         }
         let Some(cursor) = self.cursor.as_mut().filter(|_| self.hits.left() == 0) else {
             return Ok(true);
         };
-        if let Some(shared) = context.shared_scan.as_ref().filter(|own| own.is_of(&self.node)) {
-            if is_first {
-                Box::pin(shared.join(cursor, &context.exec)).await?;
-            }
-            if cursor.is_at_end() && !Box::pin(shared.refill(cursor)).await {
-                return Ok(false);
-            }
+        if let Some(shared) = context.shared_scan.as_ref().filter(|own| own.is_of(&self.node))
+            && cursor.is_at_end()
+            && !Box::pin(shared.refill(cursor)).await
+        {
+            return Ok(false);
         }
         // In a cursor, other statements may have run since the last page.
         if context.exec.is_for_later() {
@@ -213,6 +229,12 @@ impl Reader {
 #[async_trait]
 impl Operator for Reader {
     async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
+        if (wanted >= FIRST_PAGE_ROWS_MAX || self.columns.is_some())
+            && self.may_use_cache()
+            && let Some(rows) = Box::pin(self.cached_rows(context)).await?
+        {
+            return Ok(Some(rows));
+        }
         let (plan, mut rows) = (self.plan.clone(), Vec::new());
         let sink = |hit: &Hit<'_>, row: &mut [Datum]| {
             hit.decode(&plan.columns, row)?;

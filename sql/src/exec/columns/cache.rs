@@ -1,0 +1,204 @@
+//! The segments of all tables on a node, within `column_memory`.
+//!
+//! Only idle columns are evicted for new ones. Scans of more than the budget thus keep hitting the part that is cached, instead of
+//! displacing it.
+
+use super::segment::Segment;
+use core_domain::{Key, Span, TableId, Timestamp};
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// The default of `column_memory` on a machine with ample memory.
+pub const COLUMN_BYTES_DEFAULT: usize = 256 << 20;
+
+/// A column that was scanned more recently is not evicted for another.
+const IDLE_MIN: Duration = Duration::from_mins(1);
+/// A column that no scan has read for so long is left out of new segments.
+const IN_USE_MAX: Duration = Duration::from_mins(10);
+/// Segments that one request validates.
+const RUN_SEGMENTS_MAX: usize = 256;
+
+#[derive(Default)]
+pub(crate) struct ColumnCache(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    tables: BTreeMap<TableId, Table>,
+    bytes: usize,
+    bytes_max: usize,
+}
+
+struct Table {
+    /// By the start of their spans, which are disjoint.
+    segments: BTreeMap<Key, Arc<Segment>>,
+    scanned: Instant,
+    /// When each column was last scanned, by its slot.
+    columns: BTreeMap<usize, Instant>,
+}
+
+/// Segments that are equally far from a snapshot. There may be gaps between them.
+pub(super) struct Run {
+    pub segments: Vec<Arc<Segment>>,
+    /// The start of the next segment, which is not part of the run.
+    pub end: Option<Key>,
+}
+
+impl ColumnCache {
+    pub fn bytes(&self) -> usize {
+        self.0.lock().bytes
+    }
+
+    pub fn is_enabled(&self) -> bool {
+        self.0.lock().bytes_max > 0
+    }
+
+    pub fn resize(&self, bytes_max: usize) {
+        let mut state = self.0.lock();
+        state.bytes_max = bytes_max;
+        state.make_room(0, Duration::ZERO);
+    }
+
+    pub fn clear(&self) {
+        let mut state = self.0.lock();
+        *state = State { bytes_max: state.bytes_max, ..State::default() };
+    }
+
+    /// Drops the tables that no scan has read for so long, and for at least a minute.
+    pub fn expire(&self, idle: Duration) {
+        let State { tables, bytes, .. } = &mut *self.0.lock();
+        let is_idle = |_: &TableId, own: &mut Table| own.scanned.elapsed() >= idle.max(IDLE_MIN);
+        *bytes -= tables.extract_if(.., is_idle).map(|(_, table)| table.bytes()).sum::<usize>();
+    }
+
+    /// Notes that a scan needs `slots`. Returns those of all columns of the table that are in use.
+    pub(super) fn note_scan(
+        &self,
+        table: TableId,
+        slots: impl Iterator<Item = usize>,
+    ) -> Vec<usize> {
+        let (mut state, now) = (self.0.lock(), Instant::now());
+        let empty = || Table { segments: BTreeMap::new(), scanned: now, columns: BTreeMap::new() };
+        let table = state.tables.entry(table).or_insert_with(empty);
+        table.scanned = now;
+        table.columns.extend(slots.map(|slot| (slot, now)));
+        let in_use = table.columns.iter().filter(|(_, at)| now - **at < IN_USE_MAX);
+        in_use.map(|(slot, _)| *slot).collect()
+    }
+
+    /// The first segments that overlap `span`, for a scan at `at`.
+    pub(super) fn run(&self, table: TableId, span: &Span, at: Timestamp) -> Run {
+        let (state, mut segments) = (self.0.lock(), Vec::<Arc<Segment>>::new());
+        for segment in state.tables.get(&table).into_iter().flat_map(|own| own.overlapping(span)) {
+            let is_alike =
+                segments.first().is_none_or(|own| own.nearest(at) == segment.nearest(at));
+            if !is_alike || segments.len() == RUN_SEGMENTS_MAX {
+                return Run { segments, end: Some(segment.span.start.clone()) };
+            }
+            segments.push(segment.clone());
+        }
+        Run { segments, end: None }
+    }
+
+    /// Adds a segment in place of those that it overlaps. False if there is no room, or if one of those is newer and has all its
+    /// columns.
+    pub(super) fn insert(&self, table: TableId, new: &Arc<Segment>) -> bool {
+        let mut state = self.0.lock();
+        if !state.make_room(new.bytes(), IDLE_MIN) {
+            return false;
+        }
+        let State { tables, bytes, .. } = &mut *state;
+        let Some(table) = tables.get_mut(&table) else { return false };
+        let old = Vec::from_iter(table.overlapping(&new.span).cloned());
+        if old.iter().any(|old| old.valid.end() > new.valid.end() && old.has_columns_of(new)) {
+            return false;
+        }
+        for old in old {
+            table.segments.remove(&old.span.start);
+            *bytes -= old.bytes();
+        }
+        table.segments.insert(new.span.start.clone(), new.clone());
+        *bytes += new.bytes();
+        true
+    }
+
+    /// Stores what a scan has added to a segment, if that is still cached. Other scans may have added to it meanwhile. False if there
+    /// is no room.
+    pub(super) fn update(&self, table: TableId, new: &Segment) -> bool {
+        let mut state = self.0.lock();
+        let Some(old) = state.kin_of(table, new).map(|place| place.clone()) else { return true };
+        let [older, newer] =
+            if old.valid.end() <= new.valid.end() { [&*old, new] } else { [new, &*old] };
+        let merged = newer.clone().with_columns_of(older).with_columns_of(new);
+        let merged_bytes = merged.bytes();
+        if !state.make_room(merged_bytes.saturating_sub(old.bytes()), IDLE_MIN) {
+            return false;
+        }
+        // Making room may have changed it.
+        if let Some(place) = state.kin_of(table, new).filter(|place| Arc::ptr_eq(place, &old)) {
+            *place = Arc::new(merged);
+            state.bytes = state.bytes + merged_bytes - old.bytes();
+        }
+        true
+    }
+
+    /// Drops a segment that a scan at `at` could not use, unless it is newer than that scan.
+    pub(super) fn discard(&self, table: TableId, old: &Segment, at: Timestamp) {
+        let State { tables, bytes, .. } = &mut *self.0.lock();
+        if let Some(Table { segments, .. }) = tables.get_mut(&table)
+            && segments.get(&old.span.start).is_some_and(|own| std::ptr::eq(&**own, old))
+            && *old.valid.end() <= at
+        {
+            segments.remove(&old.span.start);
+            *bytes -= old.bytes();
+        }
+    }
+}
+
+impl State {
+    /// The cached segment whose columns were built from the same rows.
+    fn kin_of(&mut self, table: TableId, segment: &Segment) -> Option<&mut Arc<Segment>> {
+        let place = self.tables.get_mut(&table)?.segments.get_mut(&segment.span.start)?;
+        Arc::ptr_eq(&place.keys, &segment.keys).then_some(place)
+    }
+
+    /// Evicts what has been idle for `idle_min`, the longest idle first, until `more` bytes fit. Returns whether they do.
+    fn make_room(&mut self, more: usize, idle_min: Duration) -> bool {
+        while self.bytes + more > self.bytes_max {
+            let oldest = self.tables.iter().map(|(id, table)| (table.least_recent(), *id)).min();
+            let Some(((_, slot), id)) = oldest.filter(|((at, _), _)| at.elapsed() >= idle_min)
+            else {
+                return false;
+            };
+            let Some(mut table) = self.tables.remove(&id) else { return false };
+            self.bytes -= table.bytes();
+            if let Some(slot) = slot {
+                table.columns.remove(&slot);
+                table.segments.values_mut().for_each(|own| *own = own.without_column(slot).into());
+                self.bytes += table.bytes();
+                self.tables.insert(id, table);
+            }
+        }
+        true
+    }
+}
+
+impl Table {
+    fn bytes(&self) -> usize {
+        self.segments.values().map(|segment| segment.bytes()).sum()
+    }
+
+    /// When its least recently scanned part was scanned. That is a column, or the whole table if it has none that is older.
+    fn least_recent(&self) -> (Instant, Option<usize>) {
+        let columns = self.columns.iter().map(|(slot, at)| (*at, Some(*slot)));
+        columns.fold((self.scanned, None), Ord::min)
+    }
+
+    fn overlapping<'t>(&'t self, span: &'t Span) -> impl Iterator<Item = &'t Arc<Segment>> {
+        let before = self.segments.range(..&span.start).next_back();
+        let from =
+            before.filter(|(_, own)| own.span.overlaps(span)).map_or(&span.start, |own| own.0);
+        self.segments.range(from..).map(|(_, own)| own).take_while(|own| own.span.overlaps(span))
+    }
+}

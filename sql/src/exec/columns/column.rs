@@ -1,0 +1,272 @@
+//! One column of a segment: compressed, tested in that form, and decoded only for the rows that pass.
+
+use super::integers::Integers;
+use core_domain::hash::HashMap;
+use datafusion::arrow::array::{
+    Array, ArrayRef, AsArray, BooleanArray, PrimitiveArray, UInt8Array, UInt32Array,
+};
+use datafusion::arrow::buffer::{BooleanBuffer, NullBuffer};
+use datafusion::arrow::compute::take;
+use datafusion::arrow::datatypes::{ArrowPrimitiveType, DataType, Int16Type, Int32Type, Int64Type};
+use datafusion::arrow::error::ArrowError;
+use std::sync::Arc;
+
+pub(crate) struct Column {
+    data_type: DataType,
+    len: usize,
+    nulls: Option<NullBuffer>,
+    encoding: Encoding,
+}
+
+enum Encoding {
+    Integers(Integers),
+    /// For at most 256 distinct byte strings.
+    Dictionary {
+        codes: UInt8Array,
+        values: ArrayRef,
+    },
+    Plain(ArrayRef),
+}
+
+impl Column {
+    /// `array` is one that a `ColumnBuilder` has made.
+    ///
+    /// # Errors
+    /// None that a valid array causes.
+    pub fn new(mut array: ArrayRef) -> Result<Self, ArrowError> {
+        array.shrink_to_fit();
+        let (data_type, len) = (array.data_type().clone(), array.len());
+        let nulls = array.nulls().filter(|nulls| nulls.null_count() > 0).cloned();
+        let encoding = match (integers_of(&array), dictionary_of(&array)) {
+            (Some(values), _) => Encoding::Integers(Integers::new(&values)),
+            (None, Some((codes, firsts))) => Encoding::Dictionary {
+                codes: UInt8Array::new(codes.into(), nulls.clone()),
+                values: take(&array, &UInt32Array::from(firsts), None)?,
+            },
+            (None, None) => Encoding::Plain(array),
+        };
+        Ok(Self { data_type, len, nulls, encoding })
+    }
+
+    pub fn bytes(&self) -> usize {
+        let nulls = self.nulls.as_ref().map_or(0, |nulls| nulls.buffer().capacity());
+        let values = match &self.encoding {
+            Encoding::Integers(integers) => integers.bytes(),
+            Encoding::Dictionary { values, .. } => self.len + values.get_array_memory_size(),
+            Encoding::Plain(values) => values.get_array_memory_size(),
+        };
+        size_of::<Self>() + nulls + values
+    }
+
+    /// The rows that are not NULL.
+    pub fn present(&self) -> BooleanBuffer {
+        let all = || BooleanBuffer::new_set(self.len);
+        self.nulls.as_ref().map_or_else(all, |nulls| nulls.inner().clone())
+    }
+
+    /// Its values, if the type is stored as an integer. Those of NULLs mean nothing.
+    pub fn integers(&self) -> Option<&Integers> {
+        match &self.encoding {
+            Encoding::Integers(integers) => Some(integers),
+            Encoding::Dictionary { .. } | Encoding::Plain(_) => None,
+        }
+    }
+
+    /// The stored bytes of a row that is not NULL, if the type is carried as those.
+    pub fn payload(&self, row: usize) -> Option<&[u8]> {
+        match &self.encoding {
+            Encoding::Integers(_) => None,
+            Encoding::Dictionary { codes, values } => {
+                Payloads::of(values).map(|payloads| payloads.get(codes.value(row).into()))
+            }
+            Encoding::Plain(values) => Payloads::of(values).map(|payloads| payloads.get(row)),
+        }
+    }
+
+    /// Those of `among`, none of them NULL, whose stored bytes pass `test`. `None` if it has no such bytes, or if `test` gives that.
+    pub fn matching_payloads(
+        &self,
+        among: &BooleanBuffer,
+        test: impl Fn(&[u8]) -> Option<bool>,
+    ) -> Option<BooleanBuffer> {
+        match &self.encoding {
+            Encoding::Integers(_) => None,
+            Encoding::Dictionary { codes, values } => {
+                let (payloads, codes) = (Payloads::of(values)?, codes.values());
+                let mut passes = [false; 256];
+                for (code, passes) in passes.iter_mut().enumerate().take(values.len()) {
+                    *passes = test(payloads.get(code))?;
+                }
+                let passing = |row: usize| passes[usize::from(codes[row])];
+                Some(&BooleanBuffer::collect_bool(self.len, passing) & among)
+            }
+            Encoding::Plain(values) => {
+                let payloads = Payloads::of(values)?;
+                narrowed(among, |row| test(payloads.get(row)))
+            }
+        }
+    }
+
+    /// The values of `rows`, or of all rows.
+    ///
+    /// # Errors
+    /// None for rows that exist.
+    pub fn decode(&self, rows: Option<&UInt32Array>) -> Result<ArrayRef, ArrowError> {
+        match (&self.encoding, rows) {
+            (Encoding::Integers(integers), _) => {
+                Ok(self.decode_integers(integers, rows.map(|rows| &rows.values()[..])))
+            }
+            (Encoding::Dictionary { codes, values }, None) => take(values, codes, None),
+            (Encoding::Dictionary { codes, values }, Some(rows)) => {
+                take(values, &take(codes, rows, None)?, None)
+            }
+            (Encoding::Plain(values), None) => Ok(values.clone()),
+            (Encoding::Plain(values), Some(rows)) => take(values, rows, None),
+        }
+    }
+
+    fn decode_integers(&self, integers: &Integers, rows: Option<&[u32]>) -> ArrayRef {
+        fn array<T: ArrowPrimitiveType>(
+            values: Vec<T::Native>,
+            nulls: Option<NullBuffer>,
+        ) -> ArrayRef {
+            Arc::new(PrimitiveArray::<T>::new(values.into(), nulls))
+        }
+        let nulls = self.nulls.as_ref().map(|nulls| match rows {
+            None => nulls.clone(),
+            Some(rows) => rows.iter().map(|row| nulls.is_valid(*row as usize)).collect(),
+        });
+        match self.data_type {
+            DataType::Boolean => {
+                Arc::new(BooleanArray::new(integers.gather(rows, |value| value != 0).into(), nulls))
+            }
+            DataType::Int16 => array::<Int16Type>(integers.gather(rows, |own| own as i16), nulls),
+            DataType::Int32 => array::<Int32Type>(integers.gather(rows, |own| own as i32), nulls),
+            _ => array::<Int64Type>(integers.gather(rows, |own| own), nulls),
+        }
+    }
+}
+
+/// Those of `among` that pass `test`, which sees no other row. `None` if it gives that for one.
+pub(crate) fn narrowed(
+    among: &BooleanBuffer,
+    mut test: impl FnMut(usize) -> Option<bool>,
+) -> Option<BooleanBuffer> {
+    let mut words = vec![0u64; among.len().div_ceil(64)];
+    for row in among.set_indices() {
+        words[row / 64] |= u64::from(test(row)?) << (row % 64);
+    }
+    let words = Vec::from_iter(words.into_iter().map(u64::to_le));
+    Some(BooleanBuffer::new(words.into(), 0, among.len()))
+}
+
+fn integers_of(array: &ArrayRef) -> Option<Vec<Option<i64>>> {
+    fn widened<T: Into<i64>>(values: impl IntoIterator<Item = Option<T>>) -> Vec<Option<i64>> {
+        values.into_iter().map(|value| value.map(T::into)).collect()
+    }
+    Some(match array.data_type() {
+        DataType::Boolean => widened(array.as_boolean()),
+        DataType::Int16 => widened(array.as_primitive::<Int16Type>()),
+        DataType::Int32 => widened(array.as_primitive::<Int32Type>()),
+        DataType::Int64 => widened(array.as_primitive::<Int64Type>()),
+        _ => return None,
+    })
+}
+
+/// The code of each row, and the first row of each code. `None` unless values repeat, and some row is not NULL.
+fn dictionary_of(array: &ArrayRef) -> Option<(Vec<u8>, Vec<u32>)> {
+    let (payloads, nulls) = (Payloads::of(array)?, array.nulls());
+    let (mut known, mut firsts) = (HashMap::<&[u8], u8>::default(), Vec::new());
+    let mut codes = vec![0; array.len()];
+    for row in (0..array.len()).filter(|row| nulls.is_none_or(|nulls| nulls.is_valid(*row))) {
+        codes[row] = match known.get(payloads.get(row)) {
+            Some(code) => *code,
+            None => {
+                let code = u8::try_from(firsts.len()).ok()?;
+                known.insert(payloads.get(row), code);
+                firsts.push(row as u32);
+                code
+            }
+        };
+    }
+    (1..=array.len() / 2).contains(&firsts.len()).then_some((codes, firsts))
+}
+
+/// An array whose values are the bytes that a row stores.
+#[derive(Clone, Copy)]
+enum Payloads<'a> {
+    Variable { ends: &'a [i32], bytes: &'a [u8] },
+    Fixed { length: usize, bytes: &'a [u8] },
+}
+
+impl<'a> Payloads<'a> {
+    fn of(array: &'a ArrayRef) -> Option<Self> {
+        Some(match array.data_type() {
+            DataType::Utf8 => {
+                let own = array.as_string::<i32>();
+                Self::Variable { ends: own.value_offsets(), bytes: own.value_data() }
+            }
+            DataType::Binary => {
+                let own = array.as_binary::<i32>();
+                Self::Variable { ends: own.value_offsets(), bytes: own.value_data() }
+            }
+            DataType::FixedSizeBinary(length) => Self::Fixed {
+                length: *length as usize,
+                bytes: array.as_fixed_size_binary().value_data(),
+            },
+            _ => return None,
+        })
+    }
+
+    #[inline]
+    fn get(self, row: usize) -> &'a [u8] {
+        match self {
+            Self::Variable { ends, bytes } => &bytes[ends[row] as usize..ends[row + 1] as usize],
+            Self::Fixed { length, bytes } => &bytes[row * length..][..length],
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use datafusion::arrow::array::{Float64Array, Int16Array, Int64Array, StringArray};
+
+    fn texts(distinct: usize) -> ArrayRef {
+        let text = |row: usize| (row != 5).then(|| format!("a long text {}", row % distinct));
+        Arc::new(StringArray::from_iter((0..1000).map(text)))
+    }
+
+    #[test]
+    fn every_encoding_gives_its_values_back() {
+        let arrays: [ArrayRef; 8] = [
+            Arc::new(BooleanArray::from(vec![Some(true), None, Some(false)])),
+            Arc::new(Int16Array::from(vec![Some(i16::MAX), None, Some(i16::MIN)])),
+            Arc::new(Int64Array::from(vec![None, None, None])),
+            Arc::new(Float64Array::from(vec![Some(-0.5), None, Some(7.0)])),
+            Arc::new(StringArray::from(vec![None::<&str>; 3])),
+            texts(1),
+            texts(256),
+            texts(257),
+        ];
+        for array in arrays {
+            let (column, rows) =
+                (Column::new(array.clone()).unwrap(), UInt32Array::from(vec![1, 2]));
+            assert_eq!(&column.decode(None).unwrap(), &array);
+            assert_eq!(&column.decode(Some(&rows)).unwrap(), &array.slice(1, 2));
+        }
+    }
+
+    #[test]
+    fn few_distinct_values_take_a_byte_for_each_row() {
+        let [few, many] = [3, 1000].map(|distinct| Column::new(texts(distinct)).unwrap());
+        assert!(few.bytes() < 2000 && many.bytes() > 15_000, "{} {}", few.bytes(), many.bytes());
+        for (column, expected) in [(few, 332), (many, 99)] {
+            let test = |text: &[u8]| Some(text.ends_with(b"2") || text.is_empty());
+            let mut among = Vec::from_iter(&column.present());
+            among[2] = among[2] && expected == 332;
+            let matching = column.matching_payloads(&among.into(), test).unwrap();
+            assert_eq!(matching.count_set_bits(), expected);
+        }
+    }
+}

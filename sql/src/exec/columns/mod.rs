@@ -1,0 +1,28 @@
+//! The column cache: the columns that scans of whole tables have read, kept compressed on each node.
+//!
+//! ```text
+//! scan.rs      reads a span through the cache: validates, patches and builds segments
+//! cache.rs     the segments of all tables, within a memory budget
+//! segment.rs   some thousand neighboring rows as columns, and the rows that have changed since
+//! select.rs    the rows of a segment that pass a filter, as Arrow arrays in key order
+//! column.rs    one column of a segment
+//! integers.rs  a column of integers, as narrow offsets from their minimum
+//! keys.rs      the keys of a segment
+//! ```
+//!
+//! Invariant: a segment equals the committed rows of its span at every timestamp of its `valid` interval. Writers do not know of
+//! the cache, so any part of it can be dropped at any time.
+
+mod cache;
+mod column;
+mod integers;
+mod keys;
+mod scan;
+mod segment;
+mod select;
+
+pub use cache::COLUMN_BYTES_DEFAULT;
+pub(crate) use cache::ColumnCache;
+pub(crate) use column::{Column, narrowed};
+pub(crate) use scan::{ColumnScan, Step};
+pub(crate) use select::{Columns, Query};

@@ -1,0 +1,178 @@
+//! The rows of a segment that pass a filter, as Arrow arrays in key order.
+
+use super::segment::{Segment, arrow_error};
+use crate::error::{SqlError, SqlResult};
+use crate::exec::outcome::Row;
+use crate::exec::relational::{ColumnBuilder, read_value};
+use crate::exec::stored_filter::StoredFilter;
+use crate::exec::table_code::TableCode;
+use catalog::rows::RowView;
+use core_domain::Span;
+use datafusion::arrow::array::{
+    Array, ArrayRef, BooleanArray, MutableArrayData, UInt32Array, make_array,
+};
+use datafusion::arrow::buffer::BooleanBuffer;
+use datafusion::arrow::compute::filter;
+use datum::Datum;
+use expr::{EvalContext, Expr};
+use std::sync::Arc;
+
+/// What a scan wants of each row.
+pub(crate) struct Query {
+    pub code: Arc<TableCode>,
+    /// The ordinals of the result's columns.
+    pub output: Vec<usize>,
+    pub stored: Arc<StoredFilter>,
+    /// The rest of the filter, over the row. It calls no routine and no volatile function.
+    pub rest: Option<Expr>,
+}
+
+/// The result's columns for some rows.
+pub(crate) struct Columns {
+    pub arrays: Vec<ArrayRef>,
+    pub rows: usize,
+}
+
+/// The rows of a segment that pass the stored filter.
+struct Passing<'s> {
+    /// Among the rows of the columns.
+    built: BooleanBuffer,
+    /// The rows of the delta, each with its place.
+    changed: Vec<(RowView<'s>, u32)>,
+    examined: usize,
+}
+
+impl Query {
+    /// Returns the result for `span`, and how many rows it has before the filter. `None` if the filter cannot be tested on these
+    /// columns, or fails. A scan of the rows then reports that, unless a LIMIT ends it before.
+    ///
+    /// # Errors
+    /// XX001 if a value is damaged.
+    pub(super) fn select(
+        &self,
+        segment: &Segment,
+        span: &Span,
+        eval: &EvalContext<'_>,
+    ) -> SqlResult<Option<(Columns, usize)>> {
+        let Some(Passing { built, changed, examined }) = self.passing(segment, span) else {
+            return Ok(None);
+        };
+        let built_rows = built.count_set_bits();
+        let is_decoded = !self.output.is_empty() || self.rest.is_some();
+        let positions = (is_decoded && built_rows < built.len())
+            .then(|| UInt32Array::from_iter_values(built.set_indices_u32()));
+        let before = |(_, place): &(RowView<'_>, u32)| match &positions {
+            Some(positions) => positions.values().partition_point(|position| position < place),
+            None => *place as usize,
+        };
+        let places = Vec::from_iter(changed.iter().map(before));
+        let decode = |ordinal: &usize| {
+            let column = segment.column(self.code.slot(*ordinal));
+            let column = column.ok_or_else(|| SqlError::internal("a segment lacks a column"))?;
+            let old = column.decode(positions.as_ref()).map_err(arrow_error)?;
+            if changed.is_empty() {
+                return Ok(old);
+            }
+            let mut new = ColumnBuilder::new(self.type_of(*ordinal), changed.len());
+            changed.iter().try_for_each(|(row, _)| new.append_column(&self.code, row, *ordinal))?;
+            spliced(&old, &new.finish(), &places)
+        };
+        let arrays = self.output.iter().map(decode).collect::<SqlResult<_>>()?;
+        let mut result = Columns { arrays, rows: built_rows + changed.len() };
+        if let Some(rest) = &self.rest {
+            let inputs = rest.columns().into_iter().map(|ordinal| Ok((ordinal, decode(&ordinal)?)));
+            let inputs = inputs.collect::<SqlResult<Vec<_>>>()?;
+            let Ok(passes) = self.test_rows(rest, &inputs, result.rows, eval) else {
+                return Ok(None);
+            };
+            result = result.filtered(&passes)?;
+        }
+        Ok(Some((result, examined)))
+    }
+
+    /// # Errors
+    /// XX000 if a value is damaged.
+    pub fn rows_of(&self, columns: &Columns) -> SqlResult<Vec<Row>> {
+        let mut rows =
+            Vec::from_iter((0..columns.rows).map(|_| Row::with_capacity(self.output.len())));
+        for (array, ordinal) in columns.arrays.iter().zip(&self.output) {
+            for (at, row) in rows.iter_mut().enumerate() {
+                row.push(read_value(array, at, self.type_of(*ordinal))?);
+            }
+        }
+        Ok(rows)
+    }
+
+    fn passing<'s>(&self, segment: &'s Segment, span: &Span) -> Option<Passing<'s>> {
+        let (len, positions) = (segment.keys.len(), segment.positions(span));
+        let mut built = match positions.len() == len {
+            true => BooleanBuffer::new_set(len),
+            false => BooleanBuffer::collect_bool(len, |row| positions.contains(&row)),
+        };
+        let (mut changed, mut examined) = (Vec::new(), 0);
+        if let Some(delta) = &segment.delta {
+            built = &built & &delta.kept;
+            let rows = delta.rows.iter().zip(&delta.places);
+            for ((_, value), place) in rows.filter(|((key, _), _)| span.contains_bytes(key)) {
+                let row = RowView::new(value).ok()?;
+                changed.extend(self.stored.holds(&row)?.then_some((row, *place)));
+                examined += 1;
+            }
+        }
+        examined += built.count_set_bits();
+        let built = self.stored.matching(&|slot| segment.column(slot), built)?;
+        Some(Passing { built, changed, examined })
+    }
+
+    fn test_rows(
+        &self,
+        condition: &Expr,
+        inputs: &[(usize, ArrayRef)],
+        rows: usize,
+        eval: &EvalContext<'_>,
+    ) -> SqlResult<BooleanArray> {
+        let mut row = vec![Datum::Null; self.code.width()];
+        let mut passes = Vec::with_capacity(rows);
+        for at in 0..rows {
+            for (ordinal, array) in inputs {
+                row[*ordinal] = read_value(array, at, self.type_of(*ordinal))?;
+            }
+            passes.push(condition.holds(&row, eval)?);
+        }
+        Ok(passes.into())
+    }
+
+    fn type_of(&self, ordinal: usize) -> &datum::SqlType {
+        &self.code.table.columns[ordinal].ty.ty
+    }
+}
+
+impl Columns {
+    /// Leaves it at most `rows` rows, and returns the others.
+    pub fn split_off(&mut self, rows: usize) -> Option<Self> {
+        let left = self.rows.checked_sub(rows).filter(|left| *left > 0)?;
+        let arrays = self.arrays.iter().map(|array| array.slice(rows, left)).collect();
+        self.arrays.iter_mut().for_each(|array| *array = array.slice(0, rows));
+        self.rows = rows;
+        Some(Self { arrays, rows: left })
+    }
+
+    fn filtered(&self, passes: &BooleanArray) -> SqlResult<Self> {
+        let arrays = self.arrays.iter().map(|array| filter(array, passes).map_err(arrow_error));
+        Ok(Self { arrays: arrays.collect::<SqlResult<_>>()?, rows: passes.true_count() })
+    }
+}
+
+/// `old`, with each value of `new` after as many of its values as `places` says.
+fn spliced(old: &ArrayRef, new: &ArrayRef, places: &[usize]) -> SqlResult<ArrayRef> {
+    let [old, new] = [old, new].map(|array| array.to_data());
+    let mut all = MutableArrayData::new(vec![&old, &new], false, old.len() + new.len());
+    let mut copied = 0;
+    for (at, place) in places.iter().enumerate() {
+        all.try_extend(0, copied, *place).map_err(arrow_error)?;
+        all.try_extend(1, at, at + 1).map_err(arrow_error)?;
+        copied = *place;
+    }
+    all.try_extend(0, copied, old.len()).map_err(arrow_error)?;
+    Ok(make_array(all.freeze()))
+}

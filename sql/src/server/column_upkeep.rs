@@ -1,0 +1,26 @@
+//! Keeps the column cache within its setting, and frees the tables that are no longer scanned.
+
+use crate::exec::columns::ColumnCache;
+use crate::settings::system::SystemSettings;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+
+const EXPIRY_INTERVAL: Duration = Duration::from_mins(1);
+
+pub(super) fn obey(cache: &ColumnCache, settings: &SystemSettings) {
+    cache.resize(settings.number::<usize>("column_memory") << 10);
+    // The changes since an older scan are no longer known.
+    cache.expire(settings.duration("gc_retention"));
+}
+
+/// Runs until the settings are gone.
+pub(super) async fn follow(
+    cache: Arc<ColumnCache>,
+    mut settings: watch::Receiver<Arc<SystemSettings>>,
+) {
+    while !matches!(tokio::time::timeout(EXPIRY_INTERVAL, settings.changed()).await, Ok(Err(_))) {
+        let current = settings.borrow_and_update().clone();
+        obey(&cache, &current);
+    }
+}
