@@ -65,8 +65,13 @@ def modes(arguments: argparse.Namespace) -> list[list[str]]:
     pairs = product(arguments.executors.split(","), arguments.indexscan.split(","))
     names = ("executor", "enable_indexscan")
     sessions = [[f"{n} = '{v}'" for n, v in zip(names, pair) if v != "unset"] for pair in pairs]
-    # The tables are too small for a parallel plan unless it is free.
-    return [own + ["parallel_setup_cost = 0"] * ("executor = 'vectorized'" in own) for own in sessions]
+    for own in sessions:
+        # The tables are too small for a parallel plan unless it is free, and for the column cache unless it is forced.
+        if "executor = 'vectorized'" in own:
+            own.append("parallel_setup_cost = 0")
+        if "enable_indexscan = 'off'" in own and own[0].startswith("executor"):
+            own.append("column_cache = on")
+    return sessions
 
 
 @contextmanager

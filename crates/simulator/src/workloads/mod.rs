@@ -21,7 +21,7 @@
 //! |---|---|
 //! | `ranges.rs` | Splits, merges and moves keep the replicas equal. |
 //! | `migrations.rs` | Schema changes keep the rows, and indexes equal their tables. |
-//! | `snapshots.rs` | A kept snapshot shows the same rows twice, or fails. |
+//! | `snapshots.rs` | A kept snapshot shows the same rows twice, also through the column cache, or fails. |
 //! | `backups.rs` | A restore gives the rows of its moment. |
 
 mod backups;

@@ -1,4 +1,5 @@
 //! Reads other workloads' tables twice in one snapshot. In between it holds no lock, so they may change in any way.
+//! One of the two reads may use the column cache, which must then equal the rows.
 
 use super::table::{choose_table, nth_table};
 use super::{CONSISTENCY_LEVELS, Workload};
@@ -6,6 +7,7 @@ use crate::dice::Dice;
 use crate::faults::await_cue;
 use crate::schedule::{ClusterPlan, Cue};
 use crate::session::{Result, Session, require};
+use core_domain::limits::Limit;
 use core_domain::probes::CodeProbe;
 use core_domain::{ConsistencyLevel, IsolationLevel};
 use serde::{Deserialize, Serialize};
@@ -34,6 +36,9 @@ pub struct Operation {
     /// It begins just after a node has reached this probe, and reads all tables.
     #[serde(default)]
     cue: Option<CodeProbe>,
+    /// Which read uses the column cache: 0 or 1.
+    #[serde(default)]
+    cached_read: Option<usize>,
 }
 
 impl Workload for Snapshots {
@@ -51,6 +56,17 @@ impl Workload for Snapshots {
             hold_ms: dice.scaled(100..=2000),
             uses_index: dice.chance(50),
             cue: dice.chance(self.cue_percent).then(|| dice.pick(CUES)),
+            cached_read: dice.chance(60).then(|| dice.index(2)),
+        }
+    }
+
+    fn tune(&self, dice: &mut Dice, cluster: &mut ClusterPlan) {
+        if dice.chance(50) {
+            cluster.shrunk_limits.push(Limit::SegmentRows);
+        }
+        // Then the other workloads check the cache too.
+        if !cluster.starts_on_previous_release && dice.chance(50) {
+            cluster.settings.insert("column_cache".to_owned(), "on".to_owned());
         }
     }
 
@@ -68,12 +84,19 @@ impl Workload for Snapshots {
             }
             let mut firsts = Vec::new();
             for table in &tables {
-                firsts.push(table.read(session, false).await?);
+                firsts.push(match operation.cached_read {
+                    Some(0) => table.read_cached(session).await?,
+                    _ => table.read(session, false).await?,
+                });
             }
             session.run("ROLLBACK TO s").await?;
             session.hold(operation.hold_ms).await;
             for (table, first) in tables.iter().zip(firsts) {
-                let (name, second) = (table.name, table.read(session, operation.uses_index).await?);
+                let second = match operation.cached_read {
+                    Some(1) => table.read_cached(session).await?,
+                    _ => table.read(session, operation.uses_index).await?,
+                };
+                let name = table.name;
                 require!(first == second, "one snapshot of {name} has {first:?} and {second:?}");
             }
             Ok(())

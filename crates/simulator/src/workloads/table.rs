@@ -179,6 +179,15 @@ impl Table {
         Ok(rows)
     }
 
+    /// The same through the column cache, within a transaction block.
+    pub async fn read_cached(&self, session: &mut Session) -> Result<Vec<[i64; 2]>> {
+        let sorted = format!("{} ORDER BY id + 0", self.rows_by(&format!("{} + 0", self.indexed)));
+        session.run("SET LOCAL column_cache = on").await?;
+        let mut rows = session.run(&sorted).await?.numbers();
+        rows.sort_unstable();
+        Ok(rows)
+    }
+
     /// A scan by the indexed column finds the same rows as a scan of the table.
     pub async fn verify_index(&self, session: &mut Session) -> Result<()> {
         let name = self.name;
