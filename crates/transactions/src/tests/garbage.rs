@@ -1,6 +1,7 @@
 //! Rule 16 at the leader.
 
 use super::*;
+use crate::read::try_read::KeyUse;
 use core_domain::ReadSpan;
 
 fn delete(txn: u64, name: &str) -> RangeRequest {
@@ -85,8 +86,7 @@ async fn reads_and_locks_below_the_threshold_are_refused() {
         wait: WaitPolicy::NoWait,
         snapshot: Some(at),
     };
-    let try_get =
-        |at| leader.evaluator.try_get(&*leader.group, &key("a"), at, crate::KeyUse::Statement);
+    let try_get = |at| leader.evaluator.try_get(&*leader.group, &key("a"), at, KeyUse::Statement);
     assert!(try_get(old).is_some_and(|found| found.is_some()));
     leader.collect(deleted, &[("a", deleted)]).await;
     for request in [get(old), scan(old), lock(old)] {

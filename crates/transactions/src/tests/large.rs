@@ -3,6 +3,7 @@
 
 use super::*;
 use crate::lock_table::TXN_EXPIRY;
+use crate::read::try_read::KeyUse;
 use core_domain::planted::{PlantedBug, plant};
 use core_domain::{ReadSpan, TxnStatus};
 
@@ -168,7 +169,7 @@ async fn readers_pass_what_is_open_and_wait_for_what_commits_below_them() {
     let reading = leader.spawn(read("c", LATER));
     let scanning = leader.spawn(scan_all(LATER, true));
     assert_eq!(
-        leader.evaluator.try_get(&*leader.group, &key("b"), LATER, crate::KeyUse::Statement),
+        leader.evaluator.try_get(&*leader.group, &key("b"), LATER, KeyUse::Statement),
         None,
         "asks later"
     );
@@ -186,11 +187,11 @@ async fn readers_pass_what_is_open_and_wait_for_what_commits_below_them() {
     }
     let found = leader
         .evaluator
-        .try_get(&*leader.group, &key("b"), at, crate::KeyUse::Statement)
+        .try_get(&*leader.group, &key("b"), at, KeyUse::Statement)
         .expect("decided");
     assert_eq!(found.expect("there").commit, at);
     assert_eq!(
-        leader.evaluator.try_get(&*leader.group, &key("b"), at.prev(), crate::KeyUse::Statement),
+        leader.evaluator.try_get(&*leader.group, &key("b"), at.prev(), KeyUse::Statement),
         Some(None)
     );
     // Told twice, and found by its number.
@@ -365,12 +366,7 @@ async fn over_several_ranges_the_primary_is_asked_from_the_lowest_commit_on() {
             assert_eq!((met[0].txn, &met[0].primary), (TxnId(1), &key("a")));
         }
         assert_eq!(
-            leader.evaluator.try_get(
-                &*leader.group,
-                &key("a"),
-                min_commit,
-                crate::KeyUse::Statement
-            ),
+            leader.evaluator.try_get(&*leader.group, &key("a"), min_commit, KeyUse::Statement),
             None
         );
         leader.change_leader();

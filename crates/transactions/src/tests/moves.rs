@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::lock_table::hand_over::{HeldLocks, Holder};
+use crate::read::try_read::KeyUse;
 
 const RIGHT: RangeId = RangeId(8);
 
@@ -70,7 +71,7 @@ async fn nobody_is_answered_while_half_of_what_is_remembered_has_left() {
     let at = Timestamp(9000);
     let group = &*left.group;
     assert_eq!(
-        left.evaluator.try_get(group, &key("z"), at, crate::KeyUse::Statement),
+        left.evaluator.try_get(group, &key("z"), at, KeyUse::Statement),
         None,
         "nor at once"
     );
@@ -203,7 +204,7 @@ async fn what_is_handed_over_is_what_is_held() {
     assert!(
         leader
             .evaluator
-            .try_get(&*leader.group, &key("a"), Timestamp(9000), crate::KeyUse::Statement)
+            .try_get(&*leader.group, &key("a"), Timestamp(9000), KeyUse::Statement)
             .is_none()
     );
 
