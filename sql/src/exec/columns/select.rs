@@ -3,7 +3,7 @@
 use super::segment::{Segment, arrow_error};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::outcome::Row;
-use crate::exec::relational::{ColumnBuilder, read_value};
+use crate::exec::relational::{ColumnBuilder, read_rows, read_value};
 use crate::exec::stored_filter::StoredFilter;
 use crate::exec::table_code::TableCode;
 use catalog::rows::RowView;
@@ -93,14 +93,7 @@ impl Query {
     /// # Errors
     /// XX000 if a value is damaged.
     pub fn rows_of(&self, columns: &Columns) -> SqlResult<Vec<Row>> {
-        let mut rows =
-            Vec::from_iter((0..columns.rows).map(|_| Row::with_capacity(self.output.len())));
-        for (array, ordinal) in columns.arrays.iter().zip(&self.output) {
-            for (at, row) in rows.iter_mut().enumerate() {
-                row.push(read_value(array, at, self.type_of(*ordinal))?);
-            }
-        }
-        Ok(rows)
+        read_rows(&columns.arrays, columns.rows, self.output.iter().map(|at| self.type_of(*at)))
     }
 
     fn passing<'s>(&self, segment: &'s Segment, span: &Span) -> Option<Passing<'s>> {

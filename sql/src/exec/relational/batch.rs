@@ -25,7 +25,6 @@ use datafusion::arrow::array::{
 use datafusion::arrow::datatypes::{
     DataType, Float32Type, Float64Type, Int16Type, Int32Type, Int64Type, UInt32Type,
 };
-use datafusion::arrow::record_batch::RecordBatch;
 use datum::{Datum, SqlType, codec, memcmp};
 use std::sync::Arc;
 
@@ -288,14 +287,17 @@ pub fn read(array: &dyn Array, row: usize, ty: &SqlType) -> SqlResult<Datum> {
     })
 }
 
-/// The rows of a batch whose columns have these types.
+/// The `count` rows of columns that have these types.
 ///
 /// # Errors
 /// As [`read`].
-pub fn rows(batch: &RecordBatch, types: &[SqlType]) -> SqlResult<Vec<Row>> {
-    let mut rows: Vec<Row> =
-        (0..batch.num_rows()).map(|_| Vec::with_capacity(types.len())).collect();
-    for (column, ty) in batch.columns().iter().zip(types) {
+pub fn rows<'t>(
+    columns: &[ArrayRef],
+    count: usize,
+    types: impl IntoIterator<Item = &'t SqlType>,
+) -> SqlResult<Vec<Row>> {
+    let mut rows: Vec<Row> = (0..count).map(|_| Vec::with_capacity(columns.len())).collect();
+    for (column, ty) in columns.iter().zip(types) {
         for (index, row) in rows.iter_mut().enumerate() {
             row.push(read(column.as_ref(), index, ty)?);
         }

@@ -39,7 +39,9 @@ mod source;
 mod wide_runs;
 mod widths;
 
-pub(crate) use batch::{ColumnBuilder, arrow_type, read as read_value, sort_key};
+pub(crate) use batch::{
+    ColumnBuilder, arrow_type, read as read_value, rows as read_rows, sort_key,
+};
 pub(crate) use group_state::{CallShape, GroupState};
 pub(crate) use grouping::shape_of;
 pub(crate) use memory::{Computed, Kept, batch_bytes_max, row_bytes};
@@ -84,7 +86,9 @@ impl Vectorized {
             }
         };
         let Some(batch) = stream.get_mut().next().await else { return Ok(None) };
-        batch::rows(&batch.map_err(fault::into_sql)?, &lower::types_of(&self.node.fields)).map(Some)
+        let batch = batch.map_err(fault::into_sql)?;
+        batch::rows(batch.columns(), batch.num_rows(), &lower::types_of(&self.node.fields))
+            .map(Some)
     }
 }
 
