@@ -88,6 +88,14 @@ pub(crate) trait Nested: Send {
         values: &[Datum],
     ) -> Option<SqlResult<(Datum, ColumnType)>>;
 
+    /// If the plan only appends one element to the array in `variable`, and `try_evaluate` would serve it: the value of that element.
+    fn try_evaluate_appended(
+        &mut self,
+        plan: &NestedPlan,
+        values: &[Datum],
+        variable: usize,
+    ) -> Option<SqlResult<Datum>>;
+
     /// Converts by an assignment cast, or else through text. Applies the type modifier and the constraints of domains.
     fn convert<'a>(
         &'a mut self,

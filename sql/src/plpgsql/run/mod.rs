@@ -168,8 +168,10 @@ impl<'a> Frame<'a> {
             }
             Action::Return(value) => return Ok(Flow::Return(self.returned(value.as_ref()).await?)),
             Action::Assign { variable, path, value } if path.is_empty() => {
-                let (value, ty) = self.evaluate(value).await?;
-                self.assign(*variable, value, &ty).await?;
+                if !self.append_in_place(*variable, value)? {
+                    let (value, ty) = self.evaluate(value).await?;
+                    self.assign(*variable, value, &ty).await?;
+                }
             }
             Action::Assign { variable, path, value } => {
                 let value = self.evaluate(value).await?;

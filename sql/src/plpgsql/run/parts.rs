@@ -1,8 +1,8 @@
 //! Assignment to a part of a variable: `r.total`, `a[i]`, `a[1:2]`, `j['key']`, and chains such as `r.items[i].price`.
 //!
 //! The interpreter walks down to the part, then rebuilds each enclosing value with the functions that UPDATE uses for
-//! the same syntax. The variable changes only if all of that succeeds. An element of an array variable is set in place,
-//! so that filling an array in a loop takes linear time.
+//! the same syntax. The variable changes only if all of that succeeds. An element of an array variable is set or appended in
+//! place, so that filling an array in a loop takes linear time.
 
 use super::{Frame, Typed};
 use crate::error::{SqlError, SqlResult};
@@ -24,6 +24,25 @@ enum Part {
 }
 
 impl Frame<'_> {
+    /// Runs `a := a || x` without a copy of the array. False if `value` is something else, or the general function must check it.
+    pub(super) fn append_in_place(&mut self, id: VariableId, value: &Sql) -> SqlResult<bool> {
+        let (Datum::Array(array), ty) = (&self.values[id], &self.program.variables[id].ty) else {
+            return Ok(false);
+        };
+        let is_plain = ty.domain.is_none() && ty.typmod < 0 && array.element.defined().is_none();
+        let next = array.dims.first().and_then(|dim| dim.lower.checked_add(dim.length));
+        let offset = next.and_then(|next| offset_in_place(array, &[next])).filter(|_| is_plain);
+        let Some((offset, plan)) =
+            offset.and_then(|offset| Some((offset, self.cached_plan(value)?)))
+        else {
+            return Ok(false);
+        };
+        match self.host.try_evaluate_appended(&plan, &self.values, id) {
+            Some(element) => self.values.set_item(id, offset, element?).map(|()| true),
+            None => Ok(false),
+        }
+    }
+
     pub(super) async fn assign_part(
         &mut self,
         id: VariableId,

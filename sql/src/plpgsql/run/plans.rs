@@ -86,7 +86,7 @@ impl Frame<'_> {
         }
     }
 
-    fn cached_plan(&self, sql: &Sql) -> Option<NestedPlan> {
+    pub(super) fn cached_plan(&self, sql: &Sql) -> Option<NestedPlan> {
         let entry = self.program.plans.0[sql.id].lock();
         let Entry { plan, assumed } = entry.as_ref()?;
         let holds = |(variable, assumed): &(VariableId, VariableType)| {

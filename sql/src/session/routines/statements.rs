@@ -404,6 +404,22 @@ impl Nested for Body<'_> {
         Some(self.value(expr, &[], values, false).map(|value| (value, expr.ty().clone())))
     }
 
+    fn try_evaluate_appended(
+        &mut self,
+        plan: &NestedPlan,
+        values: &[Datum],
+        variable: usize,
+    ) -> Option<SqlResult<Datum>> {
+        let current = self.if_current(plan).filter(|own| !own.plan.calls_routines)?;
+        let [Expr::Call { func, args, .. }] = current.expressions()? else { return None };
+        let [Expr::Param { index, ty, .. }, element] = args.as_slice() else { return None };
+        let appends = matches!(func.def.name, "||" | "array_append")
+            && *index == variable
+            && func.ty.ty == ty.ty
+            && ty.ty.element_type().as_ref() == Some(element.sql_type());
+        appends.then(|| self.value(element, &[], values, false))
+    }
+
     fn convert<'a>(
         &'a mut self,
         value: Datum,
