@@ -1,7 +1,6 @@
 //! Rows that come from no table: VALUES, system relations, and set-returning functions in the select list and in FROM.
 
 use super::context::QueryContext;
-use super::keys::values;
 use super::operator::{BATCH_ROWS, Batch, Input, Operator};
 use crate::error::SqlResult;
 use crate::exec::calls;
@@ -89,14 +88,9 @@ impl Operator for Functions {
     async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
         match self.functions.take().as_deref() {
             Some([TableFunctionCall { source: TableFunctionSource::Set(call), .. }])
-                if !self.ordinality
-                    && call.function.def.name == "generate_series"
-                    && matches!(call.ty.ty, SqlType::Int4 | SqlType::Int8) =>
+                if !self.ordinality && is_series(call) =>
             {
-                let arguments = values(&call.args, &[], context)?;
-                if !arguments.iter().any(Datum::is_null) {
-                    self.series = Some(Integers::new(&arguments, &call.ty.ty)?);
-                }
+                self.series = series(call, &[], context).await?;
             }
             Some(functions) => {
                 let rows = table_function(functions, self.ordinality, context).await?;
@@ -115,33 +109,91 @@ pub(super) struct ProjectSet {
     input: Input,
     items: Arc<[ProjectItem]>,
     pending: std::vec::IntoIter<Row>,
+    /// The position of its only set, if that is an integer `generate_series`.
+    series_at: Option<usize>,
+    /// The other items for the current input row, and the rest of its series.
+    current: Option<(Row, Integers)>,
     /// Counts the last batch.
     kept: Kept,
 }
 
 impl ProjectSet {
     pub fn new(input: Input, items: &Arc<[ProjectItem]>) -> Self {
-        Self { input, items: items.clone(), pending: Vec::new().into_iter(), kept: Kept::new() }
+        let mut sets =
+            items.iter().enumerate().filter(|(_, item)| matches!(item, ProjectItem::Set(_)));
+        let series_at = match (sets.next(), sets.next()) {
+            (Some((at, ProjectItem::Set(call))), None) if is_series(call) => Some(at),
+            _ => None,
+        };
+        let (items, pending) = (items.clone(), Vec::new().into_iter());
+        Self { input, items, pending, series_at, current: None, kept: Kept::new() }
+    }
+
+    async fn begin_series(&mut self, row: &[Datum], context: &QueryContext) -> SqlResult<()> {
+        let (mut others, mut numbers) = (Vec::with_capacity(self.items.len()), None);
+        for item in self.items.iter() {
+            others.push(match item {
+                ProjectItem::Scalar(expr) => {
+                    calls::evaluate(expr, row, &context.eval.borrow(), &context.exec).await?
+                }
+                ProjectItem::Set(call) => {
+                    numbers = series(call, row, context).await?;
+                    Datum::Null
+                }
+            });
+        }
+        self.current = numbers.map(|numbers| (others, numbers));
+        Ok(())
     }
 }
 
 #[async_trait]
 impl Operator for ProjectSet {
     async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
-        if self.pending.len() == 0 {
+        if self.pending.len() == 0 && self.current.is_none() {
             let Some(rows) = self.input.next(context, wanted).await? else { return Ok(None) };
             self.pending = rows.into_iter();
         }
         self.kept.give_back();
         let mut out = Vec::new();
-        while out.len() < wanted.min(BATCH_ROWS)
-            && self.kept.counted() < batch_bytes_max()
-            && let Some(row) = self.pending.next()
-        {
-            out.append(&mut project_set(vec![row], &self.items, context, &self.kept).await?);
+        while out.len() < wanted.min(BATCH_ROWS) && self.kept.counted() < batch_bytes_max() {
+            if let (Some((others, numbers)), Some(at)) = (&mut self.current, self.series_at)
+                && let Some(number) = numbers.next()
+            {
+                others[at] = number?;
+                self.kept.bytes(row_bytes(others))?;
+                out.push(others.clone());
+                continue;
+            }
+            self.current = None;
+            match (self.pending.next(), self.series_at) {
+                (None, _) => break,
+                (Some(row), Some(_)) => self.begin_series(&row, context).await?,
+                (Some(row), None) => {
+                    out.append(&mut project_set(vec![row], &self.items, context, &self.kept).await?)
+                }
+            }
         }
         Ok(Some(out))
     }
+}
+
+/// Whether it is an integer `generate_series`, whose rows need not be in memory.
+fn is_series(call: &SetCall) -> bool {
+    call.function.def.name == "generate_series"
+        && call.function.routine.is_none()
+        && matches!(call.ty.ty, SqlType::Int4 | SqlType::Int8)
+}
+
+/// `None` if an argument is NULL.
+async fn series(
+    call: &SetCall,
+    row: &[Datum],
+    context: &QueryContext,
+) -> SqlResult<Option<Integers>> {
+    let arguments = calls::project(&call.args, row, &context.eval.borrow(), &context.exec).await?;
+    let is_defined = !arguments.iter().any(Datum::is_null);
+    Ok(is_defined.then(|| Integers::new(&arguments, &call.ty.ty)).transpose()?)
 }
 
 async fn call(call: &SetCall, row: &[Datum], context: &QueryContext) -> SqlResult<Vec<Row>> {
