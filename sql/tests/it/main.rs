@@ -14,8 +14,10 @@ mod hash_partitions;
 mod ignored_options;
 #[path = "../../../crates/query/tests/it/support/mod.rs"]
 mod in_process_cluster;
+mod kernels;
 mod large_statements;
 mod lenient_syntax;
+mod linear_time;
 mod locks;
 mod long_computations;
 mod notification_queue;

@@ -3,6 +3,7 @@
 use super::context::QueryContext;
 use super::keys::{compare_keys, values};
 use super::range_frame::Edge;
+use super::sliding::Sliding;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::outcome::Row;
 use crate::exec::relational::{Computed, GroupState, shape_of};
@@ -12,6 +13,9 @@ use expr::{EvalContext, Frame as Rows, WindowInput};
 use planner::plan::{
     AggregateCall, Frame, FrameBound, FrameExclude, FrameMode, WindowCall, WindowFunction,
 };
+
+/// Frames with fewer rows are computed anew for each row.
+const SLIDING_ROWS_MIN: usize = 16;
 
 /// A row of a partition: where it is in the input, and its order keys.
 pub(super) struct Member {
@@ -83,7 +87,8 @@ fn leaves_partition(
         .is_some_and(|offset| !(0..rows as i64).contains(&(position as i64 + sign * offset)))
 }
 
-/// One aggregate value per row, over its frame. Equal and growing frames are not computed anew.
+/// One aggregate value per row, over its frame. Equal and growing frames are not computed anew, nor are moving ones if the
+/// order of rows cannot change the result.
 fn aggregate_over<'r>(
     call: &AggregateCall,
     count: usize,
@@ -111,9 +116,21 @@ fn aggregate_over<'r>(
     let mut fed = Rows { start: 0, end: 0 };
     let incremental =
         frame.exclude == FrameExclude::NoOthers && !call.distinct && call.order.is_empty();
+    let takes_any_order = matches!(&call.function.def.kind, expr::FunctionKind::Aggregate(def) if def.order_insensitive);
+    let slides = incremental
+        && takes_any_order
+        && frames.iter().any(|rows| rows.start > 0)
+        && frames.iter().any(|rows| rows.end - rows.start >= SLIDING_ROWS_MIN);
+    let mut sliding = slides.then(|| Sliding::new(&shape, &arguments)).transpose()?;
     for (position, &rows) in frames.iter().enumerate() {
         if incremental && position > 0 && rows == frames[position - 1] {
             results.push(results[position - 1].clone());
+            continue;
+        }
+        if let Some(sliding) = &mut sliding {
+            let value = sliding.over(rows, &eval)?;
+            computed.bytes(value.size_bytes())?;
+            results.push(value);
             continue;
         }
         if !incremental || rows.start != fed.start || rows.end < fed.end {
