@@ -533,6 +533,7 @@ impl Settings {
                 parallel_cost: number("parallel_setup_cost")
                     .filter(|_| parallel_workers > 0)
                     .map(|cost| cost as u64),
+                ..Options::default()
             },
             parallel_workers,
             column_cache: match position("column_cache").map(text) {

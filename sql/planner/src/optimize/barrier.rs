@@ -67,7 +67,7 @@ fn keeps_secrets(expr: &Expr, is_secret: &dyn Fn(usize) -> bool) -> bool {
 }
 
 /// Comparing arrays or records can fail on their elements.
-fn is_scalar(ty: &SqlType) -> bool {
+pub(super) fn is_scalar(ty: &SqlType) -> bool {
     !ty.is_array() && !ty.is_record()
 }
 

@@ -1,10 +1,10 @@
 //! The physical operator for each logical node. Every node is planned once; what its reader wants goes down as a hint.
 
 use super::builder::{Builder, Built};
-use super::conditions::{hash_keys, split_sides};
+use super::conditions::{hash_keys, split_fields, terms_of};
 use super::cost::{self, Wanted, bounded};
 use super::logical::{self, Col, Logical, Output, Scan, Tree, reads};
-use super::{deeper, read};
+use super::{Executor, deeper, read};
 use crate::Result;
 use crate::plan::physical::{
     Aggregate, Apply, Estimate, JoinMethod, JoinType, Limit, Lock, Node, Op, Recursion, Sort,
@@ -16,7 +16,7 @@ use crate::plan::{
 use datum::SqlType;
 use expr::registry::FunctionKind;
 use expr::work::STEP;
-use expr::{Comparison, Expr};
+use expr::{BoolTest, Comparison, Expr};
 use std::sync::Arc;
 
 /// Guesses where nothing is known.
@@ -69,12 +69,25 @@ impl Builder<'_> {
             Logical::WithRef { id, name, cols } => {
                 self.stateful += 1;
                 let rows = self.with_rows.get(id).copied().unwrap_or(WORKING_TABLE_ROWS);
-                self.leaf(Op::WithRef { id: *id, name: name.clone() }, cols, rows)
+                self.leaf(
+                    Op::WithRef { id: *id, name: name.clone(), keys: Arc::default() },
+                    cols,
+                    rows,
+                )
             }
             Logical::Filter { input, conjuncts } => {
                 let share = self.estimator.selectivity(conjuncts, &|col| input.own.contains(&col));
                 let input = self.once(|own| own.tree(input, wanted.filtered(share)))?;
-                self.filter(input, conjuncts.clone(), share)
+                let is_large =
+                    input.estimate().rows >= cost::VECTORIZED_ROWS_MIN && input.sorted == 0;
+                let built = self.filter(input, conjuncts.clone(), share);
+                let is_large =
+                    is_large && self.may_vectorize(wanted) && has_columns_below(&built.node);
+                if is_large {
+                    Built { node: self.vectorized_if(true, built.node), ..built }
+                } else {
+                    built
+                }
             }
             Logical::Map { input, computed } => {
                 let input = self.tree(input, wanted)?;
@@ -102,7 +115,14 @@ impl Builder<'_> {
                 let own = b.blocked(a.rows + b.rows, b.rows * cost::HASHED_ROW);
                 let estimate = own.streamed(own.rows, a.total + a.rows * cost::PROBE);
                 let on: Vec<&Expr> = on.iter().collect();
-                self.join(JoinType::Full, JoinMethod::HashRight, [left, right], &on, estimate)
+                self.join(
+                    JoinType::Full,
+                    JoinMethod::HashRight,
+                    [left, right],
+                    &on,
+                    estimate,
+                    wanted,
+                )
             }
             Logical::Apply(apply) => self.apply(apply, wanted)?,
             Logical::Aggregate { input, groups, calls } => {
@@ -187,7 +207,9 @@ impl Builder<'_> {
         let is_constant = |c: &Expr| !c.is_volatile() && !reads(c, |col| scan.cols.contains(&col));
         if !scan.conjuncts.iter().any(is_constant) {
             let best = read::best(&self.estimator, &read::Request::new(scan, wanted));
-            return self.read(scan, best, &[]);
+            return self
+                .transient_index(scan, &best, wanted)
+                .unwrap_or_else(|| self.read(scan, best, &[]));
         }
         let (constant, conjuncts) = scan.conjuncts.iter().cloned().partition(is_constant);
         let input = self.scan(&Scan { conjuncts, ..scan.clone() }, wanted);
@@ -288,8 +310,12 @@ impl Builder<'_> {
         let (volatile, stateful) = (self.volatile, self.stateful);
         let rows = matches!(apply.kind, ApplyKind::Exists).then_some(1.0);
         let fields = self.fields(&apply.right_cols);
+        let runs = self.runs;
+        let asking = bounded(left.estimate().rows * self.guarded_share(apply));
+        self.runs = bounded(runs * asking);
         let (mut right, outer) =
             self.subquery(&apply.right, fields, Wanted { order: &[], rows })?;
+        self.runs = runs;
         let is_volatile = self.volatile != volatile;
         let is_repeatable = outer.is_empty() || !is_volatile;
         if self.loops > 0
@@ -299,26 +325,27 @@ impl Builder<'_> {
             right = self.hoist(right);
         }
         let (a, b) = (left.estimate(), right.estimate);
-        let runs = if outer.is_empty() { 1.0 } else { a.rows };
+        let mut bindings = self.estimator.columns.exprs(&outer);
+        let is_memoized = is_repeatable && !apply.kind.is_lateral();
+        let runs = match outer.is_empty() || is_memoized {
+            true => self.estimator.groups(bindings.iter(), asking),
+            false => asking,
+        };
         let each = cost::SUBQUERY + b.until(rows.unwrap_or(b.rows));
         let rows = if apply.kind.is_lateral() { a.rows * b.rows } else { a.rows };
         let estimate = a.streamed(rows, runs * each + rows * cost::ROW);
 
         let is_right = |col: Col| apply.right_cols.contains(&col);
         let sides = match &apply.kind {
-            ApplyKind::Any { test } => {
-                split_sides(test, Comparison::Eq, |col| !is_right(col), is_right)
-            }
-            ApplyKind::All { test } => {
-                split_sides(test, Comparison::Ne, |col| !is_right(col), is_right)
-            }
+            ApplyKind::Any { test } => split_fields(test, Comparison::Eq, is_right),
+            ApplyKind::All { test } => split_fields(test, Comparison::Ne, is_right),
             _ => None,
         };
-        let hashed = sides.map(|(a, b)| hash_keys(a, b));
+        let hashed = sides.into_iter().flatten().map(|(a, b)| hash_keys(a, b));
         let hashed = hashed
-            .map(|(a, b)| (self.placed(&a, &left.layout), self.placed(&b, &apply.right_cols)));
+            .map(|(a, b)| (self.placed(&a, &left.layout), self.placed(&b, &apply.right_cols)))
+            .collect();
         let (mut kind, mut guard) = (apply.kind.clone(), apply.guard.clone());
-        let mut bindings = self.estimator.columns.exprs(&outer);
         self.place(bindings.iter_mut().chain(&mut guard), &left.layout);
         self.place(kind.test_mut(), &[&left.layout[..], &apply.right_cols].concat());
         let op = Apply {
@@ -333,6 +360,13 @@ impl Builder<'_> {
         };
         let layout = [&left.layout[..], &apply.added].concat();
         Ok(Built { sorted: left.sorted, ..self.node(Op::Apply(Arc::new(op)), layout, estimate) })
+    }
+
+    /// The share of the left rows that pass the guard. Its terms that come from an AND have mostly been tested below.
+    fn guarded_share(&self, apply: &logical::Apply) -> f64 {
+        let is_from_and = |term: &&Expr| matches!(term, Expr::Not(arg) if matches!(**arg, Expr::IsBool { test: BoolTest::False, .. }));
+        let terms = apply.guard.iter().flat_map(terms_of).filter(|term| !is_from_and(term));
+        self.estimator.selectivity(terms, &|col| apply.left.own.contains(&col))
     }
 
     fn aggregate(
@@ -378,8 +412,11 @@ impl Builder<'_> {
     ) -> (Aggregate, Estimate, bool) {
         let below = input.estimate();
         let rows = self.estimator.groups(groups.iter(), below.rows);
-        let cost =
-            below.rows * (cost::PROBE + cost::ROW * calls.len() as f64) + rows * cost::HASHED_ROW;
+        let is_vectorized =
+            presorted.is_empty() && self.estimator.env.options.executor != Executor::Row;
+        let priced = |rows: f64| if is_vectorized { cost::vectorized(rows) } else { rows };
+        let cost = priced(below.rows) * (cost::PROBE + cost::ROW * calls.len() as f64)
+            + priced(rows) * cost::HASHED_ROW;
         let estimate = if presorted.is_empty() {
             below.blocked(rows, cost)
         } else {
@@ -517,6 +554,18 @@ fn takes_any_order(call: &AggregateCall) -> bool {
     let is_unordered =
         matches!(&call.function.def.kind, FunctionKind::Aggregate(def) if def.order_insensitive);
     is_unordered || call.distinct || matches!(call.ty.ty, SqlType::Float4 | SqlType::Float8)
+}
+
+/// Whether the rows that a filter tests come from DataFusion or from a whole table, at most with the results of subqueries.
+fn has_columns_below(mut node: &Node) -> bool {
+    loop {
+        node = match &node.op {
+            Op::Filter { input, .. } | Op::Project { input, .. } => input,
+            Op::Apply(apply) if apply.bindings.is_empty() => &apply.left,
+            Op::Read(read) => return read.access.is_whole_table(),
+            other => return matches!(other, Op::Vectorized(_)),
+        };
+    }
 }
 
 /// Each field as a column.

@@ -7,7 +7,7 @@ use super::read::Best;
 use super::{Environment, Executor, Options};
 use crate::access::terms::FOREIGN;
 use crate::plan::physical::{Estimate, Node, Op, Read, WithQuery};
-use crate::plan::{Access, CteId, Field};
+use crate::plan::{Access, CteId, Field, Subqueries};
 use crate::{PlanError, Result};
 use expr::Expr;
 use std::collections::HashMap;
@@ -32,6 +32,12 @@ pub(super) struct Builder<'a> {
     pub with_rows: HashMap<CteId, f64>,
     /// How many subqueries and recursive terms lie around what is being built: it may run many times.
     pub loops: usize,
+    /// How often it is expected to run for the rows of the subqueries around it.
+    pub runs: f64,
+    /// The estimated memory of the transient indexes so far.
+    pub transient_bytes: f64,
+    /// The cost of the subplans that were hoisted out of loops.
+    hoisted_cost: f64,
     /// Counts the volatile expressions so far.
     pub volatile: usize,
     /// Counts the locks and the references to WITH queries so far.
@@ -60,8 +66,11 @@ struct Frame {
 pub(super) fn build(query: &Query, env: Environment<'_>) -> Result<Arc<Node>> {
     let mut builder = Builder {
         estimator: Estimator::new(&query.columns, env),
-        with_rows: HashMap::new(),
+        with_rows: HashMap::from([(Subqueries::INPUT, 1.0)]),
         loops: 0,
+        runs: 1.0,
+        transient_bytes: 0.0,
+        hoisted_cost: 0.0,
         volatile: 0,
         stateful: 0,
         locks: 0,
@@ -73,7 +82,8 @@ pub(super) fn build(query: &Query, env: Environment<'_>) -> Result<Arc<Node>> {
     };
     let mut root = builder.output(&query.root, query.fields.clone(), Wanted::default())?;
     if !builder.hoisted.is_empty() {
-        let (fields, estimate) = (root.fields.clone(), root.estimate);
+        let (fields, estimate) =
+            (root.fields.clone(), root.estimate.streamed(root.estimate.rows, builder.hoisted_cost));
         root = Arc::new(Node {
             op: Op::With { queries: builder.hoisted, body: root },
             fields,
@@ -180,12 +190,22 @@ impl Builder<'_> {
         if rows > KEPT_ROWS_MAX || matches!(node.op, Op::Values(_) | Op::WithRef { .. }) {
             return node;
         }
+        self.hoisted_cost += node.estimate.total;
+        self.kept(node, Arc::default(), Estimate { rows, startup: 0.0, total: rows * cost::ROW })
+    }
+
+    /// The same for any node, and only for the rows that have these `keys`.
+    pub fn kept(
+        &mut self,
+        node: Arc<Node>,
+        keys: Arc<[(Expr, Expr)]>,
+        estimate: Estimate,
+    ) -> Arc<Node> {
         // The binder numbers WITH queries from below.
         let id = CteId(u32::MAX - self.hoisted.len() as u32);
         let (name, fields) = (format!("once_{}", self.hoisted.len() + 1), node.fields.clone());
         self.hoisted.push(WithQuery { id, name: name.clone(), node, is_read_in_part: true });
-        let estimate = Estimate { rows, startup: 0.0, total: rows * cost::ROW };
-        Arc::new(Node { op: Op::WithRef { id, name }, fields, estimate })
+        Arc::new(Node { op: Op::WithRef { id, name, keys }, fields, estimate })
     }
 
     /// A tree with its select list as the columns.
@@ -222,6 +242,13 @@ impl Builder<'_> {
         }
         let (fields, estimate) = (node.fields.clone(), node.estimate);
         Arc::new(Node { op: Op::Vectorized(node), fields, estimate })
+    }
+
+    /// Whether a hash join or a filter may run on DataFusion for its size, which reads ahead of what is wanted.
+    pub fn may_vectorize(&self, wanted: Wanted<'_>) -> bool {
+        self.estimator.env.options.executor != Executor::Row
+            && (self.volatile, self.locks) == (0, 0)
+            && wanted.takes_all()
     }
 
     /// Whether a sort or aggregate should have several threads compute `input`.

@@ -1,11 +1,16 @@
 //! Facts about conditions, and conditions made from others.
 
+use super::barrier::is_scalar;
 use super::logical::reads;
 use crate::Result;
 use crate::access::terms::{encode_alike, key_column};
 use crate::access::widened;
-use datum::{SqlType, TypeContext, memcmp};
-use expr::{BoolTest, Comparison, EvalContext, Expr, NoSession, ParamTypes, Position, Resolver};
+use datum::{Datum, SqlType, TypeContext, memcmp};
+use expr::{
+    BoolTest, BoundCast, CoercionContext, Comparison, EvalContext, Expr, NoSession, ParamTypes,
+    Position, Resolver,
+};
+use std::sync::Arc;
 
 /// Of an OR's first branch, so many terms are looked for in the others.
 const COMMON_TERMS_MAX: usize = 32;
@@ -53,6 +58,48 @@ pub(crate) fn may_fail_for_a_row(condition: &Expr) -> bool {
     })
 }
 
+/// Whether `expr` may be evaluated for rows that the query does not ask for. Arithmetic on numerics would need 131,072 digits to fail.
+pub(super) fn is_total(expr: &Expr) -> bool {
+    !expr.is_volatile()
+        && !expr.calls_routine()
+        && !expr.any(&mut |part| match part {
+            Expr::Call { func, args, .. } => match func.def.name {
+                _ if !reads(part, |_| true) => false,
+                "+" | "-" | "*" => func.ty.ty != SqlType::Numeric,
+                "lower" | "upper" | "starts_with" | "->" | "->>" => false,
+                "~~" | "!~~" => {
+                    !matches!(args[1].as_const(), Some(Datum::Text(own)) if !own.ends_with('\\'))
+                }
+                _ => {
+                    func.def.comparison().is_none()
+                        || !args.iter().all(|arg| is_scalar(arg.sql_type()))
+                }
+            },
+            Expr::Cast { cast, .. } => {
+                !cast.is_relabel() && key_column(part).is_none() && reads(part, |_| true)
+            }
+            Expr::AnyAll { op, left, .. } => {
+                op.def.comparison().is_none() || !is_scalar(left.sql_type())
+            }
+            Expr::Array { .. } | Expr::Subscript { .. } | Expr::Row { .. } => reads(part, |_| true),
+            _ => false,
+        })
+}
+
+/// From `date = timestamp`, which cannot be hashed, follows `date = timestamp::date`, which can.
+pub(super) fn equal_dates(condition: &Expr) -> Option<Expr> {
+    let (Comparison::Eq, a, b) = condition.as_comparison()? else { return None };
+    let (date, time) = if *a.sql_type() == SqlType::Date { (a, b) } else { (b, a) };
+    let is_mixed = *date.sql_type() == SqlType::Date && *time.sql_type() == SqlType::Timestamp;
+    if !is_mixed || condition.is_volatile() || !reads(date, |_| true) || !reads(time, |_| true) {
+        return None;
+    }
+    let cast =
+        Arc::new(BoundCast::find(time.ty(), &SqlType::Date.into(), CoercionContext::Assignment)?);
+    let day = Expr::Cast { cast, arg: Box::new(time.clone()), position: Position::default() };
+    comparison(Comparison::Eq, date.clone(), day).ok()
+}
+
 /// `left <op> right`.
 pub(super) fn comparison(op: Comparison, left: Expr, right: Expr) -> Result<Expr> {
     let (types, params) = (TypeContext::default(), ParamTypes::default());
@@ -64,7 +111,7 @@ pub(super) fn comparison(op: Comparison, left: Expr, right: Expr) -> Result<Expr
 pub(super) fn count_with_offset(limit: &Expr, offset: Option<&Expr>) -> Result<Expr> {
     let Some(offset) = offset else { return Ok(limit.clone()) };
     let capped = |count: &Expr| {
-        let cap = Expr::constant(datum::Datum::Int8(i64::MAX / 2), SqlType::Int8);
+        let cap = Expr::constant(Datum::Int8(i64::MAX / 2), SqlType::Int8);
         Expr::Extreme {
             greatest: false,
             order: None,
@@ -108,11 +155,39 @@ pub(super) fn split_sides(
     is_left: impl Fn(usize) -> bool,
     is_right: impl Fn(usize) -> bool,
 ) -> Option<(&Expr, &Expr)> {
-    let (own, a, b) = condition.as_comparison()?;
+    let (_, a, b) = condition.as_comparison().filter(|(own, ..)| *own == op)?;
+    split_pair(a, b, is_left, is_right)
+}
+
+/// The same for a comparison of values or of rows: the pairs of their fields. All columns that are not right ones are left ones.
+pub(super) fn split_fields(
+    condition: &Expr,
+    op: Comparison,
+    is_right: impl Fn(usize) -> bool,
+) -> Option<Vec<(&Expr, &Expr)>> {
+    let is_left = |col| !is_right(col);
+    match condition {
+        Expr::RowCompare { op: own, pairs } if *own == op => pairs
+            .iter()
+            .map(|pair| {
+                split_pair(&pair.left, &pair.right, is_left, &is_right)
+                    .filter(|_| pair.equal.order.is_none())
+            })
+            .collect(),
+        _ => split_sides(condition, op, is_left, &is_right).map(|pair| vec![pair]),
+    }
+}
+
+fn split_pair<'e>(
+    a: &'e Expr,
+    b: &'e Expr,
+    is_left: impl Fn(usize) -> bool,
+    is_right: impl Fn(usize) -> bool,
+) -> Option<(&'e Expr, &'e Expr)> {
     let fits = |left: &Expr, right: &Expr| {
         reads(right, &is_right) && !reads(right, &is_left) && !reads(left, &is_right)
     };
-    if own != op || !is_hashable(a, b) {
+    if !is_hashable(a, b) {
         return None;
     }
     [(a, b), (b, a)].into_iter().find(|(left, right)| fits(left, right))
@@ -133,7 +208,7 @@ pub(super) fn factored(condition: Expr) -> Vec<Expr> {
     let mut conjuncts = Vec::new();
     for conjunct in condition.into_conjuncts() {
         match conjunct {
-            Expr::Const(datum::Datum::Bool(true), _) => {}
+            Expr::Const(Datum::Bool(true), _) => {}
             Expr::Or(branches) => factor_or(branches, &mut conjuncts),
             other => conjuncts.push(other),
         }

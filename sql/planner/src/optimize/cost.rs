@@ -5,6 +5,8 @@ use crate::plan::physical::Estimate;
 
 /// Starting to read a span.
 pub(super) const SEEK: f64 = 6.0;
+/// What a request costs in addition if it reads one span alone, as for each row of a semi or anti join.
+pub(super) const LONE_SEEK: f64 = 8.0;
 /// One row of a span.
 pub(super) const SCANNED_ROW: f64 = 0.6;
 /// One entry of a secondary index.
@@ -33,8 +35,24 @@ pub(super) const SUBQUERY: f64 = 2.0;
 /// Matching rows are seldom spread evenly, so a plan that stops early is expected to read so many times its share.
 const EARLY_STOP_RISK: f64 = 2.0;
 
-/// Sorts and aggregates of at least this many rows run on DataFusion.
+/// Sorts, aggregates and hash joins of at least this many rows run on DataFusion.
 pub(super) const VECTORIZED_ROWS_MIN: f64 = 50_000.0;
+
+/// Beyond those rows, DataFusion's operators take this share of the row executor's time.
+const VECTORIZED_SHARE: f64 = 1.0 / 6.0;
+
+/// One row of a table that fits the column cache. That takes about a tenth of this; the rest is for the risk that the cache is cold.
+const CACHED_ROW: f64 = 0.03;
+/// For the same reason, an index that reads less than this share of a table is not given up for the cache.
+pub(super) const SELECTIVE_SHARE: f64 = 0.01;
+/// The first rows of a table are priced as if the cache lacked them. Plans for small tables thus do not count on it.
+const UNCACHED_ROWS: f64 = 20_000.0;
+/// A scan that costs so much has more rows than those.
+pub(super) const LARGE_SCAN: f64 = UNCACHED_ROWS * SCANNED_ROW;
+/// What the cache takes for a row's key.
+pub(super) const CACHED_KEY_BYTES: f64 = 8.0;
+/// One row tested by a join's runtime filter.
+pub(super) const SCREENED_ROW: f64 = 0.002;
 
 /// What the reader of a plan would like. A plan is right without heeding it.
 #[derive(Clone, Copy, Default)]
@@ -46,6 +64,11 @@ pub(super) struct Wanted<'a> {
 }
 
 impl Wanted<'_> {
+    /// Whether the reader takes all rows of a plan that lacks the order.
+    pub fn takes_all(self) -> bool {
+        self.rows.is_none() || !self.order.is_empty()
+    }
+
     /// For a reader that keeps the share `selectivity` of the rows.
     pub fn filtered(self, selectivity: f64) -> Self {
         Self { rows: self.rows.map(|rows| rows / selectivity.max(f64::MIN_POSITIVE)), ..self }
@@ -68,6 +91,16 @@ impl Wanted<'_> {
 /// What a jump to any key costs in addition, in a table or index of this size.
 pub(super) fn cache_miss(bytes: f64) -> f64 {
     COLD_BLOCK * (1.0 - CACHED_BYTES / bytes).max(0.0)
+}
+
+/// How many rows of the row executor cost as much as `rows` do in a plan that may run on DataFusion.
+pub(super) fn vectorized(rows: f64) -> f64 {
+    rows.min(VECTORIZED_ROWS_MIN) + (rows - VECTORIZED_ROWS_MIN).max(0.0) * VECTORIZED_SHARE
+}
+
+/// What the column cache saves in a scan of a whole table.
+pub(super) fn cache_savings(rows: f64) -> f64 {
+    (rows - UNCACHED_ROWS).max(0.0) * (SCANNED_ROW - CACHED_ROW)
 }
 
 /// Sorting `rows` rows, of which the first `kept` are needed.

@@ -11,7 +11,7 @@ use crate::access::terms::{as_pattern, key_column};
 use catalog::TableDescriptor;
 use catalog::statistics::{ColumnStatistics, TableStatistics};
 use datum::{Datum, SqlType, compare_as};
-use expr::{Comparison, Expr};
+use expr::{BoolTest, Comparison, Expr};
 use std::cell::OnceCell;
 use std::sync::Arc;
 
@@ -29,6 +29,22 @@ const DEFAULT_PATTERN: f64 = 0.02;
 /// Containment, overlap and text search.
 const DEFAULT_SEARCH: f64 = 0.01;
 const DEFAULT_CONDITION: f64 = 0.4;
+/// A condition is tried on the statistics if it calls no other functions, and its constants are not larger.
+const SAMPLED_FUNCTIONS: [&str; 12] = [
+    "~~",
+    "!~~",
+    "~~*",
+    "!~~*",
+    "lower",
+    "upper",
+    "left",
+    "right",
+    "substr",
+    "substring",
+    "extract",
+    "%",
+];
+const SAMPLED_BYTES_MAX: usize = 256;
 /// Of a longer IN list or OR, so many items are looked at.
 const ITEMS_MAX: usize = 16;
 
@@ -81,6 +97,11 @@ impl<'a> Estimator<'a> {
     pub fn row_bytes(&self, table: usize) -> f64 {
         let columns = self.of_table(table).into_iter().flat_map(|known| &known.columns);
         columns.map(|column| column.bytes * (1.0 - column.null_fraction)).sum()
+    }
+
+    /// The bytes of a stored column in an average row. `None` for other columns, and without statistics.
+    pub fn column_bytes(&self, col: Col) -> Option<f64> {
+        self.of_column(col).map(|(known, _)| known.bytes * (1.0 - known.null_fraction))
     }
 
     /// The rows of the table that `expr` is a column of.
@@ -174,10 +195,17 @@ impl<'a> Estimator<'a> {
                 1.0 - none.powf(all.len() as f64 / seen as f64)
             }
             Expr::Not(arg) => 1.0 - of(arg),
+            Expr::IsBool { arg, test: BoolTest::True, negated: not } => negated(of(arg), *not),
             Expr::Column { .. } => self.equal(condition, Some(Datum::Bool(true))),
             Expr::IsNull { arg, negated: not } => {
                 let known = key_column(arg).and_then(|col| self.of_column(col));
                 negated(known.map_or(DEFAULT_NULLS, |(known, _)| known.null_fraction), *not)
+            }
+            Expr::InList { arg, .. }
+                if key_column(arg).is_none()
+                    && let Some(share) = self.sampled(condition) =>
+            {
+                share
             }
             Expr::InList { arg, list, negated: not, .. } => {
                 let values = list.iter().map(|item| self.value(item));
@@ -204,9 +232,10 @@ impl<'a> Estimator<'a> {
                 (Some((Comparison::Eq, a, b)), _) => self.equality(a, b, is_local),
                 (Some((Comparison::Ne, a, b)), _) => 1.0 - self.equality(a, b, is_local),
                 (None, Some((kind, text, pattern))) => {
-                    self.pattern(kind, text, pattern).unwrap_or(DEFAULT_PATTERN)
+                    let share = self.pattern(kind, text, pattern);
+                    share.or_else(|| self.sampled(condition)).unwrap_or(DEFAULT_PATTERN)
                 }
-                _ => DEFAULT_CONDITION,
+                _ => self.sampled(condition).unwrap_or(DEFAULT_CONDITION),
             },
         }
     }
@@ -294,6 +323,39 @@ impl<'a> Estimator<'a> {
         let share = below(known, ty, &beyond, false)? - below(known, ty, &first, false)?;
         // Within one bucket, the histogram cannot tell.
         Some(share.max(0.1 / known.histogram.len().max(100) as f64))
+    }
+
+    /// Tries a condition on the common values and the histogram's bounds, if it reads one column and calls only cheap functions.
+    fn sampled(&self, condition: &Expr) -> Option<f64> {
+        let is_costly = |part: &Expr| match part {
+            Expr::Call { func, .. } => {
+                func.routine.is_some() || !SAMPLED_FUNCTIONS.contains(&func.def.name)
+            }
+            Expr::Cast { cast, .. } => {
+                cast.checks_domain() || !cast.to.ty.is_text_like() || cast.to.typmod >= 0
+            }
+            Expr::Const(..) | Expr::Param { .. } => {
+                self.value(part).is_none_or(|own| own.size_bytes() > SAMPLED_BYTES_MAX)
+            }
+            Expr::InList { list, .. } => list.len() > ITEMS_MAX,
+            other => !matches!(other, Expr::Column { .. }),
+        };
+        if condition.any(&mut |part| is_costly(part)) {
+            return None;
+        }
+        let [col] = condition.columns()[..] else { return None };
+        let (known, _) = self.of_column(col)?;
+        let mut condition = condition.clone();
+        condition.map_columns(&|_| 0);
+        let passes = |value: &Datum| {
+            condition.holds(std::slice::from_ref(value), self.env.eval).unwrap_or(false)
+        };
+        let rest =
+            1.0 - known.null_fraction - known.common.iter().map(|(_, share)| share).sum::<f64>();
+        let common = known.common.iter().filter(|(value, _)| passes(value)).map(|(_, share)| share);
+        let bounds = known.histogram.iter().filter(|bound| passes(bound)).count();
+        let of_rest = (bounds as f64 + 0.5) / (known.histogram.len() as f64 + 1.0);
+        Some(common.sum::<f64>() + rest.max(0.0) * of_rest)
     }
 
     /// Whether the pattern of `condition`, if it has one, is known to start with a wildcard.

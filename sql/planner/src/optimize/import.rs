@@ -6,11 +6,11 @@
 //! an outer join.
 
 use super::conditions::{equality, is_null_with};
-use super::deeper;
 use super::logical::{
     Apply, Col, Columns, Joins, Lock, Logical, Member, Output, Query, Tree, WithQuery,
 };
 use super::switches::{self, Switch};
+use super::{decorrelate, deeper};
 use crate::Result;
 use crate::plan::physical::JoinType;
 use crate::plan::{
@@ -32,26 +32,31 @@ const FOLDED_BYTES_MAX: usize = 4096;
 /// Grouping sets copy their input only up to this size in all.
 const REPEATED_NODES_MAX: usize = 100_000;
 
-pub(super) fn import(rel: &Rel, eval: &EvalContext<'_>) -> Result<Query> {
+/// `joined`: the subqueries that become joins, by number. `None` if one of them cannot.
+pub(super) fn import(rel: &Rel, joined: &[usize], eval: &EvalContext<'_>) -> Result<Option<Query>> {
     let mut importer = Importer {
         columns: Columns::default(),
         outer: Vec::new(),
         shared_inputs: 0,
+        subqueries: 0,
+        joined,
+        has_joined_all: true,
         switches: RefCell::default(),
         eval,
     };
     let root = importer.rel(rel)?;
     let (fields, columns, switches) =
         (rel.fields.clone(), importer.columns, importer.switches.into_inner());
-    Ok(Query {
+    Ok(importer.has_joined_all.then(|| Query {
         root,
+        subqueries: importer.subqueries,
         fields,
         columns,
         variable_scans: Vec::new(),
         variable_counts: Vec::new(),
         switches,
         prunings: Vec::new(),
-    })
+    }))
 }
 
 struct Importer<'a> {
@@ -59,6 +64,10 @@ struct Importer<'a> {
     /// The left rows of the Applies around, the nearest last.
     outer: Vec<Vec<Expr>>,
     shared_inputs: u32,
+    /// Counts the Applies so far.
+    subqueries: usize,
+    joined: &'a [usize],
+    has_joined_all: bool,
     switches: RefCell<Vec<Switch>>,
     eval: &'a EvalContext<'a>,
 }
@@ -447,6 +456,17 @@ impl Importer<'_> {
         let output = self.rel(right);
         let mut exprs = self.outer.pop().unwrap_or_default();
         let (right, width) = (output?, exprs.len());
+        self.subqueries += 1;
+        if self.joined.contains(&(self.subqueries - 1)) {
+            let Some(joined) =
+                decorrelate::joined(kind, guard.is_some(), left, right, &mut self.columns)
+            else {
+                self.has_joined_all = false;
+                return Ok(self.combined(rel, |cols| Logical::Values { rows: Vec::new(), cols }));
+            };
+            exprs.extend(joined.exprs);
+            return Ok((*joined.tree.node, exprs));
+        }
         let right_cols: Vec<Col> = right.exprs.iter().map(|e| self.columns.add_for(e)).collect();
         let guard = guard.map(|guard| self.translated(guard, &exprs));
         let mut kind = kind.clone();
@@ -475,7 +495,10 @@ impl Importer<'_> {
                 outer.push(((*depth, *index), row[*index].clone()));
             }
         });
+        // Rows are locked in the order in which they come.
+        let (joined, before) = (std::mem::take(&mut self.joined), self.subqueries);
         let (input, sources, query) = (self.rel(input)?, sources.to_vec(), Arc::new(query));
+        (self.joined, self.subqueries) = (joined, before);
         Ok(self.combined(rel, |cols| Logical::Lock(Lock { input, cols, sources, query, outer })))
     }
 

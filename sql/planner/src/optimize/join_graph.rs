@@ -7,7 +7,9 @@
 //! conjuncts   a.id = b.a, c.a = a.id                       implied: b.a = c.a
 //! ```
 
-use super::conditions::{comparison, equality, factored, is_hashable, rejects_nulls, terms_of};
+use super::conditions::{
+    comparison, equal_dates, equality, factored, is_hashable, rejects_nulls, terms_of,
+};
 use super::logical::{Apply, Col, Joins, Logical, Member, reads};
 use super::rewrite;
 use crate::Result;
@@ -44,6 +46,12 @@ pub(super) fn push(
     if joins.conjuncts.len() <= CONJUNCTS_MAX {
         derive_from_equalities(joins)?;
         derive_from_ors(joins);
+        let lists = joins.members.iter_mut().map(|member| &mut member.on);
+        for conditions in lists.chain([&mut joins.conjuncts]) {
+            let days =
+                conditions.iter().filter_map(equal_dates).filter(|own| !conditions.contains(own));
+            conditions.extend(Vec::from_iter(days));
+        }
     }
     let Joins { members, conjuncts, .. } = joins;
     for at in 0..members.len() {

@@ -28,6 +28,8 @@ pub(super) type Col = usize;
 
 pub(super) struct Query {
     pub root: Output,
+    /// How many subqueries it was written with, apart from those below a lock.
+    pub subqueries: usize,
     pub fields: Vec<Field>,
     pub columns: Columns,
     /// Scans, as far as their estimates depend on parameters or the time.

@@ -9,7 +9,9 @@
 //! rewrite.rs     moves conditions down        join_graph.rs  the same through joins
 //! conditions.rs  facts about conditions       prune.rs       removes what nothing reads
 //! estimate.rs    selectivities                cost.rs        the cost model
-//! read.rs        the index for one table      join_order.rs  the order and methods of joins
+//! read.rs        the index for one table      join_search.rs the order and methods of joins
+//! join_order.rs  builds those joins           decorrelate.rs subqueries as joins
+//! transient_index.rs  hash tables for correlated subqueries
 //! build.rs       all other operators          builder.rs     column positions and correlation
 //! switches.rs    conditions that parameters turn off
 //! barrier.rs     conditions at security barriers
@@ -26,24 +28,27 @@ mod build;
 mod builder;
 pub(crate) mod conditions;
 mod cost;
+mod decorrelate;
 mod estimate;
 mod guards;
 mod import;
 mod inverted;
 mod join_graph;
 mod join_order;
+mod join_search;
 mod logical;
 mod partitions;
 mod prune;
 mod read;
 mod rewrite;
 mod switches;
+mod transient_index;
 
 pub(crate) use switches::has_switch;
 
-use crate::Result;
 use crate::plan::physical::{Estimate, Node};
 use crate::plan::{Access, Rel, SortKey};
+use crate::{PlanError, Result};
 use catalog::statistics::TableStatistics;
 use catalog::{IndexId, TableDescriptor};
 use cost::Wanted;
@@ -55,6 +60,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 /// Plans that one statement keeps for different parameter values; the oldest makes room.
 const PLANS_MAX: usize = 8;
+
+/// Joins are tried for the first subqueries of a query, up to so many, as long as its plan costs at least so much.
+const JOINED_SUBQUERIES_MAX: usize = 12;
+const JOINED_COST_MIN: f64 = 2000.0;
 
 /// What the optimizer knows of tables beyond their descriptors.
 pub trait Tables {
@@ -91,12 +100,16 @@ pub struct Options {
     pub avoids_indexes: bool,
     /// The input of a sort or aggregate runs in parallel from this estimated cost on; `None`: never.
     pub parallel_cost: Option<u64>,
+    /// The size of the column cache. Zero if scans do not use it.
+    pub column_cache_bytes: usize,
+    /// What the transient indexes of one plan may take.
+    pub transient_bytes: usize,
 }
 
 /// The setting `executor`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Executor {
-    /// DataFusion for large sorts and aggregates, else the row executor.
+    /// DataFusion for large sorts, aggregates and joins, else the row executor.
     #[default]
     Auto,
     Row,
@@ -109,14 +122,45 @@ pub enum Executor {
 /// # Errors
 /// 57014 if the statement is cancelled; 54001 if the query grows too large.
 pub fn optimize(rel: &Rel, env: Environment<'_>) -> Result<Arc<Node>> {
-    builder::build(&normalize(rel, env)?, env)
+    Ok(cheapest(rel, &as_written(rel, env)?, env)?.node)
 }
 
-fn normalize(rel: &Rel, env: Environment<'_>) -> Result<Query> {
-    let mut query = import::import(rel, env.eval)?;
+fn as_written(rel: &Rel, env: Environment<'_>) -> Result<Query> {
+    normalize(rel, &[], env)?
+        .ok_or_else(|| PlanError::new("XX000", "the planner has lost the query"))
+}
+
+/// As `import::import`.
+fn normalize(rel: &Rel, joined: &[usize], env: Environment<'_>) -> Result<Option<Query>> {
+    let Some(mut query) = import::import(rel, joined, env.eval)? else { return Ok(None) };
     rewrite::rewrite(&mut query, env.eval)?;
     prune::prune(&mut query);
-    Ok(query)
+    Ok(Some(query))
+}
+
+#[derive(Clone)]
+struct Chosen {
+    node: Arc<Node>,
+    /// The form that it was built from, if that has joins for subqueries. Other partitions may be pruned there.
+    form: Option<Arc<Query>>,
+}
+
+/// Tries each subquery of `query` as a join, and keeps that if it makes the plan cheaper.
+fn cheapest(rel: &Rel, query: &Query, env: Environment<'_>) -> Result<Chosen> {
+    let (mut best, mut joined) =
+        (Chosen { node: builder::build(query, env)?, form: None }, Vec::new());
+    for subquery in 0..query.subqueries.min(JOINED_SUBQUERIES_MAX) {
+        if best.node.estimate.total < JOINED_COST_MIN {
+            break;
+        }
+        let tried = [&joined[..], &[subquery]].concat();
+        let Some(form) = normalize(rel, &tried, env)? else { continue };
+        let node = builder::build(&form, env)?;
+        if node.estimate.total < best.node.estimate.total {
+            (best, joined) = (Chosen { node, form: Some(Arc::new(form)) }, tried);
+        }
+    }
+    Ok(best)
 }
 
 /// The plans that have been made for one query. A copy starts empty.
@@ -129,7 +173,7 @@ struct Known {
     statistics_version: u64,
     options: Options,
     /// By the magnitudes of what depends on parameters.
-    plans: Vec<(Vec<u8>, Arc<Node>)>,
+    plans: Vec<(Vec<u8>, Chosen)>,
 }
 
 impl Plans {
@@ -143,7 +187,7 @@ impl Plans {
         let known = slot().iter().find(|known| fits(known)).cloned();
         let query = match &known {
             Some(known) => known.query.clone(),
-            None => Arc::new(normalize(rel, env)?),
+            None => Arc::new(as_written(rel, env)?),
         };
         let (statistics_version, options) = (env.tables.statistics_version(), env.options);
         let current = known.filter(|known| {
@@ -151,10 +195,12 @@ impl Plans {
         });
         let plans = current.as_ref().map_or(&[][..], |known| &known.plans);
         let magnitudes = estimate::magnitudes(&query, env);
-        if let Some((_, plan)) = plans.iter().find(|(own, _)| *own == magnitudes) {
-            return Ok(plan.clone());
+        let serves = |plan: &Chosen| plan.form.as_ref().is_none_or(|form| form.fits(env.eval));
+        if let Some((_, plan)) = plans.iter().find(|(own, plan)| *own == magnitudes && serves(plan))
+        {
+            return Ok(plan.node.clone());
         }
-        let plan = builder::build(&query, env)?;
+        let plan = cheapest(rel, &query, env)?;
         let mut plans = plans[plans.len().saturating_sub(PLANS_MAX - 1)..].to_vec();
         plans.push((magnitudes, plan.clone()));
         let mut all = slot();
@@ -163,7 +209,7 @@ impl Plans {
             all.remove(0);
         }
         all.push(Arc::new(Known { query, statistics_version, options, plans }));
-        Ok(plan)
+        Ok(plan.node)
     }
 }
 

@@ -1,5 +1,6 @@
 //! The cheapest way to the rows of one table.
 
+use super::Executor;
 use super::conditions::{comparison, terms_of};
 use super::cost::{self, Wanted, bounded};
 use super::estimate::Estimator;
@@ -102,6 +103,17 @@ pub(super) fn candidates(estimator: &Estimator<'_>, request: &Request<'_>) -> Ve
             priced.iter_mut().filter(|(path, _)| !matches!(path.access, Access::Inverted(_)));
         others.for_each(|(_, cost)| cost.total += cost.rows * test_cost);
     }
+    let is_selective =
+        priced.iter().any(|(_, cost)| cost.rows < cost::SELECTIVE_SHARE * table_rows);
+    let savings =
+        if request.needs_rows || is_selective { 0.0 } else { cache_savings(estimator, scan) };
+    for (path, cost) in &mut priced {
+        let is_read_whole =
+            request.wanted.rows.is_none() || (request.wanted.takes_all() && path.sorted == 0);
+        if path.access.is_whole_table() && is_read_whole {
+            cost.total -= savings;
+        }
+    }
     let rivals = priced.len() - 1;
     let finish = |(path, cost): (Path, Estimate)| {
         let rows = rows.min(cost.rows);
@@ -110,6 +122,27 @@ pub(super) fn candidates(estimator: &Estimator<'_>, request: &Request<'_>) -> Ve
         Best { path, estimate: Estimate { rows, ..cost }, run_rows, rivals }
     };
     priced.into_iter().map(finish).collect()
+}
+
+/// Zero unless the column cache can hold what a scan of the whole table needs.
+pub(super) fn cache_savings(estimator: &Estimator<'_>, scan: &Scan) -> f64 {
+    let (rows, options) = (estimator.table_rows(scan.table), estimator.env.options);
+    let savings = cost::cache_savings(rows);
+    if savings == 0.0
+        || options.executor == Executor::Row
+        || scan.conjuncts.iter().any(Expr::is_volatile)
+    {
+        return 0.0;
+    }
+    let mut cols: Vec<Col> = scan.conjuncts.iter().flat_map(Expr::columns).collect();
+    cols.extend(scan.output.iter().map(|ordinal| scan.cols.start + ordinal));
+    cols.retain(|col| scan.cols.contains(col));
+    cols.sort_unstable();
+    cols.dedup();
+    let values: Option<f64> = cols.into_iter().map(|col| estimator.column_bytes(col)).sum();
+    let fits =
+        |values: f64| rows * (cost::CACHED_KEY_BYTES + values) <= options.column_cache_bytes as f64;
+    if values.is_some_and(fits) { savings } else { 0.0 }
 }
 
 /// The paths through single indexes. The rows of each estimate are those that it reads.

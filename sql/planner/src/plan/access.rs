@@ -153,3 +153,11 @@ pub enum PatternKind {
     /// `starts_with` and `^@`: the whole text is the prefix.
     Literal,
 }
+
+impl Access {
+    /// Whether it reads all rows of the table in the order of their keys, which the column cache can do.
+    pub fn is_whole_table(&self) -> bool {
+        self.is_by_row_key()
+            && matches!(self, Self::Index { range, .. } if range.is_everything() && !range.reverse)
+    }
+}

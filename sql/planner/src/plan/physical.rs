@@ -108,6 +108,8 @@ pub enum Op {
     WithRef {
         id: CteId,
         name: String,
+        /// Only the rows for which these pairs are equal, by a hash table: the first over the row, the second over no row.
+        keys: Arc<[(Expr, Expr)]>,
     },
     Recursion(Arc<Recursion>),
     Lock(Arc<Lock>),
@@ -177,8 +179,9 @@ pub struct Apply {
     pub is_repeatable: bool,
     /// `right` calls volatile functions.
     pub is_volatile: bool,
-    /// The test is `a = b` of ANY or `a <> b` of ALL: `a` over the left row, `b` of its type over the right row.
-    pub hashed: Option<(Expr, Expr)>,
+    /// If the test is `a = b` of ANY or `a <> b` of ALL: the pairs of their fields. Each has one of `a` over the left row, and one of
+    /// `b` of its type over the right row.
+    pub hashed: Vec<(Expr, Expr)>,
 }
 
 /// Fields: [groups][calls]. Without groups there is exactly one row. DISTINCT is an aggregate without calls.

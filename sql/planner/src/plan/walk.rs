@@ -211,7 +211,7 @@ fn sort_keys(keys: &mut [SortKey]) -> Vec<&mut Expr> {
 }
 
 impl AggregateCall {
-    pub(crate) fn exprs_mut(&mut self) -> Vec<&mut Expr> {
+    pub fn exprs_mut(&mut self) -> Vec<&mut Expr> {
         let order = self.order.iter_mut().map(|key| &mut key.expr);
         self.args.iter_mut().chain(order).chain(&mut self.filter).collect()
     }
@@ -249,6 +249,14 @@ impl TableFunctionCall {
 }
 
 impl ApplyKind {
+    /// The test of ANY or ALL, over [left][right].
+    pub fn test(&self) -> Option<&Expr> {
+        match self {
+            ApplyKind::Any { test } | ApplyKind::All { test } => Some(test),
+            _ => None,
+        }
+    }
+
     /// Its condition over [left][right].
     pub(crate) fn test_mut(&mut self) -> Option<&mut Expr> {
         match self {

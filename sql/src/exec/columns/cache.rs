@@ -8,6 +8,7 @@ use core_domain::{Key, Span, TableId, Timestamp};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 /// The default of `column_memory` on a machine with ample memory.
@@ -21,7 +22,11 @@ const IN_USE_MAX: Duration = Duration::from_mins(10);
 const RUN_SEGMENTS_MAX: usize = 256;
 
 #[derive(Default)]
-pub(crate) struct ColumnCache(Mutex<State>);
+pub(crate) struct ColumnCache {
+    state: Mutex<State>,
+    /// A copy of the state's `bytes_max`, which every statement reads.
+    capacity: AtomicUsize,
+}
 
 #[derive(Default)]
 struct State {
@@ -47,27 +52,29 @@ pub(super) struct Run {
 
 impl ColumnCache {
     pub fn bytes(&self) -> usize {
-        self.0.lock().bytes
+        self.state.lock().bytes
     }
 
-    pub fn is_enabled(&self) -> bool {
-        self.0.lock().bytes_max > 0
+    /// Zero if it is off.
+    pub fn capacity(&self) -> usize {
+        self.capacity.load(Ordering::Relaxed)
     }
 
     pub fn resize(&self, bytes_max: usize) {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         state.bytes_max = bytes_max;
+        self.capacity.store(bytes_max, Ordering::Relaxed);
         state.make_room(0, Duration::ZERO);
     }
 
     pub fn clear(&self) {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         *state = State { bytes_max: state.bytes_max, ..State::default() };
     }
 
     /// Drops the tables that no scan has read for so long, and for at least a minute.
     pub fn expire(&self, idle: Duration) {
-        let State { tables, bytes, .. } = &mut *self.0.lock();
+        let State { tables, bytes, .. } = &mut *self.state.lock();
         let is_idle = |_: &TableId, own: &mut Table| own.scanned.elapsed() >= idle.max(IDLE_MIN);
         *bytes -= tables.extract_if(.., is_idle).map(|(_, table)| table.bytes()).sum::<usize>();
     }
@@ -78,7 +85,7 @@ impl ColumnCache {
         table: TableId,
         slots: impl Iterator<Item = usize>,
     ) -> Vec<usize> {
-        let (mut state, now) = (self.0.lock(), Instant::now());
+        let (mut state, now) = (self.state.lock(), Instant::now());
         let empty = || Table { segments: BTreeMap::new(), scanned: now, columns: BTreeMap::new() };
         let table = state.tables.entry(table).or_insert_with(empty);
         table.scanned = now;
@@ -87,9 +94,21 @@ impl ColumnCache {
         in_use.map(|(slot, _)| *slot).collect()
     }
 
+    /// Notes columns that no scan has asked for, if the cache is at most half full. They are in use, but idle enough to be evicted.
+    pub(super) fn note_spare(&self, table: TableId, slots: &[usize]) {
+        let mut state = self.state.lock();
+        let has_room = state.bytes < state.bytes_max / 2;
+        let Some(table) = state.tables.get_mut(&table).filter(|_| has_room) else { return };
+        let now = Instant::now();
+        let idle_since = now.checked_sub(IDLE_MIN).unwrap_or(now);
+        for slot in slots {
+            table.columns.entry(*slot).or_insert(idle_since);
+        }
+    }
+
     /// The first segments that overlap `span`, for a scan at `at`.
     pub(super) fn run(&self, table: TableId, span: &Span, at: Timestamp) -> Run {
-        let (state, mut segments) = (self.0.lock(), Vec::<Arc<Segment>>::new());
+        let (state, mut segments) = (self.state.lock(), Vec::<Arc<Segment>>::new());
         for segment in state.tables.get(&table).into_iter().flat_map(|own| own.overlapping(span)) {
             let is_alike =
                 segments.first().is_none_or(|own| own.nearest(at) == segment.nearest(at));
@@ -104,7 +123,7 @@ impl ColumnCache {
     /// Adds a segment in place of those that it overlaps. False if there is no room, or if one of those is newer and has all its
     /// columns.
     pub(super) fn insert(&self, table: TableId, new: &Arc<Segment>) -> bool {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         if !state.make_room(new.bytes(), IDLE_MIN) {
             return false;
         }
@@ -126,7 +145,7 @@ impl ColumnCache {
     /// Stores what a scan has added to a segment, if that is still cached. Other scans may have added to it meanwhile. False if there
     /// is no room.
     pub(super) fn update(&self, table: TableId, new: &Segment) -> bool {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         let Some(old) = state.kin_of(table, new).map(|place| place.clone()) else { return true };
         let [older, newer] =
             if old.valid.end() <= new.valid.end() { [&*old, new] } else { [new, &*old] };
@@ -145,7 +164,7 @@ impl ColumnCache {
 
     /// Drops a segment that a scan at `at` could not use, unless it is newer than that scan.
     pub(super) fn discard(&self, table: TableId, old: &Segment, at: Timestamp) {
-        let State { tables, bytes, .. } = &mut *self.0.lock();
+        let State { tables, bytes, .. } = &mut *self.state.lock();
         if let Some(Table { segments, .. }) = tables.get_mut(&table)
             && segments.get(&old.span.start).is_some_and(|own| std::ptr::eq(&**own, old))
             && *old.valid.end() <= at

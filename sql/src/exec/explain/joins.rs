@@ -90,7 +90,7 @@ impl Describer<'_> {
             Relationship::SubPlan
         };
         let name = format!("{relationship:?} {}", self.next_subplan());
-        let hashed = if apply.hashed.is_some() { "hashed " } else { "" };
+        let hashed = if apply.hashed.is_empty() { "" } else { "hashed " };
         let results: Columns = (1..=right.columns.len())
             .map(|at| format!("({hashed}{name}).col{at}").into())
             .collect();

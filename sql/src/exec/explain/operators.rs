@@ -124,7 +124,16 @@ impl<'a> Describer<'a> {
             Op::Virtual { table, .. } => Ok(self.system_table(table.0.name, &node.fields)),
             Op::Values(rows) => Ok(self.values(rows, &node.fields)),
             Op::Functions { functions, .. } => Ok(self.functions(functions, &node.fields)),
-            Op::WithRef { id, name } => Ok(self.with_ref(*id, name, &node.fields)),
+            Op::WithRef { id, name, keys } => {
+                let Described { entry, columns } = self.with_ref(*id, name, &node.fields);
+                let printer = self.printer(&columns);
+                let equality = |(own, value): &(Expr, Expr)| {
+                    format!("({} = {})", printer.print(own), printer.print(value))
+                };
+                let entry =
+                    entry.condition("Hash Cond", &Vec::from_iter(keys.iter().map(equality)));
+                Ok(Described { entry, columns })
+            }
             Op::Sample { input, sample } => self.sample(input, sample),
             Op::Filter { input, predicate } => self.filter(node, input, predicate),
             Op::Gate { input, condition } => self.over(input, "Result", |this, entry, _| {

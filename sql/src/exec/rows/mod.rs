@@ -7,6 +7,7 @@
 //! streaming.rs  filter, project, limit, append  keys.rs       rows as keys of hash tables
 //! join.rs       hash joins                      lookup.rs     joins through an index
 //! apply.rs      subqueries and LATERAL          with.rs       WITH and recursion
+//! answer.rs     the result of one subquery      sliding.rs    aggregates over moving frames
 //! aggregate.rs  GROUP BY and DISTINCT           sort.rs       sorts
 //! window_stream.rs  the window operator         window.rs     one call over a partition
 //! range_frame.rs  the edges of RANGE frames     read_sizes.rs  how many rows to read next
@@ -20,6 +21,7 @@
 //! out larger than estimated. Each executor can read from the other.
 
 mod aggregate;
+mod answer;
 mod apply;
 mod context;
 mod functions;
@@ -36,6 +38,7 @@ mod read_ahead;
 mod read_sizes;
 mod sets;
 mod shared_scan;
+mod sliding;
 mod sort;
 mod streaming;
 mod to_lock;
@@ -43,6 +46,7 @@ mod window;
 mod window_stream;
 mod with;
 
+pub(crate) use answer::Answer;
 pub(crate) use context::QueryContext;
 pub(crate) use keys::compare_keys;
 pub(crate) use operator::{Batch, Demand, Input, Operator};

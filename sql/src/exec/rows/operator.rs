@@ -236,6 +236,7 @@ fn may_be_volatile(node: &Node) -> bool {
         Op::Limit(_) | Op::Append(_) | Op::SetOp { .. } | Op::Virtual { .. } | Op::Apply(_) => {
             false
         }
+        Op::WithRef { keys, .. } => keys.is_empty(),
         _ => true,
     };
     is_own || with_stack(|| node.inputs().into_iter().any(|input| may_be_volatile(input)))
@@ -320,7 +321,8 @@ fn operator(node: &Arc<Node>, demand: Demand) -> Box<dyn Operator> {
             Box::new(sets::SetOp::new(*intersect, *all, whole(left), whole(right)))
         }
         Op::With { queries, body } => Box::new(with::With::new(queries, passed(body))),
-        Op::WithRef { id, .. } => Box::new(with::WithRef::new(*id)),
+        Op::WithRef { id, keys, .. } if keys.is_empty() => Box::new(with::WithRef::new(*id)),
+        Op::WithRef { id, keys, .. } => Box::new(with::KeyedRef::new(*id, keys)),
         Op::Recursion(plan) => Box::new(with::Recursion::new(plan)),
         Op::Lock(plan) => Box::new(lock::Lock::new(plan, demand)),
         Op::Vectorized(input) => Box::new(relational::Vectorized::new(input)),

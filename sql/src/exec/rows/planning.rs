@@ -2,6 +2,8 @@
 
 use crate::error::SqlResult;
 use crate::exec::context::ExecContext;
+use crate::exec::relational::memory;
+use crate::settings::ColumnCacheMode;
 use catalog::statistics::TableStatistics;
 use catalog::{IndexId, TableDescriptor};
 use expr::Expr;
@@ -9,6 +11,9 @@ use planner::optimize::{self, Choice, Environment, Executor, Options, Plans, Tab
 use planner::physical::{Node, Op, Read};
 use planner::{Access, Field, Rel};
 use std::sync::Arc;
+
+/// The transient indexes of a plan may take this share of the memory for queries.
+const TRANSIENT_SHARE: usize = 16;
 
 impl Tables for ExecContext {
     fn statistics(&self, table: &TableDescriptor) -> Option<Arc<TableStatistics>> {
@@ -47,6 +52,12 @@ fn in_environment<T>(ctx: &ExecContext, work: impl FnOnce(Environment<'_>) -> T)
     if ctx.calls_routines {
         // Routines run one at a time, and no other task may read meanwhile.
         (options.executor, options.parallel_cost) = (Executor::Row, None);
+    }
+    options.transient_bytes = memory::budget() / TRANSIENT_SHARE;
+    if !matches!(ctx.host.effective().column_cache, ColumnCacheMode::Off)
+        && ctx.txn.committed().is_some()
+    {
+        options.column_cache_bytes = ctx.host.shared().columns.capacity();
     }
     work(Environment { tables: ctx, eval: &ctx.eval(), options })
 }

@@ -2,14 +2,15 @@
 //! others.
 
 use super::context::QueryContext;
-use super::keys::{self, ENTRY_BYTES, KeySet};
-use super::operator::{BATCH_ROWS, Batch, Demand, Input, Operator};
+use super::keys::{self, ENTRY_BYTES, KeyMap, KeySet};
+use super::operator::{ALL, BATCH_ROWS, Batch, Demand, Input, Operator};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::outcome::Row;
 use crate::exec::relational::Kept;
 use async_trait::async_trait;
 use datum::Datum;
+use expr::Expr;
 use planner::physical::{self, WithQuery};
 use planner::{CteId, QueryPlan};
 use std::sync::Arc;
@@ -27,10 +28,13 @@ pub(crate) struct Frame {
     state: Mutex<State>,
 }
 
+#[derive(Default)]
 struct State {
     rows: Vec<Row>,
     /// `None` for the working table of a recursion.
     rest: Option<Input>,
+    /// The positions of `rows` by the keys of a [`KeyedRef`], which is then its only reference.
+    index: KeyMap<Vec<usize>>,
     kept: Kept,
 }
 
@@ -63,7 +67,7 @@ impl Frame {
             outer: context.with.clone(),
             bound: context.eval.subqueries.clone(),
             shared: Some(context),
-            state: Mutex::new(State { rows: Vec::new(), rest: Some(rest), kept: Kept::new() }),
+            state: Mutex::new(State { rest: Some(rest), ..State::default() }),
         }))
     }
 
@@ -98,11 +102,8 @@ impl With {
             self.frame.clone_from(&context.with);
             for query in self.queries.drain(..) {
                 let demand = if query.is_read_in_part { Demand::Part } else { Demand::All };
-                let state = State {
-                    rows: Vec::new(),
-                    rest: Some(Input::open(&query.node, demand)),
-                    kept: Kept::new(),
-                };
+                let state =
+                    State { rest: Some(Input::open(&query.node, demand)), ..State::default() };
                 self.frame = Frame::new(query.id, self.frame.take(), context, state);
             }
         }
@@ -120,6 +121,16 @@ impl Operator for With {
     async fn find(&mut self, context: &QueryContext) -> SqlResult<()> {
         let inner = self.enter(context);
         self.body.find(&inner).await
+    }
+
+    async fn read_rest(
+        &mut self,
+        context: &QueryContext,
+        wanted: usize,
+        kept: &Kept,
+    ) -> SqlResult<bool> {
+        let inner = self.enter(context);
+        self.body.read_rest(&inner, wanted, kept).await
     }
 }
 
@@ -151,7 +162,7 @@ impl Operator for WithRef {
                 .ok_or_else(|| SqlError::internal("a WITH query is read before it is defined"))?;
             return Ok(self.take(written, wanted));
         };
-        let State { rows, rest, kept } = &mut *frame.state.lock().await;
+        let State { rows, rest, kept, .. } = &mut *frame.state.lock().await;
         if self.read == rows.len()
             && let Some(input) = rest
             && let Some(mut more) = input.next(&frame.own_context(context), wanted).await?
@@ -168,6 +179,51 @@ impl Operator for WithRef {
             Some(input) => input.find(&frame.own_context(context)).await,
             None => Ok(()),
         }
+    }
+}
+
+/// The rows of a WITH query that have some values. The first execution reads and hashes all its rows.
+pub(super) struct KeyedRef {
+    id: CteId,
+    keys: Arc<[(Expr, Expr)]>,
+    /// So many rows have been given.
+    read: usize,
+}
+
+impl KeyedRef {
+    pub fn new(id: CteId, keys: &Arc<[(Expr, Expr)]>) -> Self {
+        Self { id, keys: keys.clone(), read: 0 }
+    }
+}
+
+#[async_trait]
+impl Operator for KeyedRef {
+    async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
+        let frame = Frame::find(context, self.id);
+        let frame =
+            frame.ok_or_else(|| SqlError::internal("a WITH query is read before it is defined"))?;
+        let State { rows, rest, index, kept } = &mut *frame.state.lock().await;
+        let (eval, mut key) = (context.eval.borrow(), Vec::new());
+        while let Some(input) = rest {
+            let Some(more) = input.next(&frame.own_context(context), ALL).await? else {
+                *rest = None;
+                break;
+            };
+            kept.rows_once(&more)?;
+            for row in more {
+                if keys::of_exprs(self.keys.iter().map(|(own, _)| own), &row, &eval, &mut key)? {
+                    kept.bytes(ENTRY_BYTES + key.len())?;
+                    index.entry(key.clone()).or_default().push(rows.len());
+                    rows.push(row);
+                }
+            }
+        }
+        keys::of_exprs(self.keys.iter().map(|(_, value)| value), &[], &eval, &mut key)?;
+        let unread =
+            index.get(&key).into_iter().flat_map(|all| all.get(self.read..).unwrap_or_default());
+        let found = Vec::from_iter(unread.take(wanted.min(BATCH_ROWS)).map(|at| rows[*at].clone()));
+        self.read += found.len();
+        Ok((!found.is_empty()).then_some(found))
     }
 }
 
@@ -224,7 +280,7 @@ impl Operator for Recursion {
                 self.plan.id,
                 context.with.clone(),
                 context,
-                State { rows, rest: None, kept },
+                State { rows, kept, ..State::default() },
             );
             self.current = Input::open(&self.plan.step, Demand::All);
             return Ok(Some(Vec::new()));
