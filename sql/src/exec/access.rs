@@ -465,7 +465,7 @@ impl Cursor {
         if let Some(profile) = &ctx.profile {
             self.counts.remote += profile.claim_remote_calls(ctx.txn.summary().remote_calls);
         }
-        self.count_usage(rows as u64 + counts.removed);
+        self.count_usage(rows as u64 + counts.removed + counts.screened);
     }
 
     /// A union's branches count for it, and what is read ahead counts when it is used.

@@ -10,6 +10,8 @@
 //! roles.rs          the role for code that a statement runs implicitly
 //! rows/             the row executor, for the optimizer's plans
 //! relational/       their large parts, on DataFusion
+//! vector/           expressions, a column at a time
+//! runtime_filter.rs tests that a join or a top-N sort gives to the scans below it
 //! oltp/             reads of one table that need no optimizer
 //! access.rs         the rows of a table, by keys and spans of an index
 //! inverted/         the same by an inverted index
@@ -66,6 +68,7 @@ mod roles;
 pub(crate) mod row_locks;
 pub(crate) mod row_subqueries;
 pub(crate) mod rows;
+mod runtime_filter;
 pub(crate) mod sequence;
 pub(crate) mod statistics;
 pub(crate) mod stored_filter;
@@ -73,4 +76,5 @@ pub(crate) mod stored_row;
 pub(crate) mod suspended;
 pub(crate) mod table_code;
 pub(crate) mod usage;
+mod vector;
 pub(crate) mod write;

@@ -6,6 +6,7 @@
 mod columns;
 
 use crate::exec::table_code::TableCode;
+use crate::exec::vector::{Like, unpadded};
 use bytes::Bytes;
 use catalog::rows::{RowView, Slot};
 use core_domain::Pushdown;
@@ -60,10 +61,9 @@ enum Test {
         payloads: Vec<Vec<u8>>,
         negated: bool,
     },
-    /// The literal parts of a pattern, between which it has `%`.
     Like {
         slot: usize,
-        parts: Vec<Vec<u8>>,
+        pattern: Like,
         negated: bool,
     },
 }
@@ -211,7 +211,7 @@ impl Test {
                     .map_or(Some(Ordering::Greater), |item| order.compare(item, own));
                 Some(next?.is_eq() != *negated)
             }
-            Self::Like { parts, negated, .. } => Some(is_like(own, parts) != *negated),
+            Self::Like { pattern, negated, .. } => Some(pattern.matches(own) != *negated),
             Self::All(_) | Self::Any(_) | Self::Null { .. } | Self::Columns { .. } => None,
         }
     }
@@ -235,12 +235,10 @@ impl Order {
     }
 
     fn compare(self, a: &[u8], b: &[u8]) -> Option<Ordering> {
-        let unpadded =
-            |text: &[u8]| text.iter().rposition(|byte| *byte != b' ').map_or(0, |at| at + 1);
         Some(match self {
             Self::Integer => codec::read_int(a)?.cmp(&codec::read_int(b)?),
             Self::Bytes => a.cmp(b),
-            Self::Padded => a[..unpadded(a)].cmp(&b[..unpadded(b)]),
+            Self::Padded => unpadded(a).cmp(unpadded(b)),
             Self::Numeric => codec::read_numeric(a)?.cmp(&codec::read_numeric(b)?),
         })
     }
@@ -254,21 +252,6 @@ impl Accepts {
     fn has(self, order: Ordering) -> bool {
         self.0[(order as i8 + 1) as usize]
     }
-}
-
-fn is_like(text: &[u8], parts: &[Vec<u8>]) -> bool {
-    let [first, middle @ .., last] = parts else {
-        return parts.first().is_some_and(|only| only == text);
-    };
-    let inner =
-        text.strip_prefix(first.as_slice()).and_then(|rest| rest.strip_suffix(last.as_slice()));
-    let after =
-        |rest: &'_ [u8], part: &Vec<u8>| Some(memchr::memmem::find(rest, part)? + part.len());
-    inner
-        .and_then(|inner| {
-            middle.iter().try_fold(inner, |rest, part| Some(&rest[after(rest, part)?..]))
-        })
-        .is_some()
 }
 
 struct Compiler<'a> {
@@ -400,9 +383,7 @@ impl Compiler<'_> {
         else {
             return None;
         };
-        let parts: Vec<Vec<u8>> = pattern.split('%').map(|part| part.as_bytes().to_vec()).collect();
-        let is_plain = !pattern.contains(['_', '\\']) && parts.len() <= BRANCHES_MAX;
-        is_plain.then_some(Test::Like { slot: column.slot, parts, negated })
+        Some(Test::Like { slot: column.slot, pattern: Like::new(&pattern)?, negated })
     }
 }
 

@@ -24,7 +24,7 @@ async fn with_rows(rows: u32) -> (Database, Client) {
 }
 
 /// A node lists changes from its first round of garbage collection on.
-async fn await_change_index(db: &Database) {
+pub async fn await_change_index(db: &Database) {
     run(&mut db.connect().await, "create table probe (id int); insert into probe values (1)").await;
     until("the cache serves a scan", async || {
         let mut c = db.connect_with("shanghai", "-c column_cache=on").await.unwrap();
@@ -33,7 +33,7 @@ async fn await_change_index(db: &Database) {
     .await;
 }
 
-async fn run(c: &mut Client, sql: &str) -> String {
+pub async fn run(c: &mut Client, sql: &str) -> String {
     let answer = c.run(sql).await;
     assert!(!answer.contains("ERROR"), "{sql}: {answer}");
     answer

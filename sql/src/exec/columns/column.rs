@@ -1,6 +1,8 @@
 //! One column of a segment: compressed, tested in that form, and decoded only for the rows that pass.
 
 use super::integers::Integers;
+use crate::exec::vector::bits::{narrowed, passing};
+use crate::exec::vector::{Exact, Payloads, decimals};
 use core_domain::hash::HashMap;
 use datafusion::arrow::array::{
     Array, ArrayRef, AsArray, BooleanArray, PrimitiveArray, UInt8Array, UInt32Array,
@@ -9,6 +11,7 @@ use datafusion::arrow::buffer::{BooleanBuffer, NullBuffer};
 use datafusion::arrow::compute::take;
 use datafusion::arrow::datatypes::{ArrowPrimitiveType, DataType, Int16Type, Int32Type, Int64Type};
 use datafusion::arrow::error::ArrowError;
+use datum::{Numeric, codec};
 use std::sync::Arc;
 
 pub(crate) struct Column {
@@ -37,13 +40,13 @@ impl Column {
         array.shrink_to_fit();
         let (data_type, len) = (array.data_type().clone(), array.len());
         let nulls = array.nulls().filter(|nulls| nulls.null_count() > 0).cloned();
-        let encoding = match (integers_of(&array), dictionary_of(&array)) {
-            (Some(values), _) => Encoding::Integers(Integers::new(&values)),
-            (None, Some((codes, firsts))) => Encoding::Dictionary {
+        let encoding = match integers_of(&array) {
+            Some(integers) => Encoding::Integers(integers),
+            None if let Some((codes, firsts)) = dictionary_of(&array) => Encoding::Dictionary {
                 codes: UInt8Array::new(codes.into(), nulls.clone()),
                 values: take(&array, &UInt32Array::from(firsts), None)?,
             },
-            (None, None) => Encoding::Plain(array),
+            None => Encoding::Plain(array),
         };
         Ok(Self { data_type, len, nulls, encoding })
     }
@@ -64,7 +67,19 @@ impl Column {
         self.nulls.as_ref().map_or_else(all, |nulls| nulls.inner().clone())
     }
 
-    /// Its values, if the type is stored as an integer. Those of NULLs mean nothing.
+    pub fn nulls(&self) -> Option<&NullBuffer> {
+        self.nulls.as_ref()
+    }
+
+    /// The value of a row that is not NULL, in a column of numerics.
+    pub fn numeric(&self, row: usize) -> Option<Numeric> {
+        match self.integers() {
+            Some(integers) => Some(Numeric::new(integers.get(row).into(), integers.scale.into())),
+            None => codec::read_numeric(self.payload(row)?),
+        }
+    }
+
+    /// Its values, if the type is stored as an integer, or if they are numerics of one scale. Those of NULLs mean nothing.
     pub fn integers(&self) -> Option<&Integers> {
         match &self.encoding {
             Encoding::Integers(integers) => Some(integers),
@@ -97,8 +112,15 @@ impl Column {
                 for (code, passes) in passes.iter_mut().enumerate().take(values.len()) {
                     *passes = test(payloads.get(code))?;
                 }
-                let passing = |row: usize| passes[usize::from(codes[row])];
-                Some(&BooleanBuffer::collect_bool(self.len, passing) & among)
+                let mut codes_passing = (0..=u8::MAX).filter(|code| passes[usize::from(*code)]);
+                Some(
+                    among
+                        & &match (codes_passing.next(), codes_passing.next()) {
+                            (None, _) => BooleanBuffer::new_unset(self.len),
+                            (Some(only), None) => passing(codes, |code| code == only),
+                            _ => passing(codes, |code| passes[usize::from(code)]),
+                        },
+                )
             }
             Encoding::Plain(values) => {
                 let payloads = Payloads::of(values)?;
@@ -134,11 +156,16 @@ impl Column {
         }
         let nulls = self.nulls.as_ref().map(|nulls| match rows {
             None => nulls.clone(),
-            Some(rows) => rows.iter().map(|row| nulls.is_valid(*row as usize)).collect(),
+            Some(rows) => passing(rows, |row| nulls.is_valid(row as usize)).into(),
         });
         match self.data_type {
             DataType::Boolean => {
-                Arc::new(BooleanArray::new(integers.gather(rows, |value| value != 0).into(), nulls))
+                let flags = integers.gather(rows, |value| value != 0);
+                Arc::new(BooleanArray::new(passing(&flags, |flag| flag), nulls))
+            }
+            DataType::BinaryView => {
+                let mantissas = integers.gather(rows, |own| own).into_iter();
+                decimals::array(mantissas.map(|own| (own, integers.scale)), nulls)
             }
             DataType::Int16 => array::<Int16Type>(integers.gather(rows, |own| own as i16), nulls),
             DataType::Int32 => array::<Int32Type>(integers.gather(rows, |own| own as i32), nulls),
@@ -147,30 +174,12 @@ impl Column {
     }
 }
 
-/// Those of `among` that pass `test`, which sees no other row. `None` if it gives that for one.
-pub(crate) fn narrowed(
-    among: &BooleanBuffer,
-    mut test: impl FnMut(usize) -> Option<bool>,
-) -> Option<BooleanBuffer> {
-    let mut words = vec![0u64; among.len().div_ceil(64)];
-    for row in among.set_indices() {
-        words[row / 64] |= u64::from(test(row)?) << (row % 64);
-    }
-    let words = Vec::from_iter(words.into_iter().map(u64::to_le));
-    Some(BooleanBuffer::new(words.into(), 0, among.len()))
-}
-
-fn integers_of(array: &ArrayRef) -> Option<Vec<Option<i64>>> {
-    fn widened<T: Into<i64>>(values: impl IntoIterator<Item = Option<T>>) -> Vec<Option<i64>> {
-        values.into_iter().map(|value| value.map(T::into)).collect()
-    }
-    Some(match array.data_type() {
-        DataType::Boolean => widened(array.as_boolean()),
-        DataType::Int16 => widened(array.as_primitive::<Int16Type>()),
-        DataType::Int32 => widened(array.as_primitive::<Int32Type>()),
-        DataType::Int64 => widened(array.as_primitive::<Int64Type>()),
-        _ => return None,
-    })
+fn integers_of(array: &ArrayRef) -> Option<Integers> {
+    let Some(flags) = array.as_boolean_opt() else {
+        return Exact::of(array).map(|own| Integers::new(&own));
+    };
+    let values = flags.values().iter().map(i64::from).collect();
+    Some(Integers::new(&Exact { values, scale: 0, nulls: flags.nulls().cloned() }))
 }
 
 /// The code of each row, and the first row of each code. `None` unless values repeat, and some row is not NULL.
@@ -190,41 +199,6 @@ fn dictionary_of(array: &ArrayRef) -> Option<(Vec<u8>, Vec<u32>)> {
         };
     }
     (1..=array.len() / 2).contains(&firsts.len()).then_some((codes, firsts))
-}
-
-/// An array whose values are the bytes that a row stores.
-#[derive(Clone, Copy)]
-enum Payloads<'a> {
-    Variable { ends: &'a [i32], bytes: &'a [u8] },
-    Fixed { length: usize, bytes: &'a [u8] },
-}
-
-impl<'a> Payloads<'a> {
-    fn of(array: &'a ArrayRef) -> Option<Self> {
-        Some(match array.data_type() {
-            DataType::Utf8 => {
-                let own = array.as_string::<i32>();
-                Self::Variable { ends: own.value_offsets(), bytes: own.value_data() }
-            }
-            DataType::Binary => {
-                let own = array.as_binary::<i32>();
-                Self::Variable { ends: own.value_offsets(), bytes: own.value_data() }
-            }
-            DataType::FixedSizeBinary(length) => Self::Fixed {
-                length: *length as usize,
-                bytes: array.as_fixed_size_binary().value_data(),
-            },
-            _ => return None,
-        })
-    }
-
-    #[inline]
-    fn get(self, row: usize) -> &'a [u8] {
-        match self {
-            Self::Variable { ends, bytes } => &bytes[ends[row] as usize..ends[row + 1] as usize],
-            Self::Fixed { length, bytes } => &bytes[row * length..][..length],
-        }
-    }
 }
 
 #[cfg(test)]

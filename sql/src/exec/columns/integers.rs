@@ -1,10 +1,14 @@
 //! A column of integers, each stored as its distance from the minimum, in the narrowest width that fits.
 
+use crate::exec::vector::Exact;
+use crate::exec::vector::bits::passing;
 use datafusion::arrow::buffer::BooleanBuffer;
 
 pub(crate) struct Integers {
-    min: i64,
-    max: i64,
+    pub min: i64,
+    pub max: i64,
+    /// Of numerics, whose mantissas it holds.
+    pub scale: u8,
     offsets: Offsets,
 }
 
@@ -29,19 +33,23 @@ macro_rules! in_own_width {
 }
 
 impl Integers {
-    pub fn new(values: &[Option<i64>]) -> Self {
-        let min = values.iter().flatten().copied().min().unwrap_or(0);
-        let max = values.iter().flatten().copied().max().unwrap_or(0);
-        let wide = values.iter().map(|value| value.map_or(0, |value| value.abs_diff(min)));
+    pub fn new(exact: &Exact) -> Self {
+        let is_valid = |row: usize| exact.nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row));
+        let values =
+            exact.values.iter().enumerate().map(|(row, own)| is_valid(row).then_some(*own));
+        let min = values.clone().flatten().min().unwrap_or(0);
+        let max = values.clone().flatten().max().unwrap_or(0);
+        let wide = values.map(|value| value.map_or(0, |value| value.abs_diff(min)));
         let offsets = match max.abs_diff(min) {
             0..=0xff => Offsets::U8(wide.map(|offset| offset as u8).collect()),
             0x100..=0xffff => Offsets::U16(wide.map(|offset| offset as u16).collect()),
             0x1_0000..=0xffff_ffff => Offsets::U32(wide.map(|offset| offset as u32).collect()),
             _ => Offsets::U64(wide.collect()),
         };
-        Self { min, max, offsets }
+        Self { min, max, scale: exact.scale, offsets }
     }
 
+    #[inline]
     pub fn get(&self, row: usize) -> i64 {
         in_own_width!(self, |offsets| self.value_of(offsets[row]))
     }
@@ -64,15 +72,14 @@ impl Integers {
         } else if low <= self.min && self.max <= high {
             BooleanBuffer::new_set(len)
         } else {
-            let width = high.abs_diff(low);
-            self.matching(|value| value.wrapping_sub(low).cast_unsigned() <= width)
+            let [first, last] =
+                [low.max(self.min), high.min(self.max)].map(|own| own.abs_diff(self.min));
+            in_own_width!(self, |offsets| within(offsets, first, last))
         }
     }
 
     pub fn matching(&self, test: impl Fn(i64) -> bool) -> BooleanBuffer {
-        in_own_width!(self, |offsets| {
-            BooleanBuffer::collect_bool(offsets.len(), |row| test(self.value_of(offsets[row])))
-        })
+        in_own_width!(self, |offsets| passing(offsets, |offset| test(self.value_of(offset))))
     }
 
     pub fn bytes(&self) -> usize {
@@ -85,6 +92,16 @@ impl Integers {
     }
 }
 
+/// Compares in the offsets' own width, which `first` and `last` fit.
+fn within<T: Copy + Default + Ord + TryFrom<u64>>(
+    offsets: &[T],
+    first: u64,
+    last: u64,
+) -> BooleanBuffer {
+    let [first, last] = [first, last].map(|own| T::try_from(own).unwrap_or_default());
+    passing(offsets, |offset| (first <= offset) & (offset <= last))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -95,7 +112,8 @@ mod tests {
         for (spread, width) in spreads.into_iter().zip([1, 1, 2, 2, 4, 4, 8, 8]) {
             let at = |offset| i64::MIN.wrapping_add_unsigned(offset);
             let values = [at(spread), at(0), at(spread / 2)];
-            let integers = Integers::new(&values.map(Some));
+            let integers =
+                Integers::new(&Exact { values: values.to_vec().into(), scale: 0, nulls: None });
             assert_eq!(integers.bytes(), 3 * width);
             assert_eq!(integers.gather(None, |value| value), values);
             assert_eq!(integers.gather(Some(&[2, 0]), |value| value), [values[2], values[0]]);

@@ -23,6 +23,7 @@ mod select;
 
 pub use cache::COLUMN_BYTES_DEFAULT;
 pub(crate) use cache::ColumnCache;
-pub(crate) use column::{Column, narrowed};
+pub(crate) use column::Column;
+pub(crate) use integers::Integers;
 pub(crate) use scan::{ColumnScan, Step};
 pub(crate) use select::{Columns, Query};

@@ -32,6 +32,10 @@ use std::sync::Arc;
 /// One batch of DataFusion.
 const SEGMENT_ROWS: usize = 8192;
 
+/// Columns that no scan has asked for: how many a table may get, and their average bytes.
+const SPARE_COLUMNS_MAX: usize = 24;
+const SPARE_BYTES_MAX: usize = 32;
+
 pub(crate) enum Step {
     Columns(Columns),
     /// The caller must read this span as rows.
@@ -112,9 +116,10 @@ impl ColumnScan {
             let Some((columns, examined)) = self.query.select(&segment, &part, &eval)? else {
                 return Ok(Step::Rows(part));
             };
-            eval.charge(STEP * columns.rows)?;
-            self.counts.removed += (examined - columns.rows) as u64;
-            self.counts.cached += if is_cached { examined as u64 } else { 0 };
+            eval.charge(STEP + examined.rows)?;
+            self.counts.removed += (examined.rows - examined.screened - columns.rows) as u64;
+            self.counts.screened += examined.screened as u64;
+            self.counts.cached += if is_cached { examined.rows as u64 } else { 0 };
             return Ok(Step::Columns(columns));
         }
         Ok(Step::End)
@@ -125,6 +130,19 @@ impl ColumnScan {
         let code = &self.query.code;
         let slots = cache.note_scan(code.table.id, self.needed.iter().map(|at| code.slot(*at)));
         (0..code.width()).filter(|at| slots.binary_search(&code.slot(*at)).is_ok()).collect()
+    }
+
+    /// A table that is read again for another column is likely to be read for more. Reading its rows costs far more than keeping a
+    /// narrow column, so the first of those count as in use, too.
+    fn add_spare_columns(&self, Access { ctx, cache, table, .. }: Access<'_>) {
+        let code = &self.query.code;
+        let is_narrow = |at: &usize| {
+            code.is_null_if_absent(*at)
+                && (1..=SPARE_BYTES_MAX)
+                    .contains(&ctx.average_bytes(&code.table, [*at].into_iter()))
+        };
+        let spare = (0..code.width()).filter(is_narrow).take(SPARE_COLUMNS_MAX);
+        cache.note_spare(table, &Vec::from_iter(spare.map(|at| code.slot(at))));
     }
 
     /// Removes the start of the first unread span.
@@ -209,6 +227,7 @@ impl ColumnScan {
             (true, []) => Some(old.unchanged_at(at)),
             (true, _) => self.patch(access, old, changed).await?,
             (false, []) if old.delta.is_none() => {
+                self.add_spare_columns(access);
                 let lacking = Vec::from_iter(self.note_use(access.cache).into_iter().filter(lacks));
                 let more = self.read_whole(access, old, &lacking).await?;
                 Some(old.unchanged_at(at).with_columns_of(&more))

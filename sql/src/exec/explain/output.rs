@@ -79,6 +79,9 @@ fn text_entry(
         if reads.cached > 0 {
             line("Column Cache", &format!("rows={}", reads.cached));
         }
+        if reads.screened > 0 {
+            line("Runtime Filters", &format!("dropped={}", reads.screened));
+        }
     }
     for child in children(entry) {
         let mut column = column;
@@ -151,6 +154,9 @@ fn json_entry(entry: &Entry, place: Option<&Child>, options: ExplainOptions, jso
         json.raw("Store Remote Calls", &reads.remote.to_string());
         if reads.cached > 0 {
             json.raw("Column Cache Rows", &reads.cached.to_string());
+        }
+        if reads.screened > 0 {
+            json.raw("Rows Dropped by Runtime Filters", &reads.screened.to_string());
         }
     }
     if !entry.children.is_empty() {

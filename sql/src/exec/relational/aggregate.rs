@@ -1,44 +1,43 @@
-//! PostgreSQL's aggregates inside DataFusion: one [`GroupState`] for each group, fed row by row.
-//!
-//! States are serialized when a partition hands them on, and when a GROUP BY spills. DataFusion then writes each group's
-//! state to a sorted run, and later merges the runs in an order of its own. `string_agg` over a sorted subquery depends
-//! on the order of its rows, so every state carries the number of its run, and is merged by that.
-//!
-//! ```text
-//! spilled value   part*                                      (only ever read by the process that wrote it)
-//! part            run u64, datums u64, datum*
-//! datum           0u8 for NULL; or 1u8, type oid u32, length u32, payload of `datum::codec`
-//! ```
+//! PostgreSQL's aggregates as functions of DataFusion.
 
-use super::batch::{ColumnBuilder, arrow_type, read};
-use super::fault::{from_sql, into_datafusion};
-use super::group_state::{CallShape, GroupState};
+use super::batch::arrow_type;
+use super::group_state::CallShape;
 use super::lower::BATCH_ROWS;
-use super::memory;
-use crate::error::{SqlError, SqlResult};
-use bytes::{Buf, BufMut};
-use datafusion::arrow::array::{Array, ArrayRef, AsArray, BooleanArray, LargeBinaryBuilder};
+use super::picks::Picks;
+use super::row_groups::Groups;
+use super::sums::{ExactSum, FloatSum, Sums};
+use datafusion::arrow::array::{Array, ArrayRef, BooleanArray, new_empty_array};
+use datafusion::arrow::buffer::NullBuffer;
 use datafusion::arrow::datatypes::{DataType, Field, FieldRef};
-use datafusion::common::{Result, ScalarValue, internal_err};
+use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::{
     Accumulator, AggregateUDFImpl, EmitTo, GroupsAccumulator, Signature, Volatility,
 };
-use datum::{Datum, codec};
+use datum::SqlType;
 use expr::OwnedContext;
-use std::collections::HashMap;
+use parking_lot::Mutex;
+use std::cmp::Ordering as Order;
+use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
-/// The share of the memory budget that one batch of spilled states may take: merging holds a batch of several runs.
-const SPILLED_BATCHES_PER_BUDGET: usize = 4;
+/// Which accumulator computes an aggregate.
+pub(super) enum Method {
+    /// Of integers, numerics or double precision.
+    Sum {
+        is_average: bool,
+    },
+    /// The value that compares so with all others, or else the first.
+    Pick(Option<Order>),
+    Rows(Arc<CallShape>, OwnedContext),
+}
 
-/// The call as DataFusion knows it.
-pub struct AggregateFunction {
-    id: u64,
-    shape: Arc<CallShape>,
-    context: OwnedContext,
+/// One call. It equals only itself.
+pub(super) struct AggregateFunction {
+    method: Method,
+    result: SqlType,
     signature: Signature,
     /// Runs that its accumulators have spilled.
     runs: Arc<AtomicU64>,
@@ -47,14 +46,9 @@ pub struct AggregateFunction {
 }
 
 impl AggregateFunction {
-    pub fn new(shape: Arc<CallShape>, context: OwnedContext) -> Self {
-        static NEXT: AtomicU64 = AtomicU64::new(0);
-        let signature = match shape.column_types().count() {
-            0 => Signature::nullary(Volatility::Stable),
-            columns => Signature::any(columns, Volatility::Stable),
-        };
-        let id = NEXT.fetch_add(1, Ordering::Relaxed);
-        Self { id, shape, context, signature, runs: Arc::default(), batch_rows: BATCH_ROWS.into() }
+    pub fn new(method: Method, result: SqlType) -> Self {
+        let signature = Signature::variadic_any(Volatility::Stable);
+        Self { method, result, signature, runs: Arc::default(), batch_rows: BATCH_ROWS.into() }
     }
 
     /// To be called before its GROUP BY starts.
@@ -62,28 +56,42 @@ impl AggregateFunction {
         self.batch_rows.store(rows, Ordering::Relaxed);
     }
 
-    fn groups(&self) -> Groups {
-        Groups {
-            shape: self.shape.clone(),
-            context: self.context.clone(),
-            runs: self.runs.clone(),
-            batch_rows: self.batch_rows.load(Ordering::Relaxed),
-            states: Vec::new(),
-            parts: HashMap::new(),
-            bytes: 0,
+    fn groups(&self) -> Box<dyn GroupsAccumulator> {
+        let result = self.result.clone();
+        match &self.method {
+            Method::Sum { is_average } if result == SqlType::Float8 => {
+                Box::new(Sums::<FloatSum>::new(*is_average, result))
+            }
+            Method::Sum { is_average } => Box::new(Sums::<ExactSum>::new(*is_average, result)),
+            Method::Pick(order) => Box::new(Picks::new(*order, result)),
+            Method::Rows(shape, context) => {
+                let batch_rows = self.batch_rows.load(Ordering::Relaxed);
+                Box::new(Groups::new(shape.clone(), context.clone(), self.runs.clone(), batch_rows))
+            }
+        }
+    }
+
+    fn state_types(&self) -> Vec<DataType> {
+        match self.method {
+            Method::Sum { .. } if self.result == SqlType::Float8 => {
+                vec![DataType::Float64, DataType::Int64]
+            }
+            Method::Sum { .. } => vec![arrow_type(&SqlType::Numeric), DataType::Int64],
+            Method::Pick(_) => vec![arrow_type(&self.result)],
+            Method::Rows(..) => vec![DataType::LargeBinary],
         }
     }
 }
 
-impl std::fmt::Debug for AggregateFunction {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}#{}", self.shape.function.def.name, self.id)
+impl fmt::Debug for AggregateFunction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
     }
 }
 
 impl PartialEq for AggregateFunction {
     fn eq(&self, other: &Self) -> bool {
-        self.id == other.id
+        std::ptr::eq(self, other)
     }
 }
 
@@ -91,7 +99,7 @@ impl Eq for AggregateFunction {}
 
 impl Hash for AggregateFunction {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        self.id.hash(state);
+        std::ptr::hash(self, state);
     }
 }
 
@@ -107,13 +115,13 @@ impl AggregateUDFImpl for AggregateFunction {
     }
 
     fn return_type(&self, _: &[DataType]) -> Result<DataType> {
-        Ok(arrow_type(&self.shape.result))
+        Ok(arrow_type(&self.result))
     }
 
     fn accumulator(&self, _: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
-        let mut groups = self.groups();
-        from_sql(groups.grow_to(1))?;
-        Ok(Box::new(OneGroup(groups)))
+        let (mut groups, no_states) = (self.groups(), self.state_types());
+        groups.merge_batch(&Vec::from_iter(no_states.iter().map(new_empty_array)), &[], 1)?;
+        Ok(Box::new(OneGroup { groups: Mutex::new(groups), zeros: Vec::new() }))
     }
 
     fn groups_accumulator_supported(&self, _: AccumulatorArgs<'_>) -> bool {
@@ -124,224 +132,74 @@ impl AggregateUDFImpl for AggregateFunction {
         &self,
         _: AccumulatorArgs<'_>,
     ) -> Result<Box<dyn GroupsAccumulator>> {
-        Ok(Box::new(self.groups()))
+        Ok(self.groups())
     }
 
     fn state_fields(&self, args: StateFieldsArgs<'_>) -> Result<Vec<FieldRef>> {
-        let name = format!("{}[state]", args.name);
-        Ok(vec![Arc::new(Field::new(name, DataType::LargeBinary, true))])
+        let field = |(at, ty)| Arc::new(Field::new(format!("{}[{at}]", args.name), ty, true));
+        Ok(self.state_types().into_iter().enumerate().map(field).collect())
     }
 }
 
-/// The states of one call, by DataFusion's group index.
-struct Groups {
-    shape: Arc<CallShape>,
-    context: OwnedContext,
-    runs: Arc<AtomicU64>,
-    batch_rows: usize,
-    states: Vec<GroupState>,
-    /// Spilled values that have been read back and wait for the rest of their group.
-    parts: HashMap<usize, Vec<u8>>,
-    /// Of `states` and `parts`, kept current: DataFusion asks after each batch.
-    bytes: usize,
-}
-
-impl Groups {
-    fn grow_to(&mut self, groups: usize) -> SqlResult<()> {
-        while self.states.len() < groups {
-            let state = GroupState::new(&self.shape)?;
-            self.bytes += state.size_bytes();
-            self.states.push(state);
-        }
-        Ok(())
-    }
-
-    /// Feeds the rows that `group_of` assigns to a group.
-    fn update(
-        &mut self,
-        columns: &[ArrayRef],
-        group_of: impl Fn(usize) -> Option<usize>,
-    ) -> SqlResult<()> {
-        let context = self.context.borrow();
-        let mut row = Vec::with_capacity(columns.len());
-        for index in 0..columns.first().map_or(0, Array::len) {
-            let Some(group) = group_of(index) else { continue };
-            row.clear();
-            for (column, ty) in columns.iter().zip(self.shape.column_types()) {
-                row.push(read(column.as_ref(), index, ty)?);
-            }
-            let state = &mut self.states[group];
-            let before = state.size_bytes();
-            state.update(&row, &context)?;
-            self.bytes = self.bytes + state.size_bytes() - before;
-        }
-        Ok(())
-    }
-
-    /// Removes the first groups, each with what was read back for it. Later ones are numbered from zero again.
-    fn take(&mut self, emit_to: EmitTo) -> Vec<(GroupState, Option<Vec<u8>>)> {
-        let states = emit_to.take_needed(&mut self.states).into_iter().enumerate();
-        let taken: Vec<_> = states.map(|(at, state)| (state, self.parts.remove(&at))).collect();
-        self.parts = self.parts.drain().map(|(at, parts)| (at - taken.len(), parts)).collect();
-        for (state, parts) in &taken {
-            self.bytes -= state.size_bytes() + parts.as_ref().map_or(0, Vec::len);
-        }
-        taken
-    }
-
-    fn finish(&mut self, emit_to: EmitTo) -> SqlResult<ArrayRef> {
-        let groups = self.take(emit_to);
-        let context = self.context.borrow();
-        let mut column = ColumnBuilder::new(&self.shape.result, groups.len());
-        for (mut state, parts) in groups {
-            let mut parts = read_parts(&parts.unwrap_or_default())?;
-            parts.sort_by_key(|(run, _)| *run);
-            for (_, part) in parts {
-                state.merge(part, &context)?;
-            }
-            column.append(&state.finish(&context)?)?;
-        }
-        Ok(column.finish())
-    }
-
-    fn spill(&mut self, emit_to: EmitTo) -> SqlResult<ArrayRef> {
-        let batch_bytes =
-            self.bytes / self.states.len().max(1) * self.states.len().min(self.batch_rows);
-        if batch_bytes > memory::budget() / SPILLED_BATCHES_PER_BUDGET {
-            let name = self.shape.function.def.name;
-            let detail = format!("The groups of {name} are too large to be merged from disk.");
-            return Err(SqlError::new("53200", "out of memory").with_detail(detail));
-        }
-        let run = self.runs.fetch_add(1, Ordering::Relaxed);
-        let mut column = LargeBinaryBuilder::new();
-        for (state, parts) in self.take(emit_to) {
-            self.context.borrow().charge(state.size_bytes())?;
-            let mut value = parts.unwrap_or_default();
-            write_part(run, &state.into_state(), &mut value);
-            column.append_value(value);
-        }
-        Ok(Arc::new(column.finish()))
-    }
-
-    fn read_back(&mut self, spilled: &ArrayRef, groups: impl Iterator<Item = usize>) {
-        for (value, group) in spilled.as_binary::<i64>().iter().zip(groups) {
-            let value = value.unwrap_or_default();
-            self.parts.entry(group).or_default().extend_from_slice(value);
-            self.bytes += value.len();
+/// Calls `add` for each row whose value is not NULL and that passes `filter`, until it fails.
+#[inline]
+pub(super) fn for_counted_rows<E>(
+    values: &dyn Array,
+    filter: Option<&BooleanArray>,
+    mut add: impl FnMut(usize) -> Result<(), E>,
+) -> Result<(), E> {
+    let passing = filter.map(|own| NullBuffer::new(own.values().clone()));
+    let passing = NullBuffer::union(passing.as_ref(), filter.and_then(Array::nulls));
+    let counted = NullBuffer::union(values.nulls(), passing.as_ref());
+    let all = counted.is_none().then_some((0, values.len()));
+    // With this one call of `add`, the compiler inlines it.
+    for (start, end) in counted.iter().flat_map(NullBuffer::valid_slices).chain(all) {
+        for row in start..end {
+            add(row)?;
         }
     }
-}
-
-impl GroupsAccumulator for Groups {
-    fn update_batch(
-        &mut self,
-        values: &[ArrayRef],
-        groups: &[usize],
-        filter: Option<&BooleanArray>,
-        total_groups: usize,
-    ) -> Result<()> {
-        from_sql(self.grow_to(total_groups))?;
-        let passes = |row| filter.is_none_or(|filter| filter.is_valid(row) && filter.value(row));
-        from_sql(self.update(values, |row| passes(row).then(|| groups[row])))
-    }
-
-    fn evaluate(&mut self, emit_to: EmitTo) -> Result<ArrayRef> {
-        from_sql(self.finish(emit_to))
-    }
-
-    fn state(&mut self, emit_to: EmitTo) -> Result<Vec<ArrayRef>> {
-        Ok(vec![from_sql(self.spill(emit_to))?])
-    }
-
-    fn merge_batch(
-        &mut self,
-        values: &[ArrayRef],
-        groups: &[usize],
-        total_groups: usize,
-    ) -> Result<()> {
-        from_sql(self.grow_to(total_groups))?;
-        self.read_back(&values[0], groups.iter().copied());
-        Ok(())
-    }
-
-    fn convert_to_state(&self, _: &[ArrayRef], _: Option<&BooleanArray>) -> Result<Vec<ArrayRef>> {
-        internal_err!("partial aggregation is never skipped")
-    }
-
-    fn size(&self) -> usize {
-        self.bytes + self.states.capacity() * size_of::<GroupState>()
-    }
+    Ok(())
 }
 
 /// An aggregate without GROUP BY.
-struct OneGroup(Groups);
+struct OneGroup {
+    /// The lock only makes it `Sync`.
+    groups: Mutex<Box<dyn GroupsAccumulator>>,
+    /// The group of each row.
+    zeros: Vec<usize>,
+}
 
-impl std::fmt::Debug for OneGroup {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(self.0.shape.function.def.name)
+impl fmt::Debug for OneGroup {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("OneGroup")
     }
 }
 
 impl Accumulator for OneGroup {
     fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
-        self.0.update(values, |_| Some(0)).map_err(into_datafusion)
+        self.zeros.resize(values[0].len(), 0);
+        self.groups.get_mut().update_batch(values, &self.zeros, None, 1)
     }
 
     fn evaluate(&mut self) -> Result<ScalarValue> {
-        ScalarValue::try_from_array(&self.0.evaluate(EmitTo::All)?, 0)
+        ScalarValue::try_from_array(&self.groups.get_mut().evaluate(EmitTo::All)?, 0)
     }
 
     fn size(&self) -> usize {
-        self.0.size()
+        self.groups.lock().size()
     }
 
     fn state(&mut self) -> Result<Vec<ScalarValue>> {
-        Ok(vec![ScalarValue::try_from_array(&from_sql(self.0.spill(EmitTo::All))?, 0)?])
+        self.groups
+            .get_mut()
+            .state(EmitTo::All)?
+            .iter()
+            .map(|own| ScalarValue::try_from_array(own, 0))
+            .collect()
     }
 
-    fn merge_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
-        self.0.read_back(&values[0], std::iter::repeat(0));
-        Ok(())
+    fn merge_batch(&mut self, states: &[ArrayRef]) -> Result<()> {
+        self.zeros.resize(states[0].len(), 0);
+        self.groups.get_mut().merge_batch(states, &self.zeros, 1)
     }
-}
-
-fn write_part(run: u64, state: &[Datum], out: &mut Vec<u8>) {
-    out.put_u64_le(run);
-    out.put_u64_le(state.len() as u64);
-    for datum in state {
-        out.put_u8(u8::from(!datum.is_null()));
-        if !datum.is_null() {
-            codec::write_type(&datum.natural_type(), out);
-            out.put_u32_le(0);
-            let start = out.len();
-            codec::write_datum(datum, out);
-            let length = (out.len() - start) as u32;
-            out[start - size_of::<u32>()..start].copy_from_slice(&length.to_le_bytes());
-        }
-    }
-}
-
-/// Each part's run and state.
-fn read_parts(mut input: &[u8]) -> SqlResult<Vec<(u64, Vec<Datum>)>> {
-    let mut parts = Vec::new();
-    while !input.is_empty() {
-        let part = read_part(&mut input);
-        parts.push(part.ok_or_else(|| SqlError::new("XX001", "a spill file is damaged"))?);
-    }
-    Ok(parts)
-}
-
-fn read_part(input: &mut &[u8]) -> Option<(u64, Vec<Datum>)> {
-    let (run, count) = (input.try_get_u64_le().ok()?, input.try_get_u64_le().ok()?);
-    let mut state = Vec::new();
-    for _ in 0..count {
-        if input.try_get_u8().ok()? == 0 {
-            state.push(Datum::Null);
-            continue;
-        }
-        let ty = codec::read_type(input)?;
-        let length = input.try_get_u32_le().ok()? as usize;
-        state.push(codec::read_datum(&ty, input.split_off(..length)?).ok()?);
-    }
-    Some((run, state))
 }

@@ -7,7 +7,8 @@
 //! text, varchar, name                               Utf8               yes, by bytes
 //! bytea / uuid                                      Binary / FixedSizeBinary(16)   yes
 //! float4, float8                                    Float32, Float64   order only: -0 = 0 in PostgreSQL
-//! everything else (numeric, interval, jsonb, ...)   Binary: datum::codec           no: `sort_key` first
+//! numeric                                           BinaryView: `vector::decimals`   no
+//! everything else (interval, jsonb, ...)            Binary: datum::codec           no: `sort_key` first
 //! ```
 //!
 //! A type that does not compare natively goes through [`sort_key`]: bytes whose order and equality
@@ -16,11 +17,12 @@
 use crate::error::{SqlError, SqlResult};
 use crate::exec::outcome::Row;
 use crate::exec::table_code::TableCode;
+use crate::exec::vector::decimals;
 use catalog::rows::{RowView, Slot};
 use datafusion::arrow::array::{
-    Array, ArrayRef, AsArray, BinaryBuilder, BooleanBuilder, FixedSizeBinaryBuilder,
-    Float32Builder, Float64Builder, Int16Builder, Int32Builder, Int64Builder, StringBuilder,
-    UInt32Builder,
+    Array, ArrayRef, AsArray, BinaryBuilder, BinaryViewBuilder, BooleanBuilder,
+    FixedSizeBinaryBuilder, Float32Builder, Float64Builder, Int16Builder, Int32Builder,
+    Int64Builder, StringBuilder, UInt32Builder,
 };
 use datafusion::arrow::datatypes::{
     DataType, Float32Type, Float64Type, Int16Type, Int32Type, Int64Type, UInt32Type,
@@ -54,8 +56,8 @@ pub fn arrow_type(ty: &SqlType) -> DataType {
         | SqlType::Xid => DataType::UInt32,
         SqlType::Uuid => DataType::FixedSizeBinary(16),
         SqlType::Bytea => DataType::Binary,
-        SqlType::Numeric
-        | SqlType::Bpchar
+        SqlType::Numeric => DataType::BinaryView,
+        SqlType::Bpchar
         | SqlType::Char
         | SqlType::Timetz
         | SqlType::Interval
@@ -88,7 +90,7 @@ const COLUMN_BYTES_MAX: usize = if cfg!(test) { 1 << 20 } else { 1 << 30 };
 /// Whether Arrow's order and equality are the SQL type's.
 pub fn compares_natively(ty: &SqlType) -> bool {
     match arrow_type(ty) {
-        DataType::Float32 | DataType::Float64 => false,
+        DataType::Float32 | DataType::Float64 | DataType::BinaryView => false,
         DataType::Binary => *ty == SqlType::Bytea,
         _ => true,
     }
@@ -106,6 +108,7 @@ pub enum ColumnBuilder {
     Text(StringBuilder),
     Uuid(FixedSizeBinaryBuilder),
     Bytes(BinaryBuilder),
+    Numeric(BinaryViewBuilder, Vec<u8>),
     Opaque(BinaryBuilder, Vec<u8>),
 }
 
@@ -122,6 +125,9 @@ impl ColumnBuilder {
             DataType::Utf8 => Self::Text(StringBuilder::with_capacity(capacity, capacity * 16)),
             DataType::FixedSizeBinary(_) => {
                 Self::Uuid(FixedSizeBinaryBuilder::with_capacity(capacity, 16))
+            }
+            DataType::BinaryView => {
+                Self::Numeric(BinaryViewBuilder::with_capacity(capacity), Vec::new())
             }
             _ if *ty == SqlType::Bytea => {
                 Self::Bytes(BinaryBuilder::with_capacity(capacity, capacity * 16))
@@ -166,6 +172,12 @@ impl ColumnBuilder {
             (Self::Text(b), Datum::Null) => b.append_null(),
             (Self::Uuid(b), Datum::Null) => b.append_null(),
             (Self::Bytes(b) | Self::Opaque(b, _), Datum::Null) => b.append_null(),
+            (Self::Numeric(b, _), Datum::Null) => b.append_null(),
+            (Self::Numeric(b, scratch), value @ Datum::Numeric(_)) => {
+                scratch.clear();
+                codec::write_datum(value, scratch);
+                decimals::append(b, scratch);
+            }
             (Self::Opaque(b, scratch), value) => {
                 scratch.clear();
                 codec::write_datum(value, scratch);
@@ -216,6 +228,7 @@ impl ColumnBuilder {
                 b.append_value(payload);
                 return Ok(true);
             }
+            Self::Numeric(b, _) => (!payload.is_empty()).then(|| decimals::append(b, payload)),
             _ => None,
         };
         Ok(appended.is_some())
@@ -232,6 +245,7 @@ impl ColumnBuilder {
             Self::Float64(mut b) => Arc::new(b.finish()),
             Self::Text(mut b) => Arc::new(b.finish()),
             Self::Uuid(mut b) => Arc::new(b.finish()),
+            Self::Numeric(mut b, _) => Arc::new(b.finish()),
             Self::Bytes(mut b) | Self::Opaque(mut b, _) => Arc::new(b.finish()),
         }
     }
@@ -277,6 +291,10 @@ pub fn read(array: &dyn Array, row: usize, ty: &SqlType) -> SqlResult<Datum> {
         (DataType::FixedSizeBinary(16), _) => {
             let bytes = array.as_fixed_size_binary().value(row);
             Datum::Uuid(bytes.try_into().map_err(|_| SqlError::internal("a uuid of odd size"))?)
+        }
+        (DataType::BinaryView, _) => {
+            let number = codec::read_numeric(array.as_binary_view().value(row));
+            Datum::Numeric(number.ok_or_else(|| SqlError::internal("a damaged numeric"))?)
         }
         (DataType::Binary, SqlType::Bytea) => Datum::bytea(array.as_binary::<i32>().value(row)),
         (DataType::Binary, ty) => codec::read_datum(ty, array.as_binary::<i32>().value(row))

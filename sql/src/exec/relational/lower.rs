@@ -1,186 +1,146 @@
-//! Physical operators to DataFusion's logical plan.
-//!
-//! Every column of a lowered plan has a name of its own (`c17`), so duplicate names in SQL never
-//! meet DataFusion's; positions in a node map to these names through [`Lowered::slots`].
+//! Builds DataFusion's physical plan from ours, node by node.
 
 use super::batch::arrow_type;
-use super::fault::into_sql;
-use super::gather::GatherPartitions;
-use super::kernel::{self, Slot, column, comparable};
-use super::pausing::Pausing;
-use super::source::{Feed, Source, shared_scan};
-use super::{checkpoint, memory, rules, widths};
-use crate::error::SqlResult;
+use super::exchange::gathered;
+use super::fault::from_sql;
+use super::kernel::Kernel;
+use super::keys::KeyForm;
+use super::source::{self, Feed, shared_scan};
+use super::stage::{Plan, batch_of, checked, filtered, mapped, partitions, schema_of, stage};
+use super::{join, memory, sorting, subquery, top, widths};
 use crate::exec::rows::{Input, QueryContext, SharedScan, counts};
-use datafusion::arrow::datatypes::{Field as ArrowField, Schema};
-use datafusion::catalog::streaming::StreamingTable;
-use datafusion::common::JoinType as DfJoinType;
-use datafusion::common::tree_node::TreeNode;
-use datafusion::datasource::{TableProvider, provider_as_source};
+use crate::exec::runtime_filter::{RuntimeFilter, RuntimeFilters};
+use datafusion::arrow::array::AsArray;
+use datafusion::arrow::compute::SortOptions;
+use datafusion::common::{Result, internal_datafusion_err};
 use datafusion::execution::SendableRecordBatchStream;
-use datafusion::execution::context::SessionContext;
-use datafusion::execution::session_state::SessionStateBuilder;
-use datafusion::logical_expr::expr::Sort;
-use datafusion::logical_expr::{
-    Expr as DfExpr, LogicalPlan, LogicalPlanBuilder, Projection, Sort as SortPlan,
-};
+use datafusion::physical_expr::expressions::Column;
+use datafusion::physical_expr::{LexOrdering, PhysicalExpr, PhysicalSortExpr};
+use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::prelude::SessionConfig;
 use datum::SqlType;
-use expr::Expr;
-use planner::physical::{self, Aggregate, Join, JoinMethod, JoinType, Node, Op};
-use planner::plan::{Field, SortKey};
+use expr::{Expr, OwnedContext};
+use futures::{StreamExt, TryStreamExt, stream};
+use planner::SortKey;
+use planner::physical::{Aggregate, Node, Op, Sort};
 use planner::stack::with_stack;
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Rows of one batch, unless they are wide.
 pub const BATCH_ROWS: usize = 8192;
 
-/// Planning a query with more columns than this, in all its nodes, takes DataFusion milliseconds in one piece.
-const LONG_PLANNING_COLUMNS: usize = 256;
-
-/// A join with more keys runs on the row executor: DataFusion compares each key with each while it plans.
-const JOIN_KEYS_MAX: usize = 32;
-
-/// Operators below so many others run on the row executor, which costs nothing to plan.
+/// Operators below so many others run on the row executor, which guards the stack.
 const DEPTH_MAX: usize = 64;
-
-/// Each partition aggregates its own rows if there are at most so many groups, with at least so many rows each.
-const PARTIAL_GROUPS_MAX: f64 = 20_000.0;
-const PARTIAL_GROUP_ROWS_MIN: f64 = 16.0;
 
 /// A sort under a LIMIT keeps only the first rows, up to so many.
 const TOP_ROWS_MAX: usize = 10_000;
 
-/// A plan, and what its columns are called.
-pub struct Lowered {
-    pub plan: LogicalPlan,
-    pub slots: Vec<Slot>,
+/// The fields of a node that the plan above reads.
+pub(super) type Needed = BTreeSet<usize>;
+
+/// A plan, and where the fields of its node are.
+pub(super) struct Lowered {
+    pub plan: Plan,
+    /// `None` for a field that is not needed.
+    pub slots: Vec<Option<Slot>>,
 }
 
-pub struct Lowering {
+#[derive(Clone, Default)]
+pub(super) struct Slot {
+    /// The position in a batch.
+    pub at: usize,
+    /// It has the values of a table's column.
+    pub is_stored: bool,
+    /// Columns below that take runtime filters for it. Dropping their rows with some value drops only rows that have that value here.
+    pub targets: Vec<(Arc<RuntimeFilters>, usize)>,
+}
+
+pub(super) struct Lowering {
     pub context: QueryContext,
     /// The running input of the root, if it has one.
     resumed: Option<Input>,
     depth: usize,
-    next_name: usize,
+    /// The joins above the node that is being lowered.
+    pub joins: usize,
     /// The average bytes of one row of each table that it reads, together.
-    row_bytes: usize,
+    pub row_bytes: usize,
     /// The nearest sort or aggregate above takes its rows from several threads.
-    is_parallel: bool,
-    /// As in [`GatherPartitions`].
-    pub(super) partial_aggregates: HashSet<String>,
+    pub is_parallel: bool,
 }
 
 impl Lowering {
     pub fn new(context: QueryContext, resumed: Option<Input>) -> Self {
-        let partial_aggregates = HashSet::new();
-        Self {
-            context,
-            resumed,
-            depth: 0,
-            next_name: 0,
-            row_bytes: 1,
-            is_parallel: false,
-            partial_aggregates,
-        }
+        Self { context, resumed, depth: 0, joins: 0, row_bytes: 1, is_parallel: false }
     }
 
-    /// Optimises and starts a plan that it has lowered.
-    pub async fn run(self, plan: LogicalPlan) -> SqlResult<SendableRecordBatchStream> {
-        let facts = &self.context.eval.facts;
+    /// The batches have the fields of `root`.
+    pub fn start(mut self, root: &Arc<Node>) -> Result<SendableRecordBatchStream> {
+        let fields = 0..root.fields.len();
+        let plan = self.lower(root, &fields.clone().collect())?.only(fields)?.plan;
         let batch_rows = (memory::batch_bytes_max() / self.row_bytes).clamp(1, BATCH_ROWS);
-        let mut config = SessionConfig::new().with_target_partitions(1).with_batch_size(batch_rows);
-        config.options_mut().optimizer.enable_dynamic_filter_pushdown = false;
-        config.options_mut().optimizer.repartition_joins = false;
-        config.options_mut().optimizer.repartition_aggregations = false;
+        let mut config = SessionConfig::new().with_batch_size(batch_rows);
         config.options_mut().execution.skip_partial_aggregation_probe_rows_threshold = usize::MAX;
-        let gather = GatherPartitions { partial_aggregates: self.partial_aggregates };
-        // Without functions by name, which plans of ours do not look up: to register them takes longer than most queries.
-        let state = SessionStateBuilder::new()
-            .with_config(config)
-            .with_runtime_env(memory::runtime())
-            .with_optimizer_rules(checkpoint::rules(rules::logical(), facts))
-            .with_physical_optimizer_rules(rules::physical(gather))
-            .build();
-        let session = SessionContext::new_with_state(state);
-        let physical = session.state().create_physical_plan(&plan).await.map_err(into_sql)?;
-        let physical = physical.rewrite(&mut Pausing::new(facts.clone())).map_err(into_sql)?.data;
-        let physical = checkpoint::plan(physical, facts).map_err(into_sql)?;
-        let physical = widths::bound_batches(physical, facts).map_err(into_sql)?;
-        datafusion::physical_plan::execute_stream(physical, session.task_ctx()).map_err(into_sql)
+        join::configure(config.options_mut());
+        gathered(plan).execute(0, memory::task_context(config))
     }
 
-    pub fn lower(&mut self, node: &Arc<Node>) -> SqlResult<Lowered> {
-        self.context.exec.check_cancel()?;
+    pub fn lower(&mut self, node: &Arc<Node>, needed: &Needed) -> Result<Lowered> {
+        from_sql(self.context.exec.check_cancel())?;
         if let Some(input) = self.resumed.take_if(|input| Arc::ptr_eq(&input.node, node)) {
-            return self.source(vec![Feed::Rows(input)], self.context.clone(), &node.fields);
+            return Ok(source::lowered(vec![Feed::Rows(input)], &self.context, &node.fields));
         }
         self.depth += 1;
-        let lowered = with_stack(|| self.operator(node));
+        let lowered = with_stack(|| self.operator(node, needed));
         self.depth -= 1;
         lowered
     }
 
-    fn operator(&mut self, node: &Arc<Node>) -> SqlResult<Lowered> {
-        match &node.op {
-            Op::Vectorized(input) => self.lower(input),
-            _ if self.depth > DEPTH_MAX => self.rows_of(node),
-            Op::Filter { input, predicate } => {
-                let input = self.lower(input)?;
-                let predicate = kernel::lower(predicate, &input.slots, &self.context.eval);
-                let plan = build(LogicalPlanBuilder::from(input.plan).filter(predicate))?;
-                Ok(Lowered { plan, slots: input.slots })
-            }
-            // DataFusion would leave out a volatile column that nothing reads.
-            Op::Project { input, exprs }
-                if !exprs.is_empty() && !exprs.iter().any(|e| e.is_volatile() || may_widen(e)) =>
-            {
-                let input = self.lower(input)?;
-                self.project(input, exprs, &node.fields)
-            }
-            Op::Join(join) if is_hash_join(join) => self.join(join),
-            Op::Aggregate(aggregate) if is_plain(aggregate) => {
-                let input = self.lower_input(&aggregate.input, aggregate.is_parallel)?;
-                let groups_max =
-                    PARTIAL_GROUPS_MAX.min(aggregate.input.estimate.rows / PARTIAL_GROUP_ROWS_MIN);
-                let keeps_rows =
-                    aggregate.calls.iter().any(|call| call.distinct || !call.order.is_empty());
-                let is_partial =
-                    node.estimate.rows <= groups_max.max(PARTIAL_GROUP_ROWS_MIN) && !keeps_rows;
-                self.group(input, &aggregate.groups, &aggregate.calls, is_partial)
-            }
-            Op::Sort(sort) if self.resumed.is_some() || is_whole_sort(sort) => {
-                let input = self.lower_input(&sort.input, sort.is_parallel)?;
-                let keys = self.sort_keys(&sort.keys, &input.slots);
-                let bound = sort
-                    .bound
-                    .as_ref()
-                    .map(|(limit, offset)| counts(Some(limit), offset.as_ref(), &self.context));
-                let kept =
-                    bound.transpose()?.map(|(skip, count)| skip.saturating_add(count).max(1));
-                // DataFusion's heap for the first rows cannot spill.
-                let kept = kept.filter(|kept| {
-                    *kept <= TOP_ROWS_MAX && self.resumed.is_none() && sort.is_parallel
-                });
-                // The builder would take a key that the input also computes for one of its columns.
-                let sort = SortPlan { expr: keys, input: Arc::new(input.plan), fetch: kept };
-                Ok(Lowered { plan: LogicalPlan::Sort(sort), slots: input.slots })
-            }
-            _ => self.rows_of(node),
-        }
-    }
-
     /// The input of a sort or aggregate.
-    fn lower_input(&mut self, input: &Arc<Node>, is_parallel: bool) -> SqlResult<Lowered> {
+    pub fn lower_input(
+        &mut self,
+        input: &Arc<Node>,
+        needed: &Needed,
+        is_parallel: bool,
+    ) -> Result<Lowered> {
         let outer = std::mem::replace(&mut self.is_parallel, is_parallel);
-        let lowered = self.lower(input);
+        let lowered = self.lower(input, needed);
         self.is_parallel = outer;
         lowered
     }
 
+    fn operator(&mut self, node: &Arc<Node>, needed: &Needed) -> Result<Lowered> {
+        match &node.op {
+            Op::Vectorized(input) => self.lower(input, needed),
+            _ if self.depth > DEPTH_MAX => Ok(self.rows_of(node)),
+            Op::Filter { input, predicate } => self.filter(input, predicate, needed),
+            // The row executor calls volatile functions in the order of the select list.
+            Op::Project { input, exprs }
+                if !exprs.iter().any(|e| e.is_volatile() || may_widen(e)) =>
+            {
+                let exprs =
+                    exprs.iter().enumerate().map(|(at, e)| needed.contains(&at).then_some(e));
+                let exprs = Vec::from_iter(exprs);
+                let input = self.lower(input, &reading(exprs.iter().flatten().copied()))?;
+                input.project(&exprs, &self.context.eval)
+            }
+            Op::Join(plan) if join::is_hash_join(plan) => self.join(plan, needed),
+            Op::Apply(plan) if subquery::is_uncorrelated(node, plan) => {
+                self.subquery(node, plan, needed)
+            }
+            Op::Append(arms) if self.is_parallel && !arms.is_empty() => {
+                self.append(node, arms, needed)
+            }
+            Op::Aggregate(plan) if is_plain(plan) => self.aggregate(plan, node.estimate.rows),
+            Op::Sort(sort) if self.resumed.is_some() || is_whole_sort(sort) => {
+                self.sort(sort, needed)
+            }
+            _ => Ok(self.rows_of(node)),
+        }
+    }
+
     /// A subplan that the row executor runs, in several copies if it is worth it.
-    fn rows_of(&mut self, node: &Arc<Node>) -> SqlResult<Lowered> {
+    fn rows_of(&mut self, node: &Arc<Node>) -> Lowered {
         if let Op::Read(read) = &node.op {
             self.row_bytes +=
                 self.context.exec.average_bytes(&read.table, read.columns.iter().copied());
@@ -192,127 +152,208 @@ impl Lowering {
             }
             None => (1, self.context.clone()),
         };
-        self.source((0..copies).map(|_| Feed::open(node)).collect(), context, &node.fields)
+        source::lowered((0..copies).map(|_| Feed::open(node)).collect(), &context, &node.fields)
     }
 
-    pub(super) fn fresh(&mut self) -> String {
-        self.next_name += 1;
-        if self.next_name > LONG_PLANNING_COLUMNS {
-            crate::cpu::release_worker();
+    fn filter(&mut self, input: &Arc<Node>, predicate: &Expr, needed: &Needed) -> Result<Lowered> {
+        let input = self.lower(input, &(needed | &reading([predicate])))?;
+        let test = input.kernel(predicate, KeyForm::Itself, &self.context.eval)?;
+        let (mut slots, kept) = compacted(input.slots, needed);
+        if predicate.is_volatile() {
+            forget_targets(&mut slots);
         }
-        format!("c{}", self.next_name)
-    }
-
-    fn names(&mut self, fields: &[Field]) -> Vec<Slot> {
-        fields.iter().map(|field| (self.fresh(), field.ty.ty.clone())).collect()
-    }
-
-    /// Each feed is one partition.
-    fn source(
-        &mut self,
-        feeds: Vec<Feed>,
-        context: QueryContext,
-        fields: &[Field],
-    ) -> SqlResult<Lowered> {
-        let slots = self.names(fields);
-        let schema = Arc::new(schema_of(&slots));
-        let partition = |feed| {
-            Arc::new(Source::new(feed, types_of(fields), schema.clone(), context.clone())) as _
-        };
-        let table =
-            StreamingTable::try_new(schema.clone(), feeds.into_iter().map(partition).collect());
-        let table = table.map_err(into_sql)?;
-        self.leaf(Arc::new(table), slots)
-    }
-
-    fn leaf(&mut self, provider: Arc<dyn TableProvider>, slots: Vec<Slot>) -> SqlResult<Lowered> {
-        let name = format!("t{}", self.fresh());
-        let scan = LogicalPlanBuilder::scan(name.as_str(), provider_as_source(provider), None);
-        // The projection takes the table's qualifier off.
-        let columns = slots.iter().map(|(slot, _)| {
-            DfExpr::Column(datafusion::common::Column::new(Some(name.as_str()), slot)).alias(slot)
+        let schema = Arc::new(input.plan.schema().project(&kept)?);
+        let plan = mapped(input.plan, schema, move |batch| {
+            filtered(batch.project(&kept)?, test.values(&batch)?.as_boolean())
         });
-        let plan = build(scan)?;
-        let plan = if slots.is_empty() { plan } else { project(plan, columns.collect())? };
         Ok(Lowered { plan, slots })
     }
 
-    pub(super) fn project(
-        &mut self,
-        input: Lowered,
-        exprs: &[Expr],
-        fields: &[Field],
-    ) -> SqlResult<Lowered> {
-        let slots = self.names(fields);
-        let lowered: Vec<DfExpr> = exprs
-            .iter()
-            .zip(&slots)
-            .map(|(e, (name, _))| kernel::lower(e, &input.slots, &self.context.eval).alias(name))
-            .collect();
-        let plan = project(input.plan, lowered)?;
+    /// Each partition reads that partition of every arm in turn.
+    fn append(&mut self, node: &Node, arms: &[Arc<Node>], needed: &Needed) -> Result<Lowered> {
+        let (mut plans, mut slots) = (Vec::new(), vec![None::<Slot>; node.fields.len()]);
+        let (row_bytes, mut widest) = (self.row_bytes, self.row_bytes);
+        for arm in arms {
+            self.row_bytes = row_bytes;
+            let own = self.lower(arm, needed)?.only(needed.iter().copied())?;
+            widest = widest.max(self.row_bytes);
+            for (field, own) in needed.iter().zip(own.slots.into_iter().flatten()) {
+                let all = slots[*field].get_or_insert(Slot {
+                    at: own.at,
+                    is_stored: true,
+                    targets: Vec::new(),
+                });
+                all.is_stored &= own.is_stored && arm.fields[*field].ty == node.fields[*field].ty;
+                all.targets.extend(own.targets);
+            }
+            plans.push(own.plan);
+        }
+        self.row_bytes = widest;
+        let count = plans.iter().map(partitions).max().unwrap_or(1);
+        let plan = stage(plans[0].schema(), count, move |partition, context| {
+            let own = plans.iter().filter(|plan| partition < partitions(plan));
+            let started = own.map(|plan| plan.execute(partition, context.clone()));
+            Ok(stream::iter(Vec::from_iter(started)).try_flatten().boxed())
+        });
         Ok(Lowered { plan, slots })
     }
 
-    /// DataFusion hashes its left side.
-    fn join(&mut self, join: &Join) -> SqlResult<Lowered> {
-        let (left, right) = (self.lower(&join.left)?, self.lower(&join.right)?);
-        let eval = &self.context.eval;
-        let both: Vec<Slot> = left.slots.iter().chain(&right.slots).cloned().collect();
-        let filter = join.filter.as_ref().map(|filter| kernel::lower(filter, &both, eval));
-        let key = |(a, b): &(Expr, Expr)| {
-            (comparable(a, &left.slots, eval), comparable(b, &right.slots, eval))
+    fn sort(&mut self, sort: &Sort, needed: &Needed) -> Result<Lowered> {
+        let is_resumed = self.resumed.is_some();
+        let needed = needed | &reading(sort.keys.iter().map(|key| &key.expr));
+        let input = self.lower_input(&sort.input, &needed, sort.is_parallel)?;
+        let (eval, bound) = (&self.context.eval, sort.bound.as_ref());
+        let bound =
+            bound.map(|(limit, offset)| counts(Some(limit), offset.as_ref(), &self.context));
+        let kept =
+            from_sql(bound.transpose())?.map(|(skip, count)| skip.saturating_add(count).max(1));
+        // DataFusion's heap for the first rows cannot spill.
+        let kept = kept.filter(|kept| *kept <= TOP_ROWS_MAX && !is_resumed && sort.is_parallel);
+        let key = |key: &SortKey| {
+            let form = KeyForm::ordering(key.expr.ty(), input.is_stored(&key.expr));
+            let options = SortOptions { descending: key.descending, nulls_first: key.nulls_first };
+            Ok(PhysicalSortExpr::new(input.physical(&key.expr, form, eval)?, options))
         };
-        let (left_keys, right_keys): (Vec<DfExpr>, Vec<DfExpr>) = join.on.iter().map(key).unzip();
-        let (kind, slots) = match join.kind {
-            JoinType::Inner => (DfJoinType::Inner, both),
-            JoinType::Left => (DfJoinType::Left, both),
-            JoinType::Full => (DfJoinType::Full, both),
-            JoinType::Semi => (DfJoinType::LeftSemi, left.slots),
-            JoinType::Anti => (DfJoinType::LeftAnti, left.slots),
+        let keys = LexOrdering::new(sort.keys.iter().map(key).collect::<Result<Vec<_>>>()?);
+        let keys = keys.ok_or_else(|| internal_datafusion_err!("a sort has no key"))?;
+        let plan = match kept {
+            Some(kept) => top::thresholded(&input, &sort.keys[0], kept, eval)?,
+            None => input.plan,
         };
-        let joined = match join.method {
-            JoinMethod::HashLeft => LogicalPlanBuilder::from(left.plan).join_with_expr_keys(
-                right.plan,
-                kind,
-                (left_keys, right_keys),
-                filter,
-            ),
-            JoinMethod::HashRight | JoinMethod::Lookup => LogicalPlanBuilder::from(right.plan)
-                .join_with_expr_keys(left.plan, kind.swap(), (right_keys, left_keys), filter),
-        };
-        // Keys that are expressions may have added columns: keep ours.
-        let plan = project(build(joined)?, slots.iter().map(|(name, _)| column(name)).collect())?;
-        Ok(Lowered { plan, slots })
-    }
-
-    fn sort_keys(&self, keys: &[SortKey], slots: &[Slot]) -> Vec<Sort> {
-        keys.iter()
-            .map(|key| {
-                let expr = comparable(&key.expr, slots, &self.context.eval);
-                Sort::new(expr, !key.descending, key.nulls_first)
-            })
-            .collect()
+        let plan = sorting::of_any_width(
+            SortExec::new(keys, gathered(plan)).with_fetch(kept),
+            &eval.facts,
+        );
+        let mut slots = input.slots;
+        forget_targets(&mut slots);
+        Ok(Lowered { plan: checked(plan, &eval.facts), slots })
     }
 }
 
+impl Lowered {
+    pub fn slot(&self, field: usize) -> Result<&Slot> {
+        let slot = self.slots.get(field).and_then(Option::as_ref);
+        slot.ok_or_else(|| internal_datafusion_err!("a plan has lost its column {field}"))
+    }
+
+    pub fn is_stored(&self, expr: &Expr) -> bool {
+        matches!(expr, Expr::Column { index, .. } if self.slot(*index).is_ok_and(|slot| slot.is_stored))
+    }
+
+    /// `expr` over the positions of a batch.
+    pub fn placed(&self, expr: &Expr) -> Result<Expr> {
+        expr.columns().into_iter().try_for_each(|field| self.slot(field).map(drop))?;
+        let mut placed = expr.clone();
+        placed.map_columns(&|field| self.slot(field).map_or(0, |slot| slot.at));
+        Ok(placed)
+    }
+
+    pub fn kernel(&self, expr: &Expr, form: KeyForm, eval: &OwnedContext) -> Result<Kernel> {
+        Ok(Kernel::new(&self.placed(expr)?, form, eval))
+    }
+
+    pub fn physical(
+        &self,
+        expr: &Expr,
+        form: KeyForm,
+        eval: &OwnedContext,
+    ) -> Result<Arc<dyn PhysicalExpr>> {
+        Ok(match (expr, form) {
+            (Expr::Column { index, .. }, KeyForm::Itself) => {
+                let at = self.slot(*index)?.at;
+                Arc::new(Column::new(self.plan.schema().field(at).name(), at))
+            }
+            _ => Arc::new(self.kernel(expr, form, eval)?),
+        })
+    }
+
+    /// Gives the scans below a filter for `field`.
+    pub fn push_down(&self, field: usize, filter: &Arc<RuntimeFilter>) -> Result<()> {
+        self.slot(field)?
+            .targets
+            .iter()
+            .for_each(|(filters, position)| filters.add(*position, filter));
+        Ok(())
+    }
+
+    /// A plan with one field for each of `exprs`. `None` is one that is not needed.
+    pub fn project(self, exprs: &[Option<&Expr>], eval: &OwnedContext) -> Result<Self> {
+        let (mut slots, mut kernels) = (vec![None; exprs.len()], Vec::new());
+        for (field, expr) in exprs.iter().enumerate().filter_map(|(at, expr)| Some((at, (*expr)?)))
+        {
+            let origin = match expr {
+                Expr::Column { index, .. } => self.slot(*index)?.clone(),
+                _ => Slot::default(),
+            };
+            slots[field] = Some(Slot { at: kernels.len(), ..origin });
+            kernels.push(self.kernel(expr, KeyForm::Itself, eval)?);
+        }
+        let schema = schema_of(kernels.iter().map(Kernel::arrow_type));
+        let plan = mapped(self.plan, schema.clone(), move |batch| {
+            let columns =
+                kernels.iter().map(|kernel| kernel.values(&batch)).collect::<Result<_>>()?;
+            batch_of(&schema, columns, batch.num_rows())
+        });
+        Ok(Self { plan, slots })
+    }
+
+    /// A plan whose fields and columns are `fields`, in this order.
+    pub fn only(self, fields: impl Iterator<Item = usize>) -> Result<Self> {
+        let mut slots =
+            fields.map(|field| self.slot(field).cloned()).collect::<Result<Vec<_>>>()?;
+        let numbered = slots.iter_mut().enumerate();
+        let positions =
+            Vec::from_iter(numbered.map(|(at, slot)| std::mem::replace(&mut slot.at, at)));
+        let all = self.plan.schema();
+        let schema = schema_of(positions.iter().map(|at| all.field(*at).data_type().clone()));
+        let plan = mapped(self.plan, schema.clone(), move |batch| {
+            batch_of(
+                &schema,
+                positions.iter().map(|at| batch.column(*at).clone()).collect(),
+                batch.num_rows(),
+            )
+        });
+        Ok(Self { plan, slots: slots.into_iter().map(Some).collect() })
+    }
+}
+
+/// The fields that `exprs` read.
+pub(super) fn reading<'e>(exprs: impl IntoIterator<Item = &'e Expr>) -> Needed {
+    exprs.into_iter().flat_map(Expr::columns).collect()
+}
+
+/// The slots after a projection to the needed fields, and the positions that this takes.
+pub(super) fn compacted(
+    mut slots: Vec<Option<Slot>>,
+    needed: &Needed,
+) -> (Vec<Option<Slot>>, Vec<usize>) {
+    let mut kept = Vec::new();
+    for (field, slot) in slots.iter_mut().enumerate() {
+        match slot {
+            Some(slot) if needed.contains(&field) => {
+                let at = kept.len();
+                kept.push(std::mem::replace(&mut slot.at, at));
+            }
+            _ => *slot = None,
+        }
+    }
+    (slots, kept)
+}
+
+/// For an operator that must see all rows of its input.
+pub(super) fn forget_targets(slots: &mut [Option<Slot>]) {
+    slots.iter_mut().flatten().for_each(|slot| slot.targets.clear());
+}
+
 /// Whether it computes values of any size. Only the row executor ends a batch when those have filled it.
-fn may_widen(expr: &Expr) -> bool {
+pub(super) fn may_widen(expr: &Expr) -> bool {
     !matches!(expr, Expr::Column { .. })
         && *expr.sql_type() != SqlType::Numeric
         && widths::is_unbounded(&arrow_type(expr.sql_type()))
 }
 
-/// Each key must read its side, or DataFusion cannot tell whose it is.
-fn is_hash_join(join: &Join) -> bool {
-    let reads_sides = |(a, b): &(Expr, Expr)| !a.columns().is_empty() && !b.columns().is_empty();
-    join.method != JoinMethod::Lookup
-        && !join.keeps_order
-        && (1..=JOIN_KEYS_MAX).contains(&join.on.len())
-        && join.on.iter().all(reads_sides)
-}
-
-/// DataFusion cannot sort rows of which it has dropped every column.
-fn is_whole_sort(sort: &physical::Sort) -> bool {
+/// DataFusion cannot sort rows that have no column.
+fn is_whole_sort(sort: &Sort) -> bool {
     sort.presorted == 0
         && (sort.bound.is_none() || sort.is_parallel)
         && sort.keys.iter().any(|key| !key.expr.columns().is_empty())
@@ -320,29 +361,4 @@ fn is_whole_sort(sort: &physical::Sort) -> bool {
 
 fn is_plain(aggregate: &Aggregate) -> bool {
     aggregate.presorted.is_empty() && !(aggregate.groups.is_empty() && aggregate.calls.is_empty())
-}
-
-pub fn types_of(fields: &[Field]) -> Vec<SqlType> {
-    fields.iter().map(|field| field.ty.ty.clone()).collect()
-}
-
-/// The Arrow schema of named columns; everything may be NULL.
-pub fn schema_of(slots: &[Slot]) -> Schema {
-    Schema::new(
-        slots
-            .iter()
-            .map(|(name, ty)| ArrowField::new(name, arrow_type(ty), true))
-            .collect::<Vec<_>>(),
-    )
-}
-
-/// Columns of `plan`, which have names of their own. The builder's `project` would look through the
-/// whole tree below for each of them.
-pub fn project(plan: LogicalPlan, columns: Vec<DfExpr>) -> SqlResult<LogicalPlan> {
-    let projection = Projection::try_new(columns, Arc::new(plan)).map_err(into_sql)?;
-    Ok(LogicalPlan::Projection(projection))
-}
-
-pub fn build(builder: datafusion::common::Result<LogicalPlanBuilder>) -> SqlResult<LogicalPlan> {
-    builder.and_then(LogicalPlanBuilder::build).map_err(into_sql)
 }

@@ -6,12 +6,15 @@ use super::fault::into_sql;
 use crate::error::SqlResult;
 use crate::exec::outcome::Row;
 use datafusion::common::{DataFusionError, human_readable_size};
+use datafusion::execution::TaskContext;
 use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
 use datafusion::execution::memory_pool::{
     MemoryConsumer, MemoryLimit, MemoryPool, MemoryReservation,
 };
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
+use datafusion::prelude::SessionConfig;
 use datum::Datum;
+use std::collections::HashMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -151,6 +154,22 @@ pub fn runtime() -> Arc<RuntimeEnv> {
             .expect("a runtime without a disk, object stores and caches needs nothing")
     });
     RUNTIME.clone()
+}
+
+/// What an operator of DataFusion runs in. It has no functions by name, which our plans do not look up.
+pub(super) fn task_context(config: SessionConfig) -> Arc<TaskContext> {
+    let (scalar, higher_order, aggregate, window) =
+        (HashMap::new(), HashMap::new(), HashMap::new(), HashMap::new());
+    Arc::new(TaskContext::new(
+        None,
+        String::new(),
+        config,
+        scalar,
+        higher_order,
+        aggregate,
+        window,
+        runtime(),
+    ))
 }
 
 /// Bytes of rows that are kept now.

@@ -1,41 +1,49 @@
-//! Large parts of a plan on DataFusion: sorts and aggregates, which can spill, with the filters and hash joins below them.
+//! Large parts of a plan on DataFusion's operators: sorts and aggregates, which can spill, and hash joins.
 //!
 //! ```text
-//! physical::Node ──lower──▶ DataFusion's logical plan ──optimise, run──▶ record batches ──▶ rows
+//! physical::Node ──lower──▶ DataFusion's physical plan ──run──▶ record batches ──▶ rows
 //!                │
 //!                └─ any other operator runs on the row executor, and is a stream of batches to the plan above
 //! ```
 //!
 //! ```text
-//! lower.rs       operators to the logical plan      source.rs       tables and the row executor as inputs
-//! batch.rs       datums in Arrow arrays             kernel.rs       expressions as functions
-//! grouping.rs    GROUP BY and DISTINCT              aggregate.rs    accumulators as functions
-//! group_state.rs one aggregate over one group       memory.rs       how much queries may keep
-//! rules.rs       DataFusion's rules that run        fault.rs        errors across the border
-//! checkpoint.rs  checks for cancellation            pausing.rs      joins that hear time-outs
-//! gather.rs      parallel plans                     widths.rs       small batches for wide rows
+//! lower.rs       the operator for each node         source.rs       tables and the row executor as inputs
+//! stage.rs       operators of our own               batch.rs        datums in Arrow arrays
+//! kernel.rs      expressions inside DataFusion      keys.rs         values as keys of sorts and hash tables
+//! join.rs        the keys and columns of joins      hash_join.rs    runs them
+//! subquery.rs    uncorrelated subqueries
+//! grouping.rs    GROUP BY and DISTINCT              aggregate.rs    our aggregates as DataFusion's functions
+//! sums.rs        sum and avg, a column at a time    picks.rs        min and max, likewise
+//! row_groups.rs  any aggregate, row by row          group_state.rs  one aggregate over one group
+//! exchange.rs    parallel plans                     top.rs          the threshold of a top-N
 //! sorting.rs     sorts of rows of any width         wide_runs.rs    their merge sort
-//! sharing.rs     which holder counts a value
+//! widths.rs      small batches for wide rows        memory.rs       how much queries may keep
+//! sharing.rs     which holder counts a value        fault.rs        errors across the border
 //! ```
 //!
-//! Invariants, as absences: no semantics of DataFusion's that differ from PostgreSQL's is reachable;
-//! nothing here writes; nothing here knows how a key is made.
+//! DataFusion's optimizer and expressions are not used, because their semantics differ from PostgreSQL's. Nothing here writes.
 
 mod aggregate;
 mod batch;
-mod checkpoint;
+mod exchange;
 mod fault;
-mod gather;
 mod group_state;
 mod grouping;
+mod hash_join;
+mod join;
 mod kernel;
+mod keys;
 mod lower;
 pub(crate) mod memory;
-mod pausing;
-mod rules;
+mod picks;
+mod row_groups;
 pub(crate) mod sharing;
 mod sorting;
 mod source;
+mod stage;
+mod subquery;
+mod sums;
+mod top;
 mod wide_runs;
 mod widths;
 
@@ -80,15 +88,18 @@ impl Vectorized {
         let stream = match &mut self.stream {
             Some(stream) => stream,
             None => {
-                let mut lowering = Lowering::new(context.clone(), self.resumed.take());
-                let plan = lowering.lower(&self.node)?.plan;
-                self.stream.insert(Mutex::new(lowering.run(plan).await?))
+                let lowering = Lowering::new(context.clone(), self.resumed.take());
+                self.stream.insert(Mutex::new(lowering.start(&self.node).map_err(fault::into_sql)?))
             }
         };
         let Some(batch) = stream.get_mut().next().await else { return Ok(None) };
         let batch = batch.map_err(fault::into_sql)?;
-        batch::rows(batch.columns(), batch.num_rows(), &lower::types_of(&self.node.fields))
-            .map(Some)
+        batch::rows(
+            batch.columns(),
+            batch.num_rows(),
+            self.node.fields.iter().map(|own| &own.ty.ty),
+        )
+        .map(Some)
     }
 }
 

@@ -12,8 +12,9 @@
 
 use super::lower::BATCH_ROWS;
 use super::memory;
+use super::stage::{Batches, Plan, consuming, replayed};
 use super::wide_runs::WideRuns;
-use super::widths::{Batches, batch_bytes, replayed, row_widths};
+use super::widths::{batch_bytes, may_be_wide, row_widths};
 use datafusion::arrow::array::BooleanArray;
 use datafusion::arrow::compute::{SortOptions, filter_record_batch, not};
 use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
@@ -21,12 +22,9 @@ use datafusion::arrow::record_batch::RecordBatch;
 use datafusion::common::{Result, internal_datafusion_err};
 use datafusion::execution::TaskContext;
 use datafusion::physical_expr::expressions::Column;
-use datafusion::physical_expr::{
-    EquivalenceProperties, LexOrdering, PhysicalExpr, PhysicalSortExpr,
-};
-use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType};
+use datafusion::physical_expr::{LexOrdering, PhysicalExpr, PhysicalSortExpr};
+use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::sorts::sort::SortExec;
-use datafusion::physical_plan::{ExecutionPlan, Partitioning, PlanProperties};
 use expr::SessionFacts;
 use futures::{StreamExt, TryStreamExt, stream};
 use std::sync::Arc;
@@ -39,8 +37,19 @@ const NARROW_BATCH_SHARE: usize = 16;
 const FIRST_SLICE_ROWS: usize = 8;
 const SLICE_GROWTH: usize = 8;
 
+/// The same sort, in batches that fit its rows.
+pub(super) fn of_any_width(sort: SortExec, facts: &Arc<dyn SessionFacts>) -> Plan {
+    let (input, facts) = (sort.input().clone(), facts.clone());
+    if !may_be_wide(&input.schema(), sort.expr().iter().map(|key| &key.expr)) {
+        return Arc::new(sort);
+    }
+    consuming(input, sort.schema(), move |input, context| {
+        sorted(sort.clone(), input, context, facts.clone())
+    })
+}
+
 /// The rows of `input`, in the order that `sort` gives. Returns when the input has ended.
-pub(super) async fn sorted(
+async fn sorted(
     sort: SortExec,
     input: Batches,
     context: Arc<TaskContext>,
@@ -89,13 +98,7 @@ fn narrow_sort(
     };
     let order = LexOrdering::new(keys.iter().map(key))
         .ok_or_else(|| internal_datafusion_err!("a sort has no key"))?;
-    let properties = PlanProperties::new(
-        EquivalenceProperties::new(schema.clone()),
-        Partitioning::UnknownPartitioning(1),
-        EmissionType::Incremental,
-        Boundedness::Bounded,
-    );
-    Ok(SortExec::new(order, replayed(Arc::new(properties), input)))
+    Ok(SortExec::new(order, replayed(schema.clone(), input)))
 }
 
 /// The input of a sort, with its computed keys as further columns. A key may be much wider than the row that it comes from.

@@ -1,25 +1,28 @@
 //! Where DataFusion's rows come from: a table, decoded into Arrow without a row in between, or an operator of the row
 //! executor.
 
-use super::batch::ColumnBuilder;
-use super::fault::into_datafusion;
-use super::lower::BATCH_ROWS;
+use super::batch::{ColumnBuilder, arrow_type};
+use super::fault::from_sql;
+use super::lower::{BATCH_ROWS, Lowered, Slot};
 use super::memory::{batch_bytes_max, row_bytes};
-use crate::error::{SqlError, SqlResult};
+use super::stage::{Plan, batch_of, checked, filtered, from_states, partitions, schema_of, stage};
+use crate::error::SqlResult;
 use crate::exec::columns::Columns;
 use crate::exec::hits::Hit;
 use crate::exec::outcome::Row;
 use crate::exec::rows::{Demand, Input, QueryContext, Reader, Use, readers_max};
-use datafusion::arrow::array::ArrayRef;
+use crate::exec::runtime_filter::{RuntimeFilter, RuntimeFilters};
+use crate::exec::vector::bits;
+use datafusion::arrow::array::BooleanArray;
 use datafusion::arrow::datatypes::SchemaRef;
-use datafusion::arrow::record_batch::{RecordBatch, RecordBatchOptions};
-use datafusion::execution::{SendableRecordBatchStream, TaskContext};
-use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
-use datafusion::physical_plan::streaming::PartitionStream;
+use datafusion::arrow::record_batch::RecordBatch;
+use datafusion::common::Result;
+use datafusion::physical_plan::coop::CooperativeExec;
 use datum::{Datum, SqlType};
-use parking_lot::Mutex;
+use futures::{StreamExt, stream};
+
+use planner::Field;
 use planner::physical::{JoinMethod, JoinType, Node, Op, Read};
-use std::fmt;
 use std::sync::Arc;
 
 /// A hash table that is cheaper than this may always be built by each copy of a subplan.
@@ -84,61 +87,79 @@ fn has_shared_state(node: &Arc<Node>) -> bool {
     false
 }
 
-/// Read once.
-pub struct Source {
-    schema: SchemaRef,
-    batches: Mutex<Option<Batches>>,
+/// Each feed is one partition.
+pub(super) fn lowered(feeds: Vec<Feed>, context: &QueryContext, fields: &[Field]) -> Lowered {
+    let types: Arc<[SqlType]> = fields.iter().map(|field| field.ty.ty.clone()).collect();
+    let (schema, filters) =
+        (schema_of(types.iter().map(arrow_type)), Arc::new(RuntimeFilters::default()));
+    let read = if let Some(Feed::Table(_, read)) = feeds.first() { Some(read) } else { None };
+    let takes_filters = read.is_some_and(|read| !read.filter.iter().any(expr::Expr::is_volatile));
+    let slot = |at| {
+        let targets = Vec::from_iter(takes_filters.then(|| (filters.clone(), at)));
+        Some(Slot { at, is_stored: read.is_some(), targets })
+    };
+    let slots = (0..fields.len()).map(slot).collect();
+    let source = |feed| {
+        if let Feed::Table(reader, _) = &feed {
+            reader.count(context, 1, 0);
+        }
+        let (types, schema, context) = (types.clone(), schema.clone(), context.clone());
+        Source { feed, types, schema, context, filters: Vec::new() }
+    };
+    let sources = Vec::from_iter(feeds.into_iter().map(source));
+    let plan = from_states(schema, sources, move |mut source, _| {
+        source.filters = filters.all();
+        let batches = stream::try_unfold(source, |mut source| async move {
+            Ok(source.next().await?.map(|batch| (batch, source)))
+        });
+        batches.boxed()
+    });
+    Lowered { plan: checked(Arc::new(CooperativeExec::new(plan)), &context.eval.facts), slots }
 }
 
-struct Batches {
+/// The rows of `input` that pass all its runtime filters.
+pub(super) fn screened(input: Plan, filters: Arc<RuntimeFilters>) -> Plan {
+    stage(input.schema(), partitions(&input), move |partition, context| {
+        let filters = filters.all();
+        Ok(input.execute(partition, context)?.map(move |batch| passing(batch?, &filters)).boxed())
+    })
+}
+
+fn passing(batch: RecordBatch, filters: &[(usize, Arc<RuntimeFilter>)]) -> Result<RecordBatch> {
+    if filters.is_empty() {
+        return Ok(batch);
+    }
+    let all = bits::filled(batch.num_rows(), true);
+    let passes = filters
+        .iter()
+        .fold(all, |among, (at, filter)| filter.passing_in(&among, batch.column(*at)));
+    filtered(batch, &BooleanArray::new(passes, None))
+}
+
+struct Source {
     feed: Feed,
-    types: Vec<SqlType>,
+    types: Arc<[SqlType]>,
     schema: SchemaRef,
     context: QueryContext,
+    filters: Vec<(usize, Arc<RuntimeFilter>)>,
 }
 
 impl Source {
-    pub fn new(feed: Feed, types: Vec<SqlType>, schema: SchemaRef, context: QueryContext) -> Self {
-        if let Feed::Table(reader, _) = &feed {
-            reader.count(&context, 1, 0);
-        }
-        let batches = Batches { feed, types, schema: schema.clone(), context };
-        Self { schema, batches: Mutex::new(Some(batches)) }
-    }
-}
-
-impl fmt::Debug for Source {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Source")
-    }
-}
-
-impl PartitionStream for Source {
-    fn schema(&self) -> &SchemaRef {
-        &self.schema
-    }
-
-    fn execute(&self, _: Arc<TaskContext>) -> SendableRecordBatchStream {
-        let stream =
-            futures::stream::try_unfold(self.batches.lock().take(), |batches| async move {
-                let twice = || into_datafusion(SqlError::internal("a source is read twice"));
-                let mut batches = batches.ok_or_else(twice)?;
-                let batch = batches.next().await.map_err(into_datafusion)?;
-                Ok(batch.map(|batch| (batch, Some(batches))))
-            });
-        Box::pin(RecordBatchStreamAdapter::new(self.schema.clone(), stream))
-    }
-}
-
-impl Batches {
-    async fn next(&mut self) -> SqlResult<Option<RecordBatch>> {
+    async fn next(&mut self) -> Result<Option<RecordBatch>> {
         if let Feed::Table(reader, _) = &mut self.feed
             && let Some(Columns { arrays, rows }) =
-                reader.cached(&self.context, Use::Arrays).await?
+                from_sql(reader.cached(&self.context, Use::Arrays, &self.filters).await)?
         {
             reader.count(&self.context, 0, rows);
-            return self.batch(arrays, rows).map(Some);
+            return batch_of(&self.schema, arrays, rows).map(Some);
         }
+        let Some(Columns { arrays, rows }) = from_sql(self.decoded().await)? else {
+            return Ok(None);
+        };
+        passing(batch_of(&self.schema, arrays, rows)?, &self.filters).map(Some)
+    }
+
+    async fn decoded(&mut self) -> SqlResult<Option<Columns>> {
         let mut builders: Vec<ColumnBuilder> =
             self.types.iter().map(|ty| ColumnBuilder::new(ty, 1024)).collect();
         let count;
@@ -183,12 +204,9 @@ impl Batches {
                 }
             }
         }
-        self.batch(builders.into_iter().map(ColumnBuilder::finish).collect(), count).map(Some)
-    }
-
-    fn batch(&self, columns: Vec<ArrayRef>, rows: usize) -> SqlResult<RecordBatch> {
-        let options = RecordBatchOptions::new().with_row_count(Some(rows));
-        let batch = RecordBatch::try_new_with_options(self.schema.clone(), columns, &options);
-        batch.map_err(|error| SqlError::internal(error.to_string()))
+        Ok(Some(Columns {
+            arrays: builders.into_iter().map(ColumnBuilder::finish).collect(),
+            rows: count,
+        }))
     }
 }

@@ -5,7 +5,8 @@
 
 use super::fault::into_datafusion;
 use super::memory::{self, SORT_CONSUMER, SPILL_FILES_OPEN_MAX};
-use super::widths::{Batches, SPILLED_BATCH_SHARE, batch_bytes, row_widths};
+use super::stage::Batches;
+use super::widths::{SPILLED_BATCH_SHARE, batch_bytes, row_widths};
 use datafusion::arrow::compute::{SortOptions, interleave_record_batch};
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::arrow::record_batch::RecordBatch;

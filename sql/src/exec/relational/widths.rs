@@ -1,41 +1,30 @@
 //! Keeps DataFusion's batches small when rows are wide.
 //!
 //! DataFusion limits a batch by its number of rows alone. At 8,192 rows of 100 kB, one batch exceeds the memory budget, and
-//! nothing can spill. Sources therefore end their batches by size, and [`bound_batches`] changes the operators that would
+//! nothing can spill. Sources therefore end their batches by size, and so do the operators that would
 //! gather them into larger ones:
 //!
 //! ```text
 //! sort      sorts its wide rows apart from the others, in batches that are limited by size (`sorting.rs`)
 //! GROUP BY  measures its first rows, and runs with a batch size that fits them
-//! filter    passes on each batch as it comes
 //! ```
 //!
 //! Joins use the batch size of the whole plan, which follows the statistics of its tables.
 
 use super::aggregate::AggregateFunction;
 use super::lower::BATCH_ROWS;
-use super::{memory, sorting};
+use super::memory;
+use super::stage::{Batches, Plan, consuming, replayed};
 use datafusion::arrow::array::{Array, AsArray};
 use datafusion::arrow::datatypes::{DataType, Schema};
 use datafusion::arrow::record_batch::RecordBatch;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
-use datafusion::common::{Result, internal_datafusion_err};
-use datafusion::execution::{SendableRecordBatchStream, TaskContext};
+use datafusion::common::Result;
+use datafusion::execution::TaskContext;
 use datafusion::physical_expr::PhysicalExpr;
+use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::aggregates::AggregateExec;
-use datafusion::physical_plan::execution_plan::{
-    ReplaceChildrenOptions, replace_children_if_necessary,
-};
-use datafusion::physical_plan::filter::FilterExec;
-use datafusion::physical_plan::sorts::sort::SortExec;
-use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
-use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
-use expr::SessionFacts;
-use futures::stream::{self, BoxStream};
-use futures::{FutureExt, StreamExt, TryStreamExt};
-use parking_lot::Mutex;
-use std::collections::HashMap;
-use std::fmt;
+use datafusion::physical_plan::execution_plan::replace_children_if_necessary;
+use futures::{StreamExt, TryStreamExt, stream};
 use std::sync::Arc;
 
 /// A batch that is spilled takes about this share of the memory budget. A merge holds several batches of each of its runs.
@@ -45,44 +34,25 @@ pub(super) const SPILLED_BATCH_SHARE: usize = 256;
 const MEASURED_BATCHES_MAX: usize = 16;
 const MEASURED_KEYS_MAX: usize = 8;
 
-pub(super) type Plan = Arc<dyn ExecutionPlan>;
-pub(super) type Batches = BoxStream<'static, Result<RecordBatch>>;
-
-/// The last rewrite of a plan: it hides the inputs of the operators that it replaces.
-pub fn bound_batches(plan: Plan, facts: &Arc<dyn SessionFacts>) -> Result<Plan> {
-    let bounded = plan.transform_up(|node| {
-        let bounded: Plan = if let Some(sort) = node.downcast_ref::<SortExec>()
-            && may_be_wide(&sort.input().schema(), sort.expr().iter().map(|key| &key.expr))
-            && !sort.input().properties().eq_properties.ordering_satisfy(sort.expr().clone())?
-        {
-            let (sort, facts) = (sort.clone(), facts.clone());
-            replaced(&node, move |input, context| {
-                sorting::sorted(sort.clone(), input, context, facts.clone()).boxed()
-            })
-        } else if let Some(grouping) = node.downcast_ref::<AggregateExec>()
-            && !grouping.group_expr().expr().is_empty()
-            && may_be_wide(&grouping.input().schema(), group_keys(grouping))
-        {
-            let grouping = Arc::new(grouping.clone());
-            replaced(&node, move |input, context| grouped(grouping.clone(), input, context).boxed())
-        } else if let Some(filter) = node.downcast_ref::<FilterExec>()
-            && may_be_wide(&filter.schema(), [])
-        {
-            Arc::new(filter.with_batch_size(1)?)
-        } else {
-            return Ok(Transformed::no(node));
-        };
-        Ok(Transformed::yes(bounded))
-    });
-    Ok(bounded?.data)
+/// The same GROUP BY, with a batch size that fits its rows.
+pub(super) fn of_any_width(grouping: AggregateExec) -> Plan {
+    let (input, grouping) = (grouping.input().clone(), Arc::new(grouping));
+    if grouping.group_expr().expr().is_empty()
+        || !may_be_wide(&input.schema(), group_keys(&grouping))
+    {
+        return grouping;
+    }
+    consuming(input, grouping.schema(), move |input, context| {
+        grouped(grouping.clone(), input, context)
+    })
 }
 
 /// Whether the values of this type may have any size.
 pub(super) fn is_unbounded(ty: &DataType) -> bool {
-    matches!(ty, DataType::Utf8 | DataType::Binary | DataType::LargeBinary)
+    matches!(ty, DataType::Utf8 | DataType::Binary | DataType::LargeBinary | DataType::BinaryView)
 }
 
-fn may_be_wide<'e>(
+pub(super) fn may_be_wide<'e>(
     input: &Schema,
     computed: impl IntoIterator<Item = &'e Arc<dyn PhysicalExpr>>,
 ) -> bool {
@@ -101,13 +71,16 @@ pub(super) fn row_widths(batch: &RecordBatch) -> Vec<usize> {
             DataType::Utf8 => add(&mut column.as_string::<i32>().offsets().lengths()),
             DataType::Binary => add(&mut column.as_binary::<i32>().offsets().lengths()),
             DataType::LargeBinary => add(&mut column.as_binary::<i64>().offsets().lengths()),
+            DataType::BinaryView => {
+                add(&mut column.as_binary_view().lengths().map(|own| own as usize))
+            }
             _ => {}
         }
     }
     widths
 }
 
-/// The sum of [`row_widths`], without a pass over the rows.
+/// About the sum of [`row_widths`], mostly without a pass over the rows.
 pub(super) fn batch_bytes(batch: &RecordBatch) -> usize {
     let unbounded = batch.columns().iter().map(|column| unbounded_bytes(column));
     fixed_bytes(batch) * batch.num_rows() + unbounded.sum::<usize>()
@@ -125,6 +98,15 @@ fn unbounded_bytes(column: &dyn Array) -> usize {
         DataType::Utf8 => span(column.as_string::<i32>().value_offsets()),
         DataType::Binary => span(column.as_binary::<i32>().value_offsets()),
         DataType::LargeBinary => span(column.as_binary::<i64>().value_offsets()),
+        DataType::BinaryView => {
+            let numbers = column.as_binary_view();
+            let long = if numbers.data_buffers().is_empty() {
+                0
+            } else {
+                numbers.total_buffer_bytes_used()
+            };
+            numbers.len() * size_of::<u64>() + long
+        }
         _ => 0,
     }
 }
@@ -157,19 +139,9 @@ async fn grouped(
         }
     }
     let input = stream::iter(first).chain(input).map_ok(move |batch| sliced(batch, rows));
-    let input = replayed(grouping.input().properties().clone(), input.try_flatten().boxed());
-    let context = TaskContext::new(
-        None,
-        context.session_id(),
-        config,
-        HashMap::new(),
-        HashMap::new(),
-        HashMap::new(),
-        HashMap::new(),
-        context.runtime_env(),
-    );
+    let input = replayed(grouping.input().schema(), input.try_flatten().boxed());
     let grouping = replace_children_if_necessary(grouping, vec![input])?;
-    Ok(grouping.execute(0, Arc::new(context))?.boxed())
+    Ok(grouping.execute(0, memory::task_context(config))?.boxed())
 }
 
 /// The average bytes of a row and its keys. No key is volatile, so they may be computed twice.
@@ -191,86 +163,4 @@ fn sliced(batch: RecordBatch, rows: usize) -> Batches {
     }
     let starts = (0..batch.num_rows()).step_by(rows);
     stream::iter(starts.map(move |at| Ok(batch.slice(at, rows.min(batch.num_rows() - at))))).boxed()
-}
-
-/// An operator with the properties and the one input of `node`. At its first poll, `run` gets the batches of that input.
-fn replaced<F>(
-    node: &Plan,
-    run: impl Fn(Batches, Arc<TaskContext>) -> F + Send + Sync + 'static,
-) -> Plan
-where
-    F: Future<Output = Result<Batches>> + Send + 'static,
-{
-    let input = node.children()[0].clone();
-    let start = move |partition, context: Arc<TaskContext>| {
-        let input = input.execute(partition, context.clone())?.fuse().boxed();
-        Ok(stream::once(run(input, context)).try_flatten().boxed())
-    };
-    Arc::new(Opaque { properties: node.properties().clone(), start: Box::new(start) })
-}
-
-/// An operator that gives `batches` to its first reader, as whichever partition.
-pub(super) fn replayed(properties: Arc<PlanProperties>, batches: Batches) -> Plan {
-    let batches = Mutex::new(Some(batches));
-    let start = move |_, _| {
-        batches.lock().take().ok_or_else(|| internal_datafusion_err!("an input is read twice"))
-    };
-    Arc::new(Opaque { properties, start: Box::new(start) })
-}
-
-/// An operator of which DataFusion sees only the properties.
-struct Opaque {
-    properties: Arc<PlanProperties>,
-    /// Starts a partition.
-    start: Box<dyn Fn(usize, Arc<TaskContext>) -> Result<Batches> + Send + Sync>,
-}
-
-impl fmt::Debug for Opaque {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
-}
-
-impl DisplayAs for Opaque {
-    fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
-}
-
-impl ExecutionPlan for Opaque {
-    fn name(&self) -> &'static str {
-        "Opaque"
-    }
-
-    fn properties(&self) -> &Arc<PlanProperties> {
-        &self.properties
-    }
-
-    fn children(&self) -> Vec<&Plan> {
-        Vec::new()
-    }
-
-    fn apply_expressions(
-        &self,
-        _: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> Result<TreeNodeRecursion>,
-    ) -> Result<TreeNodeRecursion> {
-        Ok(TreeNodeRecursion::Continue)
-    }
-
-    fn replace_children(self: Arc<Self>, _: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {
-        Ok(self)
-    }
-
-    fn with_new_children(self: Arc<Self>, _: Vec<Plan>) -> Result<Plan> {
-        Ok(self)
-    }
-
-    fn execute(
-        &self,
-        partition: usize,
-        context: Arc<TaskContext>,
-    ) -> Result<SendableRecordBatchStream> {
-        let batches = (self.start)(partition, context)?;
-        Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), batches)))
-    }
 }

@@ -30,6 +30,8 @@ pub(crate) struct ReadCounts {
     pub removed: u64,
     /// The rows that the column cache had, before the filter.
     pub cached: u64,
+    /// The rows that runtime filters dropped in the column cache.
+    pub screened: u64,
 }
 
 impl std::ops::AddAssign for ReadCounts {
@@ -39,6 +41,7 @@ impl std::ops::AddAssign for ReadCounts {
         self.remote += other.remote;
         self.removed += other.removed;
         self.cached += other.cached;
+        self.screened += other.screened;
     }
 }
 

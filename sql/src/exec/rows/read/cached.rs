@@ -5,9 +5,10 @@ use crate::error::SqlResult;
 use crate::exec::columns::{ColumnScan, Columns, Query, Step};
 use crate::exec::rows::operator::BATCH_ROWS;
 use crate::exec::rows::{Batch, QueryContext};
+use crate::exec::runtime_filter::RuntimeFilter;
 use crate::settings::ColumnCacheMode;
 use expr::Expr;
-use planner::Access;
+use std::sync::Arc;
 
 /// A smaller table is read as rows about as fast.
 const TABLE_ROWS_MIN: f64 = 1000.0;
@@ -23,10 +24,16 @@ pub(crate) enum Use {
 
 impl Reader {
     /// The next rows, for a caller that is likely to read to the end. After `None` it must call [`fill`](Self::fill).
-    pub async fn cached(&mut self, context: &QueryContext, by: Use) -> SqlResult<Option<Columns>> {
+    /// It may apply `filters`, each of which has the position of its column. They must be the same at every call.
+    pub async fn cached(
+        &mut self,
+        context: &QueryContext,
+        by: Use,
+        filters: &[(usize, Arc<RuntimeFilter>)],
+    ) -> SqlResult<Option<Columns>> {
         if self.cursor.is_none() && self.is_worth_caching(context, by) {
             self.open(context).await?;
-            self.begin_column_scan();
+            self.begin_column_scan(context, filters);
         }
         let (Some(scan), Some(cursor)) = (&mut self.columns, &mut self.cursor) else {
             return Ok(None);
@@ -56,7 +63,7 @@ impl Reader {
     /// The same as rows.
     pub(super) async fn cached_rows(&mut self, context: &QueryContext) -> Batch {
         let columns = match self.undecoded.take() {
-            None => self.cached(context, Use::Rows).await?,
+            None => self.cached(context, Use::Rows, &[]).await?,
             undecoded => undecoded,
         };
         let (Some(mut columns), Some(scan)) = (columns, &self.columns) else { return Ok(None) };
@@ -66,13 +73,7 @@ impl Reader {
 
     /// Whether it has used the cache, or might if it began now.
     pub(super) fn may_use_cache(&self) -> bool {
-        self.columns.is_some() || (self.cursor.is_none() && self.reads_whole_table())
-    }
-
-    fn reads_whole_table(&self) -> bool {
-        let access = &self.plan.access;
-        access.is_by_row_key()
-            && matches!(access, Access::Index { range, .. } if range.is_everything() && !range.reverse)
+        self.columns.is_some() || (self.cursor.is_none() && self.plan.access.is_whole_table())
     }
 
     fn is_worth_caching(&self, context: &QueryContext, by: Use) -> bool {
@@ -83,12 +84,12 @@ impl Reader {
             let column = plan.table.columns.get(*ordinal);
             column.is_some_and(|own| own.missing.as_ref().map_or(0, Vec::len) <= MISSING_BYTES_MAX)
         };
-        let is_possible = self.reads_whole_table()
+        let is_possible = self.plan.access.is_whole_table()
             && self.needed_ordinals().iter().all(is_cacheable)
             && !plan.filter.iter().any(|filter| filter.is_volatile() || filter.calls_routine())
             && !exec.is_for_later()
             && exec.txn.committed().is_some()
-            && exec.host.shared().columns.is_enabled();
+            && exec.host.shared().columns.capacity() > 0;
         // A copy of the whole table, such as a dump, gains nothing.
         let is_copy = by == Use::Rows && plan.filter.is_none() && plan.columns.len() == width;
         let is_large = || {
@@ -109,15 +110,16 @@ impl Reader {
     }
 
     /// Takes over the spans of the cursor that was just opened.
-    fn begin_column_scan(&mut self) {
+    fn begin_column_scan(
+        &mut self,
+        context: &QueryContext,
+        filters: &[(usize, Arc<RuntimeFilter>)],
+    ) {
         let needed = self.needed_ordinals();
         let (Some(cursor), Some(filter)) = (&mut self.cursor, &self.filter) else { return };
-        let query = Query {
-            code: filter.code.clone(),
-            output: self.plan.columns.clone(),
-            stored: filter.stored.clone(),
-            rest: filter.of_row.as_ref().map(|rest| rest.expr.clone()),
-        };
+        let condition = (filter.stored.clone(), filter.of_row.as_ref().map(|rest| &rest.expr));
+        let (code, output) = (filter.code.clone(), self.plan.columns.clone());
+        let query = Query::new(code, output, condition, filters, &context.eval.borrow());
         let mut scan = Box::new(ColumnScan::new(query, needed));
         scan.add(cursor.take_spans());
         self.columns = Some(scan);

@@ -1,0 +1,100 @@
+//! Aggregates that pick one of their values: `min` and `max` of types that Arrow does not order as PostgreSQL does, and the value that
+//! shows a group's key.
+
+use super::aggregate::for_counted_rows;
+use super::batch::{ColumnBuilder, read};
+use super::fault::from_sql;
+use crate::exec::vector::{decimals, ordered_bits};
+use datafusion::arrow::array::{ArrayRef, AsArray, BooleanArray};
+use datafusion::arrow::datatypes::Float64Type;
+use datafusion::common::{Result, internal_err};
+use datafusion::logical_expr::{EmitTo, GroupsAccumulator};
+use datum::{Datum, Numeric, SqlType};
+use std::cmp::Ordering;
+
+pub(super) struct Picks {
+    /// A value replaces its group's if it compares so with it. With `None`, the first stays.
+    order: Option<Ordering>,
+    ty: SqlType,
+    /// By group.
+    best: Vec<Datum>,
+    /// What those hold outside themselves.
+    bytes: usize,
+}
+
+impl Picks {
+    pub fn new(order: Option<Ordering>, ty: SqlType) -> Self {
+        Self { order, ty, best: Vec::new(), bytes: 0 }
+    }
+}
+
+impl GroupsAccumulator for Picks {
+    fn update_batch(
+        &mut self,
+        values: &[ArrayRef],
+        groups: &[usize],
+        filter: Option<&BooleanArray>,
+        total_groups: usize,
+    ) -> Result<()> {
+        let (Self { order, ty, best, bytes }, values) = (self, &values[0]);
+        best.resize(total_groups, Datum::Null);
+        let floats = values.as_primitive_opt::<Float64Type>().map(|own| &own.values()[..]);
+        let numerics = values.as_binary_view_opt().map(|own| &own.views()[..]);
+        // Without decoding the value, where that is possible.
+        let compare = |row: usize, best: &Datum| match best {
+            Datum::Float8(best) => Some(ordered_bits(floats?[row]).cmp(&ordered_bits(*best))),
+            Datum::Numeric(best) => {
+                let (mantissa, scale) = decimals::unpacked(numerics?[row])?;
+                Some(Numeric::new(mantissa.into(), scale.into()).cmp(best))
+            }
+            _ => None,
+        };
+        from_sql(for_counted_rows(values, filter, |row| {
+            let best = &mut best[groups[row]];
+            let may_win = |order| compare(row, best).is_none_or(|own| own == order);
+            if best.is_null() || order.is_some_and(may_win) {
+                let value = read(values, row, ty)?;
+                if best.is_null() || *order == Some(datum::compare_as(ty, &value, best)) {
+                    *bytes = *bytes + held_bytes(&value) - held_bytes(best);
+                    *best = value;
+                }
+            }
+            Ok(())
+        }))
+    }
+
+    fn merge_batch(
+        &mut self,
+        states: &[ArrayRef],
+        groups: &[usize],
+        total_groups: usize,
+    ) -> Result<()> {
+        self.update_batch(states, groups, None, total_groups)
+    }
+
+    fn evaluate(&mut self, emit_to: EmitTo) -> Result<ArrayRef> {
+        let taken = emit_to.take_needed(&mut self.best);
+        let mut column = ColumnBuilder::new(&self.ty, taken.len());
+        for value in taken {
+            self.bytes -= held_bytes(&value);
+            from_sql(column.append(&value))?;
+        }
+        Ok(column.finish())
+    }
+
+    fn state(&mut self, emit_to: EmitTo) -> Result<Vec<ArrayRef>> {
+        Ok(vec![self.evaluate(emit_to)?])
+    }
+
+    fn convert_to_state(&self, _: &[ArrayRef], _: Option<&BooleanArray>) -> Result<Vec<ArrayRef>> {
+        internal_err!("partial aggregation is never skipped")
+    }
+
+    fn size(&self) -> usize {
+        self.bytes + self.best.capacity() * size_of::<Datum>()
+    }
+}
+
+fn held_bytes(value: &Datum) -> usize {
+    value.size_bytes().saturating_sub(size_of::<Datum>())
+}
