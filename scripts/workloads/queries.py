@@ -92,6 +92,16 @@ def measure(
     return seconds
 
 
+def first_run(servers: Pair[Server], queries: Sequence[Query]) -> Pair[float] | None:
+    """The total seconds of one execution of each query, without parameters. None if one fails."""
+    try:
+        seconds = [Measurement(servers, query, {}, prepared=False).run(1) for query in queries]
+    except (DifferentAnswers, StatementError) as error:
+        report.line("first run", f"FAILED: {error}")
+        return None
+    return Pair(sum(each.postgresql for each in seconds), sum(each.shanghai for each in seconds))
+
+
 def summarize(
     title: str, seconds: Mapping[str, Pair[float]], asked: int, *, total: bool, bars: tuple[float, float | None]
 ) -> None:

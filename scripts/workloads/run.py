@@ -12,6 +12,7 @@ import sys
 
 import applications
 import calls
+import events
 import overload
 import shop
 import size
@@ -24,6 +25,7 @@ WORKLOADS = {
     "sysbench": sysbench.run,
     "tpcc": tpcc.run,
     "tpch": tpch.run,
+    "events": events.run,
     "shop": shop.run,
     "growth": shop.run_growth,
     "applications": applications.run,

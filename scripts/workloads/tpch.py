@@ -1,12 +1,15 @@
 """The 22 queries of TPC-H, one at a time. Derived from TPC-H: not a compliant result."""
 
 import subprocess
-import sys
+from dataclasses import replace
 from pathlib import Path
 
 import queries
+import report
+import reports
 import settings
-from servers import Pair, Server, database, load_files
+import tools
+from servers import Pair, Server
 
 TPCHGEN_VERSION = "4.0.0"
 
@@ -15,23 +18,16 @@ def run(servers: Pair[Server]) -> bool:
     scale = settings.TPCH_SCALE
 
     def generate(directory: Path) -> None:
-        subprocess.run(
-            [tpchgen(), "csv", "--quiet", f"--scale-factor={scale}", f"--output-dir={directory}"], check=True
-        )
+        program = tools.installed("tpchgen-cli", TPCHGEN_VERSION) / "tpchgen-cli"
+        subprocess.run([program, "csv", "--quiet", f"--scale-factor={scale}", f"--output-dir={directory}"], check=True)
 
-    asked = queries.read("tpch_queries.sql")
+    asked = [replace(query, sql=query.sql.replace(":scale", f"{scale:g}")) for query in queries.read("tpch_queries.sql")]
     title = f"TPC-H {scale:g}"
-    with database(servers, f"tpch_{scale:g}", lambda empty: load_files(empty, "tpch_load.sql", generate)) as loaded:
-        seconds = queries.measure(title, loaded, asked, {"scale": lambda _: scale}, prepared=False)
-    queries.summarize(title, seconds, len(asked), total=True, bars=(1.5, 5))
-    return len(seconds) == len(asked)
-
-
-def tpchgen() -> Path:
-    """The data generator, installed on first use."""
-    environment = Path.home() / f".cache/shanghai/tpchgen-{TPCHGEN_VERSION}"
-    program = environment / "bin/tpchgen-cli"
-    if not program.exists():
-        subprocess.run([sys.executable, "-m", "venv", environment], check=True)
-        subprocess.run([environment / "bin/pip", "install", "--quiet", f"tpchgen-cli=={TPCHGEN_VERSION}"], check=True)
-    return program
+    with reports.loaded(servers, f"tpch_{scale:g}", "tpch_load.sql", generate, asked) as (both, limits):
+        first = queries.first_run(both, asked)
+        seconds = queries.measure(title, both, asked, {}, prepared=False)
+    if first:
+        report.duration(f"{title}: total of the first run", first, 1.5)
+    queries.summarize(title, seconds, len(asked), total=True, bars=(0.5, 1.5))
+    reports.against_duckdb(title, seconds, limits)
+    return first is not None and len(seconds) == len(asked)
