@@ -30,6 +30,9 @@ use std::sync::Arc;
 /// A batch that is spilled takes about this share of the memory budget. A merge holds several batches of each of its runs.
 pub(super) const SPILLED_BATCH_SHARE: usize = 256;
 
+/// What the state of a simple aggregate takes, roughly.
+const STATE_BYTES: usize = 48;
+
 /// A GROUP BY measures so many batches of its input, and computes its keys for so many rows of each.
 const MEASURED_BATCHES_MAX: usize = 16;
 const MEASURED_KEYS_MAX: usize = 8;
@@ -37,9 +40,9 @@ const MEASURED_KEYS_MAX: usize = 8;
 /// The same GROUP BY, with a batch size that fits its rows.
 pub(super) fn of_any_width(grouping: AggregateExec) -> Plan {
     let (input, grouping) = (grouping.input().clone(), Arc::new(grouping));
-    if grouping.group_expr().expr().is_empty()
-        || !may_be_wide(&input.schema(), group_keys(&grouping))
-    {
+    let is_wide = may_be_wide(&input.schema(), group_keys(&grouping))
+        || state_bytes(&grouping) * BATCH_ROWS > memory::budget() / SPILLED_BATCH_SHARE;
+    if grouping.group_expr().expr().is_empty() || !is_wide {
         return grouping;
     }
     consuming(input, grouping.schema(), move |input, context| {
@@ -115,6 +118,11 @@ fn group_keys(grouping: &AggregateExec) -> impl Iterator<Item = &Arc<dyn Physica
     grouping.group_expr().expr().iter().map(|(key, _)| key)
 }
 
+/// Of one group, at least. A merge of spilled runs takes all memory that it can get, and must leave room for one batch of groups.
+fn state_bytes(grouping: &AggregateExec) -> usize {
+    grouping.aggr_expr().len() * STATE_BYTES
+}
+
 /// Runs a GROUP BY with a batch size that fits the first rows of its input.
 async fn grouped(
     grouping: Arc<AggregateExec>,
@@ -131,7 +139,8 @@ async fn grouped(
         first.push(Ok(batch));
     }
     let mut config = context.session_config().clone();
-    let rows = (memory::budget() / SPILLED_BATCH_SHARE / width).clamp(1, config.batch_size());
+    let rows = (memory::budget() / SPILLED_BATCH_SHARE / width.max(state_bytes(&grouping)))
+        .clamp(1, config.batch_size());
     config = config.with_batch_size(rows);
     for call in grouping.aggr_expr() {
         if let Some(function) = call.fun().inner().downcast_ref::<AggregateFunction>() {
