@@ -54,9 +54,7 @@ fn in_environment<T>(ctx: &ExecContext, work: impl FnOnce(Environment<'_>) -> T)
         (options.executor, options.parallel_cost) = (Executor::Row, None);
     }
     options.transient_bytes = memory::budget() / TRANSIENT_SHARE;
-    if !matches!(ctx.host.effective().column_cache, ColumnCacheMode::Off)
-        && ctx.txn.committed().is_some()
-    {
+    if !matches!(ctx.host.effective().column_cache, ColumnCacheMode::Off) {
         options.column_cache_bytes = ctx.host.shared().columns.capacity();
     }
     work(Environment { tables: ctx, eval: &ctx.eval(), options })
