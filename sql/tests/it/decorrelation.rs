@@ -9,12 +9,11 @@ async fn with_tables() -> (Database, Client) {
     let db = Database::new();
     let mut c = db.connect().await;
     let tables = "create table c (id int primary key, k int, vip bool);
-        create table o (id int primary key, k int, amount int, price numeric);
+        create table o (id int primary key, k int, amount int, price numeric) with (autovacuum_enabled = false);
         insert into c select g, nullif(g % 90, 7), g % 10 = 0 from generate_series(1, 100) g;
         insert into o select g, nullif(g * 7 % 120, 14), nullif(g % 50, 49), g / 4.0 from generate_series(1, 600) g;
         delete from o where k between 20 and 29;
-        update o set amount = 0 where k >= 100;
-        analyze";
+        update o set amount = 0 where k >= 100";
     run(&mut c, tables).await;
     (db, c)
 }
@@ -32,7 +31,7 @@ async fn plan_of(c: &mut Client, query: &str) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn plain_subqueries_give_the_same_as_joins() {
     let (_db, mut c) = with_tables().await;
-    let mut joined = 0;
+    // Without statistics there is no transient index.
     for query in [
         "select id, (select count(*) from o where o.k = {}) from c order by id",
         "select id, (select count(amount) + coalesce(sum(price * 2), -1) from o where o.k = {} and amount > 5) from c order by id",
@@ -43,14 +42,15 @@ async fn plain_subqueries_give_the_same_as_joins() {
         "select c.id, n, top from c, lateral (select count(*) as n, max(price) as top from o where o.k = {}) l order by 1",
         "select c.id, l.id from c, lateral (select id from o where o.k = {} and amount < c.id) l order by 1, 2",
     ] {
-        joined += usize::from(plan_of(&mut c, query).await.contains(" Join"));
+        let plan = plan_of(&mut c, query).await;
+        assert!(plan.contains("Hash") && !plan.contains("SubPlan"), "{plan}");
     }
-    assert!(joined >= 6, "{joined}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn other_subqueries_use_a_transient_index() {
     let (_db, mut c) = with_tables().await;
+    run(&mut c, "analyze").await;
     for query in [
         "select id, array(select id from o where o.k = {} order by price desc limit 2) from c order by id",
         // Only orders without a customer would fail.

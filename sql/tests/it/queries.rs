@@ -38,7 +38,7 @@ async fn what_does_not_fit_into_memory_is_refused_and_given_back() {
             "materialized",
             "with k as materialized (select * from generate_series(1, 200000) g) select count(*) from k",
         ),
-        ("set of rows", "select generate_series(1, 200000)"),
+        ("set of rows", "select generate_series(1, 200000), generate_series(1, 2)"),
     ] {
         let got = c.run(sql).await;
         assert!(got.starts_with("ERROR 53200: out of memory"), "{what}: {got:.200}");

@@ -55,10 +55,12 @@ async fn rows_that_count_without_a_partner_are_kept() {
         "select count(*), sum(price) from fact left join wanted using (k)",
         "select count(*), sum(price) from fact full join wanted using (k)",
         "select count(*) from fact where not exists (select from wanted w where fact.k = w.k)",
-        "select count(*) from wanted join (select k, count(*) over () from fact) f using (k) where count = 1000",
     ] {
         assert_eq!(dropped(&mut c, sql).await, 0, "{sql}");
     }
+    let counted =
+        "select max(count) from wanted join (select k, count(*) over () from fact) f using (k)";
+    assert_eq!(run(&mut c, counted).await, "1000\nSELECT 1");
 }
 
 #[tokio::test(flavor = "multi_thread")]
