@@ -67,7 +67,7 @@ mod tests {
     fn each_value_gets_its_own_bit() {
         for len in [0, 1, 63, 64, 65, 200] {
             let values = Vec::from_iter(0..len);
-            let test = |value: u32| value % 3 == 0 || value % 7 == 1;
+            let test = |value: u32| value.is_multiple_of(3) || value % 7 == 1;
             let expected = Vec::from_iter(values.iter().copied().map(test));
             assert_eq!(Vec::from_iter(&passing(&values, test)), expected);
         }
