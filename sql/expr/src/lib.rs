@@ -20,6 +20,7 @@
 //! aggregates/     accumulators                     window.rs      window functions over one partition
 //! work.rs         cancellation of long loops       same.rs        when two expressions are the same
 //! routine_call.rs calls of user-defined functions and aggregates
+//! portable.rs     expressions in the plans that nodes send each other
 //! defined/        enums, composite types and domains
 //! value_set.rs    long IN lists as hash sets       print.rs       Expr as SQL text
 //! jsonpath/       SQL/JSON paths over jsonb        routines.rs    functions by oid and name: regproc
@@ -43,6 +44,7 @@ mod jsonpath;
 mod like;
 mod operands;
 mod operators;
+mod portable;
 pub mod print;
 mod regex;
 pub mod registry;
@@ -77,4 +79,4 @@ pub use routine_call::{AggregateSteps, BoundRoutine, RoutineForm};
 pub use same::is_identical;
 pub use session_facts::{NoSession, SessionFacts};
 pub use tree::{BoolTest, Comparison, Expr, Position, Subscript};
-pub use window::{Frame, WindowFunction, WindowInput};
+pub use window::{Frame, WindowFunction, WindowInput, WindowValue};

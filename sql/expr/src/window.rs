@@ -1,7 +1,7 @@
-//! Window functions over one partition whose rows are sorted already. Aggregates in windows are the executor's: it
-//! feeds an `Accumulator` with the rows of each frame.
+//! Window functions for one row of a sorted partition. They read no rows, since the partition may be on disk: lag, say,
+//! names the row whose value it wants. Aggregates in windows are the executor's: it feeds an `Accumulator` with the rows
+//! of each frame.
 
-use crate::context::EvalContext;
 use crate::error::{ExprError, Result};
 use crate::registry::Registry;
 use datum::Datum;
@@ -22,21 +22,31 @@ pub enum WindowFunction {
 }
 
 /// Rows `start..end` of the partition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Frame {
     pub start: usize,
     pub end: usize,
 }
 
-/// One partition.
-pub struct WindowInput<'a> {
+/// Where a row is in its partition. Rows and peer groups count from zero.
+#[derive(Clone, Copy, Debug)]
+pub struct WindowInput {
+    /// The size of the partition.
     pub rows: usize,
-    /// `args[i][row]`: the values of argument i.
-    pub args: &'a [Vec<Datum>],
-    /// For each row, the rows equal to it in the window's order (itself included).
-    pub peers: &'a [Frame],
-    /// For each row, its frame after exclusion of nothing; only first, last and nth value look at it.
-    pub frames: &'a [Frame],
+    pub position: usize,
+    /// The rows equal to it in the window's order (itself included).
+    pub peers: Frame,
+    pub peer_group: usize,
+}
+
+/// The result for one row, or where the executor finds it.
+#[derive(Clone, Debug)]
+pub enum WindowValue {
+    Computed(Datum),
+    /// The first argument, evaluated for this row of the partition.
+    ArgumentAt(usize),
+    /// The third argument of lag or lead, or NULL if the call has none.
+    Default,
 }
 
 impl WindowFunction {
@@ -55,121 +65,73 @@ impl WindowFunction {
         }
     }
 
-    /// One value per row of the partition.
+    /// `frame` matters only if [`uses_frame`](Self::uses_frame). `number` is the integer argument, `None` for NULL: the
+    /// buckets of ntile, the offset of lag and lead, or the n of nth_value.
     ///
     /// # Errors
     /// 22014 for a bad argument of ntile, 22016 for one of nth_value.
-    pub fn evaluate(self, input: &WindowInput<'_>, _ctx: &EvalContext<'_>) -> Result<Vec<Datum>> {
-        let rows = input.rows;
-        match self {
-            Self::RowNumber => Ok((1..=rows as i64).map(Datum::Int8).collect()),
-            Self::Rank => Ok(input.peers.iter().map(|p| Datum::Int8(p.start as i64 + 1)).collect()),
-            Self::DenseRank => Ok(dense_rank(input)),
-            Self::PercentRank => Ok(input
-                .peers
-                .iter()
-                .map(|p| if rows < 2 { 0.0 } else { p.start as f64 / (rows - 1) as f64 })
-                .map(Datum::Float8)
-                .collect()),
-            Self::CumeDist => {
-                Ok(input.peers.iter().map(|p| Datum::Float8(p.end as f64 / rows as f64)).collect())
+    pub fn evaluate(
+        self,
+        input: &WindowInput,
+        frame: Frame,
+        number: Option<i64>,
+    ) -> Result<WindowValue> {
+        let WindowInput { rows, position, peers, peer_group } = *input;
+        let ordinal = |index: usize| WindowValue::Computed(Datum::Int8(index as i64 + 1));
+        let share = |part: usize, whole: usize| {
+            WindowValue::Computed(Datum::Float8(part as f64 / whole.max(1) as f64))
+        };
+        Ok(match (self, number) {
+            (Self::RowNumber, _) => ordinal(position),
+            (Self::Rank, _) => ordinal(peers.start),
+            (Self::DenseRank, _) => ordinal(peer_group),
+            (Self::PercentRank, _) => share(peers.start, rows - 1),
+            (Self::CumeDist, _) => share(peers.end, rows),
+            (Self::FirstValue, _) => within(frame, frame.start),
+            (Self::LastValue, _) => within(frame, frame.end.saturating_sub(1)),
+            (Self::Ntile | Self::Lag | Self::Lead | Self::NthValue, None) => {
+                WindowValue::Computed(Datum::Null)
             }
-            Self::Ntile => ntile(input),
-            Self::Lag => Ok(shifted(input, -1)),
-            Self::Lead => Ok(shifted(input, 1)),
-            Self::FirstValue => Ok(framed(input, |frame| Some(frame.start))),
-            Self::LastValue => Ok(framed(input, |frame| frame.end.checked_sub(1))),
-            Self::NthValue => nth_value(input),
-        }
-    }
-}
-
-fn dense_rank(input: &WindowInput<'_>) -> Vec<Datum> {
-    let mut rank = 0;
-    let mut last = None;
-    input
-        .peers
-        .iter()
-        .map(|peers| {
-            if last != Some(peers.start) {
-                rank += 1;
-                last = Some(peers.start);
-            }
-            Datum::Int8(rank)
+            (Self::Ntile, Some(buckets)) => WindowValue::Computed(ntile(input, buckets)?),
+            (Self::Lag, Some(offset)) => shifted(input, -offset),
+            (Self::Lead, Some(offset)) => shifted(input, offset),
+            (Self::NthValue, Some(n)) => nth_value(frame, n)?,
         })
-        .collect()
+    }
 }
 
 /// The first `rows % buckets` buckets have one row more.
-fn ntile(input: &WindowInput<'_>) -> Result<Vec<Datum>> {
-    let Some(buckets) = argument(input, 0, 0).as_i64() else {
-        return Ok(vec![Datum::Null; input.rows]);
-    };
+fn ntile(input: &WindowInput, buckets: i64) -> Result<Datum> {
     if buckets <= 0 {
         return Err(ExprError::new("22014", "argument of ntile must be greater than zero"));
     }
-    let (rows, buckets) = (input.rows as i64, buckets);
+    let (rows, row) = (input.rows as i64, input.position as i64);
     let (size, larger) = (rows / buckets, rows % buckets);
-    Ok((0..rows)
-        .map(|row| {
-            let boundary = larger * (size + 1);
-            let bucket = if row < boundary {
-                row / (size + 1)
-            } else {
-                larger + (row - boundary) / size.max(1)
-            };
-            Datum::Int4(bucket as i32 + 1)
-        })
-        .collect())
+    let boundary = larger * (size + 1);
+    let bucket =
+        if row < boundary { row / (size + 1) } else { larger + (row - boundary) / size.max(1) };
+    Ok(Datum::Int4(bucket as i32 + 1))
 }
 
-fn shifted(input: &WindowInput<'_>, direction: i64) -> Vec<Datum> {
-    (0..input.rows)
-        .map(|row| {
-            let offset = match input.args.get(1) {
-                None => Some(1),
-                Some(offsets) => offsets[row].as_i64(),
-            };
-            let Some(offset) = offset else { return Datum::Null };
-            let at = row as i64 + direction * offset;
-            match usize::try_from(at).ok().and_then(|at| input.args[0].get(at)) {
-                Some(value) => value.clone(),
-                None => input.args.get(2).map_or(Datum::Null, |defaults| defaults[row].clone()),
-            }
-        })
-        .collect()
+fn shifted(input: &WindowInput, offset: i64) -> WindowValue {
+    match usize::try_from(input.position as i64 + offset) {
+        Ok(position) if position < input.rows => WindowValue::ArgumentAt(position),
+        _ => WindowValue::Default,
+    }
 }
 
-fn framed(input: &WindowInput<'_>, pick: impl Fn(&Frame) -> Option<usize>) -> Vec<Datum> {
-    input
-        .frames
-        .iter()
-        .map(|frame| {
-            let at = if frame.start < frame.end { pick(frame) } else { None };
-            at.map_or(Datum::Null, |at| argument(input, 0, at))
-        })
-        .collect()
+fn nth_value(frame: Frame, n: i64) -> Result<WindowValue> {
+    if n <= 0 {
+        return Err(ExprError::new("22016", "argument of nth_value must be greater than zero"));
+    }
+    Ok(within(frame, frame.start + n as usize - 1))
 }
 
-fn nth_value(input: &WindowInput<'_>) -> Result<Vec<Datum>> {
-    (0..input.rows)
-        .map(|row| {
-            let Some(n) = argument(input, 1, row).as_i64() else { return Ok(Datum::Null) };
-            if n <= 0 {
-                return Err(ExprError::new(
-                    "22016",
-                    "argument of nth_value must be greater than zero",
-                ));
-            }
-            let frame = input.frames[row];
-            let at = frame.start + n as usize - 1;
-            Ok(if at < frame.end { argument(input, 0, at) } else { Datum::Null })
-        })
-        .collect()
-}
-
-fn argument(input: &WindowInput<'_>, index: usize, row: usize) -> Datum {
-    input.args.get(index).and_then(|values| values.get(row)).cloned().unwrap_or_default()
+fn within(frame: Frame, position: usize) -> WindowValue {
+    match (frame.start..frame.end).contains(&position) {
+        true => WindowValue::ArgumentAt(position),
+        false => WindowValue::Computed(Datum::Null),
+    }
 }
 
 pub(crate) fn register(r: &mut Registry) {

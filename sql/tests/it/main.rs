@@ -41,3 +41,4 @@ mod temporary;
 mod transactions;
 mod used_definitions;
 mod wide_rows;
+mod window_spilling;

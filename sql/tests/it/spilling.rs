@@ -70,8 +70,7 @@ async fn what_aggregates_and_expressions_compute_counts_against_the_budget() {
         format!(
             "with w as materialized (select repeat('x', 100000) || g {numbers}) select 1 from w"
         ),
-        "select string_agg(repeat('x', 100), '') over (order by g) from generate_series(1, 5000) g"
-            .to_owned(),
+        format!("select length(string_agg(repeat('x', 1000), '') over ()) {numbers}"),
     ] {
         let refused = c.run(&sql).await;
         assert!(refused.starts_with("ERROR 53200"), "{sql}: {refused:.200}");

@@ -3,7 +3,7 @@
 use datum::{Datum, SqlType, TypeContext};
 use expr::cast::output_text;
 use expr::{CallOptions, EvalContext, Expr, Frame, NoSession, ParamTypes, ResolvedCall, Resolver};
-use expr::{WindowFunction, WindowInput};
+use expr::{WindowFunction, WindowInput, WindowValue};
 
 /// Feeds `rows` to the aggregate; each row holds the arguments.
 fn aggregate(name: &str, types: &[SqlType], rows: &[Vec<Datum>], within_group: usize) -> String {
@@ -131,17 +131,24 @@ fn windows_rank_peers_and_look_around() {
         [Frame { start: 0, end: 2 }, Frame { start: 0, end: 2 }, Frame { start: 2, end: 3 }];
     let frames =
         [Frame { start: 0, end: 2 }, Frame { start: 0, end: 2 }, Frame { start: 0, end: 3 }];
-    let args = [values];
-    let input = WindowInput { rows: 3, args: &args, peers: &peers, frames: &frames };
     let run = |function: WindowFunction| {
-        let values = function.evaluate(&input, &ctx).expect("evaluates");
-        let shown: Vec<String> = values
-            .iter()
-            .map(|value| {
+        let shown: Vec<String> = (0..3)
+            .map(|position| {
+                let input = WindowInput {
+                    rows: 3,
+                    position,
+                    peers: peers[position],
+                    peer_group: position / 2,
+                };
+                let value = match function.evaluate(&input, frames[position], Some(1)).unwrap() {
+                    WindowValue::Computed(value) => value,
+                    WindowValue::ArgumentAt(position) => values[position].clone(),
+                    WindowValue::Default => Datum::Null,
+                };
                 if value.is_null() {
                     "-".into()
                 } else {
-                    output_text(value, &SqlType::Text, &ctx).unwrap()
+                    output_text(&value, &SqlType::Text, &ctx).unwrap()
                 }
             })
             .collect();

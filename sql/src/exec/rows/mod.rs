@@ -10,6 +10,8 @@
 //! answer.rs     the result of one subquery      sliding.rs    aggregates over moving frames
 //! aggregate.rs  GROUP BY and DISTINCT           sort.rs       sorts
 //! window_stream.rs  the window operator         window.rs     one call over a partition
+//! window_frames.rs  peers and frames            window_aggregate.rs  an aggregate over each frame
+//! paged_rows.rs a list of rows that can spill
 //! range_frame.rs  the edges of RANGE frames     read_sizes.rs  how many rows to read next
 //! read_ahead.rs batched reads for subqueries    sets.rs       INTERSECT, EXCEPT, DISTINCT ON
 //! lock.rs       FOR UPDATE                      to_lock.rs    the same for cursors
@@ -30,6 +32,7 @@ mod keys;
 mod lock;
 mod lookup;
 mod operator;
+mod paged_rows;
 mod planning;
 pub(crate) mod profile;
 mod range_frame;
@@ -43,6 +46,8 @@ mod sort;
 mod streaming;
 mod to_lock;
 mod window;
+mod window_aggregate;
+mod window_frames;
 mod window_stream;
 mod with;
 

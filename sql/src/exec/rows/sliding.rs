@@ -7,67 +7,81 @@
 //! ```
 //!
 //! When the front is used up, the back's rows become the front. No row is ever subtracted, so this also serves `min` and `max`.
+//! The front has a state for each row of the frame, so it may spill. It is then read backward, page by page.
 
+use super::paged_rows::PagedRows;
 use crate::error::SqlResult;
-use crate::exec::relational::{CallShape, GroupState, Kept, row_bytes};
+use crate::exec::relational::{CallShape, GroupState};
 use datum::Datum;
+use expr::work::STEP;
 use expr::{EvalContext, Frame};
 use std::sync::Arc;
 
-pub(super) struct Sliding<'a> {
-    shape: &'a Arc<CallShape>,
-    /// The arguments of each row of the partition, or `None` if it does not count.
-    rows: &'a [Option<Vec<Datum>>],
-    /// The state of the longest suffix is last.
-    front: Vec<Vec<Datum>>,
+pub(super) struct Sliding {
+    shape: Arc<CallShape>,
+    /// The states of ever longer suffixes. Only the first `front_rows` are still within the frame.
+    front: PagedRows,
+    front_rows: usize,
     back: Vec<Datum>,
     /// The rows of the back.
     behind: Frame,
-    kept: Kept,
 }
 
-impl<'a> Sliding<'a> {
-    pub fn new(shape: &'a Arc<CallShape>, rows: &'a [Option<Vec<Datum>>]) -> SqlResult<Self> {
-        let (back, behind) = (GroupState::new(shape)?.into_state(), Frame { start: 0, end: 0 });
-        Ok(Self { shape, rows, front: Vec::new(), back, behind, kept: Kept::new() })
+impl Sliding {
+    pub fn new(shape: &Arc<CallShape>) -> SqlResult<Self> {
+        Ok(Self {
+            shape: shape.clone(),
+            front: PagedRows::new(1),
+            front_rows: 0,
+            back: GroupState::new(shape)?.into_state(),
+            behind: Frame::default(),
+        })
     }
 
-    /// Is fast if neither edge of `frame` lies before that of the last one.
-    pub fn over(&mut self, frame: Frame, eval: &EvalContext<'_>) -> SqlResult<Datum> {
-        let first = self.behind.start - self.front.len();
+    /// Is fast if neither edge of `frame` lies before that of the last one. `feed` adds a row of the partition to a state.
+    pub fn over(
+        &mut self,
+        frame: Frame,
+        mut feed: impl FnMut(usize, &mut GroupState) -> SqlResult<()>,
+        eval: &EvalContext<'_>,
+    ) -> SqlResult<Datum> {
+        let first = self.behind.start - self.front_rows;
         if frame.start < first || frame.start > self.behind.start || frame.end < self.behind.end {
-            self.restart(frame, eval)?;
+            self.restart(frame, &mut feed, eval)?;
         }
-        self.front.truncate(self.behind.start - frame.start);
-        let mut back = GroupState::new(self.shape)?;
+        self.front_rows = self.behind.start - frame.start;
+        let mut back = GroupState::new(&self.shape)?;
         back.merge(std::mem::take(&mut self.back), eval)?;
-        for row in self.rows[self.behind.end..frame.end].iter().flatten() {
-            back.update(row, eval)?;
+        for row in self.behind.end..frame.end {
+            feed(row, &mut back)?;
         }
         (self.back, self.behind.end) = (back.into_state(), frame.end);
-        let mut all = GroupState::new(self.shape)?;
-        for state in self.front.last().into_iter().chain([&self.back]) {
-            all.merge(state.clone(), eval)?;
+        let mut all = GroupState::new(&self.shape)?;
+        if let Some(longest) = self.front_rows.checked_sub(1) {
+            all.merge(self.front.get(longest, eval)?.to_vec(), eval)?;
         }
+        all.merge(self.back.clone(), eval)?;
         Ok(all.finish(eval)?)
     }
 
     /// Makes all rows of `frame` the front.
-    fn restart(&mut self, frame: Frame, eval: &EvalContext<'_>) -> SqlResult<()> {
+    fn restart(
+        &mut self,
+        frame: Frame,
+        feed: &mut impl FnMut(usize, &mut GroupState) -> SqlResult<()>,
+        eval: &EvalContext<'_>,
+    ) -> SqlResult<()> {
         self.front.clear();
-        self.kept.give_back();
-        for row in self.rows[frame.start..frame.end].iter().rev() {
-            let mut suffix = GroupState::new(self.shape)?;
-            row.iter().try_for_each(|row| suffix.update(row, eval))?;
-            self.front
-                .last()
-                .into_iter()
-                .try_for_each(|later| suffix.merge(later.clone(), eval))?;
-            let state = suffix.into_state();
-            self.kept.bytes(row_bytes(&state))?;
-            self.front.push(state);
+        for row in (frame.start..frame.end).rev() {
+            eval.charge(STEP)?;
+            let mut suffix = GroupState::new(&self.shape)?;
+            feed(row, &mut suffix)?;
+            if let Some(later) = self.front.len().checked_sub(1) {
+                suffix.merge(self.front.get(later, eval)?.to_vec(), eval)?;
+            }
+            self.front.push(suffix.into_state(), eval)?;
         }
-        self.back = GroupState::new(self.shape)?.into_state();
+        self.back = GroupState::new(&self.shape)?.into_state();
         self.behind = Frame { start: frame.end, end: frame.end };
         Ok(())
     }

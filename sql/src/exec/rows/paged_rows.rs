@@ -1,0 +1,257 @@
+//! A list of rows that moves to a temporary file when it outgrows memory, and can still be read at any index.
+//!
+//! ```text
+//! index   0 ............................ written ....... len
+//!         │ page │ page │ page │ page │  tail, in memory │
+//!              └─ the pages that were read last are cached
+//!
+//! page    for each row: length u64 LE, the row as an anonymous record of `datum::codec`
+//! ```
+//!
+//! Until the list spills, the tail holds every row. Afterwards a reader that moves steadily, forward or backward, reads each
+//! page once. Only the process that wrote a file reads it, so the format has no version.
+
+use crate::error::{SqlError, SqlResult};
+use crate::exec::outcome::Row;
+use crate::exec::relational::{Kept, memory, row_bytes};
+use datafusion::execution::SpillFile;
+use datum::{Datum, RecordValue, SqlType, codec};
+use expr::EvalContext;
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::unix::fs::FileExt;
+use std::sync::Arc;
+
+/// A list grows in memory while the statements of the node hold less than this share of `query_memory`. The rest is left
+/// to the operators around it, some of which cannot spill.
+const BUSY_SHARE: usize = 2;
+/// A list below this share of `query_memory` spills only if its reservation is refused.
+const SMALL_SHARE: usize = 32;
+
+/// The rows of a page take this share of `query_memory` when decoded, within these bounds.
+const PAGE_SHARE: usize = 1024;
+const PAGE_BYTES_MIN: usize = 4 << 10;
+const PAGE_BYTES_MAX: usize = 64 << 10;
+/// A reader may look at both sides of a page boundary.
+const PAGES_PER_READER: usize = 2;
+
+/// An emptied list keeps its allocation for this many rows.
+const REUSED_ROWS_MAX: usize = 1024;
+
+pub(super) struct PagedRows {
+    /// The rows after the first `written`.
+    tail: Vec<Row>,
+    tail_bytes: usize,
+    written: usize,
+    file: Option<Box<PageFile>>,
+    readers: usize,
+    page_bytes: usize,
+    /// Counts the tail once it exceeds a page.
+    kept: Kept,
+}
+
+impl PagedRows {
+    /// `readers`: at how many distant places the list is read in turn.
+    pub fn new(readers: usize) -> Self {
+        Self {
+            tail: Vec::new(),
+            tail_bytes: 0,
+            written: 0,
+            file: None,
+            readers,
+            page_bytes: (memory::budget() / PAGE_SHARE).clamp(PAGE_BYTES_MIN, PAGE_BYTES_MAX),
+            kept: Kept::new(),
+        }
+    }
+
+    pub fn len(&self) -> usize {
+        self.written + self.tail.len()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// # Errors
+    /// 53100 if there is no room for the file, 58030 if it cannot be written, 57014.
+    pub fn push(&mut self, row: Row, eval: &EvalContext<'_>) -> SqlResult<()> {
+        self.tail_bytes += row_bytes(&row);
+        self.tail.push(row);
+        if self.tail_bytes <= self.page_bytes.max(self.kept.counted()) || self.reserve() {
+            return Ok(());
+        }
+        self.spill(eval)
+    }
+
+    /// # Errors
+    /// 58030 or XX001 if the file cannot be read, 57014.
+    pub fn get(&mut self, index: usize, eval: &EvalContext<'_>) -> SqlResult<&[Datum]> {
+        Ok(self.slot(index, eval)?.as_slice())
+    }
+
+    /// As [`get`](Self::get), for a row that is not read again.
+    pub fn take(&mut self, index: usize, eval: &EvalContext<'_>) -> SqlResult<Row> {
+        self.slot(index, eval).map(std::mem::take)
+    }
+
+    /// Also removes the file.
+    pub fn clear(&mut self) {
+        self.tail.clear();
+        self.tail.shrink_to(REUSED_ROWS_MAX);
+        (self.tail_bytes, self.written, self.file) = (0, 0, None);
+        self.kept.give_back();
+    }
+
+    fn slot(&mut self, index: usize, eval: &EvalContext<'_>) -> SqlResult<&mut Row> {
+        match &mut self.file {
+            Some(file) if index < self.written => file.row(index, eval),
+            _ => Ok(&mut self.tail[index - self.written]),
+        }
+    }
+
+    /// Whether the tail may grow by another page.
+    fn reserve(&mut self) -> bool {
+        let budget = memory::budget();
+        self.file.is_none()
+            && (self.tail_bytes <= budget / SMALL_SHARE
+                || memory::kept_bytes() < budget / BUSY_SHARE)
+            && self.kept.resize(self.tail_bytes + self.page_bytes).is_ok()
+    }
+
+    fn spill(&mut self, eval: &EvalContext<'_>) -> SqlResult<()> {
+        let file = match &mut self.file {
+            Some(file) => file,
+            empty => empty.insert(Box::new(PageFile::create(self.readers).map_err(file_error)?)),
+        };
+        let (mut page, mut decoded_bytes) = (Vec::new(), 0);
+        let mut rows = std::mem::take(&mut self.tail).into_iter().peekable();
+        while let Some(row) = rows.next() {
+            decoded_bytes += row_bytes(&row);
+            encode(row, &mut page);
+            self.written += 1;
+            if decoded_bytes > self.page_bytes || rows.peek().is_none() {
+                eval.charge(std::mem::take(&mut decoded_bytes))?;
+                file.append(&page, self.written).map_err(file_error)?;
+                page.clear();
+            }
+        }
+        self.tail_bytes = 0;
+        self.kept.give_back();
+        Ok(())
+    }
+}
+
+struct PageFile {
+    /// Counts against the limit of all spill files, and removes the file when it is dropped.
+    spill: Arc<dyn SpillFile>,
+    reader: File,
+    /// Where each page starts, and where the last one ends.
+    bounds: Vec<PageBound>,
+    /// The page that was used last comes first.
+    cache: Vec<Page>,
+    cached_pages_max: usize,
+    kept: Kept,
+}
+
+#[derive(Clone, Copy, Default)]
+struct PageBound {
+    row: usize,
+    offset: u64,
+}
+
+struct Page {
+    first_row: usize,
+    rows: Vec<Row>,
+    bytes: usize,
+}
+
+impl PageFile {
+    fn create(readers: usize) -> io::Result<Self> {
+        let spill = memory::runtime().disk_manager.create_tmp_file("a window")?;
+        let reader = File::open(spill.path().ok_or(io::ErrorKind::Unsupported)?)?;
+        Ok(Self {
+            spill,
+            reader,
+            bounds: vec![PageBound::default()],
+            cache: Vec::new(),
+            cached_pages_max: readers * PAGES_PER_READER,
+            kept: Kept::new(),
+        })
+    }
+
+    /// `end_row`: the index after that of the page's last row.
+    fn append(&mut self, page: &[u8], end_row: usize) -> io::Result<()> {
+        self.spill.open_writer()?.write_all(page)?;
+        let start = self.bounds.last().map_or(0, |bound| bound.offset);
+        self.bounds.push(PageBound { row: end_row, offset: start + page.len() as u64 });
+        self.count_memory();
+        Ok(())
+    }
+
+    fn row(&mut self, index: usize, eval: &EvalContext<'_>) -> SqlResult<&mut Row> {
+        let has_row =
+            |page: &Page| (page.first_row..page.first_row + page.rows.len()).contains(&index);
+        match self.cache.iter().position(has_row) {
+            Some(at) => self.cache[..=at].rotate_right(1),
+            None => {
+                self.cache.truncate(self.cached_pages_max - 1);
+                let page = self.read_page(index)?;
+                eval.charge(page.bytes)?;
+                self.cache.insert(0, page);
+                self.count_memory();
+            }
+        }
+        let page = &mut self.cache[0];
+        Ok(&mut page.rows[index - page.first_row])
+    }
+
+    fn read_page(&self, index: usize) -> SqlResult<Page> {
+        let next = self.bounds.partition_point(|bound| bound.row <= index);
+        let (start, end) = (self.bounds[next - 1], self.bounds[next]);
+        let mut encoded = vec![0; (end.offset - start.offset) as usize];
+        self.reader.read_exact_at(&mut encoded, start.offset).map_err(file_error)?;
+        let mut rest = encoded.as_slice();
+        let rows: Option<Vec<Row>> = (start.row..end.row).map(|_| decode(&mut rest)).collect();
+        let rows = rows.ok_or_else(|| SqlError::new("XX001", "a spill file is damaged"))?;
+        let bytes = rows.iter().map(|row| row_bytes(row)).sum();
+        Ok(Page { first_row: start.row, rows, bytes })
+    }
+
+    /// A refusal is not an error: lists spill when memory is short, and cannot be read without these few pages.
+    fn count_memory(&mut self) {
+        let cached: usize = self.cache.iter().map(|page| page.bytes).sum();
+        let _ = self.kept.resize(cached + size_of_val(self.bounds.as_slice()));
+    }
+}
+
+fn encode(row: Row, page: &mut Vec<u8>) {
+    let types = row.iter().map(Datum::natural_type).collect();
+    let record = RecordValue { names: None, of: None, types, fields: row };
+    let header = page.len();
+    page.extend(0_u64.to_le_bytes());
+    let start = page.len();
+    codec::write_datum(&Datum::Record(Arc::new(record)), page);
+    let length = (page.len() - start) as u64;
+    page[header..start].copy_from_slice(&length.to_le_bytes());
+}
+
+fn decode(page: &mut &[u8]) -> Option<Row> {
+    let (length, rest) = page.split_first_chunk::<8>()?;
+    let (payload, rest) = rest.split_at_checked(u64::from_le_bytes(*length) as usize)?;
+    *page = rest;
+    match codec::read_datum(&SqlType::Record, payload).ok()? {
+        Datum::Record(record) => Some(Arc::unwrap_or_clone(record).fields),
+        _ => None,
+    }
+}
+
+/// DataFusion reports the limit of all spill files as an error of kind `Other`.
+fn file_error(error: io::Error) -> SqlError {
+    match error.kind() {
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::Other => {
+            SqlError::new("53100", "no room for the query's temporary files")
+        }
+        _ => SqlError::new("58030", "could not access a temporary file"),
+    }
+    .with_detail(error.to_string())
+}
