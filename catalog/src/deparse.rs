@@ -7,6 +7,7 @@
 
 pub mod partition;
 pub mod routine;
+pub mod statistics;
 pub mod trigger;
 
 use crate::Oid;

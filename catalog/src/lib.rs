@@ -19,7 +19,7 @@
 //! index_method.rs access methods and operator classes
 //! options.rs      WITH (...)
 //! keys.rs         row keys and index entries        rows.rs   row values
-//! statistics.rs   what ANALYZE finds out about a table, and its stored form
+//! statistics.rs   what ANALYZE finds out about a table, its stored form, and statistics objects
 //! deparse.rs      pg_get_indexdef, pg_get_constraintdef, ... as functions of a catalog
 //! virtual_tables/ pg_catalog, information_schema, shanghai
 //! ```

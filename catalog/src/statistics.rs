@@ -1,6 +1,9 @@
 //! What sampling has found out about a table's rows. The planner estimates with it; no result depends on it.
 
+mod objects;
 pub mod stored;
+
+pub use objects::{StatisticsKind, StatisticsObject};
 
 use crate::table::{ColumnId, TableDescriptor};
 use core_domain::{TableId, Timestamp};
@@ -12,6 +15,8 @@ pub struct TableStatistics {
     pub rows: f64,
     /// A column that was added or changed after the sample was taken has no entry.
     pub columns: Vec<ColumnStatistics>,
+    /// Widest first. Each of their columns has an entry in `columns`.
+    pub groups: Vec<GroupStatistics>,
 }
 
 /// Values have the column's type. Fractions are of all rows of the table.
@@ -27,6 +32,19 @@ pub struct ColumnStatistics {
     pub common: Vec<(Datum, f64)>,
     /// Ascending bounds of buckets that hold equally many of the other values. Empty, or at least two.
     pub histogram: Vec<Datum>,
+}
+
+/// The combinations of values in several columns. Fractions are of all rows of the table.
+#[derive(Clone, Debug)]
+pub struct GroupStatistics {
+    /// Ascending.
+    pub columns: Vec<ColumnId>,
+    /// The rows with a NULL in any of the columns.
+    pub null_fraction: f64,
+    /// The number of distinct combinations in the other rows.
+    pub distinct: f64,
+    /// The most common of those with their fractions, most common first. Values are in the order of `columns`.
+    pub common: Vec<(Vec<Datum>, f64)>,
 }
 
 impl TableStatistics {
@@ -53,7 +71,7 @@ pub struct Analysis {
 }
 
 impl Analysis {
-    /// The statistics without the columns that `table` has dropped, or given another type, since.
+    /// The statistics without the columns that `table` has dropped, or given another type, since, and without their groups.
     pub fn valid_for(&self, table: &TableDescriptor) -> Arc<TableStatistics> {
         let columns = self.statistics.columns.iter().zip(&self.types);
         let is_valid = |(column, ty): &(&ColumnStatistics, &ColumnType)| {
@@ -64,7 +82,10 @@ impl Analysis {
         if columns.clone().all(|column| is_valid(&column)) {
             return self.statistics.clone();
         }
-        let columns = columns.filter(is_valid).map(|(column, _)| column.clone()).collect();
-        Arc::new(TableStatistics { rows: self.statistics.rows, columns })
+        let columns: Vec<_> = columns.filter(is_valid).map(|(column, _)| column.clone()).collect();
+        let is_kept = |id: &ColumnId| columns.iter().any(|own| own.column == *id);
+        let groups = self.statistics.groups.iter().filter(|own| own.columns.iter().all(is_kept));
+        let groups = groups.cloned().collect();
+        Arc::new(TableStatistics { rows: self.statistics.rows, columns, groups })
     }
 }

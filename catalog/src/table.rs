@@ -9,6 +9,7 @@ use crate::collation::KeyCollation;
 use crate::index_method::IndexKind;
 use crate::partition::{PartitionKey, PartitionOf};
 use crate::policy::RowSecurity;
+use crate::statistics::StatisticsObject;
 use crate::trigger::TriggerDescriptor;
 use core_domain::TableId;
 use datum::{ColumnType, SqlType};
@@ -68,6 +69,9 @@ pub struct TableDescriptor {
     /// Of a partition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partition_of: Option<PartitionOf>,
+    /// What CREATE STATISTICS has defined. It needs [`core_domain::Feature::StatisticsObjects`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub statistics: Vec<StatisticsObject>,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

@@ -46,6 +46,7 @@ impl Constants<'_> {
             | Object::DomainCheck(..)
             | Object::Collation(_)
             | Object::Trigger(..)
+            | Object::Statistics(..)
             | Object::Policy(..) => None,
         };
         users.unwrap_or_default()

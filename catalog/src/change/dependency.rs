@@ -63,6 +63,8 @@ pub(super) enum Object {
     Trigger(Oid, Oid),
     /// The table and its policy.
     Policy(Oid, Oid),
+    /// The table and its statistics object.
+    Statistics(Oid, Oid),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -386,6 +388,7 @@ impl CatalogChange {
             | Object::Default(table, _)
             | Object::Constraint(table, _)
             | Object::Trigger(table, _)
+            | Object::Statistics(table, _)
             | Object::Policy(table, _) => !found.contains_key(&Object::Relation(*table)),
             Object::Attribute(ty, _) | Object::DomainCheck(ty, _) => {
                 !found.contains_key(&Object::Type(*ty))
@@ -420,6 +423,7 @@ impl CatalogChange {
             Object::Routine(oid) => self.remove_routine(oid),
             Object::Trigger(relation, oid) => self.remove_trigger(relation, oid)?,
             Object::Policy(table, oid) => self.remove_policy(table, oid),
+            Object::Statistics(_, oid) => self.remove_statistics(oid)?,
             Object::Type(oid) => self.remove_type(oid),
             Object::Extension(oid) => self.remove_extension(oid),
             Object::Collation(oid) => self.remove_collation(oid),
@@ -526,6 +530,7 @@ impl CatalogChange {
             rename_merge(&mut table, &name, None);
         }
         table.columns.retain(|c| c.id != column);
+        table.statistics.retain(|own| !own.columns.contains(&column));
         self.put_table(table);
         self.drop_comments(class::RELATION, oid, Some(i32::from(column.0)));
         self.drop_acls(Securable::Column(oid, column));
@@ -570,6 +575,9 @@ impl CatalogChange {
                     found.map_or("", |(_, own)| &own.name),
                     table(relation)
                 )
+            }
+            Object::Statistics(_, oid) => {
+                format!("statistics object {}", self.shown_statistics(oid).unwrap_or_default())
             }
             Object::Type(oid) => format!("type {}", self.shown_type(oid)),
             Object::Attribute(oid, at) => {

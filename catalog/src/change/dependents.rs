@@ -45,6 +45,9 @@ pub(super) fn dependents(
                     add(Object::Relation(relation.oid()), edge);
                 }
             }
+            for (table, own) in catalog.statistics_in(schema) {
+                add(Object::Statistics(table.oid, own.oid), Edge::Normal);
+            }
             for routine in members.routines() {
                 add(Object::Routine(routine.oid), Edge::Normal);
             }
@@ -68,6 +71,7 @@ pub(super) fn dependents(
         Object::Default(..)
         | Object::Attribute(..)
         | Object::DomainCheck(..)
+        | Object::Statistics(..)
         | Object::Policy(..) => {}
     }
     let constants = Constants { catalog, database, finder };

@@ -37,6 +37,7 @@ pub mod restore;
 mod role;
 mod routine;
 mod sequence;
+mod statistics;
 mod table;
 mod temporary;
 mod trigger;
@@ -52,6 +53,7 @@ pub use definition::{
 };
 pub use dependency::{DropBehavior, DropKind, relation_comment};
 pub use grant::Grant;
+pub use statistics::{AlterStatistics, NewStatistics, StatisticsChange};
 pub use trigger::TriggerSelector;
 pub use types::{NewType, NewTypeKind, TypeChange};
 

@@ -52,6 +52,7 @@ impl CatalogChange {
             triggers: Vec::new(),
             foreign_keys_disabled: false,
             row_security: Default::default(),
+            statistics: Vec::new(),
             partition_key: None,
             partition_of: None,
         });

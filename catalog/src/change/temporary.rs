@@ -174,6 +174,7 @@ impl CatalogChange {
         let is_used = |oid: Oid| {
             self.catalog.relation_by_oid(oid).is_some()
                 || self.catalog.routine(oid).is_some()
+                || self.catalog.statistics_object(oid).is_some()
                 || tables().any(|(_, table)| table.constraint(oid).is_some())
         };
         std::iter::repeat_with(|| ids.oid()).find(|oid| !is_used(*oid))

@@ -300,7 +300,9 @@ fn names(object: ObjectKey, catalog: &Catalog) -> BTreeSet<Resource> {
             ObjectKey::Table(oid) => {
                 let own = catalog.table(oid)?;
                 let all = own.indexes.iter().map(|index| &index.name).chain([&own.name]);
-                all.map(|name| relation(own.schema, name)).collect()
+                let objects = own.statistics.iter();
+                let objects = objects.map(|it| name_in("statistics", it.schema, &it.name));
+                all.map(|name| relation(own.schema, name)).chain(objects).collect()
             }
             ObjectKey::View(oid) | ObjectKey::Sequence(oid) => {
                 let own = catalog.relation_by_oid(oid)?;

@@ -190,6 +190,7 @@ impl<'a> Record<'a> {
         self.oids.extend(table.partition_key_parts().iter().filter_map(|part| part.collation));
         self.foreign_keys
             .extend(table.foreign_keys().map(|(own, key)| (own.oid, key.referenced_table)));
+        self.oids.extend(table.statistics.iter().map(|own| own.schema));
         for policy in &table.row_security.policies {
             self.oids.extend(&policy.roles);
             self.reads(policy.dependencies());

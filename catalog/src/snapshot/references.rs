@@ -29,10 +29,12 @@ pub(crate) enum Reference {
     Type(Oid),
     /// It reads this relation, calls this routine, or takes defaults from this sequence.
     Use(Oid),
-    /// This constraint, trigger or policy is a part of it.
+    /// This constraint, trigger, policy or statistics object is a part of it.
     Part(Oid),
     /// It is a sequence that this table owns, or a type or routine in this schema.
     Owner(Oid),
+    /// It is a table with a statistics object in this schema.
+    StatisticsIn(Oid),
     /// It is a table with placement options.
     Placement,
 }
@@ -185,11 +187,13 @@ impl Holder for TableDescriptor {
         let used = read.map(|used| used.relation).chain(sequences.copied());
         let parts = self.constraints.iter().map(|own| own.oid);
         let parts = parts.chain(policies.iter().map(|own| own.oid));
+        let parts = parts.chain(self.statistics.iter().map(|own| own.oid));
         let is_placed = self.options.iter().any(|(name, _)| is_placement(name));
         of_types(self.types())
             .chain(used.map(Reference::Use))
             .chain(parts.map(Reference::Part))
             .chain(of_triggers(&self.triggers))
+            .chain(self.statistics.iter().map(|own| Reference::StatisticsIn(own.schema)))
             .chain(is_placed.then_some(Reference::Placement))
             .collect()
     }

@@ -8,8 +8,10 @@
 //! The table id is twenty decimal digits. Both values are `core_domain::record`s, and are written
 //! together. A node scans the small stamps to find the records that it has to read. Column values
 //! are `datum::codec` payloads of the type that is stored beside them.
+//!
+//! A node of format 7 ignores the groups of a record, and its own analysis replaces the record without them.
 
-use super::{Analysis, ColumnStatistics, TableStatistics};
+use super::{Analysis, ColumnStatistics, GroupStatistics, TableStatistics};
 use crate::Result;
 use crate::error::CatalogError;
 use crate::table::{ColumnId, column_type_serde};
@@ -70,6 +72,7 @@ pub fn encode(analysis: &Analysis) -> [(Key, Value); 2] {
         last_automatic: analysis.last_automatic,
         rows: analysis.statistics.rows,
         columns: columns.collect(),
+        groups: analysis.statistics.groups.iter().map(Group::of).collect(),
     };
     [
         (stamp_key(analysis.table), record::encode(&analysis.sampled_at).into()),
@@ -84,6 +87,8 @@ pub fn encode(analysis: &Analysis) -> [(Key, Value); 2] {
 pub fn decode(table: TableId, value: &[u8]) -> Result<Analysis> {
     let stored: Record = record::decode(record_key(table), value).map_err(CatalogError::corrupt)?;
     let columns = stored.columns.iter().map(Column::statistics).collect::<Result<_>>()?;
+    let groups = stored.groups.iter().map(|group| group.statistics(&stored.columns));
+    let groups = groups.collect::<Result<_>>()?;
     Ok(Analysis {
         table,
         sampled_at: stored.sampled_at,
@@ -92,7 +97,7 @@ pub fn decode(table: TableId, value: &[u8]) -> Result<Analysis> {
         last_manual: stored.last_manual,
         last_automatic: stored.last_automatic,
         types: stored.columns.iter().map(Column::ty).collect::<Result<_>>()?,
-        statistics: Arc::new(TableStatistics { rows: stored.rows, columns }),
+        statistics: Arc::new(TableStatistics { rows: stored.rows, columns, groups }),
     })
 }
 
@@ -105,6 +110,8 @@ struct Record {
     last_automatic: Option<Timestamp>,
     rows: f64,
     columns: Vec<Column>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    groups: Vec<Group>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -122,6 +129,15 @@ struct Column {
     histogram: Vec<Bytes>,
 }
 
+/// Its values have the types of the record's columns.
+#[derive(Serialize, Deserialize)]
+struct Group {
+    columns: Vec<ColumnId>,
+    null_fraction: f64,
+    distinct: f64,
+    common: Vec<(Vec<Bytes>, f64)>,
+}
+
 impl Column {
     fn ty(&self) -> Result<ColumnType> {
         let Some(bytes) = &self.defined else { return Ok(self.ty.clone()) };
@@ -132,10 +148,7 @@ impl Column {
 
     fn statistics(&self) -> Result<ColumnStatistics> {
         let ty = self.ty()?;
-        let read = |bytes: &Bytes| {
-            codec::read_datum(&ty.ty, bytes)
-                .map_err(|error| CatalogError::corrupt(format_args!("statistics: {error}")))
-        };
+        let read = |bytes: &Bytes| read_payload(&ty, bytes);
         let common = self.common.iter().map(|(value, share)| Ok((read(value)?, *share)));
         Ok(ColumnStatistics {
             column: self.id,
@@ -146,6 +159,42 @@ impl Column {
             histogram: self.histogram.iter().map(read).collect::<Result<_>>()?,
         })
     }
+}
+
+impl Group {
+    fn of(group: &GroupStatistics) -> Self {
+        let payloads = |values: &[Datum]| -> Vec<Bytes> { values.iter().map(payload).collect() };
+        Self {
+            columns: group.columns.clone(),
+            null_fraction: group.null_fraction,
+            distinct: group.distinct,
+            common: group.common.iter().map(|(values, share)| (payloads(values), *share)).collect(),
+        }
+    }
+
+    fn statistics(&self, columns: &[Column]) -> Result<GroupStatistics> {
+        let type_of = |id: &ColumnId| match columns.iter().find(|column| column.id == *id) {
+            Some(column) => column.ty(),
+            None => Err(CatalogError::corrupt("statistics: a column of a group")),
+        };
+        let types: Vec<ColumnType> = self.columns.iter().map(type_of).collect::<Result<_>>()?;
+        let mut common = Vec::new();
+        for (payloads, share) in &self.common {
+            let values = types.iter().zip(payloads).map(|(ty, bytes)| read_payload(ty, bytes));
+            common.push((values.collect::<Result<Vec<_>>>()?, *share));
+        }
+        Ok(GroupStatistics {
+            columns: self.columns.clone(),
+            null_fraction: self.null_fraction,
+            distinct: self.distinct,
+            common,
+        })
+    }
+}
+
+fn read_payload(ty: &ColumnType, bytes: &[u8]) -> Result<Datum> {
+    codec::read_datum(&ty.ty, bytes)
+        .map_err(|error| CatalogError::corrupt(format_args!("statistics: {error}")))
 }
 
 fn payload(value: &Datum) -> Bytes {

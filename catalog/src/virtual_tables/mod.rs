@@ -22,7 +22,7 @@
 //! partitions.rs           pg_partitioned_table, pg_inherits         constraints.rs  pg_constraint
 //! collations.rs           pg_collation
 //! listings.rs             pg_tables, pg_views, pg_indexes, pg_sequences, pg_timezone_*
-//! statistics.rs           pg_stats
+//! statistics.rs           pg_stats, pg_statistic_ext
 //! privileges.rs           ACL columns, pg_default_acl, the standard's views of grants
 //! information_schema.rs
 //! ```
@@ -308,6 +308,7 @@ fn rows_of(schema: SystemSchema, name: &str) -> Rows {
             .or_else(|| listings::rows_of(name))
             .or_else(|| privileges::rows_of(name))
             .or_else(|| (name == "pg_stats").then_some(statistics::pg_stats as Rows))
+            .or_else(|| (name == "pg_statistic_ext").then_some(statistics::objects as Rows))
             .or_else(|| (name == "pg_type").then_some(types::rows as Rows)),
         SystemSchema::InformationSchema => information_schema::rows_of(name)
             .or_else(|| triggers::rows_of(name))

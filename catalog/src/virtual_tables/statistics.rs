@@ -1,9 +1,10 @@
-//! pg_stats: what ANALYZE has found out about each column.
+//! pg_stats: what ANALYZE has found out about each column. pg_statistic_ext: the statistics objects.
 
+use super::relations::vector;
 use super::row::Row;
 use super::{VirtualContext, VirtualTable};
 use crate::snapshot::Catalog;
-use crate::statistics::ColumnStatistics;
+use crate::statistics::{ColumnStatistics, StatisticsKind};
 use crate::{Privileges, Securable};
 use datum::{Datum, SqlType, TypeContext, text};
 
@@ -46,6 +47,36 @@ pub(super) fn pg_stats(
                 .put("most_common_vals", array_text(common, ty, &context.types))
                 .put("most_common_freqs", (!found.common.is_empty()).then_some(shares))
                 .put("histogram_bounds", array_text(found.histogram.iter(), ty, &context.types));
+            rows.push(row.done());
+        }
+    }
+    rows
+}
+
+pub(super) fn objects(
+    table: &VirtualTable,
+    catalog: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let letter = |kind: &StatisticsKind| match kind {
+        StatisticsKind::Distinct => Datum::Char(b'd'),
+        StatisticsKind::Dependencies => Datum::Char(b'f'),
+        StatisticsKind::CommonValues => Datum::Char(b'm'),
+    };
+    let mut rows = Vec::new();
+    for on in catalog.tables_of(context.database) {
+        for object in &on.statistics {
+            let keys = object.columns.iter().map(|id| Datum::Int2(id.0 as i16));
+            let kinds = object.kinds.iter().map(letter);
+            let row = Row::new(table)
+                .put("oid", object.oid)
+                .put("stxrelid", on.oid)
+                .put("stxname", &object.name)
+                .put("stxnamespace", object.schema)
+                .put("stxowner", on.owner)
+                .put("stxstattarget", -1_i32)
+                .put("stxkeys", vector(SqlType::Int2, keys.collect()))
+                .put("stxkind", Datum::array(SqlType::Char, kinds.collect()));
             rows.push(row.done());
         }
     }

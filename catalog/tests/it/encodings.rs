@@ -121,6 +121,7 @@ impl Table {
             triggers: Vec::new(),
             foreign_keys_disabled: false,
             row_security: Default::default(),
+            statistics: Vec::new(),
             partition_key: None,
             partition_of: None,
             oid: 16384,

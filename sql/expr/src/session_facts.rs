@@ -363,6 +363,8 @@ pub enum DefinitionOf {
     },
     PartitionKey,
     PartitionConstraint,
+    Statistics,
+    StatisticsColumns,
     Routine,
     Arguments {
         with_defaults: bool,

@@ -143,6 +143,9 @@ impl RestoreTask {
         if trial.catalog.tables().any(|table| table.needs_regions()) {
             run.server.require_feature(core_domain::Feature::Regions)?;
         }
+        if trial.catalog.tables().any(|table| !table.statistics.is_empty()) {
+            run.server.require_feature(core_domain::Feature::StatisticsObjects)?;
+        }
         Ok((change.finish(), reservation))
     }
 

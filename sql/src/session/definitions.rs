@@ -2,7 +2,7 @@
 
 use super::facts::Facts;
 use crate::error::SqlResult;
-use catalog::deparse::{partition, routine, trigger};
+use catalog::deparse::{partition, routine, statistics, trigger};
 use datum::TypeContext;
 use expr::SessionFacts;
 use expr::session_facts::{DefinitionOf, ObjectKind};
@@ -25,6 +25,8 @@ impl Facts {
             (DefinitionOf::PartitionConstraint, _) => {
                 partition::constraint(catalog, names, oid, types)
             }
+            (DefinitionOf::Statistics, _) => statistics::definition(catalog, names, oid),
+            (DefinitionOf::StatisticsColumns, _) => statistics::columns(catalog, names, oid),
             (_, None) => None,
             (DefinitionOf::Routine, Some(own)) => Some(routine::definition(catalog, names, own)?),
             (DefinitionOf::Arguments { with_defaults }, Some(own)) => {
@@ -70,6 +72,12 @@ impl Facts {
             // What is built in lies in pg_catalog, which is always searched.
             ObjectKind::Function => self.has_oid(kind, oid).then_some(true),
             ObjectKind::Collation => self.spelling().finds_collation(&self.catalog, oid),
+            ObjectKind::Statistics => {
+                let (_, object) = self.catalog.statistics_object(oid)?;
+                let path = &self.authority.schemas;
+                let found = self.catalog.resolve_statistics(self.database, path, &object.name);
+                Some(found.is_some_and(|(_, own)| own.oid == oid))
+            }
             ObjectKind::Operator | ObjectKind::OperatorClass | ObjectKind::TextSearch => {
                 (1..catalog::FIRST_NORMAL_OID).contains(&oid).then_some(true)
             }
@@ -79,8 +87,7 @@ impl Facts {
             | ObjectKind::Database
             | ObjectKind::Language
             | ObjectKind::Tablespace
-            | ObjectKind::Conversion
-            | ObjectKind::Statistics => None,
+            | ObjectKind::Conversion => None,
         }
     }
 }

@@ -359,6 +359,7 @@ impl<'a> Copier<'a> {
         self.partition_links(&mut table);
         self.triggers(&mut table.triggers, table.partition_of.is_some());
         self.policies(&mut table.row_security.policies)?;
+        self.statistics_objects(&mut table);
         (table.oid, table.owner) = (self.current(table.oid), self.owner(table.owner));
         table.indexes.iter_mut().for_each(|index| index.oid = self.current(index.oid));
         table.types_mut().for_each(|ty| *ty = self.retyped(ty));
@@ -390,6 +391,24 @@ impl<'a> Copier<'a> {
         }
         self.change.put_table(table);
         Ok(())
+    }
+
+    /// An object follows its table, unless it was in another schema and one of that name exists here. It gets another name
+    /// if its own is taken.
+    fn statistics_objects(&mut self, table: &mut TableDescriptor) {
+        let old_schema = self.source.table(table.oid).map(|old| old.schema);
+        for mut own in std::mem::take(&mut table.statistics) {
+            let catalog = &self.change.catalog;
+            let other = self.source.schema(own.schema).filter(|it| Some(it.oid) != old_schema);
+            let other = other.and_then(|it| catalog.schema_named(table.database, &it.name));
+            let schema = other.map_or(table.schema, |it| it.oid);
+            own.name = free_name(&own.name, "", "", |name| {
+                catalog.statistics_named(schema, name).is_some()
+                    || table.statistics.iter().any(|it| it.schema == schema && it.name == name)
+            });
+            (own.oid, own.schema) = (self.allocate(own.oid), schema);
+            table.statistics.push(own);
+        }
     }
 
     /// A partition that is restored without its parent becomes a table of its own.

@@ -158,6 +158,9 @@ impl Copier<'_> {
             Object::Policy(holder, oid) => self.dependent_policy(table(holder)?, oid),
             Object::Trigger(holder, oid) => self.dependent_trigger(holder, oid),
             Object::Default(holder, column) => self.dependent_default(table(holder)?, column),
+            // It comes with its table.
+            Object::Statistics(holder, _) if self.copies.contains_key(&holder) => Ok(()),
+            Object::Statistics(..) => Err(exists_without_it()),
             Object::Index(_)
             | Object::Column(..)
             | Object::Attribute(..)

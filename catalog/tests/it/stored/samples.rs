@@ -92,6 +92,7 @@ pub fn table() -> TableDescriptor {
         triggers: Vec::new(),
         foreign_keys_disabled: false,
         row_security: Default::default(),
+        statistics: Vec::new(),
         partition_key: None,
         partition_of: None,
         oid: 20_005,

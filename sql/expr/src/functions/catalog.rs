@@ -80,12 +80,12 @@ fn register_definitions(r: &mut Registry) {
             definition(DefinitionOf::Trigger { pretty: is_pretty(args) }, args, call)
         });
     }
-    // No extended statistics exist.
-    for signature in
-        ["pg_get_statisticsobjdef(oid) text", "pg_get_statisticsobjdef_columns(oid) text"]
-    {
-        r.strict(signature, |_, _| Ok(Datum::Null));
-    }
+    r.strict("pg_get_statisticsobjdef(oid) text", |args, call| {
+        definition(DefinitionOf::Statistics, args, call)
+    });
+    r.strict("pg_get_statisticsobjdef_columns(oid) text", |args, call| {
+        definition(DefinitionOf::StatisticsColumns, args, call)
+    });
     for signature in ["pg_get_ruledef(oid) text", "pg_get_ruledef(oid, bool) text"] {
         r.strict(signature, |args, call| {
             Ok(call.ctx.facts.rule_definition(oid(args, 0)?, call.ctx.types).into())

@@ -7,6 +7,7 @@ mod expr;
 mod query;
 mod routines;
 mod statement;
+mod statistics;
 mod triggers;
 mod types;
 
@@ -15,6 +16,7 @@ pub use expr::*;
 pub use query::*;
 pub use routines::*;
 pub use statement::*;
+pub use statistics::*;
 pub use triggers::*;
 pub use types::*;
 

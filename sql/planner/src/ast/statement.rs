@@ -91,6 +91,7 @@ pub enum Stmt {
     Routine(super::RoutineStmt),
     Trigger(super::NameOnTable, super::TriggerAction),
     Policy(super::NameOnTable, super::PolicyAction),
+    Statistics(super::StatisticsStmt),
     Do {
         language: Option<String>,
         body: String,

@@ -5,6 +5,7 @@
 //! mod.rs     rows and columns that the binder has noted; maintenance and range commands
 //! schema.rs  schema changes
 //! programs.rs  routines and triggers
+//! statistics.rs  statistics objects
 //! roles.rs   CREATE, ALTER and DROP ROLE, and memberships
 //! ```
 //!
@@ -14,6 +15,7 @@
 mod programs;
 mod roles;
 mod schema;
+mod statistics;
 
 use crate::BindContext;
 use crate::error::{PlanError, Result};

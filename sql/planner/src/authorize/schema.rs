@@ -37,6 +37,7 @@ impl Authorizer<'_> {
             DdlPlan::Routine(change) => self.change_routine(change),
             DdlPlan::Trigger(relation, change) => self.change_trigger(*relation, change),
             DdlPlan::Policy(table, _) => self.require_owner(Securable::Relation(*table)),
+            DdlPlan::Statistics(change) => self.change_statistics(change),
             DdlPlan::AttachIndex { parent, index } => [parent, index]
                 .into_iter()
                 .try_for_each(|own| self.require_owner(Securable::Relation(*own))),

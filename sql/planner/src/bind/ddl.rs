@@ -6,6 +6,7 @@ pub(super) mod partition;
 mod policy;
 mod routine;
 mod signature;
+mod statistics;
 mod trigger;
 
 use super::Binder;
@@ -63,6 +64,7 @@ impl Binder<'_> {
             Stmt::Routine(stmt) => self.routine_statement(stmt),
             Stmt::Trigger(on, action) => self.trigger_statement(on, action),
             Stmt::Policy(on, action) => self.policy_statement(on, action),
+            Stmt::Statistics(stmt) => self.statistics_statement(stmt),
             Stmt::AttachIndex { parent, index } => self.attach_index(parent, index),
             Stmt::Type(stmt) => self.type_statement(stmt),
             Stmt::Collation(stmt) => self.collation_statement(stmt),

@@ -52,6 +52,7 @@ pub(crate) fn view_as_table(view: &ViewDescriptor) -> TableDescriptor {
         triggers: view.triggers.clone(),
         foreign_keys_disabled: false,
         row_security: catalog::policy::RowSecurity::default(),
+        statistics: Vec::new(),
         partition_key: None,
         partition_of: None,
     }

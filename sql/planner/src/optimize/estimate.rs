@@ -1,7 +1,9 @@
 //! How many rows a condition lets pass, from the statistics of its columns.
 //!
-//! Conditions are taken to be independent, except the two ends of one range. Without statistics a table counts as large
-//! enough for its indexes to pay.
+//! Conditions are taken to be independent, except the two ends of one range, and equalities on a group of columns
+//! (`groups.rs`). Without statistics a table counts as large enough for its indexes to pay.
+
+mod groups;
 
 use super::Environment;
 use super::cost::bounded;
@@ -126,7 +128,9 @@ impl<'a> Estimator<'a> {
     pub fn groups<'e>(&self, exprs: impl Iterator<Item = &'e Expr>, rows: f64) -> f64 {
         // The columns of one table have no more combinations than it has rows.
         let mut by_table: Vec<(Option<usize>, f64)> = Vec::new();
+        let mut members = Vec::<groups::Member<'_>>::new();
         for expr in exprs {
+            members.extend(self.member(expr));
             let origin = key_column(expr).and_then(|col| self.columns.origins[col]);
             let table = origin.map(|(table, _)| table);
             match by_table.iter_mut().find(|(own, _)| *own == table) {
@@ -135,7 +139,11 @@ impl<'a> Estimator<'a> {
             }
         }
         let capped = by_table.into_iter().map(|(table, product)| match table {
-            Some(table) => product.min(self.table_rows(table)),
+            Some(table) => {
+                let own: Vec<_> =
+                    members.iter().filter(|own| own.table == table).copied().collect();
+                (product * self.members_factor(&own)).min(self.table_rows(table))
+            }
             None => product,
         });
         bounded(capped.product::<f64>().min(rows))
@@ -166,9 +174,12 @@ impl<'a> Estimator<'a> {
         is_local: &dyn Fn(Col) -> bool,
     ) -> f64 {
         let (mut share, mut ends) = (1.0, Vec::<End>::new());
+        let mut equalities = Vec::new();
         for conjunct in conjuncts {
             let Some(end) = self.end(conjunct, is_local) else {
-                share *= self.condition(conjunct, is_local).clamp(0.0, 1.0);
+                let own = self.condition(conjunct, is_local).clamp(0.0, 1.0);
+                share *= own;
+                equalities.extend(self.grouped_equality(conjunct, own, is_local));
                 continue;
             };
             match ends
@@ -180,6 +191,7 @@ impl<'a> Estimator<'a> {
                 None => {}
             }
         }
+        share *= self.equalities_factor(&equalities);
         ends.iter().fold(share, |share, end| share * end.share.unwrap_or(DEFAULT_OPEN_RANGE))
     }
 

@@ -497,7 +497,7 @@ impl<'j> Search<'j> {
             values = bounded(values * bounded(distinct));
             rows_max = rows_max.max(rows);
         }
-        values.min(rows_max)
+        bounded(values * estimator.combinations_factor(keys)).min(rows_max)
     }
 
     /// The cost of finding one left row's partners by an index that the join's conditions narrow.

@@ -43,7 +43,7 @@ impl Parser<'_> {
             "language" => self.unsupported("ALTER LANGUAGE"),
             "large" => self.unsupported("ALTER LARGE OBJECT"),
             "operator" => self.unsupported("ALTER OPERATOR"),
-            "statistics" => self.unsupported("ALTER STATISTICS"),
+            "statistics" => self.alter_statistics(),
             "tablespace" => self.unsupported("ALTER TABLESPACE"),
             "foreign" if self.word_at(1, "data") => self.unsupported("ALTER FOREIGN DATA WRAPPER"),
             "foreign" => self.unsupported("ALTER FOREIGN TABLE"),

@@ -66,7 +66,7 @@ impl Parser<'_> {
             "publication" => self.unsupported("CREATE PUBLICATION"),
             "subscription" => self.unsupported("CREATE SUBSCRIPTION"),
             "rule" => self.unsupported("CREATE RULE"),
-            "statistics" => self.unsupported("CREATE STATISTICS"),
+            "statistics" => self.create_statistics(),
             "tablespace" => self.unsupported("CREATE TABLESPACE"),
             "text" => self.unsupported("CREATE TEXT SEARCH"),
             _ => Err(self.unexpected()),

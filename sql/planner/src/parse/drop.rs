@@ -26,6 +26,9 @@ impl Parser<'_> {
         if self.at_one_of(&["trigger", "policy"]) {
             return self.drop_trigger_or_policy();
         }
+        if self.accept_word("statistics") {
+            return self.drop_statistics();
+        }
         if self.at_word("owned") {
             return self.drop_owned();
         }
@@ -82,7 +85,6 @@ impl Parser<'_> {
             ("foreign", "DROP FOREIGN TABLE"),
             ("language", "DROP LANGUAGE"),
             ("server", "DROP SERVER"),
-            ("statistics", "DROP STATISTICS"),
             ("subscription", "DROP SUBSCRIPTION"),
             ("text", "DROP TEXT SEARCH"),
         ];

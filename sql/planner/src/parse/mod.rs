@@ -13,7 +13,7 @@
 //! constraints.rs  constraints of columns and tables
 //! grant.rs     privileges                     jobs.rs       BACKUP, RESTORE, CANCEL JOB
 //! routines.rs  functions, CALL, DO            triggers.rs   triggers and policies
-//! partitions.rs  partition keys and bounds
+//! partitions.rs  partition keys and bounds    statistics.rs  statistics objects
 //! role.rs      roles                          fingerprint.rs  a statement without its literals
 //! ```
 //!
@@ -46,6 +46,7 @@ mod routines;
 mod scanner;
 mod session;
 mod statement;
+mod statistics;
 mod triggers;
 mod types;
 mod utility;

@@ -11,8 +11,8 @@ pub use programs::*;
 
 use super::{Planned, SettingValue};
 use catalog::change::{
-    AutoIncrement, CollationChange, NewExclusion, NewType, SequenceOptions, TriggerSelector,
-    TypeChange,
+    AutoIncrement, CollationChange, NewExclusion, NewType, SequenceOptions, StatisticsChange,
+    TriggerSelector, TypeChange,
 };
 use catalog::extension::Extension;
 use catalog::partition::PartitionBound;
@@ -103,6 +103,7 @@ pub enum DdlPlan {
     /// On this table or view.
     Trigger(Oid, TriggerChange),
     Policy(Oid, PolicyChange),
+    Statistics(StatisticsChange),
     AttachIndex {
         parent: Oid,
         index: Oid,
@@ -276,6 +277,7 @@ impl DdlPlan {
             } => is_temporary(*oid),
             Self::Drop { kind, objects, .. } => *kind != ObjectKind::Schema && all(objects),
             Self::Truncate { tables, .. } => all(tables),
+            Self::Statistics(change) => change.is_local(),
             _ => false,
         }
     }

@@ -3,6 +3,7 @@
 use super::{programs, role};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
+use catalog::change::StatisticsChange;
 use catalog::keys::SequenceState;
 use catalog::partition::{HashVersion, PartitionBound};
 use catalog::placement;
@@ -117,6 +118,12 @@ pub(super) fn apply(
         DdlPlan::Routine(own) => more.created_routine = programs::change_routine(own, change, ctx)?,
         DdlPlan::Trigger(relation, own) => programs::change_trigger(*relation, own, change)?,
         DdlPlan::Policy(table, own) => programs::change_policy(*table, own, change)?,
+        DdlPlan::Statistics(own) => {
+            if matches!(own, StatisticsChange::Create(_)) {
+                ctx.host.require_feature(Feature::StatisticsObjects)?;
+            }
+            change.change_statistics(own)?;
+        }
         DdlPlan::AttachIndex { parent, index } => change.attach_partition_index(*parent, *index)?,
         DdlPlan::CreateIndex { index, if_not_exists, only, .. } => {
             change.set_only(*only);

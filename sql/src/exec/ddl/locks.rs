@@ -209,6 +209,10 @@ fn named_tables(plan: &DdlPlan, catalog: &Catalog) -> Vec<(u32, TableLockMode)> 
         DdlPlan::Trigger(table, TriggerChange::Create { .. }) => {
             vec![(*table, TableLockMode::ShareRowExclusive)]
         }
+        DdlPlan::Statistics(change) => {
+            let tables = change.tables(catalog).into_iter();
+            tables.map(|table| (table, TableLockMode::ShareUpdateExclusive)).collect()
+        }
         DdlPlan::AlterRelation { relation, .. }
         | DdlPlan::Trigger(relation, _)
         | DdlPlan::Policy(relation, _) => tables_behind(&[*relation]),

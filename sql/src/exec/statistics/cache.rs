@@ -2,7 +2,7 @@
 
 use super::activity::Activity;
 use catalog::TableDescriptor;
-use catalog::statistics::{Analysis, ColumnStatistics, TableStatistics};
+use catalog::statistics::{Analysis, ColumnStatistics, GroupStatistics, TableStatistics};
 use core_domain::TableId;
 use parking_lot::RwLock;
 use std::collections::HashMap;
@@ -145,16 +145,27 @@ fn differ_materially(old: &TableStatistics, new: &TableStatistics) -> bool {
     counts_differ(old.rows, new.rows)
         || old.columns.len() != new.columns.len()
         || old.columns.iter().zip(&new.columns).any(|(old, new)| columns_differ(old, new))
+        || old.groups.len() != new.groups.len()
+        || old.groups.iter().zip(&new.groups).any(|(old, new)| groups_differ(old, new))
+}
+
+fn groups_differ(old: &GroupStatistics, new: &GroupStatistics) -> bool {
+    old.columns != new.columns
+        || counts_differ(old.distinct, new.distinct)
+        || share_fell(&old.common, &new.common)
+        || share_fell(&new.common, &old.common)
+}
+
+/// Whether a common value, or combination, is materially rarer in `to`.
+fn share_fell<T: PartialEq>(from: &[(T, f64)], to: &[(T, f64)]) -> bool {
+    let mut large = from.iter().filter(|(_, share)| *share > MATERIAL_FRACTION);
+    large.any(|(value, share)| {
+        let now = to.iter().find(|(other, _)| other == value).map_or(0.0, |(_, s)| *s);
+        share - now > MATERIAL_FRACTION
+    })
 }
 
 fn columns_differ(old: &ColumnStatistics, new: &ColumnStatistics) -> bool {
-    let share_moved = |from: &ColumnStatistics, to: &ColumnStatistics| {
-        let mut large = from.common.iter().filter(|(_, share)| *share > MATERIAL_FRACTION);
-        large.any(|(value, share)| {
-            let now = to.common.iter().find(|(other, _)| other == value).map_or(0.0, |(_, s)| *s);
-            share - now > MATERIAL_FRACTION
-        })
-    };
     // The fraction of the histogram that lies below each old bound.
     let bounds_moved = || {
         old.histogram.iter().any(|bound| {
@@ -168,8 +179,8 @@ fn columns_differ(old: &ColumnStatistics, new: &ColumnStatistics) -> bool {
     old.column != new.column
         || counts_differ(old.distinct, new.distinct)
         || (old.null_fraction - new.null_fraction).abs() > MATERIAL_FRACTION
-        || share_moved(old, new)
-        || share_moved(new, old)
+        || share_fell(&old.common, &new.common)
+        || share_fell(&new.common, &old.common)
         || bounds_moved()
 }
 
@@ -202,7 +213,11 @@ mod tests {
             last_manual: None,
             last_automatic: Some(Timestamp(at)),
             types: vec![SqlType::Int4.into()],
-            statistics: Arc::new(TableStatistics { rows, columns: vec![column] }),
+            statistics: Arc::new(TableStatistics {
+                rows,
+                columns: vec![column],
+                groups: Vec::new(),
+            }),
         }
     }
 

@@ -3,6 +3,7 @@
 //! ```text
 //! sample.rs       a uniform sample of a table's rows, in bounded memory
 //! summary.rs      a column's statistics from its sampled values; pure
+//! combinations.rs the same for a group of columns
 //! command.rs      ANALYZE
 //! rewritten.rs    the analysis that a table rewrite makes on its way
 //! uncommitted.rs  the rows that a transaction has changed and the tables that it has analyzed
@@ -19,6 +20,7 @@
 
 pub(crate) mod activity;
 mod cache;
+mod combinations;
 pub(crate) mod command;
 pub(crate) mod rewritten;
 pub(crate) mod sample;

@@ -5,16 +5,18 @@
 //! its memory, it gives up random rows and stays smaller. The seed is fixed: the same rows in the same
 //! order give the same statistics.
 
+use super::combinations::GroupSample;
 use super::summary::{Column, ColumnSample, summarize};
 use crate::error::SqlResult;
 use crate::exec::relational::memory;
 use catalog::rows::{RowEncoder, RowView, Slot, decode_missing};
-use catalog::statistics::{Analysis, ColumnStatistics, TableStatistics};
+use catalog::statistics::{Analysis, ColumnStatistics, GroupStatistics, TableStatistics};
 use catalog::{ColumnId, IndexDescriptor, IndexState, TableDescriptor};
 use core_domain::{Span, SpansPage, Timestamp};
-use datum::{Datum, codec};
+use datum::{Datum, codec, hash_as};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
+use std::hash::{DefaultHasher, Hasher};
 use std::sync::Arc;
 
 /// The size of PostgreSQL's sample at its default statistics target.
@@ -24,6 +26,8 @@ const BYTES_MAX: usize = 32 << 20;
 const VALUE_BYTES_MAX: usize = 1024;
 /// All common values and histograms of a table together, so that its record fits in one stored value.
 const LISTS_BYTES_MAX: usize = 1 << 20;
+/// Besides those, the common combinations of all its groups of columns.
+const COMBINATIONS_BYTES_MAX: usize = 256 << 10;
 
 pub(crate) struct Sample {
     table: Arc<TableDescriptor>,
@@ -120,7 +124,7 @@ impl Sample {
         Ok(())
     }
 
-    /// Computes the statistics. `interrupt` is called before each column.
+    /// Computes the statistics. `interrupt` is called before each column and each group of columns.
     ///
     /// # Errors
     /// That of `interrupt`; XX001 for a damaged row.
@@ -131,7 +135,7 @@ impl Sample {
     ) -> SqlResult<Analysis> {
         let previous = request.previous.as_deref();
         let kept = previous.map(|previous| previous.valid_for(&self.table)).unwrap_or_default();
-        let (mut columns, mut types) = (Vec::new(), Vec::new());
+        let (mut columns, mut types) = (Vec::<ColumnStatistics>::new(), Vec::new());
         for (ordinal, column) in self.table.columns.iter().enumerate() {
             interrupt()?;
             let is_wanted = request.columns.is_empty() || request.columns.contains(&column.id);
@@ -144,6 +148,20 @@ impl Sample {
                 types.push(column.ty.clone());
             }
         }
+        let wanted = self.table.column_groups();
+        let mut groups = Vec::new();
+        for group in &wanted {
+            interrupt()?;
+            if !group.iter().all(|id| columns.iter().any(|own| own.column == *id)) {
+                continue;
+            }
+            let is_wanted =
+                request.columns.is_empty() || group.iter().all(|id| request.columns.contains(id));
+            groups.extend(match is_wanted {
+                true => self.statistics_of_group(group, COMBINATIONS_BYTES_MAX / wanted.len())?,
+                false => kept.groups.iter().find(|own| own.columns == *group).cloned(),
+            });
+        }
         let (now, is_automatic) = (self.started_at, request.is_automatic);
         Ok(Analysis {
             table: self.table.id,
@@ -153,7 +171,7 @@ impl Sample {
             last_manual: (!is_automatic).then_some(now).or(previous.and_then(|p| p.last_manual)),
             last_automatic: is_automatic.then_some(now).or(previous.and_then(|p| p.last_automatic)),
             types,
-            statistics: Arc::new(TableStatistics { rows: self.offered as f64, columns }),
+            statistics: Arc::new(TableStatistics { rows: self.offered as f64, columns, groups }),
         })
     }
 
@@ -196,6 +214,13 @@ impl Sample {
         })
     }
 
+    fn sampled_cell(&self, row: &SampledRow, ordinal: usize) -> SqlResult<Cell> {
+        match row.wide.binary_search_by_key(&ordinal, |(at, _)| *at) {
+            Ok(at) => Ok(Cell::Wide(row.wide[at].1)),
+            Err(_) => self.cell(&RowView::new(&row.value)?, ordinal),
+        }
+    }
+
     /// `None` for an empty table.
     fn statistics_of(&self, ordinal: usize) -> SqlResult<Option<ColumnStatistics>> {
         if self.rows.is_empty() {
@@ -203,11 +228,7 @@ impl Sample {
         }
         let mut sample = ColumnSample::default();
         for row in &self.rows {
-            let cell = match row.wide.binary_search_by_key(&ordinal, |(at, _)| *at) {
-                Ok(at) => Cell::Wide(row.wide[at].1),
-                Err(_) => self.cell(&RowView::new(&row.value)?, ordinal)?,
-            };
-            match cell {
+            match self.sampled_cell(row, ordinal)? {
                 Cell::Null => sample.nulls += 1,
                 Cell::Wide(bytes) => {
                     sample.wide += 1;
@@ -233,6 +254,47 @@ impl Sample {
             list_bytes_max: LISTS_BYTES_MAX / 2 / self.table.columns.len(),
         };
         Ok(Some(summarize(&column, sample)))
+    }
+
+    /// The table has rows, and all columns of `group`. `None` if the type of one has no equality.
+    fn statistics_of_group(
+        &self,
+        group: &[ColumnId],
+        list_bytes_max: usize,
+    ) -> SqlResult<Option<GroupStatistics>> {
+        let ordinals = self.table.ordinals(group.iter().copied());
+        if !ordinals.iter().all(|at| self.table.columns[*at].ty.ty.has_equality()) {
+            return Ok(None);
+        }
+        let mut sample = GroupSample::default();
+        for (number, row) in self.rows.iter().enumerate() {
+            let (mut hasher, mut has_null, mut is_wide) = (DefaultHasher::new(), false, false);
+            for at in &ordinals {
+                match self.sampled_cell(row, *at)? {
+                    Cell::Null => has_null = true,
+                    Cell::Wide(_) => is_wide = true,
+                    Cell::Value(value, _) => {
+                        hash_as(&self.table.columns[*at].ty.ty, &value, &mut hasher);
+                    }
+                }
+            }
+            match (has_null, is_wide) {
+                (true, _) => sample.nulls += 1,
+                (false, true) => sample.wide += 1,
+                (false, false) => sample.hashes.push((hasher.finish(), number)),
+            }
+        }
+        let values_of = |number: usize| -> SqlResult<Vec<Datum>> {
+            let mut values = Vec::new();
+            for at in &ordinals {
+                values.push(match self.sampled_cell(&self.rows[number], *at)? {
+                    Cell::Value(value, _) => value,
+                    Cell::Null | Cell::Wide(_) => Datum::Null,
+                });
+            }
+            Ok(values)
+        };
+        sample.summarize(group.to_vec(), self.offered as f64, list_bytes_max, values_of).map(Some)
     }
 }
 
@@ -283,6 +345,7 @@ mod tests {
             triggers: Vec::new(),
             foreign_keys_disabled: false,
             row_security: Default::default(),
+            statistics: Vec::new(),
             partition_key: None,
             partition_of: None,
         };

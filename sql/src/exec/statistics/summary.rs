@@ -15,7 +15,7 @@ use datum::{Datum, SqlType, compare_as, eq_as};
 use std::cmp::Reverse;
 
 /// The most common values, and the most histogram buckets, of one column.
-const ENTRIES_MAX: usize = 100;
+pub(super) const ENTRIES_MAX: usize = 100;
 
 /// What a sample holds of one column.
 #[derive(Default)]
@@ -57,9 +57,11 @@ pub(super) fn summarize(column: &Column<'_>, mut sample: ColumnSample) -> Column
     sample.values.sort_unstable_by(|a, b| compare_as(column.ty, a, b));
     let groups: Vec<&[Datum]> = sample.values.chunk_by(|a, b| eq_as(column.ty, a, b)).collect();
     let in_table = (column.table_rows * present as f64 / sampled).round();
+    let seen = groups.len() + sample.wide;
+    let seen_once = groups.iter().filter(|group| group.len() == 1).count() + sample.wide;
     statistics.distinct = match column.is_unique {
         true => in_table,
-        false => estimate_distinct(&groups, sample.wide, present as f64, in_table),
+        false => estimate_distinct(seen, seen_once, present as f64, in_table),
     };
 
     let mut common: Vec<usize> = (0..groups.len()).filter(|at| groups[*at].len() > 1).collect();
@@ -68,7 +70,8 @@ pub(super) fn summarize(column: &Column<'_>, mut sample: ColumnSample) -> Column
     common.truncate(ENTRIES_MAX);
     if !is_whole_domain && sampled < column.table_rows {
         let counts: Vec<f64> = common.iter().map(|at| groups[*at].len() as f64).collect();
-        common.truncate(significant(&counts, &statistics, sampled, column.table_rows));
+        let (nulls, distinct) = (statistics.null_fraction, statistics.distinct);
+        common.truncate(significant(&counts, nulls, distinct, sampled, column.table_rows));
     }
     let mut bytes = 0;
     common.retain(|at| {
@@ -87,9 +90,8 @@ pub(super) fn summarize(column: &Column<'_>, mut sample: ColumnSample) -> Column
 
 /// The estimator Duj1 of Haas and Stokes, "Estimating the Number of Classes in a Finite Population"
 /// (1998). `sampled` and `in_table` count values other than NULL.
-fn estimate_distinct(groups: &[&[Datum]], wide: usize, sampled: f64, in_table: f64) -> f64 {
-    let seen = (groups.len() + wide) as f64;
-    let seen_once = (groups.iter().filter(|group| group.len() == 1).count() + wide) as f64;
+pub(super) fn estimate_distinct(seen: usize, seen_once: usize, sampled: f64, in_table: f64) -> f64 {
+    let (seen, seen_once) = (seen as f64, seen_once as f64);
     let estimate = sampled * seen / (sampled - seen_once + seen_once * sampled / in_table);
     estimate.round().min(in_table).max(seen)
 }
@@ -97,12 +99,18 @@ fn estimate_distinct(groups: &[&[Datum]], wide: usize, sampled: f64, in_table: f
 /// How many of `counts`, which descend, are too large to be chance. From the last one on, a count is
 /// dropped unless it exceeds what an uncommon value would have by two standard deviations of the
 /// hypergeometric distribution.
-fn significant(counts: &[f64], column: &ColumnStatistics, sampled: f64, rows: f64) -> usize {
+pub(super) fn significant(
+    counts: &[f64],
+    null_fraction: f64,
+    distinct: f64,
+    sampled: f64,
+    rows: f64,
+) -> usize {
     let mut before: f64 = counts.iter().sum();
     for (at, count) in counts.iter().enumerate().rev() {
         before -= count;
-        let uncommon_share = (1.0 - before / sampled - column.null_fraction).clamp(0.0, 1.0);
-        let expected = sampled * uncommon_share / (column.distinct - at as f64).max(1.0);
+        let uncommon_share = (1.0 - before / sampled - null_fraction).clamp(0.0, 1.0);
+        let expected = sampled * uncommon_share / (distinct - at as f64).max(1.0);
         let share = count / sampled;
         let variance = sampled * share * (1.0 - share) * (rows - sampled) / (rows - 1.0);
         if *count > expected + 2.0 * variance.sqrt() + 0.5 {

@@ -53,6 +53,8 @@ fn table_is_local(table: &TableDescriptor, op: &WriteOp) -> bool {
         options: _,
         // It only removes work.
         foreign_keys_disabled: _,
+        // Only ANALYZE and the planner read them.
+        statistics: _,
         // Names and counters.
         oid: _,
         database: _,

@@ -44,6 +44,9 @@ impl Binder<'_> {
         {
             self.ignore("INCLUDING COMMENTS", "comments are not copied");
         }
+        if has("statistics") && !source.statistics.is_empty() {
+            self.ignore("INCLUDING STATISTICS", "statistics objects are not copied");
+        }
         for column in &source.columns {
             let mut copy = NewColumn::new(column.name.clone(), column.ty.clone());
             copy.not_null = column.not_null;

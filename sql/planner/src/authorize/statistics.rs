@@ -1,0 +1,42 @@
+//! Privilege checks for statistics objects, which belong to the owner of their table.
+
+use super::{Authorizer, denied};
+use crate::error::Result;
+use catalog::change::{AlterStatistics, StatisticsChange};
+use catalog::{Oid, Securable};
+
+impl Authorizer<'_> {
+    pub(super) fn change_statistics(&self, change: &StatisticsChange) -> Result<()> {
+        let schema_of =
+            |oid: Oid| self.catalog.statistics_object(oid).map_or(0, |(_, own)| own.schema);
+        match change {
+            StatisticsChange::Create(new) => {
+                self.require_owner(Securable::Relation(new.table))?;
+                self.create_in(new.schema)
+            }
+            StatisticsChange::Alter(oid, action) => {
+                self.require_statistics_owner(*oid)?;
+                match action {
+                    AlterStatistics::Rename(_) => self.create_in(schema_of(*oid)),
+                    AlterStatistics::SetSchema(schema) => self.create_in(*schema),
+                    AlterStatistics::Owner(_) => Ok(()),
+                }
+            }
+            StatisticsChange::Drop { objects, .. } => objects
+                .iter()
+                .filter(|oid| !self.rights.owns(Securable::Schema(schema_of(**oid)), self.catalog))
+                .try_for_each(|oid| self.require_statistics_owner(*oid)),
+        }
+    }
+
+    fn require_statistics_owner(&self, oid: Oid) -> Result<()> {
+        match self.catalog.statistics_object(oid) {
+            Some((table, own))
+                if !self.rights.owns(Securable::Relation(table.oid), self.catalog) =>
+            {
+                Err(denied(format!("must be owner of statistics object {}", own.name)))
+            }
+            _ => Ok(()),
+        }
+    }
+}
