@@ -8,3 +8,4 @@ SELECT nextval('counter'), pg_try_advisory_lock(1);
 COMMIT;
 SELECT relname, reloptions FROM pg_class WHERE relname IN ('country', 'visit') ORDER BY 1;
 INSERT INTO visit VALUES ('fr') RETURNING country;
+SELECT pg_get_statisticsobjdef(oid) FROM pg_statistic_ext;

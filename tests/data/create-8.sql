@@ -22,3 +22,5 @@ CREATE TABLE visit (country text REFERENCES country) PARTITION BY LIST (country)
 CREATE TABLE visit_other PARTITION OF visit DEFAULT;
 INSERT INTO country VALUES ('fr');
 INSERT INTO visit VALUES ('fr');
+CREATE STATISTICS job_owners (ndistinct, mcv) ON owner, who FROM job;
+ANALYZE job;

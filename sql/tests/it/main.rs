@@ -2,6 +2,7 @@
 
 mod collations;
 mod column_cache;
+mod column_groups;
 mod constraints;
 mod copying;
 mod decorrelation;

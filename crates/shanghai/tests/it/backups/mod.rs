@@ -7,6 +7,7 @@ mod routines;
 pub mod s3;
 mod schedule;
 mod statements;
+mod statistics;
 
 use crate::binary;
 use crate::consistency::{ask, until};
