@@ -107,10 +107,18 @@ listed_enum! {
         LongPartSent,
         /// A replica handed the versions of a part to its engine as a sorted file.
         PartIngested,
+        /// Other nodes ran a part of a query.
+        QueryDistributed,
+        /// Such a part ran again without a node that had failed.
+        DistributedPartRepeated,
         /// A scan merged a segment of the column cache with later versions.
         SegmentPatched,
         /// A scan used a segment that is newer than its snapshot.
         SegmentReadInThePast,
+        /// The delta of a segment was merged into its columns.
+        SegmentFolded,
+        /// The background task of the column cache built a segment again.
+        SegmentRebuiltInBackground,
     }
 }
 

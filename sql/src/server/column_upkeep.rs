@@ -1,7 +1,9 @@
-//! Keeps the column cache within its setting, and frees the tables that are no longer scanned.
+//! Keeps the column cache within its setting, frees the tables that are no longer scanned, and runs its background task.
 
-use crate::exec::columns::ColumnCache;
+use crate::cpu::supervised;
+use crate::exec::columns::{ColumnCache, Upkeep};
 use crate::settings::system::SystemSettings;
+use core_domain::KvStore;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -23,4 +25,9 @@ pub(super) async fn follow(
         let current = settings.borrow_and_update().clone();
         obey(&cache, &current);
     }
+}
+
+/// Folds and rebuilds the segments of recently scanned tables. Runs until it is dropped.
+pub(super) async fn refresh(cache: Arc<ColumnCache>, kv: Arc<dyn KvStore>) {
+    supervised(Upkeep::new(cache, kv).run()).await;
 }

@@ -5,7 +5,7 @@
 //! catalog_cache.rs  the newest catalog that this process knows
 //! cluster_settings.rs  what ALTER SYSTEM stores
 //! alter_system.rs   changes one of those settings
-//! column_upkeep.rs  sizes the column cache
+//! column_upkeep.rs  sizes the column cache, and runs its background task
 //! console/          what the dashboard shows and does
 //! plan_cache.rs     prepared statements by their text
 //! login.rs          which clients get a session
@@ -287,6 +287,7 @@ impl Server {
         column_upkeep::obey(&shared.columns, &settings.current());
         if tokio::runtime::Handle::try_current().is_ok() {
             tasks.spawn(column_upkeep::follow(shared.columns.clone(), settings.subscribe()));
+            tasks.spawn(column_upkeep::refresh(shared.columns.clone(), kv.clone()));
             tasks.spawn(settings.clone().follow());
         }
         let readers = Readers::new(kv.clone(), config.cluster_view.cluster_version(), config.node);

@@ -6,6 +6,7 @@ use core_domain::planted::{PlantedBug, plant};
 use core_domain::probes::CodeProbe;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
+use std::time::{Duration, Instant};
 
 const SUM: &str = "select count(*), sum(v) from t";
 
@@ -186,6 +187,76 @@ async fn answers_equal_those_of_the_rows_through_random_changes() {
     for probe in [CodeProbe::SegmentPatched, CodeProbe::SegmentReadInThePast] {
         assert!(probe.count() > 10, "{probe:?}");
     }
+    assert!(CodeProbe::SegmentFolded.count() > 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn steady_changes_are_folded_and_never_make_a_scan_read_a_whole_segment() {
+    let (_db, mut c) = with_rows(8000).await;
+    run(&mut c, "set max_parallel_workers_per_gather = 0; set enable_indexscan = off").await;
+    let all = "select md5(string_agg(concat_ws(':', id, v, s), ',')) from t";
+    run(&mut c, all).await;
+    let mut rows = 8000;
+    for round in 0..16 {
+        let mut changes = format!("update t set v = nullif({round}, 3) where id % 80 = {round}");
+        // The first folds keep the keys. The later ones make the segment outgrow its size.
+        if round >= 4 {
+            let first = 8001 + (round - 4) * 200;
+            changes += &format!(
+                "; delete from t where id between {round} * 10 and {round} * 10 + 9;
+                 insert into t select g, g, 'new' from generate_series({first}, {first} + 199) g"
+            );
+            rows += 190;
+        }
+        run(&mut c, &changes).await;
+        let Reads { cached, stored } = reads(&mut c, SUM).await;
+        assert!(cached == rows && stored < 500, "round {round}: {cached} {stored}");
+        for sql in
+            [all, "select count(*), max(s) from t", "select id from t order by v desc, id limit 3"]
+        {
+            assert_same(&mut c, sql).await;
+        }
+    }
+    // The segment has been split, so this change leaves its second half cached.
+    run(&mut c, "update t set v = 0 where id <= 2000").await;
+    assert!(reads(&mut c, SUM).await.cached > 4000);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_scan_after_a_background_fold_sees_the_changes_and_can_add_a_column() {
+    let (_db, mut c) = with_rows(1000).await;
+    run(&mut c, "alter table t add w int default 1").await;
+    run(&mut c, "select sum(v), sum(w) from t").await;
+    run(&mut c, "alter table t drop w, add w text default 'x'").await;
+    run(&mut c, SUM).await;
+    // Too few rows for a scan to fold them.
+    run(&mut c, "update t set v = 3 where id % 25 = 0; delete from t where id = 1").await;
+    assert_eq!(value(&mut c, SUM).await, "999|1079");
+    until("the delta is folded", async || CodeProbe::SegmentFolded.count() > 0).await;
+    assert_eq!(reads(&mut c, SUM).await, Reads { cached: 999, stored: 0 });
+    assert_eq!(value(&mut c, SUM).await, "999|1079");
+    assert_same(&mut c, "select sum(id * v), max(s), max(w) from t").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_heavily_changed_span_is_rebuilt_in_the_background_once_no_older_snapshot_scans_it() {
+    let (db, mut c) = with_rows(3000).await;
+    run(&mut c, "set max_parallel_workers_per_gather = 0").await;
+    run(&mut c, "begin isolation level repeatable read").await;
+    run(&mut c, SUM).await;
+    run(&mut db.connect().await, "update t set v = 2 where id <= 1000").await;
+    // More than two rounds of the background task.
+    let end = Instant::now() + Duration::from_secs(5);
+    while Instant::now() < end {
+        assert_eq!(reads(&mut c, SUM).await, Reads { cached: 3000, stored: 0 });
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    run(&mut c, "commit").await;
+
+    let rebuilt = CodeProbe::SegmentRebuiltInBackground;
+    until("the segment is rebuilt", async || rebuilt.count() > 0).await;
+    assert_eq!(reads(&mut c, SUM).await, Reads { cached: 3000, stored: 0 });
+    assert_eq!(value(&mut c, SUM).await, "3000|4000");
 }
 
 #[tokio::test(flavor = "multi_thread")]

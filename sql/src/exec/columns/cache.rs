@@ -4,12 +4,14 @@
 //! displacing it.
 
 use super::segment::Segment;
+use crate::exec::table_code::TableCode;
 use core_domain::{Key, Span, TableId, Timestamp};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
+use tokio::sync::Notify;
 
 /// The default of `column_memory` on a machine with ample memory.
 pub const COLUMN_BYTES_DEFAULT: usize = 256 << 20;
@@ -18,6 +20,8 @@ pub const COLUMN_BYTES_DEFAULT: usize = 256 << 20;
 const IDLE_MIN: Duration = Duration::from_mins(1);
 /// A column that no scan has read for so long is left out of new segments.
 const IN_USE_MAX: Duration = Duration::from_mins(10);
+/// The background task leaves a table alone that no scan has read for so long.
+const ACTIVE_MAX: Duration = Duration::from_mins(1);
 /// Segments that one request validates.
 const RUN_SEGMENTS_MAX: usize = 256;
 
@@ -26,6 +30,8 @@ pub(crate) struct ColumnCache {
     state: Mutex<State>,
     /// A copy of the state's `bytes_max`, which every statement reads.
     capacity: AtomicUsize,
+    /// Wakes the background task.
+    scanned: Notify,
 }
 
 #[derive(Default)]
@@ -41,6 +47,18 @@ struct Table {
     scanned: Instant,
     /// When each column was last scanned, by its slot.
     columns: BTreeMap<usize, Instant>,
+    /// That of the scan with the newest snapshot, and that snapshot.
+    code: (Arc<TableCode>, Timestamp),
+    /// The scans that may be running, with their snapshots.
+    scans: Vec<(Weak<()>, Timestamp)>,
+    /// Of the scans that have run since the background task began its round. The task advances no segment beyond it.
+    oldest_snapshot: Timestamp,
+}
+
+/// A table that has segments, and was scanned recently.
+pub(super) struct ActiveTable {
+    pub code: Arc<TableCode>,
+    pub scanned: Instant,
 }
 
 /// Segments that are equally far from a snapshot. There may be gaps between them.
@@ -79,15 +97,33 @@ impl ColumnCache {
         *bytes -= tables.extract_if(.., is_idle).map(|(_, table)| table.bytes()).sum::<usize>();
     }
 
-    /// Notes that a scan needs `slots`. Returns those of all columns of the table that are in use.
+    /// Notes that a scan needs `slots`. It runs while `running` lives. Returns the slots of all columns of the table that are in use.
     pub(super) fn note_scan(
         &self,
-        table: TableId,
+        code: &Arc<TableCode>,
         slots: impl Iterator<Item = usize>,
+        running: &Arc<()>,
+        snapshot: Timestamp,
     ) -> Vec<usize> {
         let (mut state, now) = (self.state.lock(), Instant::now());
-        let empty = || Table { segments: BTreeMap::new(), scanned: now, columns: BTreeMap::new() };
-        let table = state.tables.entry(table).or_insert_with(empty);
+        let table = state.tables.entry(code.table.id).or_insert_with(|| Table {
+            segments: BTreeMap::new(),
+            scanned: now,
+            columns: BTreeMap::new(),
+            code: (code.clone(), snapshot),
+            scans: Vec::new(),
+            oldest_snapshot: snapshot,
+        });
+        if snapshot > table.code.1 {
+            table.code = (code.clone(), snapshot);
+        }
+        let running = Arc::downgrade(running);
+        table.scans.retain(|(own, _)| own.strong_count() > 0 && !own.ptr_eq(&running));
+        table.scans.push((running, snapshot));
+        table.oldest_snapshot = table.oldest_snapshot.min(snapshot);
+        if !table.segments.is_empty() {
+            self.scanned.notify_one();
+        }
         table.scanned = now;
         table.columns.extend(slots.map(|slot| (slot, now)));
         let in_use = table.columns.iter().filter(|(_, at)| now - **at < IN_USE_MAX);
@@ -139,6 +175,7 @@ impl ColumnCache {
         }
         table.segments.insert(new.span.start.clone(), new.clone());
         *bytes += new.bytes();
+        self.scanned.notify_one();
         true
     }
 
@@ -162,6 +199,29 @@ impl ColumnCache {
         true
     }
 
+    /// Puts the folded `parts` in the place of `old`. False if its cached copy has changed, or if they have no room. In that case it
+    /// is dropped, because its delta would only grow.
+    pub(super) fn replace(&self, table: TableId, old: &Segment, parts: Vec<Segment>) -> bool {
+        let (mut state, new_bytes) =
+            (self.state.lock(), parts.iter().map(Segment::bytes).sum::<usize>());
+        let has_room = state.make_room(new_bytes.saturating_sub(old.bytes()), IDLE_MIN);
+        let State { tables, bytes, .. } = &mut *state;
+        let Some(Table { segments, .. }) = tables.get_mut(&table) else { return false };
+        let cached = segments.get(&old.span.start).filter(|own| own.is_copy_of(old));
+        // Scans may have extended it during the fold.
+        let Some(valid) = cached.map(|own| own.valid.clone()) else { return false };
+        segments.remove(&old.span.start);
+        *bytes -= old.bytes();
+        if has_room {
+            for mut part in parts {
+                part.valid = valid.clone();
+                segments.insert(part.span.start.clone(), Arc::new(part));
+            }
+            *bytes += new_bytes;
+        }
+        has_room
+    }
+
     /// Drops a segment that a scan at `at` could not use, unless it is newer than that scan.
     pub(super) fn discard(&self, table: TableId, old: &Segment, at: Timestamp) {
         let State { tables, bytes, .. } = &mut *self.state.lock();
@@ -175,11 +235,80 @@ impl ColumnCache {
     }
 }
 
+/// For the background task.
+impl ColumnCache {
+    /// Returns once a scan has used or added a segment since the last call.
+    pub(super) async fn await_scan(&self) {
+        self.scanned.notified().await;
+    }
+
+    /// Returns the tables to work on, and forgets the snapshots of their scans that have ended.
+    pub(super) fn begin_round(&self) -> Vec<ActiveTable> {
+        let (mut state, mut active) = (self.state.lock(), Vec::new());
+        for table in state.tables.values_mut() {
+            if !table.segments.is_empty() && table.scanned.elapsed() < ACTIVE_MAX {
+                table.scans.retain(|(running, _)| running.strong_count() > 0);
+                let oldest = table.scans.iter().map(|(_, snapshot)| *snapshot).min();
+                table.oldest_snapshot = oldest.unwrap_or(Timestamp::MAX);
+                active.push(ActiveTable { code: table.code.0.clone(), scanned: table.scanned });
+            }
+        }
+        active
+    }
+
+    /// Whether the table has a segment that may be advanced to `at`.
+    pub(super) fn is_behind(&self, table: TableId, at: Timestamp) -> bool {
+        let state = self.state.lock();
+        state.tables.get(&table).is_some_and(|table| {
+            at <= table.oldest_snapshot && table.segments.values().any(|own| *own.valid.end() < at)
+        })
+    }
+
+    /// Whether `old` is still cached, is older than `at`, and serves no scan that is.
+    pub(super) fn may_advance(&self, table: TableId, old: &Arc<Segment>, at: Timestamp) -> bool {
+        let state = self.state.lock();
+        state.tables.get(&table).is_some_and(|table| {
+            *old.valid.end() < at && at <= table.oldest_snapshot && table.has(old)
+        })
+    }
+
+    /// Puts `new` in the place of `old`, which covers its span, or into a gap. False if a scan has got there first, if a scan has an
+    /// older snapshot, or if there is no room.
+    pub(super) fn advance(&self, table: TableId, old: Option<&Arc<Segment>>, new: Segment) -> bool {
+        let (mut state, old_bytes) = (self.state.lock(), old.map_or(0, |own| own.bytes()));
+        if !state.make_room(new.bytes().saturating_sub(old_bytes), IDLE_MIN) {
+            return false;
+        }
+        let State { tables, bytes, .. } = &mut *state;
+        let Some(table) = tables.get_mut(&table) else { return false };
+        let is_free = match old {
+            Some(old) => table.has(old),
+            None => table.overlapping(&new.span).next().is_none(),
+        };
+        if !is_free || *new.valid.end() > table.oldest_snapshot {
+            return false;
+        }
+        if let Some(old) = old {
+            table.segments.remove(&old.span.start);
+        }
+        *bytes = *bytes + new.bytes() - old_bytes;
+        table.segments.insert(new.span.start.clone(), Arc::new(new));
+        true
+    }
+
+    /// The first segment from `from` on whose delta is due for folding.
+    pub(super) fn next_to_fold(&self, table: TableId, from: &Key) -> Option<Arc<Segment>> {
+        let state = self.state.lock();
+        let mut later = state.tables.get(&table)?.segments.range(from..);
+        later.find(|(_, own)| own.delta_load() > 0).map(|(_, own)| own.clone())
+    }
+}
+
 impl State {
     /// The cached segment whose columns were built from the same rows.
     fn kin_of(&mut self, table: TableId, segment: &Segment) -> Option<&mut Arc<Segment>> {
         let place = self.tables.get_mut(&table)?.segments.get_mut(&segment.span.start)?;
-        Arc::ptr_eq(&place.keys, &segment.keys).then_some(place)
+        place.is_kin_of(segment).then_some(place)
     }
 
     /// Evicts what has been idle for `idle_min`, the longest idle first, until `more` bytes fit. Returns whether they do.
@@ -204,6 +333,10 @@ impl State {
 }
 
 impl Table {
+    fn has(&self, segment: &Arc<Segment>) -> bool {
+        self.segments.get(&segment.span.start).is_some_and(|own| Arc::ptr_eq(own, segment))
+    }
+
     fn bytes(&self) -> usize {
         self.segments.values().map(|segment| segment.bytes()).sum()
     }

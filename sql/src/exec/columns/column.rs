@@ -9,7 +9,9 @@ use datafusion::arrow::array::{
 };
 use datafusion::arrow::buffer::{BooleanBuffer, NullBuffer};
 use datafusion::arrow::compute::take;
-use datafusion::arrow::datatypes::{ArrowPrimitiveType, DataType, Int16Type, Int32Type, Int64Type};
+use datafusion::arrow::datatypes::{
+    ArrowPrimitiveType, DataType, Float32Type, Float64Type, Int16Type, Int32Type, Int64Type,
+};
 use datafusion::arrow::error::ArrowError;
 use datum::{Numeric, codec};
 use std::sync::Arc;
@@ -19,6 +21,7 @@ pub(crate) struct Column {
     len: usize,
     nulls: Option<NullBuffer>,
     encoding: Encoding,
+    payload_bytes: usize,
 }
 
 enum Encoding {
@@ -40,7 +43,10 @@ impl Column {
         array.shrink_to_fit();
         let (data_type, len) = (array.data_type().clone(), array.len());
         let nulls = array.nulls().filter(|nulls| nulls.null_count() > 0).cloned();
-        let encoding = match integers_of(&array) {
+        let integers = integers_of(&array);
+        let payloads = Payloads::of(&array).filter(|_| integers.is_none());
+        let payload_bytes = payloads.map_or(0, |own| (0..len).map(|row| own.get(row).len()).sum());
+        let encoding = match integers {
             Some(integers) => Encoding::Integers(integers),
             None if let Some((codes, firsts)) = dictionary_of(&array) => Encoding::Dictionary {
                 codes: UInt8Array::new(codes.into(), nulls.clone()),
@@ -48,7 +54,7 @@ impl Column {
             },
             None => Encoding::Plain(array),
         };
-        Ok(Self { data_type, len, nulls, encoding })
+        Ok(Self { data_type, len, nulls, encoding, payload_bytes })
     }
 
     pub fn bytes(&self) -> usize {
@@ -59,6 +65,36 @@ impl Column {
             Encoding::Plain(values) => values.get_array_memory_size(),
         };
         size_of::<Self>() + nulls + values
+    }
+
+    /// The total length of its values, if they are byte strings.
+    pub fn payload_bytes(&self) -> usize {
+        self.payload_bytes
+    }
+
+    /// Whether `row` is known to have the value with these stored bytes. `None` is NULL.
+    pub fn has_value(&self, row: usize, stored: Option<&[u8]>) -> bool {
+        let is_null = self.nulls.as_ref().is_some_and(|nulls| nulls.is_null(row));
+        let Some(stored) = stored.filter(|_| !is_null) else { return is_null && stored.is_none() };
+        match (&self.encoding, &self.data_type) {
+            (Encoding::Integers(integers), _) => self.integer_of(stored) == Some(integers.get(row)),
+            (Encoding::Plain(values), DataType::Float32) => {
+                stored == values.as_primitive::<Float32Type>().value(row).to_le_bytes()
+            }
+            (Encoding::Plain(values), DataType::Float64) => {
+                stored == values.as_primitive::<Float64Type>().value(row).to_le_bytes()
+            }
+            _ => self.payload(row) == Some(stored),
+        }
+    }
+
+    /// A stored value as one of its [`integers`](Self::integers). `None` if it has none, or if the value has another scale.
+    pub fn integer_of(&self, stored: &[u8]) -> Option<i64> {
+        let scale = self.integers()?.scale;
+        match self.data_type {
+            DataType::BinaryView => codec::read_int(stored.strip_prefix(&[scale])?),
+            _ => codec::read_int(stored),
+        }
     }
 
     /// The rows that are not NULL.
@@ -228,6 +264,22 @@ mod tests {
                 (Column::new(array.clone()).unwrap(), UInt32Array::from(vec![1, 2]));
             assert_eq!(&column.decode(None).unwrap(), &array);
             assert_eq!(&column.decode(Some(&rows)).unwrap(), &array.slice(1, 2));
+        }
+    }
+
+    #[test]
+    fn a_value_equals_only_its_own_stored_form() {
+        let cases: [(ArrayRef, &[u8]); 4] = [
+            (Arc::new(BooleanArray::from(vec![Some(true), None, Some(false)])), &[1]),
+            (Arc::new(Int64Array::from(vec![Some(7), None, Some(8)])), &[7]),
+            (Arc::new(Float64Array::from(vec![Some(0.0), None, Some(-0.0)])), &[0; 8]),
+            (Arc::new(StringArray::from(vec![Some(""), None, Some("a")])), &[]),
+        ];
+        for (array, first) in cases {
+            let column = Column::new(array).unwrap();
+            let rows_with = |stored| [0, 1, 2].map(|row| column.has_value(row, stored));
+            assert_eq!(rows_with(Some(first)), [true, false, false]);
+            assert_eq!(rows_with(None), [false, true, false]);
         }
     }
 

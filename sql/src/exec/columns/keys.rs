@@ -51,6 +51,18 @@ impl Keys {
         }
     }
 
+    /// Whether it has `key` at `row`, which may be its length.
+    pub fn is_at(&self, row: usize, key: &[u8]) -> bool {
+        row < self.len && key.strip_prefix(&*self.prefix) == Some(self.suffix(row))
+    }
+
+    /// Sets `key` to the key of `row`.
+    pub fn read(&self, row: usize, key: &mut Vec<u8>) {
+        key.clear();
+        key.extend_from_slice(&self.prefix);
+        key.extend_from_slice(self.suffix(row));
+    }
+
     pub fn bytes(&self) -> usize {
         let ends = match &self.ends {
             Ends::Fixed(_) => 0,
@@ -82,6 +94,7 @@ mod tests {
             for key in ["", "a", "aa", "ab", "abc", "abcd", "abcde", "abd", "abx", "aby", "b"] {
                 let lower = list.iter().filter(|own| **own < key).count();
                 assert_eq!(keys.position(key.as_bytes()), lower, "{key} in {list:?}");
+                assert_eq!(keys.is_at(lower, key.as_bytes()), list.contains(&key));
             }
         }
     }

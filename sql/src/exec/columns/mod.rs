@@ -2,8 +2,12 @@
 //!
 //! ```text
 //! scan.rs      reads a span through the cache: validates, patches and builds segments
+//! upkeep.rs    the background task that patches, rebuilds and folds them between scans
+//! load.rs      reads the rows that both need from the row store
+//! fold.rs      merges the changed rows of a segment into its columns
 //! cache.rs     the segments of all tables, within a memory budget
-//! segment.rs   some thousand neighboring rows as columns, and the rows that have changed since
+//! segment.rs   some thousand neighboring rows as columns
+//! delta.rs     the rows of a segment that have changed since
 //! select.rs    the rows of a segment that pass a filter, as Arrow arrays in key order
 //! column.rs    one column of a segment
 //! integers.rs  a column of integers, as narrow offsets from their minimum
@@ -15,11 +19,15 @@
 
 mod cache;
 mod column;
+mod delta;
+mod fold;
 mod integers;
 mod keys;
+mod load;
 mod scan;
 mod segment;
 mod select;
+mod upkeep;
 
 pub use cache::COLUMN_BYTES_DEFAULT;
 pub(crate) use cache::ColumnCache;
@@ -27,3 +35,4 @@ pub(crate) use column::Column;
 pub(crate) use integers::Integers;
 pub(crate) use scan::{ColumnScan, Step};
 pub(crate) use select::{Columns, Query};
+pub(crate) use upkeep::Upkeep;

@@ -3,7 +3,7 @@
 //! ```text
 //! ask the range what has changed since the cached segments
 //!   nothing in a segment     ─▶ use it
-//!   a few of its rows        ─▶ read those into its delta
+//!   a few of its rows        ─▶ read those into its delta; fold that if the background task is behind
 //!   many, or it cannot tell  ─▶ drop it
 //!   no segment               ─▶ read the rows, and build one
 //! ```
@@ -12,25 +12,27 @@
 //! node, and gaps once the cache is full.
 
 use super::cache::ColumnCache;
-use super::segment::{Segment, SegmentBuilder, delta_bytes_left};
+use super::delta::Slots;
+use super::fold::fold;
+use super::load::{Loader, Outdated};
+use super::segment::{Segment, segment_rows};
 use super::select::{Columns, Query};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::relational::batch_bytes_max;
 use crate::exec::rows::QueryContext;
 use crate::exec::rows::profile::ReadCounts;
-use core_domain::limits::Limit;
 use core_domain::probes::CodeProbe;
-use core_domain::{
-    ChangeList, Changes, Key, KvCommitted, PackedRows, RangeVersion, ScanOptions, Span, TableId,
-    Timestamp,
-};
+use core_domain::{ChangeList, Changes, Key, KvCommitted, RangeVersion, Span, TableId, Timestamp};
 use expr::work::STEP;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// One batch of DataFusion.
-const SEGMENT_ROWS: usize = 8192;
+/// A scan folds a few deltas from the first [load](super::delta::Delta::load) on, and all from the second. Deltas tend to fill at
+/// the same time, and one scan should not pay for them all.
+const FOLD_LOAD_MIN: usize = 4;
+const FOLD_LOAD_MAX: usize = 32;
+const FOLDS_MAX: usize = 2;
 
 /// Columns that no scan has asked for: how many a table may get, and their average bytes.
 const SPARE_COLUMNS_MAX: usize = 24;
@@ -47,10 +49,14 @@ pub(crate) struct ColumnScan {
     pub query: Query,
     /// The ordinals that the query reads.
     needed: Vec<usize>,
+    needed_slots: Slots,
     unread: VecDeque<Span>,
     checked: Option<Checked>,
     /// The cache has refused a segment.
     is_full: bool,
+    folds: usize,
+    /// The cache counts the scan as running while this lives.
+    running: Arc<()>,
     /// Since the caller last took them.
     pub counts: ReadCounts,
 }
@@ -60,7 +66,7 @@ struct Checked {
     span: Span,
     origin: RangeVersion,
     /// Its usable segments, each with the spans that have changed in it.
-    segments: VecDeque<(Arc<Segment>, Vec<Span>)>,
+    segments: VecDeque<Outdated>,
 }
 
 /// What one step works with.
@@ -87,8 +93,9 @@ enum Part {
 impl ColumnScan {
     /// `needed` has the ordinals of the query's output and of its whole filter.
     pub fn new(query: Query, needed: Vec<usize>) -> Self {
-        let (unread, checked, is_full, counts) = Default::default();
-        Self { query, needed, unread, checked, is_full, counts }
+        let needed_slots = Slots::of(needed.iter().map(|at| query.code.slot(*at)));
+        let (unread, checked, is_full, folds, running, counts) = Default::default();
+        Self { query, needed, needed_slots, unread, checked, is_full, folds, running, counts }
     }
 
     /// Adds ascending spans of the table's rows.
@@ -113,7 +120,9 @@ impl ColumnScan {
                 Part::Undecided => continue,
             };
             let (part, eval) = (self.take_until(&segment.span.end), context.eval.borrow());
-            let Some((columns, examined)) = self.query.select(&segment, &part, &eval)? else {
+            let Some((columns, examined)) =
+                self.query.select(&segment, &part, self.needed_slots, &eval)?
+            else {
                 return Ok(Step::Rows(part));
             };
             eval.charge(STEP + examined.rows)?;
@@ -122,13 +131,15 @@ impl ColumnScan {
             self.counts.cached += if is_cached { examined.rows as u64 } else { 0 };
             return Ok(Step::Columns(columns));
         }
+        self.running = Arc::new(());
         Ok(Step::End)
     }
 
     /// Keeps its columns from being evicted. Returns the ordinals that a new segment gets: also those that other scans use.
-    fn note_use(&self, cache: &ColumnCache) -> Vec<usize> {
+    fn note_use(&self, Access { ctx, cache, .. }: Access<'_>) -> Vec<usize> {
         let code = &self.query.code;
-        let slots = cache.note_scan(code.table.id, self.needed.iter().map(|at| code.slot(*at)));
+        let needed = self.needed.iter().map(|at| code.slot(*at));
+        let slots = cache.note_scan(code, needed, &self.running, ctx.snapshot);
         (0..code.width()).filter(|at| slots.binary_search(&code.slot(*at)).is_ok()).collect()
     }
 
@@ -161,22 +172,26 @@ impl ColumnScan {
             return self.check(access, span).await;
         };
         let segments = &mut checked.segments;
-        while segments.pop_front_if(|(own, _)| own.span.end <= span.start).is_some() {}
-        if let Some((old, changed)) = segments.pop_front_if(|(own, _)| own.span.start <= span.start)
-        {
-            return self.refresh(access, &old, &changed).await;
+        while segments.pop_front_if(|own| own.segment.span.end <= span.start).is_some() {}
+        if segments.front().is_some_and(|own| own.segment.span.start <= span.start) {
+            access.loader(&mut self.counts).read_ahead(segments.make_contiguous()).await?;
+        }
+        if let Some(outdated) = segments.pop_front_if(|own| own.segment.span.start <= span.start) {
+            return self.refresh(access, &outdated).await;
         }
         // A new segment takes the place of short ones, so that those do not pile up.
         let is_long = |own: &Segment| {
             2 * own.keys.len() >= segment_rows() || 2 * own.stored_bytes >= batch_bytes_max()
         };
-        let next = segments.iter().find(|(own, _)| self.is_full || is_long(own));
-        let end = next.map_or(&checked.span.end, |(own, _)| &own.span.start).min(&span.end);
+        let next = segments.iter().find(|own| self.is_full || is_long(&own.segment));
+        let end = next.map_or(&checked.span.end, |own| &own.segment.span.start).min(&span.end);
         let (gap, origin) = (Span::new(span.start.clone(), end.clone()), checked.origin);
         if self.is_full || access.has_own_rows(&gap) {
             return Ok(Part::RowsUntil(gap.end));
         }
-        let segment = Arc::new(self.build(access, gap, origin).await?);
+        let ordinals = self.note_use(access);
+        let mut loader = access.loader(&mut self.counts);
+        let segment = Arc::new(loader.build(&self.query.code, &ordinals, gap, origin).await?);
         self.is_full = !access.cache.insert(access.table, &segment);
         Ok(Part::Segment { segment, is_cached: false })
     }
@@ -184,7 +199,7 @@ impl ColumnScan {
     /// Learns what has changed in a start of `span`.
     async fn check(&mut self, access: Access<'_>, span: &Span) -> SqlResult<Part> {
         let Access { ctx, store, cache, table } = access;
-        self.note_use(cache);
+        self.note_use(access);
         let run = cache.run(table, span, ctx.snapshot);
         let since = run.segments.first().map_or(ctx.snapshot, |own| own.nearest(ctx.snapshot));
         let start =
@@ -209,30 +224,22 @@ impl ColumnScan {
     }
 
     /// Brings a cached segment to the snapshot, and adds the columns that it lacks.
-    async fn refresh(
-        &mut self,
-        access: Access<'_>,
-        old: &Arc<Segment>,
-        changed: &[Span],
-    ) -> SqlResult<Part> {
+    async fn refresh(&mut self, access: Access<'_>, outdated: &Outdated) -> SqlResult<Part> {
+        let old = &outdated.segment;
         let (at, code) = (access.ctx.snapshot, self.query.code.clone());
         let lacks = |ordinal: &usize| !old.has_column(&code, *ordinal);
         let is_complete = !self.needed.iter().any(lacks);
         if access.has_own_rows(&old.span) || (self.is_full && !is_complete) {
             return Ok(Part::RowsUntil(old.span.end.clone()));
         }
-        let new = match (is_complete, changed) {
-            // `query_memory` has been lowered.
-            _ if old.stored_bytes > 2 * batch_bytes_max() => None,
-            (true, []) => Some(old.unchanged_at(at)),
-            (true, _) => self.patch(access, old, changed).await?,
-            (false, []) if old.delta.is_none() => {
-                self.add_spare_columns(access);
-                let lacking = Vec::from_iter(self.note_use(access.cache).into_iter().filter(lacks));
-                let more = self.read_whole(access, old, &lacking).await?;
-                Some(old.unchanged_at(at).with_columns_of(&more))
-            }
-            (false, _) => None,
+        let new = if is_complete {
+            access.loader(&mut self.counts).patch(outdated).await?
+        } else if outdated.changed.is_empty() && old.delta.is_none() && !old.is_oversized() {
+            self.add_spare_columns(access);
+            let lacking = Vec::from_iter(self.note_use(access).into_iter().filter(lacks));
+            self.add_columns(access, old, &lacking).await?
+        } else {
+            None
         };
         let Some(segment) = new.map(Arc::new) else {
             access.cache.discard(access.table, old, at);
@@ -240,90 +247,40 @@ impl ColumnScan {
         };
         CodeProbe::SegmentReadInThePast.reach_if(at < *old.valid.start());
         self.is_full |= !access.cache.update(access.table, &segment);
+        // A copy for an older snapshot is not cached.
+        let load = if at > *old.valid.end() { segment.delta_load() } else { 0 };
+        if load >= FOLD_LOAD_MAX || (load >= FOLD_LOAD_MIN && self.folds < FOLDS_MAX) {
+            self.folds += 1;
+            fold(access.cache, &code, &segment)?;
+        }
         Ok(Part::Segment { segment, is_cached: is_complete })
     }
 
-    /// `None` if too much has changed.
-    async fn patch(
-        &mut self,
-        access: Access<'_>,
-        old: &Segment,
-        changed: &[Span],
-    ) -> SqlResult<Option<Segment>> {
-        let (at, rows_max) = (access.ctx.snapshot, old.delta_rows_max());
-        let (mut unread, mut rows) = (changed.to_vec(), PackedRows::default());
-        while !unread.is_empty() {
-            if changed.len().max(rows.len()) > rows_max || delta_bytes_left(&rows) == 0 {
-                return Ok(None);
-            }
-            let limits = (rows_max + 1 - rows.len(), delta_bytes_left(&rows));
-            rows.append(&self.read_page(access, &mut unread, limits).await?);
-        }
-        CodeProbe::SegmentPatched.reach();
-        Ok(old.patched(changed, &rows, at))
-    }
-
-    /// A segment for a start of `span`.
-    async fn build(
-        &mut self,
-        access: Access<'_>,
-        span: Span,
-        origin: RangeVersion,
-    ) -> SqlResult<Segment> {
-        let ordinals = self.note_use(access.cache);
-        let (code, mut unread) = (self.query.code.clone(), vec![span.clone()]);
-        let (mut rows, bytes_max) = (SegmentBuilder::new(&code, &ordinals), batch_bytes_max());
-        while !unread.is_empty() && rows.len() < segment_rows() && rows.stored_bytes() < bytes_max {
-            let limits = (segment_rows() - rows.len(), bytes_max - rows.stored_bytes());
-            rows.append(&self.read_page(access, &mut unread, limits).await?)?;
-        }
-        let end = unread.pop().map_or(span.end, |rest| rest.start);
-        rows.finish(Span::new(span.start, end), origin, access.ctx.snapshot)
-    }
-
-    /// Other columns of a segment that has not changed since it was built.
-    async fn read_whole(
+    /// Adds to a segment that has no delta, and has not changed. `None` if it should be built again instead.
+    async fn add_columns(
         &mut self,
         access: Access<'_>,
         old: &Segment,
         ordinals: &[usize],
-    ) -> SqlResult<Segment> {
-        let (code, mut unread) = (self.query.code.clone(), vec![old.span.clone()]);
-        let mut rows = SegmentBuilder::new(&code, ordinals);
-        while !unread.is_empty() {
-            rows.append(&self.read_page(access, &mut unread, (usize::MAX, usize::MAX)).await?)?;
-        }
-        if rows.len() != old.keys.len() {
+    ) -> SqlResult<Option<Segment>> {
+        let (code, mut loader) = (&self.query.code, access.loader(&mut self.counts));
+        let Some(more) = loader.read_whole(code, ordinals, old).await? else { return Ok(None) };
+        if more.keys.len() != old.keys.len() {
             access.cache.discard(access.table, old, Timestamp::MAX);
             let table = &code.table.name;
             return Err(SqlError::internal(format!(
                 "the cached columns of {table} differ from its rows"
             )));
         }
-        rows.finish(old.span.clone(), old.origin, access.ctx.snapshot)
-    }
-
-    /// Reads a start of `unread`, and removes it.
-    async fn read_page(
-        &mut self,
-        Access { ctx, store, .. }: Access<'_>,
-        unread: &mut Vec<Span>,
-        (rows_max, bytes_max): (usize, usize),
-    ) -> SqlResult<PackedRows> {
-        ctx.check_cancel()?;
-        let bytes_max = bytes_max.min(ScanOptions::default().bytes_max);
-        let page = store.scan_committed(unread, ctx.snapshot, rows_max, bytes_max).await?;
-        unread.drain(..page.finished);
-        if let Some(rest) = page.rest {
-            unread[0] = rest;
-        }
-        self.counts.requests += 1;
-        self.counts.keys += page.rows.len() as u64;
-        Ok(page.rows)
+        Ok(Some(old.unchanged_at(access.ctx.snapshot).with_columns_of(&more)))
     }
 }
 
-impl Access<'_> {
+impl<'a> Access<'a> {
+    fn loader(self, counts: &'a mut ReadCounts) -> Loader<'a> {
+        Loader { store: self.store, at: self.ctx.snapshot, ctx: Some(self.ctx), counts }
+    }
+
     /// Whether the statement may see other rows there than the committed ones.
     fn has_own_rows(self, span: &Span) -> bool {
         self.ctx.txn.may_have_written(span)
@@ -340,11 +297,7 @@ impl Access<'_> {
             }
             let is_covered = segment.span.end <= span.end;
             match spans.as_deref().filter(|_| segment.origin == origin) {
-                Some(all) if is_covered => {
-                    let later = &all[all.partition_point(|own| own.end <= segment.span.start)..];
-                    let changed = later.iter().map_while(|own| own.intersect(&segment.span));
-                    segments.push_back((segment.clone(), changed.collect()));
-                }
+                Some(all) if is_covered => segments.push_back(Outdated::new(segment.clone(), all)),
                 // The list was cut short. The next one begins with this segment.
                 Some(_) if segment.span.start > span.start => span.end = segment.span.start.clone(),
                 Some(_) | None => self.cache.discard(self.table, segment, self.ctx.snapshot),
@@ -352,8 +305,4 @@ impl Access<'_> {
         }
         Checked { span, origin, segments }
     }
-}
-
-fn segment_rows() -> usize {
-    Limit::SegmentRows.of(SEGMENT_ROWS)
 }

@@ -1,31 +1,23 @@
-//! Some thousand neighboring rows of a table as columns, and the rows that have changed since those were built.
+//! Some thousand neighboring rows of a table as columns, with a delta of the rows that have changed since those were built.
 //!
-//! ```text
-//! keys      a  b  c  d  e        built once
-//! columns   1  2  3  4  5
-//! kept      ✓  ·  ✓  ·  ✓        the delta: b was updated, d deleted and f inserted
-//! rows      b → …   f → …        whole stored rows
-//! ```
-//!
-//! A segment never changes. A newer one shares its keys and columns.
+//! A segment never changes. A patched one shares its keys and columns.
 
 use super::column::Column;
+use super::delta::Delta;
 use super::keys::Keys;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::relational::{ColumnBuilder, arrow_type, batch_bytes_max};
 use crate::exec::table_code::TableCode;
-use catalog::rows::RowView;
+use catalog::rows::{RowView, Slot};
+use core_domain::limits::Limit;
 use core_domain::{PackedRows, RangeVersion, Span, Timestamp};
-use datafusion::arrow::buffer::BooleanBuffer;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::arrow::error::ArrowError;
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
-/// A delta may hold or replace one in so many rows, and a few more. Beyond that, scans gain from building the segment again.
-const DELTA_SHARE: usize = 16;
-const DELTA_ROWS_MIN: usize = 16;
-const DELTA_BYTES_MAX: usize = 256 << 10;
+/// One batch of DataFusion.
+const SEGMENT_ROWS: usize = 8192;
 
 #[derive(Clone)]
 pub(super) struct Segment {
@@ -33,11 +25,19 @@ pub(super) struct Segment {
     pub origin: RangeVersion,
     /// It has the committed rows of these timestamps.
     pub valid: RangeInclusive<Timestamp>,
-    /// Of the whole rows from which the columns were built, up to the limit that held then.
+    /// Of the whole rows from which the columns were built, up to the limit that held then. An estimate after a fold.
     pub stored_bytes: usize,
     pub keys: Arc<Keys>,
-    columns: Vec<(Shape, Arc<Column>)>,
+    columns: Arc<ColumnSet>,
+    /// Identifies the rows from which the columns were built. The keys cannot, because a fold may keep them.
+    base: Arc<()>,
     pub delta: Option<Arc<Delta>>,
+}
+
+/// Shared as a whole, because every scan makes a copy of every segment.
+struct ColumnSet {
+    list: Vec<(Shape, Arc<Column>)>,
+    bytes: usize,
 }
 
 /// All that decides how a column's values follow from stored rows. Schema changes can alter it without a rewrite.
@@ -46,15 +46,6 @@ struct Shape {
     slot: usize,
     data_type: DataType,
     missing: Option<Vec<u8>>,
-}
-
-pub(super) struct Delta {
-    /// The rows of the columns that have not changed.
-    pub kept: BooleanBuffer,
-    /// In key order.
-    pub rows: PackedRows,
-    /// For each of those, how many keys of the columns lie below it.
-    pub places: Vec<u32>,
 }
 
 /// Collects ascending rows for a segment.
@@ -73,23 +64,88 @@ impl Shape {
     }
 }
 
+impl ColumnSet {
+    fn new(list: Vec<(Shape, Arc<Column>)>) -> Arc<Self> {
+        let bytes = list.iter().map(|(_, own)| size_of::<Shape>() + own.bytes()).sum();
+        Arc::new(Self { list, bytes })
+    }
+
+    fn find(&self, wanted: &Shape) -> Option<&Arc<Column>> {
+        self.list.iter().find(|(shape, _)| shape == wanted).map(|(_, column)| column)
+    }
+}
+
 impl Segment {
+    /// One without a delta. Each of `columns` has its ordinal.
+    pub fn new(
+        code: &TableCode,
+        span: Span,
+        origin: RangeVersion,
+        valid: RangeInclusive<Timestamp>,
+        stored_bytes: usize,
+        keys: Arc<Keys>,
+        columns: Vec<(usize, Arc<Column>)>,
+    ) -> Self {
+        let list = columns.into_iter().map(|(ordinal, column)| (Shape::of(code, ordinal), column));
+        let (columns, base) = (ColumnSet::new(list.collect()), Arc::new(()));
+        Self { span, origin, valid, stored_bytes, keys, columns, base, delta: None }
+    }
+
     /// The timestamp of `valid` that is closest to `at`.
     pub fn nearest(&self, at: Timestamp) -> Timestamp {
         at.clamp(*self.valid.start(), *self.valid.end())
     }
 
+    /// Whether the columns of both were built from the same rows.
+    pub fn is_kin_of(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.base, &other.base)
+    }
+
+    /// Whether both share their columns and their delta, and so differ at most in `valid`.
+    pub fn is_copy_of(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.columns, &other.columns)
+            && self.delta.as_ref().map(Arc::as_ptr) == other.delta.as_ref().map(Arc::as_ptr)
+    }
+
+    /// Its rows have grown, or `query_memory` has been lowered.
+    pub fn is_oversized(&self) -> bool {
+        self.stored_bytes > 2 * batch_bytes_max()
+    }
+
+    /// See [`Delta::load`].
+    pub fn delta_load(&self) -> usize {
+        self.delta.as_ref().map_or(0, |delta| delta.load())
+    }
+
     pub fn has_column(&self, code: &TableCode, ordinal: usize) -> bool {
-        let wanted = Shape::of(code, ordinal);
-        self.columns.iter().any(|(shape, _)| *shape == wanted)
+        self.columns.find(&Shape::of(code, ordinal)).is_some()
     }
 
     pub fn has_columns_of(&self, other: &Self) -> bool {
-        other.columns.iter().all(|(wanted, _)| self.columns.iter().any(|(own, _)| own == wanted))
+        Arc::ptr_eq(&self.columns, &other.columns)
+            || other.columns.list.iter().all(|(wanted, _)| self.columns.find(wanted).is_some())
     }
 
     pub fn column(&self, slot: usize) -> Option<&Column> {
-        self.columns.iter().find(|(shape, _)| shape.slot == slot).map(|(_, column)| &**column)
+        self.columns.list.iter().find(|(shape, _)| shape.slot == slot).map(|(_, column)| &**column)
+    }
+
+    /// Those of its columns that `code` describes, each with its ordinal.
+    pub fn columns_of(&self, code: &TableCode) -> Vec<(usize, Arc<Column>)> {
+        let column = |at: usize| Some((at, self.columns.find(&Shape::of(code, at))?.clone()));
+        (0..code.width()).filter_map(column).collect()
+    }
+
+    /// The slots of the columns that are known to have the values of `row` at `position`.
+    pub fn equal_slots(&self, position: usize, row: &RowView<'_>) -> impl Iterator<Item = usize> {
+        self.columns.list.iter().filter_map(move |(shape, column)| {
+            let is_equal = match row.slot(shape.slot).ok()? {
+                Slot::Payload(stored) => column.has_value(position, Some(stored)),
+                Slot::Null => column.has_value(position, None),
+                Slot::Absent => shape.missing.is_none() && column.has_value(position, None),
+            };
+            is_equal.then_some(shape.slot)
+        })
     }
 
     /// The rows of the columns whose keys lie in `span`.
@@ -98,28 +154,24 @@ impl Segment {
     }
 
     pub fn bytes(&self) -> usize {
-        let columns = self.columns.iter().map(|(_, own)| size_of::<Shape>() + own.bytes());
-        let delta = self.delta.as_ref().map_or(0, |delta| {
-            delta.kept.len() / 8 + delta.rows.bytes() + delta.rows.len() * size_of::<[u32; 5]>()
-        });
-        size_of::<Self>() + self.keys.bytes() + columns.sum::<usize>() + delta
-    }
-
-    pub fn delta_rows_max(&self) -> usize {
-        self.keys.len() / DELTA_SHARE + DELTA_ROWS_MIN
+        let delta = self.delta.as_ref().map_or(0, |delta| delta.bytes());
+        size_of::<Self>() + self.keys.bytes() + self.columns.bytes + delta
     }
 
     pub fn without_column(&self, slot: usize) -> Self {
-        let mut own = self.clone();
-        own.columns.retain(|(shape, _)| shape.slot != slot);
-        own
+        let others = self.columns.list.iter().filter(|(shape, _)| shape.slot != slot);
+        Self { columns: ColumnSet::new(others.cloned().collect()), ..self.clone() }
     }
 
     /// With the columns of `other`, which was built from the same rows.
-    pub fn with_columns_of(mut self, other: &Self) -> Self {
-        self.columns.retain(|(shape, _)| other.column(shape.slot).is_none());
-        self.columns.extend(other.columns.iter().cloned());
-        self
+    pub fn with_columns_of(self, other: &Self) -> Self {
+        if self.has_columns_of(other) {
+            return self;
+        }
+        let own = self.columns.list.iter().filter(|(shape, _)| other.column(shape.slot).is_none());
+        let columns = ColumnSet::new(own.chain(&other.columns.list).cloned().collect());
+        let delta = self.delta.as_ref().map(|delta| Arc::new(delta.uncompared()));
+        Self { columns, delta, ..self }
     }
 
     /// The same rows, which have not changed between `valid` and `at`.
@@ -128,36 +180,11 @@ impl Segment {
         Self { valid, ..self.clone() }
     }
 
-    /// The segment at `at`, when the ascending spans `changed` have exactly `rows`. `None` if its delta would be too large.
-    pub fn patched(&self, changed: &[Span], rows: &PackedRows, at: Timestamp) -> Option<Self> {
-        let mut kept = match &self.delta {
-            Some(delta) => Vec::from_iter(&delta.kept),
-            None => vec![true; self.keys.len()],
-        };
-        changed.iter().for_each(|span| kept[self.positions(span)].fill(false));
-        let is_changed = |key: &[u8]| {
-            let after = changed.partition_point(|span| span.start.as_slice() <= key);
-            changed[..after].last().is_some_and(|span| span.contains_bytes(key))
-        };
-        let old = self.delta.iter().flat_map(|own| own.rows.iter().zip(own.places.iter().copied()));
-        let new = rows.iter().map(|row| (row, self.keys.position(row.0) as u32));
-        let mut all = Vec::from_iter(old.filter(|((key, _), _)| !is_changed(key)).chain(new));
-        all.sort_by_key(|((key, _), _)| *key);
-        let delta = Delta {
-            kept: kept.into(),
-            rows: all.iter().map(|(row, _)| *row).collect(),
-            places: all.iter().map(|(_, place)| *place).collect(),
-        };
-        let replaced = self.keys.len() - delta.kept.count_set_bits();
-        let is_small = replaced.max(delta.rows.len()) <= self.delta_rows_max()
-            && delta.rows.bytes() <= DELTA_BYTES_MAX;
-        is_small.then(|| Self { valid: at..=at, delta: Some(Arc::new(delta)), ..self.clone() })
+    /// The segment at `at`, when the ascending spans `changed` have exactly `rows`.
+    pub fn patched(&self, changed: &[Span], rows: &PackedRows, at: Timestamp) -> Self {
+        let delta = Some(Arc::new(Delta::patched(self, changed, rows)));
+        Self { valid: at..=at, delta, ..self.clone() }
     }
-}
-
-/// How many more bytes of rows a patch may read.
-pub(super) fn delta_bytes_left(rows: &PackedRows) -> usize {
-    DELTA_BYTES_MAX.saturating_sub(rows.bytes())
 }
 
 impl<'a> SegmentBuilder<'a> {
@@ -198,12 +225,17 @@ impl<'a> SegmentBuilder<'a> {
         let stored_bytes = stored_bytes.min(batch_bytes_max());
         let column = |(ordinal, builder): (usize, ColumnBuilder)| {
             let column = Column::new(builder.finish()).map_err(arrow_error)?;
-            Ok((Shape::of(code, ordinal), Arc::new(column)))
+            Ok((ordinal, Arc::new(column)))
         };
         let columns = columns.into_iter().map(column).collect::<SqlResult<_>>()?;
         let keys = Arc::new(Keys::new(&keys));
-        Ok(Segment { span, origin, valid: at..=at, stored_bytes, keys, columns, delta: None })
+        Ok(Segment::new(code, span, origin, at..=at, stored_bytes, keys, columns))
     }
+}
+
+/// The rows of a full segment.
+pub(super) fn segment_rows() -> usize {
+    Limit::SegmentRows.of(SEGMENT_ROWS)
 }
 
 #[allow(clippy::needless_pass_by_value, reason = "for map_err")]

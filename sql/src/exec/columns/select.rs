@@ -1,18 +1,17 @@
 //! The rows of a segment that pass a filter, as Arrow arrays in key order.
 
+use super::delta::{Change, Slots, spliced};
 use super::segment::{Segment, arrow_error};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::outcome::Row;
-use crate::exec::relational::{ColumnBuilder, read_rows};
+use crate::exec::relational::read_rows;
 use crate::exec::runtime_filter::RuntimeFilter;
 use crate::exec::stored_filter::StoredFilter;
 use crate::exec::table_code::TableCode;
 use crate::exec::vector::Program;
-use catalog::rows::RowView;
+use catalog::rows::{RowView, Slot};
 use core_domain::Span;
-use datafusion::arrow::array::{
-    Array, ArrayRef, BooleanArray, MutableArrayData, UInt32Array, make_array,
-};
+use datafusion::arrow::array::{Array, ArrayRef, BooleanArray, BooleanBufferBuilder, UInt32Array};
 use datafusion::arrow::buffer::BooleanBuffer;
 use datafusion::arrow::compute::filter;
 use expr::{EvalContext, Expr};
@@ -20,6 +19,8 @@ use std::sync::Arc;
 
 /// A runtime filter that has dropped less than a quarter of a segment's rows is left out for so many segments.
 const RESTING_SEGMENTS: usize = 7;
+/// If at most one in so many rows fails, copying the runs between those is faster than gathering the others.
+const GAP_SHARE: usize = 128;
 
 /// What a scan wants of each row.
 pub(crate) struct Query {
@@ -56,8 +57,8 @@ pub(crate) struct Columns {
 struct Passing<'s> {
     /// Among the rows of the columns.
     built: BooleanBuffer,
-    /// The rows of the delta, each with its place.
-    changed: Vec<(RowView<'s>, u32)>,
+    /// The rows of the delta, which `built` does not include.
+    changed: Vec<(RowView<'s>, Change)>,
     examined: Examined,
 }
 
@@ -84,8 +85,8 @@ impl Query {
         Self { code, output, stored, rest, screens }
     }
 
-    /// Returns the result for `span`. `None` if the filter cannot be tested on these
-    /// columns, or fails. A scan of the rows then reports that, unless a LIMIT ends it before.
+    /// Returns the result for `span`. `slots` has the columns of the output and of the whole filter. `None` if the filter cannot be
+    /// tested on these columns, or fails. A scan of the rows then reports that, unless a LIMIT ends it before.
     ///
     /// # Errors
     /// XX001 if a value is damaged.
@@ -93,9 +94,11 @@ impl Query {
         &mut self,
         segment: &Segment,
         span: &Span,
+        slots: Slots,
         eval: &EvalContext<'_>,
     ) -> SqlResult<Option<(Columns, Examined)>> {
-        let Some(Passing { built, changed, examined }) = self.passing(segment, span) else {
+        let Some(Passing { built, mut changed, examined }) = self.passing(segment, span, slots)
+        else {
             return Ok(None);
         };
         let built_rows = built.count_set_bits();
@@ -103,23 +106,15 @@ impl Query {
             return Ok(Some((Columns { arrays: Vec::new(), rows: 0 }, examined)));
         }
         let is_decoded = !self.output.is_empty() || self.rest.is_some();
-        let positions = (is_decoded && built_rows < built.len())
-            .then(|| UInt32Array::from_iter_values(built.set_indices_u32()));
-        let before = |(_, place): &(RowView<'_>, u32)| match &positions {
-            Some(positions) => positions.values().partition_point(|position| position < place),
-            None => *place as usize,
+        let (positions, gaps) = match is_decoded {
+            true => positions_to_decode(built, &mut changed, segment.delta.is_some()),
+            false => (None, Vec::new()),
         };
-        let places = Vec::from_iter(changed.iter().map(before));
         let decode = |ordinal: &usize| {
             let column = segment.column(self.code.slot(*ordinal));
             let column = column.ok_or_else(|| SqlError::internal("a segment lacks a column"))?;
             let old = column.decode(positions.as_ref()).map_err(arrow_error)?;
-            if changed.is_empty() {
-                return Ok(old);
-            }
-            let mut new = ColumnBuilder::new(self.type_of(*ordinal), changed.len());
-            changed.iter().try_for_each(|(row, _)| new.append_column(&self.code, row, *ordinal))?;
-            spliced(&old, &new.finish(), &places)
+            spliced(old, (&*self.code, *ordinal), &changed, &gaps)
         };
         let arrays = self.output.iter().map(decode).collect::<SqlResult<_>>()?;
         let mut result = Columns { arrays, rows: built_rows + changed.len() };
@@ -143,21 +138,41 @@ impl Query {
         read_rows(&columns.arrays, columns.rows, self.output.iter().map(|at| self.type_of(*at)))
     }
 
-    fn passing<'s>(&mut self, segment: &'s Segment, span: &Span) -> Option<Passing<'s>> {
+    fn passing<'s>(
+        &mut self,
+        segment: &'s Segment,
+        span: &Span,
+        slots: Slots,
+    ) -> Option<Passing<'s>> {
         let (len, positions) = (segment.keys.len(), segment.positions(span));
         let mut built = match positions.len() == len {
             true => BooleanBuffer::new_set(len),
             false => BooleanBuffer::collect_bool(len, |row| positions.contains(&row)),
         };
-        let (mut changed, mut examined) = (Vec::new(), 0);
+        let (mut changed, mut examined, mut screened_changes) = (Vec::new(), 0, 0);
         if let Some(delta) = &segment.delta {
-            built = &built & &delta.kept;
-            let rows = delta.rows.iter().zip(&delta.places);
-            for ((_, value), place) in rows.filter(|((key, _), _)| span.contains_bytes(key)) {
-                let row = RowView::new(value).ok()?;
-                changed.extend(self.stored.holds(&row)?.then_some((row, *place)));
+            let mut current = editable(&built);
+            delta.deleted.iter().for_each(|place| current.set_bit(*place as usize, false));
+            for (at, change) in delta.changes.iter().enumerate().filter(|own| own.1.affects(slots))
+            {
+                let (key, value) = delta.rows.get(at);
+                if !span.contains_bytes(key) {
+                    continue;
+                }
+                if change.replaces {
+                    current.set_bit(change.place as usize, false);
+                }
                 examined += 1;
+                let row = RowView::new(value).ok()?;
+                if !self.stored.holds(&row)? {
+                    continue;
+                }
+                match self.screens.iter().any(|screen| screen.excludes_row(segment, &row)) {
+                    true => screened_changes += 1,
+                    false => changed.push((row, *change)),
+                }
             }
+            built = current.finish();
         }
         examined += built.count_set_bits();
         let mut screened = built.count_set_bits();
@@ -169,7 +184,7 @@ impl Query {
                 self.screens.iter_mut().fold(built, |among, screen| screen.passing(segment, among))
             }
         };
-        screened -= built.count_set_bits();
+        screened = screened - built.count_set_bits() + screened_changes;
         Some(Passing { built, changed, examined: Examined { rows: examined, screened } })
     }
 
@@ -185,6 +200,16 @@ impl Screen {
             column.integers().is_some_and(|own| self.filter.excludes(own.min, own.max))
                 && (column.nulls().is_none() || !self.filter.passes_null())
         })
+    }
+
+    /// The same for one row of the delta. Without it, every segment with a delta would give a top-N some rows to decode.
+    fn excludes_row(&self, segment: &Segment, row: &RowView<'_>) -> bool {
+        let (Some(column), Ok(Slot::Payload(stored))) =
+            (segment.column(self.slot), row.slot(self.slot))
+        else {
+            return false;
+        };
+        column.integer_of(stored).is_some_and(|value| self.filter.excludes(value, value))
     }
 
     fn passing(&mut self, segment: &Segment, among: BooleanBuffer) -> BooleanBuffer {
@@ -218,16 +243,38 @@ impl Columns {
     }
 }
 
-/// `old`, with each value of `new` after as many of its values as `places` says.
-fn spliced(old: &ArrayRef, new: &ArrayRef, places: &[usize]) -> SqlResult<ArrayRef> {
-    let [old, new] = [old, new].map(|array| array.to_data());
-    let mut all = MutableArrayData::new(vec![&old, &new], false, old.len() + new.len());
-    let mut copied = 0;
-    for (at, place) in places.iter().enumerate() {
-        all.try_extend(0, copied, *place).map_err(arrow_error)?;
-        all.try_extend(1, at, at + 1).map_err(arrow_error)?;
-        copied = *place;
+/// The rows of the columns to decode, `None` for all, and those of the decoded rows that are to be left out. It changes the places of
+/// `changed` to positions among the decoded rows.
+fn positions_to_decode(
+    mut wanted: BooleanBuffer,
+    changed: &mut [(RowView<'_>, Change)],
+    has_delta: bool,
+) -> (Option<UInt32Array>, Vec<u32>) {
+    if !changed.is_empty() {
+        // The old version of an updated row supplies the columns that have not changed.
+        let mut with_old = editable(&wanted);
+        for (_, change) in changed.iter().filter(|(_, change)| change.replaces) {
+            with_old.set_bit(change.place as usize, true);
+        }
+        wanted = with_old.finish();
     }
-    all.try_extend(0, copied, old.len()).map_err(arrow_error)?;
-    Ok(make_array(all.freeze()))
+    let unwanted = wanted.len() - wanted.count_set_bits();
+    if unwanted == 0 {
+        return (None, Vec::new());
+    }
+    if has_delta && unwanted <= wanted.len().div_ceil(GAP_SHARE) {
+        let gaps = !&wanted;
+        return (None, Vec::from_iter(gaps.set_indices_u32()));
+    }
+    let positions = UInt32Array::from_iter_values(wanted.set_indices_u32());
+    for (_, change) in changed {
+        change.place = positions.values().partition_point(|own| *own < change.place) as u32;
+    }
+    (Some(positions), Vec::new())
+}
+
+fn editable(mask: &BooleanBuffer) -> BooleanBufferBuilder {
+    let mut copy = BooleanBufferBuilder::new(mask.len());
+    copy.append_buffer(mask);
+    copy
 }
