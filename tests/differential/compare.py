@@ -10,6 +10,9 @@ from tree import Query, Statement
 # A statement for which PostgreSQL returns more rows is skipped.
 ROWS_MAX = 3500
 ROWS_SHOWN_MAX = 6
+# A transaction that holds locks may fail with this when a range's leader moves. It is then repeated.
+SERIALIZATION_FAILURE = "40001"
+ATTEMPTS_MAX = 4
 
 
 @dataclass(frozen=True)
@@ -21,12 +24,22 @@ class Difference:
 
 def compare(statement: Statement, expected: list[Result], shanghai: Session) -> Difference | None:
     try:
-        actual = shanghai.answer(statement, 2 * ROWS_MAX)
+        actual = answer(statement, shanghai)
     except ServerError as error:
         return Difference(error.state, error.message)
     ordered = statement.sql.sorted_outputs() if isinstance(statement.sql, Query) else []
     differences = (compare_results(one, other, ordered) for one, other in zip(expected, actual))
     return next(filter(None, differences), None)
+
+
+def answer(statement: Statement, shanghai: Session) -> list[Result]:
+    for _ in range(ATTEMPTS_MAX - 1):
+        try:
+            return shanghai.answer(statement, 2 * ROWS_MAX)
+        except ServerError as error:
+            if error.state != SERIALIZATION_FAILURE or not statement.needs_transaction():
+                raise
+    return shanghai.answer(statement, 2 * ROWS_MAX)
 
 
 def compare_results(expected: Result, actual: Result, ordered: list[int]) -> Difference | None:

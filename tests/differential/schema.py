@@ -60,6 +60,24 @@ class Table:
         key = Index(tuple((name, "") for name in self.primary_key), unique=True)
         return (key, *self.indexes) if self.primary_key else self.indexes
 
+    def free_columns(self) -> list[Column]:
+        """Those that no unique key depends on."""
+        unique = {key for path in self.access_paths() if path.unique for key, _ in path.keys}
+        unique |= {i.condition[0] for i in self.indexes if i.unique and i.condition}
+        return [column for column in self.columns if column.name not in unique]
+
+    def splits(self) -> list[str]:
+        """Gives the table ranges of its own: up to three, if it has a primary key."""
+        statements = [f"ALTER TABLE {self.name} SPLIT APART"]
+        if self.primary_key and self.rows:
+            names = [column.name for column in self.columns]
+            # The rows are in random order. The second boundary is only the prefix of a key.
+            key = [names.index(name) for name in self.primary_key]
+            first, last = ([quote(self.rows[row][at]) for at in key] for row in (0, -1))
+            statements.append(f"ALTER TABLE {self.name} SPLIT AT VALUES ({', '.join(first)})")
+            statements.append(f"ALTER TABLE {self.name} SPLIT AT VALUES ({last[0]})")
+        return statements
+
     def statements(self) -> list[str]:
         parts = [f"{c.name} {c.type}{' NOT NULL' * c.not_null}" for c in self.columns]
         if self.primary_key:
@@ -94,9 +112,10 @@ class Schema:
     tables: tuple[Table, ...]
     views: tuple[View, ...] = ()
 
-    def statements(self) -> list[str]:
+    def statements(self, splits: bool) -> list[str]:
         return [
             *(statement for table in self.tables for statement in table.statements()),
+            *(statement for table in self.tables if splits for statement in table.splits()),
             *(f"CREATE VIEW {view.name} AS {render(view.query, [])}" for view in self.views),
         ]
 

@@ -1,16 +1,17 @@
 """A connection to either server, and answers in a form that can be compared."""
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import psycopg
 from psycopg import pq
 from psycopg.pq.abc import PGresult
 from schema import Row, Schema
-from tree import Parameter, Statement, quote, render
+from tree import Parameter, Statement, form, quote, render
 
 NUMERIC, FLOAT8, BPCHAR = (psycopg.postgres.types[n].oid for n in ("numeric", "float8", "bpchar"))
 CONNECTION_LOST = "08006"
+PLAN_LINES_MAX = 10_000
 # A quoted literal, or an operator and the integer after it.
 OPERAND = re.compile(r"'[^']*'|([-+*/%<>=] ?)(\d+)(?![\w.])")
 
@@ -30,14 +31,17 @@ class Result:
 
 
 class Session:
-    def __init__(self, url: str, settings: list[str]) -> None:
+    def __init__(self, url: str, settings: list[str], splits: bool = False) -> None:
         self.url = url
+        # Whether `install` splits the tables into ranges.
+        self.splits = splits
         self.settings = settings
         self.zone = "UTC"
         self.connect()
 
     def connect(self) -> None:
         self.connection = psycopg.connect(self.url, autocommit=True, client_encoding="UTF8")
+        self.address = f"{self.connection.info.host}:{self.connection.info.port}"
         self.apply_settings()
         self.set_zone(self.zone)
 
@@ -54,7 +58,7 @@ class Session:
         self.execute("SET statement_timeout = '60s'")
         fresh = ["DROP SCHEMA IF EXISTS generated CASCADE", "CREATE SCHEMA generated"]
         try:
-            for statement in fresh + schema.statements():
+            for statement in fresh + schema.statements(self.splits):
                 self.execute(statement)
         except ServerError as error:
             raise ServerError(error.state, f"{error.message}, in: {statement[:2000]}") from None
@@ -65,6 +69,25 @@ class Session:
         if self.connection.pgconn.status != pq.ConnStatus.OK:
             self.connect()
         return checked(self.connection.pgconn.exec_(sql.encode()))
+
+    def roll_back(self) -> None:
+        """Ends the open transaction, if there is one."""
+        server = self.connection.pgconn
+        if server.status == pq.ConnStatus.OK and server.transaction_status != pq.TransactionStatus.IDLE:
+            self.execute("ROLLBACK")
+
+    def with_current_rows(self, schema: Schema) -> Schema:
+        def rows(table: str) -> tuple[Row, ...]:
+            result = self.execute(f"SELECT * FROM {table}")
+            columns = range(result.nfields)
+            cells = ([result.get_value(row, at) for at in columns] for row in range(result.ntuples))
+            return tuple(tuple(None if cell is None else cell.decode() for cell in row) for row in cells)
+
+        return replace(schema, tables=tuple(replace(t, rows=rows(t.name)) for t in schema.tables))
+
+    def plan(self, statement: Statement) -> str:
+        explain = replace(statement, sql=form("EXPLAIN {}", statement.sql), checks=(), executions=(0,))
+        return "\n".join(str(row[0]) for row in self.answer(explain, PLAN_LINES_MAX)[0].rows)
 
     def answer(self, statement: Statement, rows_max: int) -> list[Result]:
         """The result of each execution, each followed by those of the statement's checks."""
@@ -79,8 +102,9 @@ class Session:
         results = []
         try:
             for execution in statement.executions if parameters else statement.executions[:2]:
-                if statement.checks:
-                    self.execute("BEGIN")
+                if statement.needs_transaction():
+                    for write in ("BEGIN", *statement.own_writes):
+                        self.execute(write)
                 if parameters:
                     texts = (parameter.values[execution] for parameter in parameters)
                     values = [None if text is None else text.encode() for text in texts]
@@ -89,15 +113,12 @@ class Session:
                     results.append(checked(result))
                 else:
                     results.append(self.execute(with_other_integers(sql, execution)))
-                if statement.checks:
-                    results += [self.execute(check) for check in statement.checks]
-                    self.execute("ROLLBACK")
+                results += [self.execute(check) for check in statement.checks]
+                self.roll_back()
         finally:
-            if server.status == pq.ConnStatus.OK:
-                if server.transaction_status != pq.TransactionStatus.IDLE:
-                    self.execute("ROLLBACK")
-                if parameters:
-                    self.execute("DEALLOCATE q")
+            self.roll_back()
+            if parameters and server.status == pq.ConnStatus.OK:
+                self.execute("DEALLOCATE q")
         if any(result.ntuples > rows_max for result in results):
             raise ServerError("54000", f"more than {rows_max} rows")
         return [decoded(result) for result in results]
@@ -116,7 +137,8 @@ def script(statement: Statement) -> list[str]:
             for execution in statement.executions
         ]
     for run in runs:
-        lines += ["BEGIN", run, *statement.checks, "ROLLBACK"] if statement.checks else [run]
+        transaction = ["BEGIN", *statement.own_writes, run, *statement.checks, "ROLLBACK"]
+        lines += transaction if statement.needs_transaction() else [run]
     return lines
 
 

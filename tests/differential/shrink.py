@@ -25,12 +25,12 @@ class Shrinker:
         self.reference = reference
         self.shanghai = shanghai
         self.deadline = time.monotonic() + seconds
-        self.installed: dict[Session, Schema | None] = dict.fromkeys(
-            (reference, shanghai), case.schema
-        )
+        self.installed: dict[Session, Schema | None] = dict.fromkeys((reference, shanghai))
 
     def run(self) -> None:
-        """Improves `best`. Leaves the servers with some reduced schema."""
+        """Improves `best`, if newly loaded tables show the difference. Leaves the servers with some reduced schema."""
+        if not self.accept(self.best):
+            return
         before = None
         while before is not self.best:
             before = self.best

@@ -155,9 +155,7 @@ class Statements(Queries):
 
     def assignments(self, table: Table, scope: Scope) -> list[Sql]:
         """Assignments that violate no constraint, in whichever order the rows are changed."""
-        unique = {key for path in table.access_paths() if path.unique for key, _ in path.keys}
-        unique |= {i.condition[0] for i in table.indexes if i.unique and i.condition}
-        free = [column for column in table.columns if column.name not in unique]
+        free = table.free_columns()
 
         def assignment(column: Column) -> Sql:
             sql = self.expression(scope, KIND_OF_TYPE[column.type])
@@ -169,6 +167,6 @@ class Statements(Queries):
 
         chosen = self.random.sample(free, min(len(free), self.pick([1, 1, 2])))
         assignments = [assignment(column) for column in chosen]
-        if "id" in unique and self.chance(0.3):
+        if table.columns[0] not in free and self.chance(0.3):
             assignments.append(form("id = {} + 1000", scope.inputs[0].sql))
         return assignments

@@ -215,8 +215,15 @@ class Statement:
     # Which of its parameters' values a prepared statement is executed with, in turn. Any other
     # statement is sent for the first two, each time with other integers.
     executions: tuple[int, ...] = (0,)
+    # Writes that precede it in its transaction, which is then rolled back.
+    own_writes: tuple[str, ...] = ()
+
+    def needs_transaction(self) -> bool:
+        return bool(self.checks or self.own_writes)
 
     def simpler(self) -> Iterator[Statement]:
+        for at in range(len(self.own_writes)):
+            yield replace(self, own_writes=without(self.own_writes, at))
         if len(self.executions) > 1:
             yield from (replace(self, executions=(one,)) for one in self.executions)
             yield replace(self, executions=self.executions[:-1])
