@@ -12,19 +12,16 @@ import random
 import re
 import sys
 import time
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from collections.abc import Callable
 from dataclasses import dataclass
 from statistics import mean
-from tempfile import TemporaryDirectory
 
 import report
 import settings
-from processes import free_ports, running, wait_until
-from servers import HERE, Rows, Server, Session, StatementError
+from processes import wait_until
+from regions import ROUND_TRIP_SECONDS, cluster
+from servers import Rows, Server, Session, StatementError
 
-ROUND_TRIP_SECONDS = 0.04
-REGIONS = "abc"
 # The regions of the client and of the tables' leaders.
 LAYOUTS = {"home": ("a", "a"), "remote": ("c", "a"), "regional": ("b", "b"), "apart": ("c", "b")}
 WARM_UP, EXECUTIONS, COUNTED = 8, 12, 4
@@ -122,24 +119,6 @@ WORKS = [
 ]
 
 
-@contextmanager
-def cluster(binary: str) -> Iterator[dict[str, Server]]:
-    ports = iter(free_ports(4 * len(REGIONS)))
-    relays = {region: next(ports) for region in REGIONS}
-    members = ",".join(f"127.0.0.1:{port}" for port in relays.values())
-    with TemporaryDirectory() as directory, ExitStack() as processes:
-        servers = {}
-        for region, relay in relays.items():
-            sql, rpc, http = itertools.islice(ports, 3)
-            processes.enter_context(running(HERE / "relay.py", relay, rpc, ROUND_TRIP_SECONDS / 2))
-            addresses = {"sql": sql, "rpc": rpc, "http": http, "advertise": relay}
-            flags = [f"--{name}-addr=127.0.0.1:{port}" for name, port in addresses.items()]
-            flags += [f"--data-dir={directory}/{region}", f"--locality=region={region}", f"--join={members}"]
-            processes.enter_context(running(binary, "start", "--log=error", *flags))
-            servers[region] = Server(f"region {region}", f"host=127.0.0.1 port={sql} user=shanghai sslmode=disable")
-        yield servers
-
-
 def place_leaders(server: Server, region: str) -> None:
     server.psql("-c", f"ALTER DATABASE shanghai SET leader_localities = 'region={region}'")
     is_placed = f"locality = CASE range_id WHEN 1 THEN 'region=a' ELSE 'region={region}' END AND cardinality(voters) = 3"
@@ -179,10 +158,8 @@ def measure(work: Work, layout: str, server: Server) -> None:
 
 
 def run_all(servers: dict[str, Server]) -> None:
-    for server in servers.values():
-        wait_until(server, "count(*) = 3 FROM shanghai.nodes")
     home = servers["a"]
-    home.psql("-c", "ALTER SYSTEM SET leader_localities = 'region=a'", "-c", SCHEMA, "-c", "ANALYZE")
+    home.psql("-c", SCHEMA, "-c", "ANALYZE")
     for table in TABLES:
         home.psql("-c", f"ALTER TABLE {table} SPLIT APART")
     for layout, (client, leaders) in LAYOUTS.items():
@@ -196,12 +173,12 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary")
     random.seed(1)
-    with cluster(parser.parse_args().binary) as servers:
-        try:
-            run_all(servers)
-        except StatementError as error:
-            print(f"distance FAILED: {error}")
-            return 1
+    try:
+        with cluster(parser.parse_args().binary) as regions:
+            run_all(regions.servers)
+    except StatementError as error:
+        print(f"distance FAILED: {error}")
+        return 1
     return 0
 
 

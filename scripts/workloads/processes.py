@@ -81,10 +81,17 @@ def memory_limit(megabytes: int) -> Iterator[list[str]]:
 @contextmanager
 def node(command: list[str], directory: Path, *flags: str) -> Iterator[Node]:
     """A node that answers. `command` ends with the binary."""
-    sql, rpc, http = (f"127.0.0.1:{port}" for port in free_ports(3))
+    with starting_node(command, directory, free_ports(3), *flags) as started:
+        wait_until(started.server, "true")
+        yield started
+
+
+@contextmanager
+def starting_node(command: list[str], directory: Path, ports: list[int], *flags: str) -> Iterator[Node]:
+    """A node that may not answer yet. The ports are for SQL, other nodes and HTTP."""
+    sql, rpc, http = (f"127.0.0.1:{port}" for port in ports)
     addresses = [f"--sql-addr={sql}", f"--rpc-addr={rpc}", f"--http-addr={http}"]
     options = [f"--data-dir={directory}", "--log=error", *addresses, *flags]
     with running(*command, "start", *options, stop=signal.SIGTERM) as process:
         server = Server("shanghai", f"postgresql://shanghai@{sql}/shanghai?sslmode=disable")
-        wait_until(server, "true")
         yield Node(server, rpc, process)

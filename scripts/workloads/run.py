@@ -13,6 +13,7 @@ import sys
 import applications
 import calls
 import events
+import mixed
 import overload
 import shop
 import size
@@ -26,6 +27,7 @@ WORKLOADS = {
     "tpcc": tpcc.run,
     "tpch": tpch.run,
     "events": events.run,
+    "mixed": mixed.run,
     "shop": shop.run,
     "growth": shop.run_growth,
     "applications": applications.run,

@@ -18,10 +18,9 @@ def run(servers: Pair[Server]) -> bool:
     scale = settings.TPCH_SCALE
 
     def generate(directory: Path) -> None:
-        program = tools.installed("tpchgen-cli", TPCHGEN_VERSION) / "tpchgen-cli"
-        subprocess.run([program, "csv", "--quiet", f"--scale-factor={scale}", f"--output-dir={directory}"], check=True)
+        subprocess.run([*generator(scale), f"--output-dir={directory}"], check=True)
 
-    asked = [replace(query, sql=query.sql.replace(":scale", f"{scale:g}")) for query in queries.read("tpch_queries.sql")]
+    asked = read_queries(scale)
     title = f"TPC-H {scale:g}"
     with reports.loaded(servers, f"tpch_{scale:g}", "tpch_load.sql", generate, asked) as (both, limits):
         first = queries.first_run(both, asked)
@@ -31,3 +30,13 @@ def run(servers: Pair[Server]) -> bool:
     queries.summarize(title, seconds, len(asked), total=True, bars=(0.5, 1.5))
     reports.against_duckdb(title, seconds, limits)
     return first is not None and len(seconds) == len(asked)
+
+
+def read_queries(scale: float) -> list[queries.Query]:
+    return [replace(query, sql=query.sql.replace(":scale", f"{scale:g}")) for query in queries.read("tpch_queries.sql")]
+
+
+def generator(scale: float) -> list[str]:
+    """The start of a command that writes the tables as CSV."""
+    program = tools.installed("tpchgen-cli", TPCHGEN_VERSION) / "tpchgen-cli"
+    return [str(program), "csv", "--quiet", f"--scale-factor={scale}"]
