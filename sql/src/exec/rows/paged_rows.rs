@@ -5,7 +5,8 @@
 //!         │ page │ page │ page │ page │  tail, in memory │
 //!              └─ the pages that were read last are cached
 //!
-//! page    for each row: length u64 LE, the row as an anonymous record of `datum::codec`
+//! page    for each row: the number of values u32 LE
+//!         for each value: its type's index in the list of the file u32 LE, length u32 LE, the value in `datum::codec`
 //! ```
 //!
 //! Until the list spills, the tail holds every row. Afterwards a reader that moves steadily, forward or backward, reads each
@@ -15,7 +16,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::outcome::Row;
 use crate::exec::relational::{Kept, memory, row_bytes};
 use datafusion::execution::SpillFile;
-use datum::{Datum, RecordValue, SqlType, codec};
+use datum::{Datum, SqlType, codec};
 use expr::EvalContext;
 use std::fs::File;
 use std::io::{self, Write};
@@ -114,7 +115,8 @@ impl PagedRows {
         let budget = memory::budget();
         self.file.is_none()
             && (self.tail_bytes <= budget / SMALL_SHARE
-                || memory::kept_bytes() < budget / BUSY_SHARE)
+                || memory::kept_bytes() < budget / BUSY_SHARE
+                || !memory::may_spill_by_choice(self.tail_bytes as u64))
             && self.kept.resize(self.tail_bytes + self.page_bytes).is_ok()
     }
 
@@ -127,7 +129,7 @@ impl PagedRows {
         let mut rows = std::mem::take(&mut self.tail).into_iter().peekable();
         while let Some(row) = rows.next() {
             decoded_bytes += row_bytes(&row);
-            encode(row, &mut page);
+            file.types.encode(&row, &mut page);
             self.written += 1;
             if decoded_bytes > self.page_bytes || rows.peek().is_none() {
                 eval.charge(std::mem::take(&mut decoded_bytes))?;
@@ -145,6 +147,7 @@ struct PageFile {
     /// Counts against the limit of all spill files, and removes the file when it is dropped.
     spill: Arc<dyn SpillFile>,
     reader: File,
+    types: Types,
     /// Where each page starts, and where the last one ends.
     bounds: Vec<PageBound>,
     /// The page that was used last comes first.
@@ -172,6 +175,7 @@ impl PageFile {
         Ok(Self {
             spill,
             reader,
+            types: Types::default(),
             bounds: vec![PageBound::default()],
             cache: Vec::new(),
             cached_pages_max: readers * PAGES_PER_READER,
@@ -211,7 +215,8 @@ impl PageFile {
         let mut encoded = vec![0; (end.offset - start.offset) as usize];
         self.reader.read_exact_at(&mut encoded, start.offset).map_err(file_error)?;
         let mut rest = encoded.as_slice();
-        let rows: Option<Vec<Row>> = (start.row..end.row).map(|_| decode(&mut rest)).collect();
+        let rows: Option<Vec<Row>> =
+            (start.row..end.row).map(|_| self.types.decode(&mut rest)).collect();
         let rows = rows.ok_or_else(|| SqlError::new("XX001", "a spill file is damaged"))?;
         let bytes = rows.iter().map(|row| row_bytes(row)).sum();
         Ok(Page { first_row: start.row, rows, bytes })
@@ -224,34 +229,49 @@ impl PageFile {
     }
 }
 
-fn encode(row: Row, page: &mut Vec<u8>) {
-    let types = row.iter().map(Datum::natural_type).collect();
-    let record = RecordValue { names: None, of: None, types, fields: row };
-    let header = page.len();
-    page.extend(0_u64.to_le_bytes());
-    let start = page.len();
-    codec::write_datum(&Datum::Record(Arc::new(record)), page);
-    let length = (page.len() - start) as u64;
-    page[header..start].copy_from_slice(&length.to_le_bytes());
-}
+/// The types of the values in a file. They stay in memory, because that of an enum has all of its labels.
+#[derive(Default)]
+struct Types(Vec<SqlType>);
 
-fn decode(page: &mut &[u8]) -> Option<Row> {
-    let (length, rest) = page.split_first_chunk::<8>()?;
-    let (payload, rest) = rest.split_at_checked(u64::from_le_bytes(*length) as usize)?;
-    *page = rest;
-    match codec::read_datum(&SqlType::Record, payload).ok()? {
-        Datum::Record(record) => Some(Arc::unwrap_or_clone(record).fields),
-        _ => None,
-    }
-}
-
-/// DataFusion reports the limit of all spill files as an error of kind `Other`.
-fn file_error(error: io::Error) -> SqlError {
-    match error.kind() {
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::Other => {
-            SqlError::new("53100", "no room for the query's temporary files")
+impl Types {
+    fn encode(&mut self, row: &[Datum], page: &mut Vec<u8>) {
+        page.extend((row.len() as u32).to_le_bytes());
+        for value in row {
+            page.extend(self.index_of(value.natural_type()).to_le_bytes());
+            let header = page.len();
+            page.extend(0_u32.to_le_bytes());
+            let start = page.len();
+            codec::write_datum(value, page);
+            let length = (page.len() - start) as u32;
+            page[header..start].copy_from_slice(&length.to_le_bytes());
         }
-        _ => SqlError::new("58030", "could not access a temporary file"),
     }
-    .with_detail(error.to_string())
+
+    fn index_of(&mut self, ty: SqlType) -> u32 {
+        let known = self.0.iter().position(|known| *known == ty);
+        known.unwrap_or_else(|| {
+            self.0.push(ty);
+            self.0.len() - 1
+        }) as u32
+    }
+
+    fn decode(&self, page: &mut &[u8]) -> Option<Row> {
+        let value = |page: &mut &[u8]| {
+            let (ty, length) = (self.0.get(read_number(page)?)?, read_number(page)?);
+            let payload = page.split_off(..length)?;
+            match ty {
+                SqlType::Unknown => Some(Datum::Null),
+                _ => codec::read_datum(ty, payload).ok(),
+            }
+        };
+        (0..read_number(page)?).map(|_| value(page)).collect()
+    }
+}
+
+fn read_number(page: &mut &[u8]) -> Option<usize> {
+    Some(u32::from_le_bytes(page.split_off(..4)?.try_into().ok()?) as usize)
+}
+
+fn file_error(error: io::Error) -> SqlError {
+    crate::exec::relational::spill_failed(&error)
 }
