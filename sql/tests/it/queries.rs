@@ -30,8 +30,8 @@ async fn what_does_not_fit_into_memory_is_refused_and_given_back() {
     for (what, sql) in [
         ("sort", "select g from generate_series(1, 200000) g order by -g"),
         (
-            "hash table",
-            "select a from generate_series(1, 1000000) a join generate_series(1, 1000000) b on a = b",
+            "hash table of one key",
+            "select a from generate_series(1, 1000000) a join generate_series(1, 1000000) b on a * 0 = b * 0 + 1",
         ),
         ("window", "select row_number() over (order by g) from generate_series(1, 200000) g"),
         (

@@ -103,3 +103,44 @@ async fn a_sort_that_outgrows_its_estimate_spills_and_leaves_memory_to_its_input
     let refused = c.run(sorted).await;
     assert!(refused.starts_with("ERROR 53200"), "{refused:.200}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_hash_join_of_any_kind_spills() {
+    let directory = tempfile::tempdir().unwrap();
+    let (db, mut c) = connect(directory.path(), 1 << 30).await;
+    // Each side has 60 MB. Half of its keys have a partner, and one is NULL.
+    let side = |from: u32| {
+        let to = from + 59_999;
+        format!(
+            "(select nullif(g, {to}) k, repeat('x', 1000) || g pad from generate_series({from}, {to}) g offset 0)"
+        )
+    };
+    let (a, b) = (side(1), side(30_001));
+    let joined = |kind: &str| {
+        format!(
+            "select count(*), count(a.pad), count(b.pad) from {a} a {kind} join {b} b on a.k = b.k and a.pad <= b.pad"
+        )
+    };
+    let tested = |test: &str| {
+        format!(
+            "select count(a.pad) from {a} a where {test} (select from {b} b where b.pad = a.pad and b.k = a.k)"
+        )
+    };
+    c.expect(&[
+        (&joined("inner"), "29999|29999|29999\nSELECT 1"),
+        (&joined("left"), "60000|60000|29999\nSELECT 1"),
+        (&joined("full"), "90001|60000|60000\nSELECT 1"),
+        (&tested("exists"), "29999\nSELECT 1"),
+        (&tested("not exists"), "30001\nSELECT 1"),
+    ])
+    .await;
+    assert_eq!(db.server.query_bytes(), 0);
+
+    // Splitting does not help rows of one key.
+    let skewed = format!(
+        "select count(a.pad), count(b.pad) from {a} a full join {b} b on a.k / 100000 = b.k / 100000 + 1"
+    );
+    let refused = c.run(&skewed).await;
+    assert!(refused.starts_with("ERROR 53200"), "{refused:.200}");
+    assert_eq!(db.server.query_bytes(), 0);
+}

@@ -20,7 +20,7 @@ use datafusion::physical_plan::joins::utils::{ColumnIndex, JoinFilter};
 use expr::{Expr, OwnedContext};
 
 use planner::access::key_column;
-use planner::physical::{Join, JoinMethod, JoinType};
+use planner::physical::{Join, JoinMethod, JoinType, Routing};
 use std::sync::{Arc, OnceLock};
 
 /// A join with more keys runs on the row executor: DataFusion compares each key with each while it plans.
@@ -49,12 +49,8 @@ pub(super) fn is_hash_join(join: &Join) -> bool {
 
 impl Lowering {
     pub(super) fn join(&mut self, join: &Join, needed: &Needed) -> Result<Lowered> {
-        let (width, hashes_left) = (join.left.fields.len(), join.method == JoinMethod::HashLeft);
-        let mut of_left = needed | &reading(&join.filter);
-        let mut of_right: Needed =
-            of_left.split_off(&width).iter().map(|field| field - width).collect();
-        of_left.extend(reading(join.on.iter().map(|(left, _)| left)));
-        of_right.extend(reading(join.on.iter().map(|(_, right)| right)));
+        let ([of_left, of_right], hashes_left) =
+            (needed_below(join, needed), join.method == JoinMethod::HashLeft);
         self.joins += 1;
         let (left, right) =
             (self.lower(&join.left, &of_left)?, self.lower(&join.right, &of_right)?);
@@ -63,12 +59,14 @@ impl Lowering {
         let eval = &self.context.eval;
         let (build, probe) = if hashes_left { (&left, &right) } else { (&right, &left) };
         let (mut on, mut filters) = (Vec::new(), Vec::new());
+        let has_all_keys = !matches!(join.hashed_routing(), Some(Routing::Repartition(_)));
         for (a, b) in &join.on {
             let (hashed, probing) = if hashes_left { (a, b) } else { (b, a) };
             let is_stored = build.is_stored(hashed) && probe.is_stored(probing) && a.ty() == b.ty();
             let form = KeyForm::equality(a.ty(), is_stored);
             on.push((build.physical(hashed, form, eval)?, probe.physical(probing, form, eval)?));
             if let Some(field) = integer_column(probing).filter(|_| drops_unmatched_probes(join))
+                && has_all_keys
                 && !probe.slot(field)?.targets.is_empty()
             {
                 let filter = Arc::new(RuntimeFilter::Keys(OnceLock::new()));
@@ -88,13 +86,35 @@ impl Lowering {
         let kind = if hashes_left { kind } else { kind.swap() };
         let inputs = [gathered(build.plan.clone()), probe.plan.clone()];
         let (slots, projection) = compacted(joined_slots(join, left, right), needed);
-        let join = HashJoin { on, kind, filter: filter.transpose()?, projection, filters };
+        let fragment = self.context.fragment.as_ref();
+        let hashed = if hashes_left { &join.left } else { &join.right };
+        let join = HashJoin {
+            on,
+            kind,
+            filter: filter.transpose()?,
+            projection,
+            filters,
+            are_filters_shared: join.hashed_routing().is_some()
+                && fragment.is_some_and(|own| own.workers.len() > 1),
+            own_part: fragment.and_then(|own| own.kept_part(hashed, eval)),
+            facts: eval.facts.clone(),
+        };
         let mut plan = join.plan(inputs)?;
         if self.joins.is_multiple_of(JOINS_PER_YIELD) {
             plan = Arc::new(CooperativeExec::new(plan));
         }
         Ok(Lowered { plan: checked(plan, &eval.facts), slots })
     }
+}
+
+/// The fields of the left rows, and of the right ones, that it takes to give these of the join.
+pub(super) fn needed_below(join: &Join, needed: &Needed) -> [Needed; 2] {
+    let (width, mut of_left) = (join.left.fields.len(), needed | &reading(&join.filter));
+    let mut of_right: Needed =
+        of_left.split_off(&width).iter().map(|field| field - width).collect();
+    of_left.extend(reading(join.on.iter().map(|(left, _)| left)));
+    of_right.extend(reading(join.on.iter().map(|(_, right)| right)));
+    [of_left, of_right]
 }
 
 /// Whether a probe row without a partner adds nothing to the result.

@@ -1,6 +1,6 @@
 //! The memory that all statements of a node may take together for rows they keep: sorts, hash tables,
 //! windows, WITH queries, cursors, the input of writes and what they return. Beyond it a statement
-//! ends with 53200; sorts and aggregates spill to temporary files before that.
+//! ends with 53200; sorts, aggregates, windows and large hash joins spill to temporary files before that.
 
 use super::fault::into_sql;
 use crate::error::SqlResult;
@@ -158,6 +158,16 @@ pub fn runtime() -> Arc<RuntimeEnv> {
 
 /// What an operator of DataFusion runs in. It has no functions by name, which our plans do not look up.
 pub(super) fn task_context(config: SessionConfig) -> Arc<TaskContext> {
+    task_context_in(runtime(), config)
+}
+
+/// The same for an operator whose memory its caller has reserved.
+pub(super) fn uncounted_task_context(config: SessionConfig) -> Arc<TaskContext> {
+    static UNBOUNDED: LazyLock<Arc<RuntimeEnv>> = LazyLock::new(Arc::default);
+    task_context_in(UNBOUNDED.clone(), config)
+}
+
+fn task_context_in(runtime: Arc<RuntimeEnv>, config: SessionConfig) -> Arc<TaskContext> {
     let (scalar, higher_order, aggregate, window) =
         (HashMap::new(), HashMap::new(), HashMap::new(), HashMap::new());
     Arc::new(TaskContext::new(
@@ -168,7 +178,7 @@ pub(super) fn task_context(config: SessionConfig) -> Arc<TaskContext> {
         higher_order,
         aggregate,
         window,
-        runtime(),
+        runtime,
     ))
 }
 

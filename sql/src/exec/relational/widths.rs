@@ -147,8 +147,9 @@ async fn grouped(
             function.set_batch_rows(rows);
         }
     }
-    let input = stream::iter(first).chain(input).map_ok(move |batch| sliced(batch, rows));
-    let input = replayed(grouping.input().schema(), input.try_flatten().boxed());
+    let input = stream::iter(first).chain(input).boxed();
+    let input = if rows == BATCH_ROWS { input } else { in_batches(input, rows) };
+    let input = replayed(grouping.input().schema(), input);
     let grouping = replace_children_if_necessary(grouping, vec![input])?;
     Ok(grouping.execute(0, memory::task_context(config))?.boxed())
 }
@@ -166,10 +167,11 @@ fn grouped_width(grouping: &AggregateExec, batch: &RecordBatch) -> Result<usize>
     Ok((batch_bytes(batch) / batch.num_rows()).max(key_bytes / sample.num_rows()))
 }
 
-fn sliced(batch: RecordBatch, rows: usize) -> Batches {
-    if rows == BATCH_ROWS {
-        return stream::iter([Ok(batch)]).boxed();
-    }
-    let starts = (0..batch.num_rows()).step_by(rows);
-    stream::iter(starts.map(move |at| Ok(batch.slice(at, rows.min(batch.num_rows() - at))))).boxed()
+/// The same rows, at most so many at once.
+pub(super) fn in_batches(input: Batches, rows: usize) -> Batches {
+    let sliced = move |batch: RecordBatch| {
+        let starts = (0..batch.num_rows()).step_by(rows);
+        stream::iter(starts.map(move |at| Ok(batch.slice(at, rows.min(batch.num_rows() - at)))))
+    };
+    input.map_ok(sliced).try_flatten().boxed()
 }
