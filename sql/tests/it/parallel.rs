@@ -30,6 +30,8 @@ async fn parallel_plans_answer_as_serial_ones() {
         "select name, count(heap.k) from kind left join heap using (k) group by name order by name",
         "select sum((select count(*) from kind where kind.k = t.k)) from t",
         "select s from heap order by s desc limit 3 offset 2",
+        "select n, id from t order by k desc, n",
+        "select s from heap order by nullif(k, 3) nulls first, s desc",
     ] {
         c.run("set max_parallel_workers_per_gather = 0").await;
         let serial = c.run(sql).await;

@@ -3,14 +3,18 @@
 //!
 //! DataFusion has operators for this, but its tasks would keep the runtime's workers from Raft while they compute.
 
-use super::stage::{Batches, Plan, from_states, partitions};
+use super::stage::{Batches, Plan, from_states, partitions, stage};
 use datafusion::arrow::record_batch::RecordBatch;
 use datafusion::common::runtime::SpawnedTask;
 use datafusion::common::{DataFusionError, Result, internal_err};
+use datafusion::execution::memory_pool::MemoryConsumer;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
-use datafusion::physical_expr::PhysicalExpr;
-use datafusion::physical_plan::metrics::Time;
+use datafusion::physical_expr::{LexOrdering, PhysicalExpr};
+use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet, Time};
 use datafusion::physical_plan::repartition::BatchPartitioner;
+use datafusion::physical_plan::sorts::streaming_merge::StreamingMergeBuilder;
+use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
+use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use planner::stack::with_stack;
@@ -28,6 +32,37 @@ type Receiver = mpsc::Receiver<Result<RecordBatch>>;
 /// All rows in one partition.
 pub(super) fn gathered(input: Plan) -> Plan {
     if partitions(&input) == 1 { input } else { exchange(input, Vec::new(), 1) }
+}
+
+/// The rows of partitions that are each sorted by `keys`, in that order.
+pub(super) fn merged(input: Plan, keys: LexOrdering) -> Plan {
+    stage(input.schema(), 1, move |_, context| {
+        let (schema, keys, mut firsts) = (input.schema(), keys.clone(), Vec::new());
+        for partition in 0..partitions(&input) {
+            let input = input.clone();
+            let own = stage(schema.clone(), 1, move |_, context| {
+                Ok(input.execute(partition, context)?.boxed())
+            });
+            firsts.push(exchange(own, Vec::new(), 1).execute(0, context.clone())?.into_future());
+        }
+        let merge = async move {
+            // This starts all sorts at once.
+            let sorted = join_all(firsts).await.into_iter().map(|(first, rest)| {
+                let all =
+                    RecordBatchStreamAdapter::new(schema.clone(), stream::iter(first).chain(rest));
+                Box::pin(all) as SendableRecordBatchStream
+            });
+            StreamingMergeBuilder::new()
+                .with_streams(sorted.collect())
+                .with_schema(schema.clone())
+                .with_expressions(&keys)
+                .with_metrics(BaselineMetrics::new(&ExecutionPlanMetricsSet::new(), 0))
+                .with_batch_size(context.session_config().batch_size())
+                .with_reservation(MemoryConsumer::new("merge").register(context.memory_pool()))
+                .build()
+        };
+        Ok(stream::once(merge).try_flatten().boxed())
+    })
 }
 
 /// As many partitions as `input` has, with equal `keys` in the same one. They must be read at the same time.
