@@ -2,8 +2,9 @@
 
 use crate::blanks::TrimBlanks;
 use crate::zone::TimeZone;
+use serde::{Deserialize, Serialize};
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DateStyleFormat {
     Iso,
     Sql,
@@ -11,20 +12,20 @@ pub enum DateStyleFormat {
     German,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DateOrder {
     Mdy,
     Dmy,
     Ymd,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DateStyle {
     pub format: DateStyleFormat,
     pub order: DateOrder,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum IntervalStyle {
     Postgres,
     PostgresVerbose,
@@ -32,13 +33,13 @@ pub enum IntervalStyle {
     Iso8601,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ByteaOutput {
     Hex,
     Escape,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct TypeContext {
     pub timezone: TimeZone,
     pub date_style: DateStyle,

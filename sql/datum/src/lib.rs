@@ -43,6 +43,7 @@ pub mod memcmp;
 mod money;
 mod network;
 pub mod numeric;
+mod portable;
 mod range;
 pub mod search;
 pub mod text;

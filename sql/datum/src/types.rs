@@ -4,6 +4,7 @@ use crate::RangeType;
 use crate::blanks::TrimBlanks;
 use crate::defined::{ARRAY_OID_OFFSET, DefinedType, Domain};
 use crate::keywords::quote_identifier;
+use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -69,7 +70,7 @@ pub enum SqlType {
 }
 
 /// A type with its modifier as PostgreSQL encodes it (`atttypmod`), -1 for none.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ColumnType {
     pub ty: SqlType,
     pub typmod: i32,

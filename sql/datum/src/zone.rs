@@ -9,6 +9,7 @@ mod posix;
 use chrono::{DateTime, NaiveDateTime, Offset, TimeZone as _};
 use chrono_tz::{OffsetComponents, OffsetName, Tz};
 use posix::PosixZone;
+use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 use crate::blanks::TrimBlanks;
@@ -16,13 +17,13 @@ use crate::datetime::{civil_from_days, days_from_civil};
 use crate::interval::{MICROS_PER_DAY, MICROS_PER_SECOND};
 use crate::{DatumError, Result, sqlstate};
 
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum TimeZone {
-    Named(Tz),
+    Named(#[serde(with = "crate::portable::zone_name")] Tz),
     /// Seconds east of UTC.
     Fixed(i32),
     /// The standard time of a zone, also while it has daylight saving time.
-    Standard(Tz),
+    Standard(#[serde(with = "crate::portable::zone_name")] Tz),
     Posix(Arc<PosixZone>),
 }
 

@@ -10,10 +10,11 @@ use crate::routines;
 use datum::blanks::TrimBlanks;
 use datum::datetime::{self, MICROS_PER_DAY as DAY};
 use datum::{ArrayValue, BitString, Category, ColumnType, Datum, Numeric, SqlType};
+use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 /// A cast between concrete types, as it sits in an expression.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct BoundCast {
     pub from: ColumnType,
     pub to: ColumnType,
@@ -21,10 +22,11 @@ pub struct BoundCast {
     pub explicit: bool,
     method: Method,
     /// Of the domains in `to`, for a cast that does nothing but check them.
+    #[serde(with = "crate::portable::absent")]
     constraints: Option<Arc<TypeConstraints>>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Method {
     /// The value stays as it is.
     Relabel,

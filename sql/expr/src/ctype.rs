@@ -4,7 +4,9 @@
 //! maps to exactly one, whatever its neighbours are: `ß` has no upper case, and `Σ` is always `σ`. In ICU's, `ß` becomes
 //! `SS`, and `Σ` at the end of a word `ς`.
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Ctype {
     #[default]
     Unicode,

@@ -19,6 +19,7 @@ use crate::error::{EvalResult, ExprError, Result};
 use crate::tree::Comparison;
 use crate::window::WindowFunction;
 use datum::{ColumnType, Datum, SqlType};
+use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::fmt;
@@ -202,7 +203,7 @@ impl fmt::Debug for FuncRef {
 }
 
 /// Names and types of a record's fields.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordShape {
     /// `None` for ROW(...), whose fields are called `f1`, `f2` and so on.
     pub names: Option<Arc<[Arc<str>]>>,
@@ -227,7 +228,7 @@ pub(crate) fn field_name(names: Option<&[Arc<str>]>, index: usize) -> Cow<'_, st
 }
 
 /// An overload with the concrete types of one call.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct BoundFunction {
     pub def: FuncRef,
     pub arg_types: Vec<ColumnType>,
@@ -242,6 +243,7 @@ pub struct BoundFunction {
     /// Set functions: the columns of a row.
     pub columns: Vec<(Arc<str>, ColumnType)>,
     /// For a routine of the catalog. `def` is then a stand-in.
+    #[serde(with = "crate::portable::absent")]
     pub routine: Option<Arc<crate::BoundRoutine>>,
 }
 

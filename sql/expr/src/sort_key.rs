@@ -10,7 +10,7 @@ use datum::{ColumnType, TextOrder};
 use std::sync::{Arc, LazyLock};
 
 /// It is in no registry, so SQL cannot name it.
-static SORT_KEY: LazyLock<FunctionDef> = LazyLock::new(|| {
+pub(crate) static SORT_KEY: LazyLock<FunctionDef> = LazyLock::new(|| {
     let mut registry = Registry::default();
     let def = registry.strict("sort_key(anyelement) anyelement", |args, call| {
         let key = |order: &TextOrder| order.key(call.arg_type(0), &args[0]);

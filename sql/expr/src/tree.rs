@@ -4,10 +4,11 @@ use crate::cast::BoundCast;
 use crate::registry::{BoundFunction, RecordShape, Volatility};
 use crate::value_set::ValueSet;
 use datum::{ColumnType, Datum, SqlType};
+use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 /// Equality is structural and ignores positions: `GROUP BY a + 1` finds `a + 1` in the select list.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Expr {
     Const(Datum, ColumnType),
     /// A quoted literal or NULL that has no type yet. `coerce` turns it into a `Const`.
@@ -142,7 +143,7 @@ pub enum Expr {
     },
 }
 
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RowPair {
     pub equal: Arc<BoundFunction>,
     /// Only for the four orderings.
@@ -152,20 +153,20 @@ pub struct RowPair {
 }
 
 /// `a[i]` or `a[lower:upper]`.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Subscript {
     Index(Expr),
     Slice { lower: Option<Expr>, upper: Option<Expr> },
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum BoolTest {
     True,
     False,
     Unknown,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Comparison {
     Eq,
     Ne,
@@ -223,7 +224,7 @@ impl Comparison {
 }
 
 /// Where in the statement's text (characters, from one); equal to every other position.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Position(pub Option<u32>);
 
 impl PartialEq for Position {

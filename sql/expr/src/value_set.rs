@@ -4,12 +4,14 @@ use crate::context::EvalContext;
 use crate::registry::{BoundFunction, Volatility};
 use crate::tree::Expr;
 use datum::{Datum, SqlType};
+use serde::{Deserialize, Serialize};
 use std::collections::HashSet;
 use std::fmt;
 
 /// Shorter lists are searched item by item.
 pub(crate) const ITEMS_MIN: usize = 16;
 
+#[derive(Serialize, Deserialize)]
 pub struct ValueSet {
     values: HashSet<Datum>,
     has_null: bool,

@@ -43,7 +43,7 @@ struct Rules {
 }
 
 /// How the texts within a value are ordered, where that is not by their bytes.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TextOrder {
     /// Every text, also in arrays and records.
     All(Collator),

@@ -13,6 +13,7 @@ pub(crate) mod inline;
 pub use enums::{EnumLabel, EnumValue};
 
 use crate::{ColumnType, SqlType};
+use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
@@ -71,7 +72,7 @@ impl Composite {
     }
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Domain {
     pub oid: u32,
     /// Without its schema, and unquoted.

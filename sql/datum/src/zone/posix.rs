@@ -5,6 +5,7 @@
 use super::ZoneInstant;
 use crate::datetime::{civil_from_days, days_from_civil};
 use crate::interval::MICROS_PER_SECOND;
+use serde::{Deserialize, Serialize};
 
 const SECONDS_PER_DAY: i64 = 86_400;
 /// Applies where a daylight saving time is named without a rule: that of the United States.
@@ -12,7 +13,7 @@ const DEFAULT_RULE: &str = ",M3.2.0,M11.1.0";
 /// PostgreSQL's limit.
 const NAME_BYTES_MAX: usize = 255;
 
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct PosixZone {
     /// The whole specification, in upper case.
     pub(super) name: String,
@@ -20,28 +21,28 @@ pub struct PosixZone {
     daylight: Option<Daylight>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct Period {
     abbreviation: String,
     /// Seconds east of UTC.
     offset: i32,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct Daylight {
     period: Period,
     start: Transition,
     end: Transition,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct Transition {
     day: Day,
     /// Since midnight, on the clock that is valid before the transition.
     seconds: i32,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 enum Day {
     /// `Jn`: from 1; February 29 is never counted.
     Julian(i32),

@@ -1,5 +1,6 @@
 //! Variance, deviation, correlation, regression: over numerics exactly, over floats by Youngs and Cramer.
 
+use super::sum::unordered;
 use super::{Accumulator, first, foreign_state};
 use crate::context::EvalContext;
 use crate::error::{EvalResult, Result};
@@ -23,7 +24,7 @@ pub(super) fn register(r: &mut Registry) {
                 concat!($name, "(int8) numeric"),
                 concat!($name, "(numeric) numeric"),
             ] {
-                r.aggregate(signature, |_| Box::new(Exact::new(Spread::$kind)));
+                unordered(r.aggregate(signature, |_| Box::new(Exact::new(Spread::$kind))));
             }
             for signature in [concat!($name, "(float4) float8"), concat!($name, "(float8) float8")]
             {

@@ -7,14 +7,13 @@ use super::logical::{self, Col, Logical, Output, Scan, Tree, reads};
 use super::{Executor, deeper, read};
 use crate::Result;
 use crate::plan::physical::{
-    Aggregate, Apply, Estimate, JoinMethod, JoinType, Limit, Lock, Node, Op, Recursion, Sort,
+    Aggregate, Apply, Estimate, JoinMethod, JoinType, Limit, Lock, Node, Op, Recursion, Sort, Step,
     WithQuery,
 };
 use crate::plan::{
     AggregateCall, ApplyKind, Field, ProjectItem, SortKey, TableFunctionCall, WindowCall,
 };
 use datum::SqlType;
-use expr::registry::FunctionKind;
 use expr::work::STEP;
 use expr::{BoolTest, Comparison, Expr};
 use std::sync::Arc;
@@ -425,9 +424,17 @@ impl Builder<'_> {
         let is_large = presorted.is_empty() && below.rows >= cost::VECTORIZED_ROWS_MIN;
         let exprs = groups.iter_mut().chain(calls.iter_mut().flat_map(AggregateCall::exprs_mut));
         self.place(exprs, &input.layout);
-        let is_parallel =
-            presorted.is_empty() && calls.iter().all(takes_any_order) && self.is_parallel(below);
-        let aggregate = Aggregate { input: input.node, groups, calls, presorted, is_parallel };
+        let is_parallel = presorted.is_empty()
+            && calls.iter().all(AggregateCall::takes_any_order)
+            && self.is_parallel(below);
+        let aggregate = Aggregate {
+            input: input.node,
+            groups,
+            calls,
+            presorted,
+            is_parallel,
+            step: Step::Whole,
+        };
         (aggregate, estimate, is_large || is_parallel)
     }
 
@@ -547,13 +554,6 @@ impl Builder<'_> {
         };
         Ok(input.under(estimate, |input| Op::Limit(Arc::new(Limit { input, limit, offset, ties }))))
     }
-}
-
-/// Whether the order of its rows changes at most the rounding of its result, as in PostgreSQL's parallel plans.
-fn takes_any_order(call: &AggregateCall) -> bool {
-    let is_unordered =
-        matches!(&call.function.def.kind, FunctionKind::Aggregate(def) if def.order_insensitive);
-    is_unordered || call.distinct || matches!(call.ty.ty, SqlType::Float4 | SqlType::Float8)
 }
 
 /// Whether the rows that a filter tests come from DataFusion or from a whole table, at most with the results of subqueries.

@@ -280,7 +280,7 @@ impl Builder<'_> {
         let alias = self.estimator.columns.fields[scan.cols.start].qualifier.clone();
         let layout = scan.output.iter().map(|ordinal| scan.cols.start + ordinal).collect();
         let (columns, keeps_order) = (scan.output.clone(), best.path.sorted > 0);
-        let read = Read { table, alias, access, filter, columns, keeps_order };
+        let read = Read { table, alias, access, filter, columns, keeps_order, is_divided: false };
         Built {
             sorted: best.path.sorted,
             ..self.node(Op::Read(Arc::new(read)), layout, best.estimate)

@@ -10,8 +10,9 @@ use crate::access::inverted::InvertedScan;
 use catalog::IndexId;
 use catalog::table::ROWS_INDEX;
 use expr::{Comparison, Expr};
+use serde::{Deserialize, Serialize};
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Access {
     /// Rows computed from nothing: `SELECT 1`, `VALUES`. Only in an `OltpPlan`.
     Values(Vec<Vec<Expr>>),
@@ -23,6 +24,7 @@ pub enum Access {
     /// The rows that any of the ranges finds, each once, in the order of their row keys.
     Union(Vec<KeyRange>),
     /// The rows that a search of inverted indexes finds, in the same order.
+    #[serde(skip)]
     Inverted(Box<InvertedScan>),
 }
 
@@ -71,7 +73,7 @@ impl Access {
 }
 
 /// The entries whose leading columns match `prefix` and whose next column is within all `bounds`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct KeyRange {
     /// `ROWS_INDEX` for the rows themselves, also in a table without a primary key.
     pub index: IndexId,
@@ -114,7 +116,7 @@ impl KeyRange {
 }
 
 /// The values of one leading column. A NULL value matches nothing.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum KeyPart {
     Equal(Expr),
     /// `IN (1, $1)`.
@@ -135,7 +137,7 @@ impl KeyPart {
     }
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum KeyBound {
     /// `column <op> value`.
     Compare(Comparison, Expr),
@@ -146,7 +148,7 @@ pub enum KeyBound {
     NotNull,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PatternKind {
     Like,
     Regex,

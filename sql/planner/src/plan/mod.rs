@@ -37,6 +37,7 @@ mod ddl;
 mod oltp;
 mod partitions;
 pub mod physical;
+mod portable;
 mod rel;
 mod same;
 mod session;

@@ -23,6 +23,8 @@ pub struct OltpPlan {
     pub columns: Vec<usize>,
     /// What the access does not guarantee already.
     pub filter: Option<Expr>,
+    /// The statement has an ORDER BY.
+    pub is_ordered: bool,
     /// The sort that was asked for, if the access gives it only as long as no two rows have one unique value.
     pub ties: Vec<SortKey>,
     pub limit: Option<Expr>,

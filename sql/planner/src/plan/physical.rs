@@ -21,9 +21,10 @@ use super::{
 };
 use catalog::TableDescriptor;
 use expr::Expr;
+use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Node {
     pub op: Op,
     pub fields: Vec<Field>,
@@ -31,7 +32,7 @@ pub struct Node {
 }
 
 /// Of one execution. A cost is roughly microseconds on one node.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Estimate {
     pub rows: f64,
     /// Until the first row.
@@ -40,19 +41,9 @@ pub struct Estimate {
     pub total: f64,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Op {
     Read(Arc<Read>),
-    /// Keeps each row with the sample's probability.
-    Sample {
-        input: Arc<Node>,
-        sample: Arc<Sample>,
-    },
-    /// A system relation's `columns`, by ordinal.
-    Virtual {
-        table: VirtualTableRef,
-        columns: Arc<[usize]>,
-    },
     Values(Arc<[Vec<Expr>]>),
     Functions {
         functions: Arc<[TableFunctionCall]>,
@@ -78,11 +69,6 @@ pub enum Op {
     Join(Arc<Join>),
     Apply(Arc<Apply>),
     Aggregate(Arc<Aggregate>),
-    /// Fields: [input][one per call]. The calls share their partition and order, by which the input is sorted.
-    Window {
-        input: Arc<Node>,
-        calls: Arc<[WindowCall]>,
-    },
     Sort(Arc<Sort>),
     Limit(Arc<Limit>),
     /// The first row of each run of equal `keys`.
@@ -92,7 +78,31 @@ pub enum Op {
     },
     /// The rows of each input in turn.
     Append(Arc<[Arc<Node>]>),
+    /// DataFusion runs the input, down to the operators that only the row executor has.
+    Vectorized(Arc<Node>),
+    Exchange(Arc<Exchange>),
+
+    // The others run only on the session's node. They must come last: serde does not count them when it deserializes.
+    /// Keeps each row with the sample's probability.
+    #[serde(skip)]
+    Sample {
+        input: Arc<Node>,
+        sample: Arc<Sample>,
+    },
+    /// A system relation's `columns`, by ordinal.
+    #[serde(skip)]
+    Virtual {
+        table: VirtualTableRef,
+        columns: Arc<[usize]>,
+    },
+    /// Fields: [input][one per call]. The calls share their partition and order, by which the input is sorted.
+    #[serde(skip)]
+    Window {
+        input: Arc<Node>,
+        calls: Arc<[WindowCall]>,
+    },
     /// INTERSECT, or else EXCEPT.
+    #[serde(skip)]
     SetOp {
         intersect: bool,
         all: bool,
@@ -100,25 +110,28 @@ pub enum Op {
         right: Arc<Node>,
     },
     /// Each query runs at most once, and only as far as it is read. It may read the ones before it.
+    #[serde(skip)]
     With {
         queries: Vec<WithQuery>,
         body: Arc<Node>,
     },
     /// The rows of a WITH query, of a writing one, or of the working table of a [`Recursion`].
+    #[serde(skip)]
     WithRef {
         id: CteId,
         name: String,
         /// Only the rows for which these pairs are equal, by a hash table: the first over the row, the second over no row.
         keys: Arc<[(Expr, Expr)]>,
     },
+    #[serde(skip)]
     Recursion(Arc<Recursion>),
+    #[serde(skip)]
     Lock(Arc<Lock>),
-    /// DataFusion runs the input, down to the operators that only the row executor has.
-    Vectorized(Arc<Node>),
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Read {
+    #[serde(with = "super::portable::descriptor")]
     pub table: Arc<TableDescriptor>,
     pub alias: Option<String>,
     pub access: Access,
@@ -128,10 +141,36 @@ pub struct Read {
     pub columns: Vec<usize>,
     /// An operator above relies on the order of its rows.
     pub keeps_order: bool,
+    /// In a distributed plan: each worker reads only the spans that it was assigned.
+    pub is_divided: bool,
+}
+
+/// Moves the rows of `input` between the nodes of a distributed plan. The optimizer makes none: they depend on where the rows are
+/// when the plan runs.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Exchange {
+    pub input: Arc<Node>,
+    pub routing: Routing,
+    /// The fields that are sent. The others arrive as NULL.
+    pub columns: Vec<usize>,
+    /// The coordinator runs `input`, instead of the workers.
+    pub is_from_coordinator: bool,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Routing {
+    /// To the coordinator.
+    Gather,
+    /// To every worker.
+    Broadcast,
+    /// To the worker that a hash of these keys selects.
+    Repartition(Vec<Expr>),
+    /// To every worker, for the runtime filters of the hash join above. The join then keeps only what `Repartition` would have sent.
+    BroadcastAndKeep(Vec<Expr>),
 }
 
 /// Fields: [left][right], and [left] alone for Semi and Anti.
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Join {
     pub kind: JoinType,
     pub method: JoinMethod,
@@ -145,7 +184,7 @@ pub struct Join {
     pub keeps_order: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JoinType {
     Inner,
     Left,
@@ -154,7 +193,7 @@ pub enum JoinType {
     Anti,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JoinMethod {
     /// The right rows are hashed by `on`; without `on`, each is tried. Keeps the left order.
     HashRight,
@@ -165,7 +204,7 @@ pub enum JoinMethod {
 }
 
 /// Runs `right` for each left row. Fields: [left][what `kind` adds].
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Apply {
     /// Its tests are over [left][right].
     pub kind: ApplyKind,
@@ -185,7 +224,7 @@ pub struct Apply {
 }
 
 /// Fields: [groups][calls]. Without groups there is exactly one row. DISTINCT is an aggregate without calls.
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Aggregate {
     pub input: Arc<Node>,
     pub groups: Vec<Expr>,
@@ -194,9 +233,20 @@ pub struct Aggregate {
     pub presorted: Vec<usize>,
     /// The input may be computed by several threads, in any order.
     pub is_parallel: bool,
+    pub step: Step,
 }
 
-#[derive(Debug)]
+/// A distributed plan may compute an aggregate in two steps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Step {
+    Whole,
+    /// Gives the state of each call: see [`AggregateCall::merged_by`].
+    Partial,
+    /// Each call takes such states as its argument, unless it is DISTINCT.
+    Final,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Sort {
     pub input: Arc<Node>,
     pub keys: Vec<SortKey>,
@@ -208,7 +258,7 @@ pub struct Sort {
     pub is_parallel: bool,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Limit {
     pub input: Arc<Node>,
     /// int8 over no columns; NULL is no limit.
@@ -265,6 +315,7 @@ impl Node {
             | Op::Window { input, .. }
             | Op::DistinctOn { input, .. }
             | Op::Vectorized(input) => vec![input],
+            Op::Exchange(exchange) => vec![&exchange.input],
             Op::Join(join) => vec![&join.left, &join.right],
             Op::Apply(apply) => vec![&apply.left, &apply.right],
             Op::Aggregate(aggregate) => vec![&aggregate.input],

@@ -26,6 +26,7 @@ use super::{Collation, PartitionTree, RowLock};
 use catalog::{Oid, TableDescriptor, VirtualTable};
 use datum::ColumnType;
 use expr::{BoundFunction, Expr};
+use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -52,14 +53,18 @@ impl Rel {
 }
 
 /// One output column.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Field {
+    #[serde(skip)]
     pub name: String,
     pub ty: ColumnType,
     /// The alias or table it came from, if it still has one.
+    #[serde(skip)]
     pub qualifier: Option<String>,
     /// Table OID and attnum, where it is a table's column unchanged.
+    #[serde(skip)]
     pub origin: Option<(Oid, i16)>,
+    #[serde(skip)]
     pub collation: Collation,
 }
 
@@ -262,7 +267,7 @@ pub enum SetOperator {
     Except,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum ApplyKind {
     /// Adds the single value of `right` (one column); NULL for no row; 21000 for more than one.
     Scalar,
@@ -295,21 +300,21 @@ pub struct Cte {
     pub is_read_in_part: bool,
 }
 
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct SortKey {
     pub expr: Expr,
     pub descending: bool,
     pub nulls_first: bool,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum ProjectItem {
     Scalar(Expr),
     /// A set-returning call; one column.
     Set(SetCall),
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SetCall {
     pub function: Arc<BoundFunction>,
     pub args: Vec<Expr>,
@@ -317,14 +322,14 @@ pub struct SetCall {
 }
 
 /// One function of FROM or of ROWS FROM.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct TableFunctionCall {
     pub source: TableFunctionSource,
     /// How many of the node's fields it fills.
     pub width: usize,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum TableFunctionSource {
     /// `width` values per row come from the kernel.
     Set(SetCall),
@@ -332,7 +337,7 @@ pub enum TableFunctionSource {
     Scalar(Expr),
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct AggregateCall {
     pub function: Arc<BoundFunction>,
     /// Empty for `count(*)`. For an ordered-set aggregate the direct arguments come first.

@@ -1,0 +1,77 @@
+//! Expressions in the plans that nodes send each other.
+//!
+//! An expression is *portable* if it can be serialized: another node then computes the same values without the session. That leaves
+//! out volatile functions, those that read the session, routines of the catalog, and the checks of domains.
+
+use crate::registry::{self, FuncRef, Volatility};
+use crate::sort_key::SORT_KEY;
+use crate::{EvalContext, Expr};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
+
+/// Serializing and deserializing recurse without a check of the stack.
+const DEPTH_MAX: usize = 100;
+
+impl Expr {
+    /// Replaces parameters, and calls such as `current_setting('app.tenant')` that read the session but no row, by their values.
+    /// False if one of them fails, or if the expression is too deep to be sent.
+    pub fn detach_from_session(&mut self, ctx: &EvalContext<'_>) -> bool {
+        self.detach(DEPTH_MAX, ctx)
+    }
+
+    fn detach(&mut self, depth_left: usize, ctx: &EvalContext<'_>) -> bool {
+        let detach = |child: &mut Self| child.detach(depth_left - 1, ctx);
+        if depth_left == 0 || !self.children_mut().into_iter().all(detach) {
+            return false;
+        }
+        let is_of_session = match &*self {
+            Self::Param { .. } => true,
+            Self::Call { func, .. } if func.def.reads_session && func.routine.is_none() => {
+                self.is_row_independent() && !self.is_volatile()
+            }
+            _ => false,
+        };
+        if is_of_session {
+            let Ok(value) = self.eval(&[], ctx) else { return false };
+            *self = Self::Const(value, self.ty().clone());
+        }
+        true
+    }
+}
+
+/// OIDs may change between releases, so the signature is sent, too.
+impl Serialize for FuncRef {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        if self.reads_session || self.volatility == Volatility::Volatile {
+            return Err(ser::Error::custom(format_args!("{self:?} is not portable")));
+        }
+        (self.oid, self.signature()).serialize(to)
+    }
+}
+
+impl<'de> Deserialize<'de> for FuncRef {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let (oid, signature) = <(u32, String)>::deserialize(from)?;
+        let name = signature.split('(').next().unwrap_or_default();
+        let overloads = registry::functions(name).iter().chain(registry::operators(name));
+        let found = overloads
+            .chain([&*SORT_KEY])
+            .find(|def| def.oid == oid && def.signature() == signature);
+        found.map(FuncRef).ok_or_else(|| de::Error::custom(format_args!("no function {signature}")))
+    }
+}
+
+/// For an optional field that is not portable.
+pub(crate) mod absent {
+    use serde::{Deserialize, Deserializer, Serializer, ser};
+
+    pub fn serialize<S: Serializer, T>(value: &Option<T>, to: S) -> Result<S::Ok, S::Error> {
+        match value {
+            None => to.serialize_unit(),
+            Some(_) => Err(ser::Error::custom("routines and checks of domains are not portable")),
+        }
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>, T>(from: D) -> Result<Option<T>, D::Error> {
+        <()>::deserialize(from).map(|()| None)
+    }
+}
