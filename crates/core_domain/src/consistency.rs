@@ -84,7 +84,7 @@ impl IsolationLevel {
 }
 
 /// What a reading statement asks for.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReadWish {
     pub level: ConsistencyLevel,
     /// Causal: everything that was committed up to it must be seen.

@@ -44,6 +44,8 @@ listed_enum! {
         AppendingParts,
         /// Bytes of versions in one log entry from which a replica ingests them.
         IngestedBytes,
+        /// Bytes of rows in one message between the nodes of a distributed query.
+        ExchangePageBytes,
         /// Rows in one segment of the column cache.
         SegmentRows,
     }
@@ -84,6 +86,7 @@ impl Limit {
             Self::BackfillRows => 3,
             Self::AppendingParts => 1,
             Self::IngestedBytes => 400,
+            Self::ExchangePageBytes => 16,
             Self::SegmentRows => 4,
         }
     }

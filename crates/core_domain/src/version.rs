@@ -43,8 +43,12 @@ pub enum Feature {
     Regions,
     /// Log entries that hold a part of a large transaction compressed, for the replicas to ingest.
     PackedParts,
+    /// Statistics objects in the descriptors of tables.
+    StatisticsObjects,
     /// Requests for the keys that have changed between two timestamps, which keep the column cache current.
     ChangeLists,
+    /// Parts of a query's plan that run on other nodes.
+    DistributedQueries,
 }
 
 impl Feature {
@@ -61,7 +65,9 @@ impl Feature {
             | Self::OptimisticLocking
             | Self::Regions
             | Self::PackedParts
-            | Self::ChangeLists => 8,
+            | Self::StatisticsObjects
+            | Self::ChangeLists
+            | Self::DistributedQueries => 8,
         }
     }
 }
@@ -79,7 +85,9 @@ impl fmt::Display for Feature {
             Self::OptimisticLocking => "transactions with optimistic locking",
             Self::Regions => "read-mostly tables, and placement rules of partitioned tables or of the cluster's leaders,",
             Self::PackedParts => "compressed parts of large transactions",
+            Self::StatisticsObjects => "statistics objects",
             Self::ChangeLists => "scans of the column cache",
+            Self::DistributedQueries => "distributed queries",
         })
     }
 }

@@ -58,6 +58,8 @@ pub struct Heard {
     pub at: Instant,
     pub address: String,
     pub round_trip: Duration,
+    /// The shortest of about the last minute, which tells its distance also while it is busy.
+    pub round_trip_min: Duration,
     pub vitals: Vitals,
 }
 
@@ -148,7 +150,12 @@ impl Liveness {
         }
         // One late answer says little.
         let round_trip = heard.get(&node).map_or(took, |known| (known.round_trip * 7 + took) / 8);
-        heard.insert(node, Heard { at: Instant::now(), address, round_trip, vitals });
+        let aged = |known: &Heard| known.round_trip_min + known.round_trip_min / 64;
+        let round_trip_min = heard.get(&node).map_or(took, aged).min(took);
+        heard.insert(
+            node,
+            Heard { at: Instant::now(), address, round_trip, round_trip_min, vitals },
+        );
     }
 
     /// Those that have answered lately. At first, none had the time.

@@ -26,8 +26,8 @@ use cluster::Transport;
 use core_domain::history::{Export, ExportPage};
 use core_domain::{
     ConsistencyLevel, HandOff, Key, KvResult, KvStore, KvTransaction, LockWait, NodeId, OtherWaits,
-    PointRead, RangeAdmin, RangeId, ReadWish, Span, Timestamp, TimestampOracle, TxnId, TxnOptions,
-    TxnStatus, WaitGraph,
+    PointRead, RangeAdmin, RangeId, ReadWish, SharedSnapshot, Span, Timestamp, TimestampOracle,
+    TxnId, TxnOptions, TxnStatus, WaitGraph,
 };
 use placement::{
     Liveness, LocalNode, NodePool, PeerList, Placement, Quiescence, SendTuning, Snapshots,
@@ -169,6 +169,14 @@ fn start_parts(node: &Arc<LocalNode>, pool: Arc<NodePool>) -> TxnContext {
 impl KvStore for TxnCoordinator {
     async fn begin(&self, options: TxnOptions) -> KvResult<Arc<dyn KvTransaction>> {
         Ok(Transaction::begin(&self.context, options).await?)
+    }
+
+    fn join_snapshot(&self, snapshot: SharedSnapshot) -> Arc<dyn KvTransaction> {
+        Transaction::join(&self.context, snapshot)
+    }
+
+    fn hears(&self, node: NodeId) -> bool {
+        self.context.closed.hears(node)
     }
 
     fn try_get(&self, key: &Key, wish: &ReadWish) -> Option<PointRead> {

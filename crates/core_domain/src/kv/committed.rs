@@ -1,6 +1,6 @@
 //! Reads for a cache that all transactions of a node share. They see committed rows only.
 
-use super::ReadAt;
+use super::{KvShared, ReadAt};
 use crate::error::KvResult;
 use crate::id::{Generation, RangeId};
 use crate::key::Span;
@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
 #[async_trait]
-pub trait KvCommitted: Send + Sync {
+pub trait KvCommitted: KvShared {
     /// Where the committed rows that `read_at` shows may differ from those at `since`, which may be earlier or later. The answer
     /// covers a start of `span`, and counts as a read of it. `since` must be a timestamp at which that span has been read.
     async fn changes(&self, span: &Span, since: Timestamp, read_at: ReadAt) -> KvResult<Changes>;

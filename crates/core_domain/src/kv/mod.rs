@@ -7,6 +7,7 @@
 //! statements.rs   KvStatements        the snapshot of each statement
 //! reads.rs        KvReads             keys and spans, under the transaction's own writes
 //! committed.rs    KvCommitted         reads for a cache, which `KvReads` hands out
+//! shared.rs       KvShared            reads that other nodes make for a statement
 //! locks.rs        KvLocks             row locks and advisory locks at the leaders
 //! writes.rs       KvWrites            buffered until the commit
 //! savepoints.rs   KvSavepoints        undoing writes and locks
@@ -24,6 +25,7 @@ mod locks;
 mod no_wait;
 mod reads;
 mod savepoints;
+mod shared;
 mod statements;
 mod store;
 mod writes;
@@ -34,6 +36,7 @@ pub use locks::{KvLocks, LockMode, LockedValue, Unlock, WaitPolicy};
 pub use no_wait::KvNoWait;
 pub use reads::{KvReads, PointRead, ReadAt, ScanOptions, ScanPage};
 pub use savepoints::{KvSavepoints, SavepointId, SavepointKind};
+pub use shared::{KvShared, NearestReplicas, SharedSnapshot};
 pub use statements::{KvStatements, RecentStatement, RecentUse, StatementMode, StatementState};
 pub use store::{
     Cutoff, KvStore, LockWait, OtherWaits, RangeAdmin, TimestampOracle, TxnStatus, WaitGraph,

@@ -1,6 +1,6 @@
 //! What a node offers outside a transaction.
 
-use super::{KvTransaction, LockMode, PointRead, TxnOptions};
+use super::{KvTransaction, LockMode, PointRead, SharedSnapshot, TxnOptions};
 use crate::consistency::ReadWish;
 use crate::error::KvResult;
 use crate::handoff::HandOff;
@@ -18,6 +18,12 @@ use std::time::Duration;
 #[async_trait]
 pub trait KvStore: TimestampOracle + WaitGraph + RangeAdmin {
     async fn begin(&self, options: TxnOptions) -> KvResult<Arc<dyn KvTransaction>>;
+
+    /// A read-only transaction whose statement has the snapshot of one on another node.
+    fn join_snapshot(&self, snapshot: SharedSnapshot) -> Arc<dyn KvTransaction>;
+
+    /// Whether `node` has answered a heartbeat lately.
+    fn hears(&self, node: NodeId) -> bool;
 
     /// Reads one key, if `options` can be met without waiting. After `None`, begin a transaction.
     fn try_get(&self, key: &Key, options: &ReadWish) -> Option<PointRead>;

@@ -20,7 +20,7 @@ use futures::stream::FuturesUnordered;
 use placement::Heard;
 use replication::{RangeDescriptor, ReplicaPlace};
 use std::cmp::Reverse;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 use transactions::{RangeRequest, RangeResponse};
 
@@ -32,6 +32,9 @@ const NEW_PATIENCE: Duration = Duration::from_millis(100);
 
 /// What reading and sending a page of rows may take beyond a round trip.
 const PAGE_PATIENCE: Duration = Duration::from_millis(50);
+
+/// Nodes whose round trips differ by less are equally near for a large scan.
+const EQUALLY_NEAR: Duration = Duration::from_millis(10);
 
 /// How far a node is; the least is the nearest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -83,6 +86,21 @@ impl FollowerReads {
             .collect();
         places.sort_by_key(|(distance, _)| *distance);
         places
+    }
+
+    /// As [`NearestReplicas::nodes`](core_domain::NearestReplicas::nodes).
+    pub(crate) fn nearest_nodes(&self, descriptor: &RangeDescriptor) -> Vec<NodeId> {
+        let own = self.sender.store.filled_replica(descriptor.range);
+        let own = own.map(|_| (self.sender.node(), Duration::ZERO));
+        let heard = self.sender.liveness.heard();
+        let others = descriptor.voters().filter_map(|place| {
+            let heard = heard.get(&place.node)?;
+            let is_fit = !heard.is_silent() && !heard.vitals.is_slow && !heard.vitals.is_damaged;
+            is_fit.then_some((place.node, heard.round_trip_min))
+        });
+        let all: BTreeMap<NodeId, Duration> = others.chain(own).collect();
+        let farthest = all.values().min().map_or(Duration::ZERO, |least| *least + EQUALLY_NEAR);
+        all.into_iter().filter(|(_, trip)| *trip <= farthest).map(|(node, _)| node).collect()
     }
 
     /// As `by_distance`, without those that do not answer.
@@ -182,7 +200,7 @@ mod tests {
         let said = |ms, is_slow| {
             let vitals = Vitals { is_slow, ..Vitals::default() };
             let (address, round_trip) = (String::new(), Duration::from_millis(ms));
-            Heard { at: Instant::now(), address, round_trip, vitals }
+            Heard { at: Instant::now(), address, round_trip, round_trip_min: round_trip, vitals }
         };
         let heard = |ms| said(ms, false);
         let mut places = [

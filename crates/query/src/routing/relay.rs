@@ -105,6 +105,7 @@ mod tests {
             at: Instant::now().checked_sub(Duration::from_secs(seconds)).unwrap(),
             address: "a:1".into(),
             round_trip: Duration::ZERO,
+            round_trip_min: Duration::ZERO,
             vitals: Vitals::default(),
         };
         let mut heard: HashMap<_, _> = (1..30).map(|id| (NodeId(id), ago(60 - id))).collect();

@@ -41,6 +41,16 @@ pub(crate) struct Confirmations {
     took: Duration,
 }
 
+impl Confirmations {
+    /// These spans get their own attempts.
+    pub(super) fn expect(&mut self, spans: &[Span]) {
+        self.spans.extend_from_slice(spans);
+        self.spans.sort_unstable_by(|a, b| (&a.start, &a.end).cmp(&(&b.start, &b.end)));
+        self.spans.dedup();
+        self.count = 0;
+    }
+}
+
 /// The ranges that this node's transactions have lately read at a snapshot which they keep. Their later statements are not
 /// known in advance, so their first confirmation covers all of these.
 #[derive(Default)]

@@ -10,6 +10,7 @@
 //! reads.rs            committed rows, gathered from their ranges
 //! confirmed_reads.rs  the same at followers on this node
 //! committed.rs        the same for the column cache, and which of them have changed
+//! shared.rs           its snapshot, read by other nodes on its behalf
 //! visible.rs          its own and provisional writes, over those rows
 //! writes.rs           the write buffer and savepoints
 //! at_once.rs          reads and locks at a local leader, without a request
@@ -44,6 +45,7 @@ mod reads;
 mod recent;
 mod requests;
 mod schema_change;
+mod shared;
 mod state;
 mod statement;
 pub(crate) mod transaction;

@@ -71,7 +71,11 @@ impl Transaction {
         Ok(Self::new(context.clone(), options, held))
     }
 
-    fn new(context: Arc<TxnContext>, options: TxnOptions, held: Arc<Epoch>) -> Arc<Self> {
+    pub(super) fn new(
+        context: Arc<TxnContext>,
+        options: TxnOptions,
+        held: Arc<Epoch>,
+    ) -> Arc<Self> {
         let number = VIRTUAL_ID_COUNTER.fetch_add(1, Ordering::Relaxed);
         let virtual_id = virtual_id(context.sender.node(), number);
         Arc::new_cyclic(|me| Self {
