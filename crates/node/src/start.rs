@@ -16,7 +16,7 @@ use crate::recovery::{RECOVERY_SERVICE, RecoveryService};
 use crate::registry::{self, ClusterRecord, Founding, JOIN_SERVICE, JoinService, NodeRecord};
 use crate::settings::Knobs;
 use crate::upgrade::{Upgrade, VERSION_SERVICE, VersionService};
-use crate::view::{SQL_SERVICE, SqlService, View};
+use crate::view::{SQL_SERVICE, SqlService, View, WORKER_SERVICE, WorkerService};
 use crate::watch::watch;
 use crate::{catalog_copy, joining, others, overload, runtime, twins};
 use anyhow::{Context, Result, bail};
@@ -497,6 +497,7 @@ impl Startup {
     ) {
         let transport = &self.parts.transport;
         transport.register(SQL_SERVICE, Arc::new(SqlService(server.clone())));
+        transport.register(WORKER_SERVICE, Arc::new(WorkerService(server.clone())));
         server.learn_table_locks();
         server.drain_hand_off();
         server.start_jobs();

@@ -16,6 +16,8 @@ use transactions::clock::ClusterClock;
 
 /// The name under which SQL servers answer each other.
 pub const SQL_SERVICE: &str = "sql";
+/// The same for distributed queries, whose rows must not delay those answers.
+pub const WORKER_SERVICE: &str = "worker";
 const CHECK_TIMEOUT: Duration = Duration::from_secs(60 * 60);
 
 pub struct SqlService(pub Arc<sql::Server>);
@@ -24,6 +26,15 @@ pub struct SqlService(pub Arc<sql::Server>);
 impl Handler for SqlService {
     async fn handle(&self, payload: Bytes) -> Result<Bytes, String> {
         self.0.answer(&payload)
+    }
+}
+
+pub struct WorkerService(pub Arc<sql::Server>);
+
+#[async_trait]
+impl Handler for WorkerService {
+    async fn handle(&self, payload: Bytes) -> Result<Bytes, String> {
+        self.0.answer_as_worker(&payload).await
     }
 }
 
@@ -136,8 +147,29 @@ impl sql::ClusterView for View {
     }
 
     async fn ask(&self, node: NodeId, question: Bytes, timeout: Duration) -> Result<Bytes, String> {
+        self.call(node, SQL_SERVICE, question, timeout).await
+    }
+
+    async fn ask_worker(
+        &self,
+        node: NodeId,
+        message: Bytes,
+        timeout: Duration,
+    ) -> Result<Bytes, String> {
+        self.call(node, WORKER_SERVICE, message, timeout).await
+    }
+}
+
+impl View {
+    async fn call(
+        &self,
+        node: NodeId,
+        service: &'static str,
+        payload: Bytes,
+        timeout: Duration,
+    ) -> Result<Bytes, String> {
         let address = self.membership.address(node).ok_or("its address is not known")?;
-        let answer = self.transport.call(&address, SQL_SERVICE, question, timeout).await;
+        let answer = self.transport.call(&address, service, payload, timeout).await;
         answer.map_err(|error| error.to_string())
     }
 }

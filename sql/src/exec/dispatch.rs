@@ -7,10 +7,11 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::outcome::ColumnDesc;
 use crate::exec::outcome::{Outcome, RowStream};
+use crate::exec::relational::distributed;
 use crate::exec::statistics::command::{analyze, may_maintain};
 use crate::exec::{copy, explain, oltp, rows, write};
 use datum::Datum;
-use planner::{CteId, Plan, Planned, Tag, UtilityPlan, WithPart};
+use planner::{CteId, OltpPlan, Plan, Planned, Tag, UtilityPlan, WithPart};
 use std::sync::Arc;
 
 /// `first`: of a portal that locks its rows as they are fetched.
@@ -63,6 +64,9 @@ pub(crate) async fn run_rows(plan: &Plan, tag: Tag, ctx: &Arc<ExecContext>) -> S
     // A future is as large as its largest branch, and is copied on its way up: point reads keep
     // theirs small by boxing the others.
     match plan {
+        Plan::Oltp(oltp) if distributed::may_place_scan(oltp, ctx) => {
+            Box::pin(run_scan(oltp, ctx)).await.map(Produced::Stream)
+        }
         Plan::Oltp(oltp) => oltp::execute(oltp, ctx).await.map(Produced::Stream),
         Plan::Query(query) => Box::pin(rows::execute(query, ctx)).await.map(Produced::Stream),
         Plan::Write(write) => write::execute(write, ctx).await.map(Produced::Written),
@@ -74,6 +78,14 @@ pub(crate) async fn run_rows(plan: &Plan, tag: Tag, ctx: &Arc<ExecContext>) -> S
             Box::pin(run_rows(body, tag, &ctx)).await
         }
         _ => Err(SqlError::unsupported(format!("{} here", tag.0))),
+    }
+}
+
+/// Other nodes may test the filter of a scan.
+async fn run_scan(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> SqlResult<RowStream> {
+    match distributed::place_scan(plan, ctx).await {
+        Some(node) => rows::stream(&node, ctx).await,
+        None => oltp::execute(plan, ctx).await,
     }
 }
 

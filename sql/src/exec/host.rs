@@ -7,6 +7,7 @@ use super::limits::{Deadline, Limits};
 use super::nested::TriggerCall;
 use super::number_blocks::NumberBlocks;
 use super::outcome::Row;
+use super::relational::distributed::Runs;
 use super::statistics::Statistics;
 use super::statistics::uncommitted::Uncommitted;
 use super::table_code::TableCodes;
@@ -15,7 +16,7 @@ use crate::error::{Notice, SqlResult};
 use crate::settings::{Delegate, Effective, Restriction, Settings};
 use async_trait::async_trait;
 use catalog::virtual_tables::{RangeInfo, VirtualTable};
-use catalog::{Catalog, Rights, VirtualContext};
+use catalog::{Catalog, Rights, TableDescriptor, VirtualContext};
 use core_domain::{Feature, KvStore, KvTransaction, NodeId};
 use datum::Datum;
 use expr::{BoundRoutine, SessionFacts};
@@ -29,11 +30,13 @@ pub(crate) struct Shared {
     pub columns: Arc<ColumnCache>,
     pub numbers: NumberBlocks,
     pub statistics: Arc<Statistics>,
+    pub runs: Arc<Runs>,
 }
 
 impl Shared {
-    pub fn new(kv: Arc<dyn KvStore>) -> Self {
+    pub fn new(kv: Arc<dyn KvStore>, runs: Runs) -> Self {
         Self {
+            runs: Arc::new(runs),
             codes: TableCodes::default(),
             columns: Arc::default(),
             numbers: NumberBlocks::new(kv.clone()),
@@ -95,6 +98,9 @@ pub(crate) trait Host: SessionFacts {
     /// # Errors
     /// 55000 unless the cluster [has](Self::has_feature) it.
     fn require_feature(&self, feature: Feature) -> SqlResult<()>;
+
+    /// Whether other nodes know the table in this form. They do not if it is temporary, or if the transaction has changed it.
+    fn is_committed(&self, table: &Arc<TableDescriptor>) -> bool;
 
     /// The ranges that have a replica on this node.
     fn local_ranges(&self) -> Vec<RangeInfo>;

@@ -62,6 +62,7 @@ pub struct Metrics {
     pub(crate) commit_seconds: Histogram,
     pub(crate) table_wait_seconds: Histogram,
     pub(crate) retries: IntCounter,
+    pub(crate) distributed_runs: IntCounterVec,
     pub(crate) rows_returned: IntCounter,
     pub(crate) rows_changed: IntCounter,
     pub bytes_received: IntCounter,
@@ -104,6 +105,11 @@ impl Default for Metrics {
             retries: metrics::counter(
                 "shanghai_statement_retries_total",
                 "Times that the server executed a statement again after a conflict.",
+            ),
+            distributed_runs: metrics::counter_by(
+                "shanghai_distributed_runs_total",
+                "Runs of distributed parts of queries that this node has coordinated, by outcome.",
+                &["outcome"],
             ),
             rows_returned: metrics::counter(
                 "shanghai_rows_returned_total",
@@ -152,6 +158,7 @@ impl Metrics {
             &self.commit_seconds,
             &self.table_wait_seconds,
             &self.retries,
+            &self.distributed_runs,
             &self.rows_returned,
             &self.rows_changed,
             &self.bytes_received,

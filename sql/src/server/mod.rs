@@ -12,6 +12,7 @@
 //! throttle.rs       slows down the guessing of passwords
 //! audit.rs          audit events
 //! peers.rs          what servers ask each other about their sessions
+//! worker.rs         takes part in the distributed queries of other nodes
 //! placement.rs      the placement rules, for the layer that obeys them
 //! guarantees.rs     statement counts by guarantee
 //! repair.rs         range checks, and what a recovery needs of SQL
@@ -42,9 +43,11 @@ mod statistics;
 mod temporary;
 mod throttle;
 mod timeline;
+mod worker;
 
 use crate::error::{SqlError, SqlResult};
 use crate::exec::host::Shared;
+use crate::exec::relational::distributed::Runs;
 use crate::exec::relational::{SpillSpace, memory};
 use crate::exec::sequence::Sequences;
 use crate::jobs::Jobs;
@@ -73,6 +76,7 @@ use core_domain::{
     ClusterId, EventBus, KvStore, KvTransaction, LocalEvents, NodeId, RangeId, SystemClock,
     Timestamp, TokenKey,
 };
+use futures::FutureExt;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::SocketAddr;
@@ -192,6 +196,19 @@ pub trait ClusterView: Send + Sync {
     ) -> Result<Bytes, String> {
         Err(format!("there is no way to node {}", node.0))
     }
+
+    /// The same for [`Server::answer_as_worker`].
+    ///
+    /// # Errors
+    /// As [`ask`](Self::ask).
+    async fn ask_worker(
+        &self,
+        node: NodeId,
+        _message: Bytes,
+        _timeout: Duration,
+    ) -> Result<Bytes, String> {
+        Err(format!("there is no way to node {}", node.0))
+    }
 }
 
 /// A view of nothing.
@@ -280,7 +297,16 @@ impl Server {
         node.defaults
             .push(("transaction_memory", (config.transaction_bytes_max >> 10).to_string()));
         let settings = SettingsService::new(kv.clone(), node, &*config.events);
-        let (catalog, shared) = (Arc::new(CatalogCache::new(kv.clone())), Shared::new(kv.clone()));
+        let (monitor, view) =
+            (Monitor::new(crate::session::now_micros()), config.cluster_view.clone());
+        let ask = Box::new(move |node, message, timeout| {
+            let view = view.clone();
+            async move { view.ask_worker(node, message, timeout).await }.boxed()
+        });
+        let runs =
+            Runs::new(config.node, kv.clone(), ask, monitor.metrics.distributed_runs.clone());
+        let (catalog, shared) =
+            (Arc::new(CatalogCache::new(kv.clone())), Shared::new(kv.clone(), runs));
         let (events, cache) = (config.events.clone(), shared.statistics.clone());
         let statistics = StatisticsService::new(kv.clone(), catalog.clone(), events, cache);
         let mut tasks = statistics.start();
@@ -305,7 +331,7 @@ impl Server {
             temporary: temporary::TemporaryStorage::new(kv.clone(), config.node),
             table_locks: TableLocks::default(),
             guarantees: Guarantees::default(),
-            monitor: Monitor::new(crate::session::now_micros()),
+            monitor,
             listeners: Listeners::new(kv.clone(), readers),
             events: EventLog::default(),
             conflicts: Mutex::default(),

@@ -16,7 +16,7 @@ use crate::settings::registry::position;
 use crate::settings::{Delegate, Restriction, Settings};
 use async_trait::async_trait;
 use catalog::virtual_tables::{RangeInfo, VirtualTable};
-use catalog::{Catalog, Rights, VirtualContext};
+use catalog::{Catalog, Rights, TableDescriptor, VirtualContext};
 use core_domain::{Feature, KvTransaction, NodeId};
 use datum::Datum;
 use expr::BoundRoutine;
@@ -96,6 +96,10 @@ impl Host for Facts {
 
     fn require_feature(&self, feature: Feature) -> SqlResult<()> {
         self.server.require_feature(feature)
+    }
+
+    fn is_committed(&self, table: &Arc<TableDescriptor>) -> bool {
+        self.server.catalog.peek().is_some_and(|catalog| catalog.table(table.oid) == Some(table))
     }
 
     fn local_ranges(&self) -> Vec<RangeInfo> {

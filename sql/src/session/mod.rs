@@ -37,6 +37,7 @@
 //! schema.rs       the locks of a schema change
 //! online_index.rs starts the job of CREATE or DROP INDEX CONCURRENTLY, and waits for it
 //! temporary.rs    temporary tables, views and sequences
+//! worker.rs       stands in for a session on another node, whose query runs here too
 //! host.rs         what execution may ask
 //! facts.rs        what SQL functions may ask
 //! virtual_context.rs  what system relations show beyond the catalog
@@ -100,6 +101,7 @@ pub(crate) mod transaction;
 mod unavailable;
 mod used_definitions;
 mod virtual_context;
+pub(crate) mod worker;
 
 pub(crate) use admit::shown_state;
 pub use core::{Activity, SessionCore};

@@ -67,6 +67,7 @@ impl PointPlan {
             table: Some(_),
             access: Access::PkGet { key },
             columns: _,
+            is_ordered: _,
             filter,
             ties: _,
             limit: None,

@@ -48,6 +48,14 @@ pub enum ColumnCacheMode {
     Off,
 }
 
+/// Which queries run on other nodes, too.
+#[derive(Clone, Copy)]
+pub enum Distribution {
+    Auto,
+    On,
+    Off,
+}
+
 /// What execution reads on its way, parsed.
 #[derive(Clone)]
 pub struct Effective {
@@ -64,6 +72,7 @@ pub struct Effective {
     /// `max_parallel_workers_per_gather`.
     pub parallel_workers: usize,
     pub column_cache: ColumnCacheMode,
+    pub distribution: Distribution,
     pub max_staleness: Option<Duration>,
     pub causal_timeout: Duration,
     pub handoff_copies: usize,
@@ -161,6 +170,7 @@ impl Settings {
                 planner: Options::default(),
                 parallel_workers: 0,
                 column_cache: ColumnCacheMode::Auto,
+                distribution: Distribution::Auto,
                 max_staleness: None,
                 causal_timeout: Duration::ZERO,
                 handoff_copies: 1,
@@ -540,6 +550,11 @@ impl Settings {
                 Some("on") => ColumnCacheMode::On,
                 Some("off") => ColumnCacheMode::Off,
                 _ => ColumnCacheMode::Auto,
+            },
+            distribution: match position("distribution").map(text) {
+                Some("on") => Distribution::On,
+                Some("off") => Distribution::Off,
+                _ => Distribution::Auto,
             },
             max_staleness: position("max_staleness").and_then(timeout),
             causal_timeout: position("causal_timeout").and_then(timeout).unwrap_or_default(),

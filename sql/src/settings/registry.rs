@@ -443,6 +443,12 @@ pub static SPECS: &[Spec] = &[
         "Sets which scans of whole tables use the column cache: those of large tables, all that can, or none.",
     ),
     user(
+        "distribution",
+        "auto",
+        Domain::Enum(&["auto", "on", "off"]),
+        "Sets which queries run on the nodes that hold their rows: large ones, all that can, or none.",
+    ),
+    user(
         "strong_reads",
         "lease",
         Domain::Enum(&["lease", "quorum"]),

@@ -257,7 +257,7 @@ fn a_node_without_the_secret_can_neither_join_nor_call() {
             (GrpcTransport::new(String::new()), format!("{}:5434", address(0)));
         for service in [
             "hello", "join", "gossip", "raft", "range", "rows", "handoff", "sql", "status",
-            "events",
+            "events", "worker",
         ] {
             let refusal =
                 transport.call(&target, service, Bytes::new(), TIMEOUT).await.unwrap_err();

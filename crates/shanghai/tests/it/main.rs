@@ -18,6 +18,7 @@ mod decommission;
 mod demo;
 mod deployment;
 mod differential;
+mod distributed;
 mod dumps;
 mod failed_writes;
 mod formats;

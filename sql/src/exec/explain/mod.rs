@@ -5,6 +5,7 @@
 //! operators.rs  describes a physical plan as a tree of `Entry`
 //! scans.rs      reads of tables, with their index conditions
 //! joins.rs      joins and subqueries
+//! exchanges.rs  distributed plans
 //! calls.rs      the text of aggregate calls, window calls and sort keys
 //! entry.rs      `Entry`: one node of the output, in no particular format
 //! output.rs     the TEXT and JSON formats
@@ -15,6 +16,7 @@
 
 mod calls;
 mod entry;
+mod exchanges;
 mod joins;
 mod operators;
 mod output;
@@ -65,8 +67,11 @@ pub(crate) async fn execute(
         let guarantee = planned_guarantee(&plan.plan, uses, asked, ctx).await?;
         let start = Instant::now();
         let part = Part::of(&planned.plan, ctx)?;
+        let placed = exchanges::placed(&part, ctx).await;
         let planning = start.elapsed();
-        let root = Describer::new(ctx, None, options.verbose).part(&part)?;
+        let mut describer = Describer::new(ctx, None, options.verbose);
+        describer.placed = placed;
+        let root = describer.part(&part)?;
         Report { root, guarantee, planning, execution: None }
     };
     Ok(match options.format {

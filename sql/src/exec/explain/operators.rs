@@ -10,7 +10,7 @@ use crate::exec::context::ExecContext;
 use crate::exec::rows::profile::Profile;
 use expr::Expr;
 use expr::print::Printer;
-use planner::physical::{Aggregate, Node, Op, Recursion, Sort, WithQuery};
+use planner::physical::{Aggregate, Node, Op, Recursion, Sort, Step, WithQuery};
 use planner::{CteId, Field, ProjectItem};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -36,6 +36,8 @@ pub(super) struct Describer<'a> {
     pub with_names: HashMap<CteId, String>,
     /// The names given to relations so far, each with the last suffix that was tried on it.
     pub aliases: HashMap<String, usize>,
+    /// Distributed plans, by the address of what each stands for.
+    pub placed: HashMap<usize, Arc<Node>>,
     subplans: usize,
     is_vectorized: bool,
 }
@@ -56,6 +58,7 @@ impl<'a> Describer<'a> {
             recursions: Vec::new(),
             with_names: HashMap::new(),
             aliases: HashMap::new(),
+            placed: profile.map(Profile::placed).unwrap_or_default(),
             subplans: 0,
             is_vectorized: false,
         }
@@ -69,6 +72,9 @@ impl<'a> Describer<'a> {
 
     pub fn node(&mut self, node: &Arc<Node>) -> SqlResult<Described> {
         self.ctx.check_cancel()?;
+        if let Some(placed) = self.placed.get(&Arc::as_ptr(node).addr()).cloned() {
+            return self.node(&placed);
+        }
         let described = with_stack(|| self.operator(node))?;
         Ok(self.finish(node, described))
     }
@@ -164,6 +170,7 @@ impl<'a> Describer<'a> {
             Op::With { queries, body } => self.with(queries, body),
             Op::Recursion(recursion) => self.recursion(recursion),
             Op::Vectorized(input) => self.vectorized(input),
+            Op::Exchange(exchange) => self.exchange(node, exchange),
         }
     }
 
@@ -219,9 +226,20 @@ impl<'a> Describer<'a> {
             ("HashAggregate", "Hashed")
         };
         let printer = self.printer(&input.columns);
-        let results = aggregate.calls.iter().map(|call| calls::aggregate(call, printer));
+        let results = aggregate.calls.iter().map(|call| match (aggregate.step, &call.args[..]) {
+            (Step::Final, [state]) if !call.distinct => printer.print(state),
+            _ => calls::aggregate(call, printer),
+        });
         let columns = shared(groups.iter().cloned().chain(results).collect());
-        let entry = Entry::titled("Aggregate", title)
+        let entry = match aggregate.step {
+            Step::Whole => Entry::titled("Aggregate", title),
+            step => {
+                let mode = if step == Step::Partial { "Partial" } else { "Finalize" };
+                Entry::titled("Aggregate", format!("{mode} {title}"))
+                    .identified("Partial Mode", mode)
+            }
+        };
+        let entry = entry
             .identified("Strategy", strategy)
             .list("Group Key", groups)
             .list("Presorted Key", presorted)
@@ -294,12 +312,19 @@ impl<'a> Describer<'a> {
         Ok(Described { entry, columns: base.columns })
     }
 
+    /// DataFusion's operators have no counters.
+    pub fn node_on_datafusion(&mut self, node: &Arc<Node>) -> SqlResult<Described> {
+        let outer = std::mem::replace(&mut self.is_vectorized, true);
+        let described = self.node(node);
+        self.is_vectorized = outer;
+        described
+    }
+
     fn vectorized(&mut self, input: &Arc<Node>) -> SqlResult<Described> {
-        if std::mem::replace(&mut self.is_vectorized, true) {
+        if self.is_vectorized {
             return self.node(input);
         }
-        let Described { entry, columns } = self.node(input)?;
-        self.is_vectorized = false;
+        let Described { entry, columns } = self.node_on_datafusion(input)?;
         let entry = Entry::titled("Custom Scan", "Custom Scan (DataFusion)")
             .identified("Custom Plan Provider", "DataFusion")
             .child(Relationship::Outer, entry);

@@ -120,7 +120,12 @@ impl Describer<'_> {
             Part::Values(rows) => self.constant_rows(rows).entry,
             Part::CurrentOf(cursor) => Entry::new("Tid Scan")
                 .detail("TID Cond", format!("CURRENT OF {}", quote_identifier(cursor))),
-            Part::Oltp(plan, source) => self.oltp(plan, source)?,
+            Part::Oltp(plan, source) => {
+                match self.placed.get(&std::ptr::from_ref(*plan).addr()).cloned() {
+                    Some(node) => self.query(&node)?.entry,
+                    None => self.oltp(plan, source)?,
+                }
+            }
             Part::Write(plan, source) => self.write(plan, source)?,
             Part::WithWrites { writes, body } => {
                 let mut entry = self.part(body)?;

@@ -3,6 +3,7 @@
 use super::batch::arrow_type;
 use super::group_state::CallShape;
 use super::lower::BATCH_ROWS;
+use super::packed_states::PackedStates;
 use super::picks::Picks;
 use super::row_groups::Groups;
 use super::sums::{ExactSum, FloatSum, Sums};
@@ -17,6 +18,7 @@ use datafusion::logical_expr::{
 use datum::SqlType;
 use expr::OwnedContext;
 use parking_lot::Mutex;
+use planner::physical::Step;
 use std::cmp::Ordering as Order;
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -38,6 +40,7 @@ pub(super) enum Method {
 pub(super) struct AggregateFunction {
     method: Method,
     result: SqlType,
+    step: Step,
     signature: Signature,
     /// Runs that its accumulators have spilled.
     runs: Arc<AtomicU64>,
@@ -48,7 +51,13 @@ pub(super) struct AggregateFunction {
 impl AggregateFunction {
     pub fn new(method: Method, result: SqlType) -> Self {
         let signature = Signature::variadic_any(Volatility::Stable);
-        Self { method, result, signature, runs: Arc::default(), batch_rows: BATCH_ROWS.into() }
+        let (runs, batch_rows) = (Arc::default(), BATCH_ROWS.into());
+        Self { method, result, step: Step::Whole, signature, runs, batch_rows }
+    }
+
+    /// It gives its states as bytes instead of its results, or takes those instead of its arguments.
+    pub fn in_step(self, step: Step) -> Self {
+        Self { step, ..self }
     }
 
     /// To be called before its GROUP BY starts.
@@ -57,6 +66,13 @@ impl AggregateFunction {
     }
 
     fn groups(&self) -> Box<dyn GroupsAccumulator> {
+        match self.step {
+            Step::Whole => self.whole_groups(),
+            step => Box::new(PackedStates::new(self.whole_groups(), self.state_types(), step)),
+        }
+    }
+
+    fn whole_groups(&self) -> Box<dyn GroupsAccumulator> {
         let result = self.result.clone();
         match &self.method {
             Method::Sum { is_average } if result == SqlType::Float8 => {
@@ -115,7 +131,7 @@ impl AggregateUDFImpl for AggregateFunction {
     }
 
     fn return_type(&self, _: &[DataType]) -> Result<DataType> {
-        Ok(arrow_type(&self.result))
+        Ok(arrow_type(if self.step == Step::Partial { &SqlType::Bytea } else { &self.result }))
     }
 
     fn accumulator(&self, _: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {

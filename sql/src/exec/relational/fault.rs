@@ -34,7 +34,7 @@ pub fn into_sql(error: DataFusionError) -> SqlError {
 }
 
 /// The only files that DataFusion touches are spill files. It reports their limit as an error of kind `Other`.
-fn spill_failed(error: &io::Error) -> SqlError {
+pub fn spill_failed(error: &io::Error) -> SqlError {
     match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::Other => {
             SqlError::new("53100", "no room for the query's temporary files")

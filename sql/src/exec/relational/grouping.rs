@@ -24,7 +24,7 @@ use datafusion::physical_expr::expressions::lit;
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode, PhysicalGroupBy};
 use datum::SqlType;
 use expr::Expr;
-use planner::physical::Aggregate;
+use planner::physical::{Aggregate, Step};
 use planner::plan::AggregateCall;
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -52,6 +52,21 @@ struct Call {
     sql: AggregateCall,
     /// That of its function, except that counts are merged by `sum`.
     name: &'static str,
+    /// `Whole`, unless it gives or takes states as bytes.
+    step: Step,
+}
+
+impl Call {
+    fn new(sql: AggregateCall, step: Step) -> Self {
+        let own = sql.function.def.name;
+        let (name, step) = match (step, sql.merged_by()) {
+            _ if sql.distinct => (own, Step::Whole),
+            (Step::Final, Some(merging)) => (merging, Step::Whole),
+            (_, Some(_)) => (own, Step::Whole),
+            (step, None) => (own, step),
+        };
+        Self { sql, name, step }
+    }
 }
 
 /// What DataFusion computes for each group.
@@ -75,8 +90,7 @@ impl Lowering {
         }
         let sizes = Sizes { rows: plan.input.estimate.rows, groups };
         let input = self.guard_arguments(input, plan, &mut calls)?;
-        let calls =
-            Vec::from_iter(calls.into_iter().map(|sql| Call { name: sql.function.def.name, sql }));
+        let calls = Vec::from_iter(calls.into_iter().map(|sql| Call::new(sql, plan.step)));
         let Lowered { plan, slots } = match counted_distinctly(keys, &calls) {
             Some(counted) => self.group_twice(input, keys, counted, &calls, sizes)?,
             None => self.group(input, keys, &calls, sizes)?,
@@ -100,14 +114,18 @@ impl Lowering {
         let columns =
             Vec::from_iter(types.enumerate().map(|(at, ty)| Expr::column(at, ty.clone())));
         let mut results = columns[keys.len()..].iter();
-        let merging = |Call { sql, name }: &Call| {
+        let merging = |Call { sql, name, step }: &Call| {
             let (name, argument) = match (*name, sql.distinct) {
                 (name, true) => (name, columns.get(groups.len())),
                 ("count", false) => ("sum", results.next()),
                 (name, false) => (name, results.next()),
             };
             let args = Vec::from_iter(argument.cloned());
-            Call { name, sql: AggregateCall { args, distinct: false, filter: None, ..sql.clone() } }
+            Call {
+                name,
+                step: *step,
+                sql: AggregateCall { args, distinct: false, filter: None, ..sql.clone() },
+            }
         };
         self.group(
             input,
@@ -208,7 +226,7 @@ impl Lowering {
 
     fn call(
         &self,
-        Call { sql: call, name }: &Call,
+        Call { sql: call, name, step }: &Call,
         is_grouped: bool,
         input: &Lowered,
     ) -> Result<AggregateExprBuilder> {
@@ -219,13 +237,20 @@ impl Lowering {
             arguments.push(lit(true));
         }
         let ours = |method| {
-            Arc::new(AggregateUDF::from(AggregateFunction::new(method, call.ty.ty.clone())))
+            Arc::new(AggregateUDF::from(
+                AggregateFunction::new(method, call.ty.ty.clone()).in_step(*step),
+            ))
         };
         let by_rows = || ours(Method::Rows(shape_of(call), self.context.eval.clone()));
         let is_plain = call.order.is_empty()
             && call.function.order.is_none()
             && call.function.routine.is_none();
-        let (name, ty) = (*name, call.args.first().map_or(&SqlType::Bool, Expr::sql_type));
+        // Both steps must choose the same method.
+        let ty = match step {
+            Step::Whole => call.args.first().map(Expr::ty),
+            Step::Partial | Step::Final => call.function.arg_types.first(),
+        };
+        let (name, ty) = (*name, ty.map_or(&SqlType::Bool, |ty| &ty.ty));
         // DataFusion's distinct counts of several groups free no memory when they spill.
         if is_plain && name == "count" && (!call.distinct || (ty.is_integer() && !is_grouped)) {
             return Ok(
@@ -308,8 +333,9 @@ fn counted_distinctly<'c>(groups: &[Expr], calls: &'c [Call]) -> Option<&'c Expr
     let [counted] = calls.iter().find(|call| call.sql.distinct)?.sql.args.as_slice() else {
         return None;
     };
-    let fits = |Call { name, sql }: &Call| {
+    let fits = |Call { name, sql, step }: &Call| {
         let is_mergeable = match *name {
+            _ if *step != Step::Whole => false,
             "count" if sql.distinct => sql.filter.is_none() && sql.args.first() == Some(counted),
             // Without a group, the sum of no counts would be NULL.
             _ if sql.distinct || groups.is_empty() => false,

@@ -1,7 +1,7 @@
 //! Builds DataFusion's physical plan from ours, node by node.
 
 use super::batch::arrow_type;
-use super::exchange::gathered;
+use super::exchange::{gathered, merged};
 use super::fault::from_sql;
 use super::kernel::Kernel;
 use super::keys::KeyForm;
@@ -34,7 +34,13 @@ pub const BATCH_ROWS: usize = 8192;
 const DEPTH_MAX: usize = 64;
 
 /// A sort under a LIMIT keeps only the first rows, up to so many.
-const TOP_ROWS_MAX: usize = 10_000;
+pub(super) const TOP_ROWS_MAX: usize = 10_000;
+
+/// Each partition sorts its own rows if all are expected to fit this share of the memory budget. A sort takes so many bytes more for each
+/// row, and sets so many aside for spilling.
+const SORTS_SHARE: usize = 3;
+const SORTED_ROW_BYTES: usize = 48;
+const SORT_RESERVE_BYTES: usize = 10 << 20;
 
 /// The fields of a node that the plan above reads.
 pub(super) type Needed = BTreeSet<usize>;
@@ -67,22 +73,29 @@ pub(super) struct Lowering {
     pub row_bytes: usize,
     /// The nearest sort or aggregate above takes its rows from several threads.
     pub is_parallel: bool,
+    /// Some of the rows that it has lowered go to other nodes.
+    pub has_exchange: bool,
 }
 
 impl Lowering {
     pub fn new(context: QueryContext, resumed: Option<Input>) -> Self {
-        Self { context, resumed, depth: 0, joins: 0, row_bytes: 1, is_parallel: false }
+        Self {
+            context,
+            resumed,
+            depth: 0,
+            joins: 0,
+            row_bytes: 1,
+            is_parallel: false,
+            has_exchange: false,
+        }
     }
 
     /// The batches have the fields of `root`.
     pub fn start(mut self, root: &Arc<Node>) -> Result<SendableRecordBatchStream> {
-        let fields = 0..root.fields.len();
+        let (fields, fragment) = (0..root.fields.len(), self.context.fragment.clone());
+        let _turn = fragment.as_ref().map(|own| own.lowering.lock());
         let plan = self.lower(root, &fields.clone().collect())?.only(fields)?.plan;
-        let batch_rows = (memory::batch_bytes_max() / self.row_bytes).clamp(1, BATCH_ROWS);
-        let mut config = SessionConfig::new().with_batch_size(batch_rows);
-        config.options_mut().execution.skip_partial_aggregation_probe_rows_threshold = usize::MAX;
-        join::configure(config.options_mut());
-        gathered(plan).execute(0, memory::task_context(config))
+        execute(plan, self.row_bytes)
     }
 
     pub fn lower(&mut self, node: &Arc<Node>, needed: &Needed) -> Result<Lowered> {
@@ -112,6 +125,7 @@ impl Lowering {
     fn operator(&mut self, node: &Arc<Node>, needed: &Needed) -> Result<Lowered> {
         match &node.op {
             Op::Vectorized(input) => self.lower(input, needed),
+            Op::Exchange(plan) => self.exchange(node, plan, needed),
             _ if self.depth > DEPTH_MAX => Ok(self.rows_of(node)),
             Op::Filter { input, predicate } => self.filter(input, predicate, needed),
             // The row executor calls volatile functions in the order of the select list.
@@ -216,17 +230,37 @@ impl Lowering {
         };
         let keys = LexOrdering::new(sort.keys.iter().map(key).collect::<Result<Vec<_>>>()?);
         let keys = keys.ok_or_else(|| internal_datafusion_err!("a sort has no key"))?;
+        let is_spread = kept.is_none() && self.sorts_on_all_cores(sort, &input);
         let plan = match kept {
-            Some(kept) => top::thresholded(&input, &sort.keys[0], kept, eval)?,
+            Some(kept) => top::thresholded(&input, &sort.keys[0], kept, !self.has_exchange, eval)?,
             None => input.plan,
         };
-        let plan = sorting::of_any_width(
-            SortExec::new(keys, gathered(plan)).with_fetch(kept),
-            &eval.facts,
-        );
+        let plan = if is_spread {
+            let sorts = SortExec::new(keys.clone(), plan).with_preserve_partitioning(true);
+            merged(sorting::of_any_width(sorts, &eval.facts), keys)
+        } else {
+            sorting::of_any_width(SortExec::new(keys, gathered(plan)).with_fetch(kept), &eval.facts)
+        };
         let mut slots = input.slots;
         forget_targets(&mut slots);
         Ok(Lowered { plan: checked(plan, &eval.facts), slots })
+    }
+
+    /// Sorts that spill would compete for the budget, and their merge limits its batches only by the statistics of stored columns.
+    fn sorts_on_all_cores(&self, sort: &Sort, input: &Lowered) -> bool {
+        let (copies, mut fields) =
+            (partitions(&input.plan), input.slots.iter().zip(&sort.input.fields));
+        let bytes = sort.input.estimate.rows * (self.row_bytes + SORTED_ROW_BYTES) as f64;
+        copies > 1
+            && bytes + (copies * SORT_RESERVE_BYTES) as f64
+                <= (memory::budget() / SORTS_SHARE) as f64
+            && !sort.keys.iter().any(|key| may_widen(&key.expr))
+            && fields.all(|(slot, field)| {
+                let ty = &field.ty.ty;
+                let is_known =
+                    slot.as_ref().is_none_or(|slot| slot.is_stored && self.row_bytes > 1);
+                is_known || *ty == SqlType::Numeric || !widths::is_unbounded(&arrow_type(ty))
+            })
     }
 }
 
@@ -317,6 +351,15 @@ impl Lowered {
     }
 }
 
+/// All rows of a plan whose tables have rows of `row_bytes` together.
+pub(super) fn execute(plan: Plan, row_bytes: usize) -> Result<SendableRecordBatchStream> {
+    let batch_rows = (memory::batch_bytes_max() / row_bytes).clamp(1, BATCH_ROWS);
+    let mut config = SessionConfig::new().with_batch_size(batch_rows);
+    config.options_mut().execution.skip_partial_aggregation_probe_rows_threshold = usize::MAX;
+    join::configure(config.options_mut());
+    gathered(plan).execute(0, memory::task_context(config))
+}
+
 /// The fields that `exprs` read.
 pub(super) fn reading<'e>(exprs: impl IntoIterator<Item = &'e Expr>) -> Needed {
     exprs.into_iter().flat_map(Expr::columns).collect()
@@ -359,6 +402,6 @@ fn is_whole_sort(sort: &Sort) -> bool {
         && sort.keys.iter().any(|key| !key.expr.columns().is_empty())
 }
 
-fn is_plain(aggregate: &Aggregate) -> bool {
+pub(super) fn is_plain(aggregate: &Aggregate) -> bool {
     aggregate.presorted.is_empty() && !(aggregate.groups.is_empty() && aggregate.calls.is_empty())
 }

@@ -11,7 +11,9 @@
 //! stage.rs       operators of our own               batch.rs        datums in Arrow arrays
 //! kernel.rs      expressions inside DataFusion      keys.rs         values as keys of sorts and hash tables
 //! join.rs        the keys and columns of joins      hash_join.rs    runs them
-//! subquery.rs    uncorrelated subqueries
+//! subquery.rs    uncorrelated subqueries            spilled_join.rs those that do not fit in memory
+//! partitioner.rs deals rows out by their keys       spool.rs        batches that wait, in memory or in a file
+//! distributed/   plans on several nodes             packed_states.rs  the states of aggregates between nodes
 //! grouping.rs    GROUP BY and DISTINCT              aggregate.rs    our aggregates as DataFusion's functions
 //! sums.rs        sum and avg, a column at a time    picks.rs        min and max, likewise
 //! row_groups.rs  any aggregate, row by row          group_state.rs  one aggregate over one group
@@ -25,6 +27,7 @@
 
 mod aggregate;
 mod batch;
+pub(crate) mod distributed;
 mod exchange;
 mod fault;
 mod group_state;
@@ -35,11 +38,15 @@ mod kernel;
 mod keys;
 mod lower;
 pub(crate) mod memory;
+mod packed_states;
+mod partitioner;
 mod picks;
 mod row_groups;
 pub(crate) mod sharing;
 mod sorting;
 mod source;
+mod spilled_join;
+mod spool;
 mod stage;
 mod subquery;
 mod sums;
@@ -50,6 +57,7 @@ mod widths;
 pub(crate) use batch::{
     ColumnBuilder, arrow_type, read as read_value, rows as read_rows, sort_key,
 };
+pub(crate) use fault::spill_failed;
 pub(crate) use group_state::{CallShape, GroupState};
 pub(crate) use grouping::shape_of;
 pub(crate) use memory::{Computed, Kept, batch_bytes_max, row_bytes};
@@ -84,10 +92,15 @@ impl Vectorized {
         Self { resumed: Some(input), ..Self::new(node) }
     }
 
-    async fn next_batch(&mut self, context: &QueryContext) -> Batch {
+    async fn next_batch(&mut self, context: &QueryContext, wanted: usize) -> Batch {
         let stream = match &mut self.stream {
             Some(stream) => stream,
             None => {
+                if self.resumed.is_none()
+                    && distributed::may_place_part(&self.node, wanted, context)
+                {
+                    self.node = distributed::place(&self.node, context).await;
+                }
                 let lowering = Lowering::new(context.clone(), self.resumed.take());
                 self.stream.insert(Mutex::new(lowering.start(&self.node).map_err(fault::into_sql)?))
             }
@@ -105,7 +118,7 @@ impl Vectorized {
 
 #[async_trait]
 impl Operator for Vectorized {
-    async fn next(&mut self, context: &QueryContext, _: usize) -> Batch {
-        Deep::new(Box::pin(self.next_batch(context))).await
+    async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
+        Deep::new(Box::pin(self.next_batch(context, wanted))).await
     }
 }

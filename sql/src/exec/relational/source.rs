@@ -79,7 +79,7 @@ pub fn shared_scan<'n>(
 fn has_shared_state(node: &Arc<Node>) -> bool {
     let mut open = vec![node];
     while let Some(node) = open.pop() {
-        if matches!(node.op, Op::WithRef { .. } | Op::Lock(_)) {
+        if matches!(node.op, Op::WithRef { .. } | Op::Lock(_) | Op::Exchange(_)) {
             return true;
         }
         open.extend(node.inputs());

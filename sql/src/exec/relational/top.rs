@@ -15,11 +15,13 @@ use planner::SortKey;
 use std::collections::BinaryHeap;
 use std::sync::Arc;
 
-/// The plan of `input`, without rows that cannot be among the first `count`.
+/// The plan of `input`, without rows that cannot be among the first `count`. The threshold must not reach scans whose rows go to
+/// other nodes: those would see groups that have lost rows.
 pub(super) fn thresholded(
     input: &Lowered,
     key: &SortKey,
     count: usize,
+    reaches_scans: bool,
     eval: &OwnedContext,
 ) -> Result<Plan> {
     let form = KeyForm::ordering(key.expr.ty(), input.is_stored(&key.expr));
@@ -32,6 +34,7 @@ pub(super) fn thresholded(
     let filter =
         Arc::new(RuntimeFilter::Threshold(Threshold::new(key.descending, key.nulls_first)));
     if let (Expr::Column { index, .. }, KeyForm::Itself | KeyForm::Mantissa(_)) = (&key.expr, form)
+        && reaches_scans
     {
         input.push_down(*index, &filter)?;
     }

@@ -5,6 +5,7 @@ use super::to_lock::Unfetched;
 use super::with::Frame;
 use crate::exec::context::ExecContext;
 use crate::exec::prefetch::Prefetched;
+use crate::exec::relational::distributed::Participant;
 use datum::Datum;
 use expr::OwnedContext;
 use std::sync::Arc;
@@ -25,6 +26,8 @@ pub(crate) struct QueryContext {
     pub(super) shared_scan: Option<Arc<SharedScan>>,
     /// In a subquery: what was read ahead for it.
     pub(super) prefetched: Option<Arc<Prefetched>>,
+    /// In the part of a distributed plan that workers run.
+    pub fragment: Option<Arc<Participant>>,
 }
 
 impl QueryContext {
@@ -36,6 +39,7 @@ impl QueryContext {
             cursor: None,
             shared_scan: None,
             prefetched: None,
+            fragment: None,
         }
     }
 
@@ -53,6 +57,10 @@ impl QueryContext {
 
     pub fn sharing(&self, scan: Arc<SharedScan>) -> Self {
         Self { shared_scan: Some(scan), ..self.clone() }
+    }
+
+    pub fn in_fragment(self, participant: Arc<Participant>) -> Self {
+        Self { fragment: Some(participant), ..self }
     }
 
     /// For a subquery with these correlation variables.

@@ -57,7 +57,7 @@ pub(crate) use keys::compare_keys;
 pub(crate) use operator::{Batch, Demand, Input, Operator};
 pub(crate) use planning::{choose_access, plan, plan_once, table_plan};
 pub(crate) use read::{Reader, Use};
-pub(crate) use shared_scan::{SharedScan, cut_span, readers_max};
+pub(crate) use shared_scan::{SharedScan, between, cut_at, cut_span, readers_max};
 pub(crate) use streaming::counts;
 pub(crate) use to_lock::ToLock;
 pub(crate) use with::Frame;
@@ -65,7 +65,7 @@ pub(crate) use with::Frame;
 use crate::error::SqlResult;
 use crate::exec::context::ExecContext;
 use crate::exec::outcome::{Row, RowSource, RowStream};
-use crate::exec::relational::{Kept, row_bytes};
+use crate::exec::relational::{Kept, distributed, row_bytes};
 use async_trait::async_trait;
 use operator::ALL;
 use planner::physical::Node;
@@ -96,7 +96,11 @@ pub(crate) async fn execute(query: &QueryPlan, ctx: &Arc<ExecContext>) -> SqlRes
 /// # Errors
 /// As [`execute`].
 pub(crate) async fn stream(node: &Arc<Node>, ctx: &Arc<ExecContext>) -> SqlResult<RowStream> {
-    let (mut input, context) = (Input::open(node, Demand::All), QueryContext::new(ctx.clone()));
+    let context = QueryContext::new(ctx.clone());
+    let mut input = match distributed::may_place(node, &context) {
+        true => Input::open(&Box::pin(distributed::place(node, &context)).await, Demand::All),
+        false => Input::open(node, Demand::All),
+    };
     let (mut first, mut bytes) = (Vec::new(), 0);
     while first.len() < READY_ROWS_MAX && bytes < READY_BYTES_MAX {
         let Some(mut rows) = input.next(&context, ALL).await? else {

@@ -128,8 +128,15 @@ impl Input {
         Ok(Some(rows))
     }
 
+    /// An exchange counts its rows itself.
+    fn is_counted(&self) -> bool {
+        !matches!(self.node.op, Op::Exchange(_))
+    }
+
     fn record(&mut self, context: &QueryContext, started: Option<Instant>, rows: usize) {
-        let Some(profile) = &context.exec.profile else { return };
+        let Some(profile) = context.exec.profile.as_ref().filter(|_| self.is_counted()) else {
+            return;
+        };
         let is_first = !std::mem::replace(&mut self.has_begun, true);
         let elapsed = started.map(|started| started.elapsed()).unwrap_or_default();
         profile.record(&self.node, |actual| {
@@ -144,7 +151,7 @@ impl Input {
 
     /// Makes `rows`, which it has given, the next ones again.
     pub fn unread(&mut self, context: &QueryContext, rows: Vec<Row>) {
-        if let Some(profile) = &context.exec.profile {
+        if let Some(profile) = context.exec.profile.as_ref().filter(|_| self.is_counted()) {
             profile.record(&self.node, |actual| actual.rows -= rows.len() as u64);
         }
         self.ahead.reserve(rows.len());
@@ -291,6 +298,10 @@ fn operator(node: &Arc<Node>, demand: Demand) -> Box<dyn Operator> {
     let whole = |input| Input::open(input, Demand::All);
     let passed = |input| Input::open(input, demand);
     match &node.op {
+        Op::Join(_) | Op::Aggregate(_) if relational::distributed::needs_vectorized(node) => {
+            Box::new(relational::Vectorized::new(node))
+        }
+        Op::Exchange(_) => Box::new(relational::Vectorized::new(node)),
         Op::Read(plan) => Box::new(read::Reader::new(node, plan)),
         Op::Sample { input, sample } => Box::new(streaming::Sample::new(whole(input), sample)),
         Op::Virtual { table, columns } => Box::new(functions::Virtual::new(*table, columns)),

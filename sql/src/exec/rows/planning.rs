@@ -105,6 +105,7 @@ pub(crate) fn table_plan(
         filter: filter.cloned(),
         columns,
         keeps_order: true,
+        is_divided: false,
     };
     Arc::new(Node { op: Op::Read(Arc::new(read)), fields, estimate })
 }

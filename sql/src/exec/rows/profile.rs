@@ -1,14 +1,16 @@
 //! What each operator of a plan did, for EXPLAIN ANALYZE.
 
+use core_domain::NodeId;
 use parking_lot::Mutex;
 use planner::physical::Node;
+use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// Sums over all executions of one operator.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Actual {
     pub loops: u64,
     pub rows: u64,
@@ -19,7 +21,7 @@ pub(crate) struct Actual {
 }
 
 /// What the read of a table did.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct ReadCounts {
     /// The index entries and rows that the store read.
     pub keys: u64,
@@ -32,6 +34,17 @@ pub(crate) struct ReadCounts {
     pub cached: u64,
     /// The rows that runtime filters dropped in the column cache.
     pub screened: u64,
+}
+
+impl Actual {
+    /// Adds what the same operator did on another node.
+    pub fn add_parallel(&mut self, other: &Self) {
+        self.loops += other.loops;
+        self.rows += other.rows;
+        self.startup += other.startup;
+        self.total += other.total;
+        self.reads += other.reads;
+    }
 }
 
 impl std::ops::AddAssign for ReadCounts {
@@ -51,6 +64,10 @@ pub(crate) struct Profile {
     nodes: Mutex<HashMap<usize, Actual>>,
     /// The transaction's count of calls to other nodes when it was last looked at.
     remote_calls: AtomicU64,
+    /// The distributed plans that have run, by the address of what each stood for.
+    placed: Mutex<HashMap<usize, Arc<Node>>>,
+    /// For each Gather: its workers, and how many runs had failed before.
+    runs: Mutex<HashMap<usize, (Vec<NodeId>, usize)>>,
 }
 
 impl Profile {
@@ -66,6 +83,26 @@ impl Profile {
 
     pub fn record(&self, node: &Arc<Node>, change: impl FnOnce(&mut Actual)) {
         change(self.nodes.lock().entry(Arc::as_ptr(node).addr()).or_default());
+    }
+
+    pub fn note_placed(&self, original: usize, placed: &Arc<Node>) {
+        self.placed.lock().insert(original, placed.clone());
+    }
+
+    pub fn forget_placed(&self, original: usize) {
+        self.placed.lock().remove(&original);
+    }
+
+    pub fn placed(&self) -> HashMap<usize, Arc<Node>> {
+        self.placed.lock().clone()
+    }
+
+    pub fn note_run(&self, gather: &Arc<Node>, workers: Vec<NodeId>, failures: usize) {
+        self.runs.lock().insert(Arc::as_ptr(gather).addr(), (workers, failures));
+    }
+
+    pub fn run_of(&self, gather: &Arc<Node>) -> Option<(Vec<NodeId>, usize)> {
+        self.runs.lock().get(&Arc::as_ptr(gather).addr()).cloned()
     }
 
     /// Of a read that bypasses the row executor, by the address of the `OltpPlan` or `TargetSource` that asks for it.

@@ -7,7 +7,7 @@ pub(crate) use cached::Use;
 use super::context::QueryContext;
 use super::operator::{Batch, Operator};
 use super::read_sizes::ReadSizes;
-use crate::error::SqlResult;
+use crate::error::{SqlError, SqlResult};
 use crate::exec::access::Cursor;
 use crate::exec::calls;
 use crate::exec::columns::{ColumnScan, Columns};
@@ -112,6 +112,10 @@ impl Reader {
 
     async fn open(&mut self, context: &QueryContext) -> SqlResult<()> {
         self.seek(context, [&[][..]].into_iter())?;
+        if let (true, Some(cursor)) = (self.plan.is_divided, &mut self.cursor) {
+            let outside = || SqlError::internal("a divided read is outside its run");
+            cursor.read_instead(context.fragment.as_ref().ok_or_else(outside)?.share(&self.node));
+        }
         match (context.shared_scan.as_ref().filter(|own| own.is_of(&self.node)), &mut self.cursor) {
             (Some(shared), Some(cursor)) => Box::pin(shared.join(cursor, &context.exec)).await,
             _ => Ok(()),
@@ -250,6 +254,7 @@ impl Operator for Reader {
     fn take_offset(&mut self, context: &QueryContext, rows: usize) -> SqlResult<bool> {
         // In a cursor, an entry does not tell whether its row has been written since.
         let is_plain = self.plan.filter.is_none()
+            && !self.plan.is_divided
             && context.shared_scan.is_none()
             && !context.exec.is_for_later();
         if !is_plain || self.cursor.is_some() {

@@ -88,13 +88,18 @@ pub(crate) async fn cut_span(
         }
         _ => Vec::new(),
     };
-    let starts = std::iter::once(&span.start).chain(&cuts);
+    Ok(cut_at(span, &cuts))
+}
+
+/// `cuts` ascend within `span`.
+pub(crate) fn cut_at(span: &Span, cuts: &[Key]) -> Vec<Span> {
+    let starts = std::iter::once(&span.start).chain(cuts);
     let ends = cuts.iter().chain([&span.end]);
-    Ok(starts.zip(ends).map(|(start, end)| Span::new(start.clone(), end.clone())).collect())
+    starts.zip(ends).map(|(start, end)| Span::new(start.clone(), end.clone())).collect()
 }
 
 /// Keys at equal distances that cut the way from `first` to `last` into at most `count` parts.
-fn between(first: &[u8], last: &[u8], count: usize) -> Vec<Key> {
+pub(crate) fn between(first: &[u8], last: &[u8], count: usize) -> Vec<Key> {
     let common = first.iter().zip(last).take_while(|(a, b)| a == b).count();
     let number = |key: &[u8]| {
         u64::from_be_bytes(std::array::from_fn(|at| key.get(common + at).copied().unwrap_or(0)))

@@ -1,0 +1,200 @@
+//! Where the rows of a plan's tables are, and which worker reads which spans.
+//!
+//! Each range is cut into equal parts for its nearest replicas. That does not depend on the query or on its coordinator, so a node
+//! reads the same rows every time, and its column cache needs only those.
+
+use super::layout::Layout;
+use super::messages::Shares;
+use super::{is_forced, shared_snapshot};
+use crate::error::SqlResult;
+use crate::exec::access::Cursor;
+use crate::exec::context::ExecContext;
+use crate::exec::rows::{between, cut_at};
+use core_domain::{ConsistencyLevel, Key, NearestReplicas, NodeId, ReadAt, ScanOptions, Span};
+use planner::Access;
+use planner::optimize::Tables;
+use planner::physical::{Node, Read};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// A worker's share has at least so many pieces, for its threads.
+const PIECES_MIN: usize = 16;
+/// One node reads a range of a cheaper scan.
+const CUT_COST_MIN: f64 = 4000.0;
+/// What a row costs in a scan that the column cache does not serve.
+const ROW_COST: f64 = 0.6;
+/// If a range takes longer to answer, the coordinator reads it, and reports what goes wrong.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// What other nodes would gain by reading a table.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Reach {
+    /// The rows that are read, in ranges that are nearer to other nodes.
+    pub remote_rows: f64,
+    /// Some range is near another node.
+    pub is_shared: bool,
+}
+
+/// What a scan reads in one range.
+struct Part {
+    range: NearestReplicas,
+    spans: Vec<Span>,
+}
+
+/// `None` if the read cannot be divided among workers.
+pub(super) async fn survey(node: &Node, read: &Read, ctx: &ExecContext) -> Option<Reach> {
+    let Access::Index { range, covering } = &read.access else { return None };
+    let is_possible = match read.access.is_by_row_key() {
+        true => ctx.host.is_committed(&read.table),
+        false if *covering => {
+            ctx.host.is_committed(&read.table) && !has_own_rows(&all_of(read), ctx)
+        }
+        false => can_look_up(read, ctx),
+    };
+    if !is_possible || range.is_unique || range.reverse || read.keeps_order {
+        return None;
+    }
+    let (parts, here) = (locate(spans_of(read, ctx).ok()?, ctx).await?, ctx.host.node());
+    let nodes = || parts.iter().map(|part| &part.range.nodes);
+    let remote = nodes().filter(|nodes| !nodes.is_empty() && !nodes.contains(&here)).count();
+    let whole = ctx.statistics(&read.table).filter(|_| read.access.is_whole_table());
+    let rows = whole.map_or(node.estimate.total / ROW_COST, |table| table.rows);
+    Some(Reach {
+        remote_rows: rows * remote as f64 / parts.len().max(1) as f64,
+        is_shared: nodes().flatten().any(|node| *node != here),
+    })
+}
+
+/// Whether a worker may read any rows of the table, without the coordinator learning which.
+pub(super) fn can_look_up(read: &Read, ctx: &ExecContext) -> bool {
+    ctx.host.is_committed(&read.table)
+        && !has_own_rows(&all_of(read), ctx)
+        && shared_snapshot(ctx).is_some_and(|(_, snapshot)| !snapshot.is_tracked)
+}
+
+/// Judged by its first range.
+pub(super) async fn is_near(read: &Read, ctx: &ExecContext) -> bool {
+    let first = Key::index_prefix(read.table.id, catalog::table::ROWS_INDEX);
+    let parts = locate(vec![Span::point(first)], ctx).await.unwrap_or_default();
+    parts.iter().all(|part| part.range.nodes.contains(&ctx.host.node()))
+}
+
+/// The shares of at least one worker. Without `excluded`, that is the coordinator.
+pub(super) async fn assign(
+    layout: &Layout,
+    excluded: Option<&BTreeSet<NodeId>>,
+    ctx: &ExecContext,
+) -> SqlResult<BTreeMap<NodeId, Shares>> {
+    let (mut all, here) = (BTreeMap::<NodeId, Shares>::new(), ctx.host.node());
+    for (number, read) in layout.reads().filter(|(_, read)| read.is_divided) {
+        let mut give =
+            |node, span| all.entry(node).or_default().entry(number).or_default().push(span);
+        let spans = spans_of(read, ctx)?;
+        let parts = match excluded {
+            Some(_) => locate(spans.clone(), ctx).await,
+            None => None,
+        };
+        let (Some(parts), Some(excluded)) = (parts, excluded) else {
+            spans.into_iter().for_each(|span| give(here, span));
+            continue;
+        };
+        let is_large = is_forced(ctx) || layout.nodes[number].estimate.total >= CUT_COST_MIN;
+        for (at, part) in parts.iter().enumerate() {
+            let mut nodes = part.range.nodes.clone();
+            nodes.retain(|node| !excluded.contains(node));
+            if nodes.is_empty() {
+                nodes.push(here);
+            }
+            let is_written = part.spans.iter().any(|span| has_own_rows(span, ctx));
+            let count = match is_large && (nodes.len() > 1 || is_written) {
+                true => nodes.len() * PIECES_MIN.div_ceil(parts.len()),
+                false => 1,
+            };
+            let pieces = cut(part, count, [at > 0, at + 1 < parts.len()], ctx).await;
+            // Small tables and ranges go to different nodes.
+            let first = (part.range.range.0 as usize + read.table.oid as usize) % nodes.len();
+            for (at, piece) in pieces.iter().enumerate() {
+                let node = nodes[(first + at * nodes.len() / pieces.len()) % nodes.len()];
+                give(if has_own_rows(piece, ctx) { here } else { node }, piece.clone());
+            }
+        }
+    }
+    if all.is_empty() {
+        all.insert(here, Shares::new());
+    }
+    Ok(all)
+}
+
+fn all_of(read: &Read) -> Span {
+    Span::prefix(Key::table_prefix(read.table.id))
+}
+
+/// Whether the statement may see other rows there than the committed ones.
+fn has_own_rows(span: &Span, ctx: &ExecContext) -> bool {
+    ctx.txn.may_have_written(span) || ctx.displaced_in(span, ctx.read_at).is_some()
+}
+
+fn spans_of(read: &Read, ctx: &ExecContext) -> SqlResult<Vec<Span>> {
+    Ok(Cursor::open(&read.access, &ctx.code(&read.table)?, ctx, ctx.read_at)?.take_spans())
+}
+
+/// `spans` ascend.
+async fn locate(spans: Vec<Span>, ctx: &ExecContext) -> Option<Vec<Part>> {
+    let ((store, snapshot), here) = (shared_snapshot(ctx)?, ctx.host.node());
+    // A causal or eventual read must not depend on other nodes if this one can serve it.
+    let stays_here = snapshot.level != ConsistencyLevel::Strong && !is_forced(ctx);
+    let mut parts = Vec::<Part>::new();
+    for mut rest in spans {
+        loop {
+            if !parts.last().is_some_and(|part| part.range.span.contains(&rest.start)) {
+                let mut range =
+                    timeout(LOOKUP_TIMEOUT, store.locate(&rest.start)).await.ok()?.ok()?;
+                if stays_here && range.nodes.contains(&here) {
+                    range.nodes = vec![here];
+                }
+                parts.push(Part { range, spans: Vec::new() });
+            }
+            let part = parts.last_mut()?;
+            let within = rest.intersect(&part.range.span)?;
+            let next = (within.end != rest.end).then(|| within.end.clone());
+            part.spans.push(within);
+            let Some(next) = next else { break };
+            rest.start = next;
+        }
+    }
+    Some(parts)
+}
+
+/// About `count` adjacent pieces. `has_neighbors`: the scan goes on before the range, and after it. Its boundaries are then keys of
+/// the same index, and stand for its first and last row.
+async fn cut(part: &Part, count: usize, has_neighbors: [bool; 2], ctx: &ExecContext) -> Vec<Span> {
+    let (count, mut pieces) = (count.div_ceil(part.spans.len()), Vec::new());
+    for span in &part.spans {
+        let mut cuts = Vec::new();
+        if count > 1 {
+            let [low, high] =
+                [(&span.start, &part.range.span.start), (&span.end, &part.range.span.end)];
+            let first =
+                edge(span, (has_neighbors[0] && low.0 == low.1).then_some(low.0), false, ctx);
+            let last =
+                edge(span, (has_neighbors[1] && high.0 == high.1).then_some(high.0), true, ctx);
+            if let (Some(first), Some(last)) = futures::join!(first, last) {
+                cuts = between(first.as_ref(), last.as_ref(), count);
+            }
+        }
+        pieces.extend(cut_at(span, &cuts));
+    }
+    pieces
+}
+
+/// The first key of `span`, or its last one, unless that is `known`.
+async fn edge(span: &Span, known: Option<&Key>, reverse: bool, ctx: &ExecContext) -> Option<Key> {
+    if known.is_some() {
+        return known.cloned();
+    }
+    let read_at = ReadAt::Untracked;
+    let options = ScanOptions { read_at, reverse, rows_max: 1, ..ScanOptions::default() };
+    let mut page = timeout(LOOKUP_TIMEOUT, ctx.txn.scan(span, options)).await.ok()?.ok()?;
+    page.rows.pop().map(|(key, _)| key)
+}

@@ -1,0 +1,49 @@
+//! This node as a participant of the distributed queries that other nodes coordinate.
+
+use super::Server;
+use crate::error::{SqlError, SqlResult};
+use crate::exec::relational::distributed::messages::{self, Answer, Request, Start};
+use crate::session::worker::stand_in;
+use bytes::Bytes;
+use std::sync::Arc;
+
+impl Server {
+    /// Answers what [`ClusterView::ask_worker`](super::ClusterView::ask_worker) has sent.
+    ///
+    /// # Errors
+    /// The message is of another release.
+    pub async fn answer_as_worker(self: &Arc<Self>, message: &[u8]) -> Result<Bytes, String> {
+        let runs = &self.shared.runs;
+        let answer: Answer = match messages::decode(message)? {
+            Request::Start(start) => {
+                let run = start.run;
+                match self.start_part(*start).await {
+                    Ok(()) => runs.poll(run).await,
+                    Err(error) => Err(error.into()),
+                }
+            }
+            Request::Poll(run) => runs.poll(run).await,
+            Request::Deliver(delivery) => runs.deliver(delivery).await,
+            Request::End(run) => {
+                runs.end(run);
+                Ok(())
+            }
+        };
+        messages::encode(&answer)
+    }
+
+    async fn start_part(self: &Arc<Self>, start: Start) -> SqlResult<()> {
+        if self.is_shutting_down() {
+            return Err(SqlError::new("57P03", "the database system is shutting down"));
+        }
+        let mut catalog = self.catalog.current().await?;
+        let mut plan = start.plan.decode(&catalog);
+        if plan.is_err() {
+            catalog = self.catalog.refresh().await?;
+            plan = start.plan.decode(&catalog);
+        }
+        let (plan, (context, core)) = (plan?, stand_in(self, &start, catalog)?);
+        self.shared.runs.start(start, &plan, &context, move || core.cancel());
+        Ok(())
+    }
+}

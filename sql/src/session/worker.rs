@@ -1,0 +1,72 @@
+//! Stands in for a session on another node, whose query runs here too.
+//!
+//! The coordinator has checked privileges and applied row security while it planned, and its plan asks nothing of the session. So the
+//! stand-in has no role and no rights.
+
+use super::core::SessionCore;
+use super::facts::Facts;
+use crate::error::{SqlError, SqlResult};
+use crate::exec::context::ExecContext;
+use crate::exec::limits::{Deadline, Limits};
+use crate::exec::relational::distributed::messages::Start;
+use crate::server::{ConnectParams, Server};
+use crate::settings::Settings;
+use catalog::Catalog;
+use core_domain::ReadAt;
+use std::collections::HashMap;
+use std::sync::Arc;
+
+/// The context of a worker's part, and the core through which that is cancelled.
+pub(crate) fn stand_in(
+    server: &Arc<Server>,
+    start: &Start,
+    catalog: Arc<Catalog>,
+) -> SqlResult<(Arc<ExecContext>, Arc<SessionCore>)> {
+    let unknown = || SqlError::new("55000", "this node does not know the database");
+    let database = catalog.database(start.database).ok_or_else(unknown)?;
+    let mut settings = Settings::new("", server.settings.current());
+    start.settings.iter().try_for_each(|(name, value)| settings.set_reset_value(name, value))?;
+    let core = Arc::new(SessionCore::new(0, 0, &ConnectParams::default(), 0, database, settings));
+    let (txn, deadline) = (server.kv.join_snapshot(start.snapshot), Arc::new(Deadline::at(None)));
+    let facts = Facts {
+        server: server.clone(),
+        core: core.clone(),
+        catalog: catalog.clone(),
+        database: start.database,
+        authority: Arc::default(),
+        txn: txn.clone(),
+        snapshot: Some(start.snapshot.at),
+        deadline: deadline.clone(),
+        limits: Limits::default(),
+        locks: Arc::default(),
+        in_block: false,
+        changed_sequences: Vec::new(),
+    };
+    let context = ExecContext {
+        host: Arc::new(facts),
+        database: start.database,
+        schemas: Arc::default(),
+        txn,
+        snapshot: start.snapshot.at,
+        is_recent: false,
+        read_at: ReadAt::Snapshot,
+        catalog,
+        types: Arc::new(start.types.clone()),
+        params: Arc::default(),
+        statement_timestamp: start.statement_timestamp,
+        deadline,
+        limits: Limits::default(),
+        lock_timeout: None,
+        is_provisional: false,
+        calls_routines: false,
+        cte_rows: HashMap::new(),
+        shared_queries: None,
+        current_row: None,
+        named: None,
+        listed_catalog: None,
+        unseen: None,
+        displaced: None,
+        profile: start.is_profiled.then(Arc::default),
+    };
+    Ok((Arc::new(context), core))
+}
