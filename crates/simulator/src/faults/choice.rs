@@ -88,7 +88,8 @@ const CUES: &[CodeProbe] = &[
 ];
 
 /// Those that a fault may single out.
-const SERVICES: &[&str] = &["range", "rows", "sql", "gossip", "closing", "clock", "handoff"];
+const SERVICES: &[&str] =
+    &["range", "rows", "sql", "gossip", "closing", "clock", "handoff", "worker"];
 
 /// What a seed's workloads ask for.
 #[derive(Default)]

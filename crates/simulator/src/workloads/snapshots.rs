@@ -1,5 +1,5 @@
 //! Reads other workloads' tables twice in one snapshot. In between it holds no lock, so they may change in any way.
-//! One of the two reads may use the column cache, which must then equal the rows.
+//! One of the two reads may use the column cache, which must then equal the rows. The other may run on several nodes.
 
 use super::table::{choose_table, nth_table};
 use super::{CONSISTENCY_LEVELS, Workload};
@@ -39,6 +39,9 @@ pub struct Operation {
     /// Which read uses the column cache: 0 or 1.
     #[serde(default)]
     cached_read: Option<usize>,
+    /// Which read is distributed, unless that one is cached.
+    #[serde(default)]
+    distributed_read: Option<usize>,
 }
 
 impl Workload for Snapshots {
@@ -57,6 +60,7 @@ impl Workload for Snapshots {
             uses_index: dice.chance(50),
             cue: dice.chance(self.cue_percent).then(|| dice.pick(CUES)),
             cached_read: dice.chance(60).then(|| dice.index(2)),
+            distributed_read: dice.chance(60).then(|| dice.index(2)),
         }
     }
 
@@ -86,6 +90,9 @@ impl Workload for Snapshots {
             for table in &tables {
                 firsts.push(match operation.cached_read {
                     Some(0) => table.read_cached(session).await?,
+                    _ if operation.distributed_read == Some(0) => {
+                        table.read_distributed(session).await?
+                    }
                     _ => table.read(session, false).await?,
                 });
             }
@@ -94,6 +101,9 @@ impl Workload for Snapshots {
             for (table, first) in tables.iter().zip(firsts) {
                 let second = match operation.cached_read {
                     Some(1) => table.read_cached(session).await?,
+                    _ if operation.distributed_read == Some(1) => {
+                        table.read_distributed(session).await?
+                    }
                     _ => table.read(session, operation.uses_index).await?,
                 };
                 let name = table.name;

@@ -188,6 +188,20 @@ impl Table {
         Ok(rows)
     }
 
+    /// The same on all nodes, through a join and a GROUP BY that move the rows between them. Within a transaction block.
+    pub async fn read_distributed(&self, session: &mut Session) -> Result<Vec<[i64; 2]>> {
+        let Self { name, indexed, .. } = self;
+        session.run("SET LOCAL distribution = on").await?;
+        session.run("SET LOCAL executor = vectorized").await?;
+        let joined = format!(
+            "SELECT a.id, sum(b.{indexed} + 0) FROM {name} a JOIN {name} b ON a.id + 0 = b.id + 0 \
+             WHERE b.{indexed} + 0 >= -1000000 GROUP BY a.id"
+        );
+        let mut rows = session.run(&joined).await?.numbers();
+        rows.sort_unstable();
+        Ok(rows)
+    }
+
     /// A scan by the indexed column finds the same rows as a scan of the table.
     pub async fn verify_index(&self, session: &mut Session) -> Result<()> {
         let name = self.name;
