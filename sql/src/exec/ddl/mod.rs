@@ -32,7 +32,7 @@ pub(crate) use converted::convert_rows;
 pub(crate) use data::validate;
 pub(crate) use locks::{sources_of, tables_of, tables_reached};
 
-use crate::error::{SqlError, SqlResult};
+use crate::error::{Severity, SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::dispatch::{Produced, run_rows};
 use crate::exec::outcome::RowStream;
@@ -281,10 +281,10 @@ async fn carry_out(
 ) -> SqlResult<AtCommit> {
     more.warnings.iter().for_each(|warning| ctx.notice(warning.clone()));
     for notice in &update.notices {
-        let mut told = match notice.sqlstate {
-            "00000" => SqlError::notice(&notice.message),
-            state => SqlError::warning(state, &notice.message),
-        };
+        let mut told = SqlError::warning(notice.sqlstate, &notice.message);
+        if !notice.sqlstate.starts_with("01") {
+            told.severity = Severity::Notice;
+        }
         told.detail.clone_from(&notice.detail);
         ctx.notice(told);
     }
