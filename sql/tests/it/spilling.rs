@@ -109,38 +109,40 @@ async fn a_hash_join_of_any_kind_spills() {
     let directory = tempfile::tempdir().unwrap();
     let (db, mut c) = connect(directory.path(), 1 << 30).await;
     // Each side has 60 MB. Half of its keys have a partner, and one is NULL.
-    let side = |from: u32| {
-        let to = from + 59_999;
-        format!(
-            "(select nullif(g, {to}) k, repeat('x', 1000) || g pad from generate_series({from}, {to}) g offset 0)"
-        )
-    };
-    let (a, b) = (side(1), side(30_001));
+    for (table, from, to) in [("a", 1, 60_000), ("b", 30_001, 90_000)] {
+        let rows = format!(
+            "select nullif(g, {to}) k, repeat('x', 1000) || g pad from generate_series({from}, {to}) g"
+        );
+        c.expect(&[(&format!("create table {table} as {rows}"), "SELECT 60000")]).await;
+    }
+    c.run("analyze").await;
     let joined = |kind: &str| {
         format!(
-            "select count(*), count(a.pad), count(b.pad) from {a} a {kind} join {b} b on a.k = b.k and a.pad <= b.pad"
+            "select count(*), count(a.pad), count(b.pad) from a {kind} join b on a.k = b.k and a.pad <= b.pad"
         )
     };
     let tested = |test: &str| {
         format!(
-            "select count(a.pad) from {a} a where {test} (select from {b} b where b.pad = a.pad and b.k = a.k)"
+            "select count(a.pad) from a where {test} (select from b where b.pad = a.pad and b.k = a.k)"
         )
     };
+    let by_computed_keys =
+        "select count(*) from a join b on repeat('x', 1000) || a.k = repeat('x', 1000) || b.k";
     c.expect(&[
         (&joined("inner"), "29999|29999|29999\nSELECT 1"),
         (&joined("left"), "60000|60000|29999\nSELECT 1"),
         (&joined("full"), "90001|60000|60000\nSELECT 1"),
         (&tested("exists"), "29999\nSELECT 1"),
         (&tested("not exists"), "30001\nSELECT 1"),
+        (by_computed_keys, "29999\nSELECT 1"),
     ])
     .await;
     assert_eq!(db.server.query_bytes(), 0);
 
     // Splitting does not help rows of one key.
-    let skewed = format!(
-        "select count(a.pad), count(b.pad) from {a} a full join {b} b on a.k / 100000 = b.k / 100000 + 1"
-    );
-    let refused = c.run(&skewed).await;
+    let skewed =
+        "select count(a.pad), count(b.pad) from a full join b on a.k / 100000 = b.k / 100000 + 1";
+    let refused = c.run(skewed).await;
     assert!(refused.starts_with("ERROR 53200"), "{refused:.200}");
     assert_eq!(db.server.query_bytes(), 0);
 }

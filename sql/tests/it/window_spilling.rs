@@ -132,11 +132,12 @@ async fn a_partition_may_be_many_times_the_budget() {
 async fn a_window_obeys_the_limit_of_spill_files() {
     let directory = tempfile::tempdir().unwrap();
     let (db, mut c) = with_table(directory.path(), 1 << 10).await;
-    let sql = "select sum(length(t)) over (), t from (select repeat('x', 500) || g as t from generate_series(1, 5000) g) r";
-    let sql = format!("select count(distinct s), sum(length(t)) from ({sql}) as w (s, t)");
-    succeeds(&mut c, &sql).await;
+    succeeds(&mut c, "update t set s = repeat('s', 1000) || id").await;
+    let sql =
+        "select count(distinct n), sum(length(s)) from (select count(*) over () n, s from t) w";
+    succeeds(&mut c, sql).await;
     let _holder = take_memory(&db).await;
-    let refused = c.run(&sql).await;
+    let refused = c.run(sql).await;
     assert!(refused.starts_with("ERROR 53100"), "{refused:.200}");
 }
 

@@ -3,7 +3,8 @@
 use crate::binary;
 use crate::consistency::{ask, has_three_replicas, until};
 use std::time::{Duration, Instant};
-use testkit::{BlockingClient, NodeProcess, overtime, psql};
+use testkit::simple_client::BlockingClient;
+use testkit::{NodeProcess, overtime, psql};
 
 const TABLES: &str = "
     CREATE TYPE mood AS ENUM ('sad', 'fine', 'glad');

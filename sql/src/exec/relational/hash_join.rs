@@ -10,7 +10,7 @@ use super::memory::{self, Kept};
 use super::partitioner::Partitioner;
 use super::spilled_join::SpilledJoin;
 use super::stage::{Batches, Plan, from_states, partitions, replayed, stage};
-use super::widths::{batch_bytes, may_be_wide, row_widths};
+use super::widths::{batch_bytes, is_unbounded, may_be_wide, row_widths, unbounded_bytes};
 use crate::exec::runtime_filter::{KeySet, RuntimeFilter};
 use crate::exec::vector::Exact;
 use datafusion::arrow::datatypes::SchemaRef;
@@ -18,6 +18,7 @@ use datafusion::arrow::record_batch::RecordBatch;
 use datafusion::common::{DataFusionError, JoinType, Result, resources_err};
 use datafusion::execution::TaskContext;
 use datafusion::physical_expr::PhysicalExpr;
+use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_plan::joins::utils::JoinFilter;
 use datafusion::physical_plan::joins::{HashJoinExecBuilder, PartitionMode};
 use expr::SessionFacts;
@@ -117,6 +118,17 @@ impl HashJoin {
             .build_exec()
     }
 
+    /// What these hashed rows take in a table, which also keeps their computed keys.
+    fn table_bytes(&self, batch: &RecordBatch) -> Result<usize> {
+        let mut bytes = batch_bytes(batch) + ENTRY_BYTES * batch.num_rows();
+        for (key, _) in &self.on {
+            if !key.is::<Column>() && is_unbounded(&key.data_type(batch.schema_ref())?) {
+                bytes += unbounded_bytes(&key.evaluate(batch)?.into_array(batch.num_rows())?);
+            }
+        }
+        Ok(bytes)
+    }
+
     /// Adds the keys of `batch` to those of each filter. Leaves no lists if the keys are too many.
     fn collect_keys(&self, batch: &RecordBatch, lists: &mut Vec<Vec<i64>>) -> Result<()> {
         let keys_max = match self.are_filters_shared {
@@ -164,13 +176,14 @@ impl Table {
     /// Without `bytes_max`, 53200 if the table does not fit.
     pub async fn read(
         &mut self,
+        join: &HashJoin,
         input: &mut BoxStream<'_, Result<RecordBatch>>,
         bytes_max: Option<usize>,
         prepaid: usize,
     ) -> Result<bool> {
         let mut bytes = 0;
         while let Some(batch) = input.try_next().await? {
-            bytes += batch_bytes(&batch) + ENTRY_BYTES * batch.num_rows();
+            bytes += join.table_bytes(&batch)?;
             self.batches.push(batch);
             let reserved = self.kept.resize(bytes.saturating_sub(prepaid));
             match bytes_max {
@@ -204,7 +217,7 @@ impl Run {
             }
         };
         let mut input = hashed.execute(0, context.clone())?.map(own_rows).boxed();
-        if table.read(&mut input, Some(memory::budget() / TABLE_SHARE), 0).await? {
+        if table.read(join, &mut input, Some(memory::budget() / TABLE_SHARE), 0).await? {
             drop(input);
             join.complete_filters(lists)?;
             return join

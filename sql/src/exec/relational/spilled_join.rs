@@ -85,7 +85,8 @@ impl SpilledJoin {
         let (mut hashed, probing) =
             (hashed.into_batches(), in_batches(probing.into_batches(), rows));
         let (mut table, prepaid) = (Table::default(), self.workspace.counted() / self.readers);
-        if !table.read(&mut hashed, (splits < SPLITS_MAX).then_some(prepaid), prepaid).await? {
+        let bytes_max = (splits < SPLITS_MAX).then_some(prepaid);
+        if !table.read(&self.join, &mut hashed, bytes_max, prepaid).await? {
             let parts = self.join.spill_hashed(table, hashed, splits).await?;
             let pairs = self.join.pair_with(parts, probing, splits).await?;
             self.pairs.lock().extend(pairs);

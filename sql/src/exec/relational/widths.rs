@@ -93,7 +93,7 @@ fn fixed_bytes(batch: &RecordBatch) -> usize {
     batch.num_columns() * size_of::<u64>()
 }
 
-fn unbounded_bytes(column: &dyn Array) -> usize {
+pub(super) fn unbounded_bytes(column: &dyn Array) -> usize {
     fn span<O: Copy + Into<i64>>(offsets: &[O]) -> usize {
         (offsets[offsets.len() - 1].into() - offsets[0].into()) as usize
     }
