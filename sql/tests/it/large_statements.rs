@@ -143,8 +143,9 @@ async fn long_computations_hear_the_statement_timeout() {
         format!("execute p({slow})"),
         format!("update flag set b = {slow} where id = 1"),
         format!("select {numbers} @> {numbers}"),
-        "select sum(g) over (order by g rows between 5000 preceding and current row) \
-         from generate_series(1, 20000) g"
+        // A sum of floats depends on the order of its terms, so every frame is added up anew.
+        "select sum(g::float8) over (order by g rows unbounded preceding exclude current row) \
+         from generate_series(1, 40000) g"
             .to_owned(),
         format!("select 1 in ({}1)", "1 + 1,".repeat(900_000)),
     ] {
