@@ -17,11 +17,6 @@ pub trait Accumulator: Send + Sync {
     /// One row's arguments; nulls included: the aggregate itself skips those it does not count.
     fn update(&mut self, args: &[Datum], ctx: &EvalContext<'_>) -> Result<()>;
 
-    /// Takes a row back that was fed before, for moving window frames. False: cannot; start over.
-    fn retract(&mut self, _args: &[Datum], _ctx: &EvalContext<'_>) -> Result<bool> {
-        Ok(false)
-    }
-
     /// What has been accumulated, as plain values that can be written to a spill file.
     fn into_state(self: Box<Self>) -> Vec<Datum>;
 

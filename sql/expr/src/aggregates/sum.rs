@@ -53,11 +53,6 @@ impl Accumulator for CountRows {
         Ok(())
     }
 
-    fn retract(&mut self, _: &[Datum], _: &EvalContext<'_>) -> Result<bool> {
-        self.0 -= 1;
-        Ok(true)
-    }
-
     fn into_state(self: Box<Self>) -> Vec<Datum> {
         vec![Datum::Int8(self.0)]
     }
@@ -80,11 +75,6 @@ impl Accumulator for CountValues {
     fn update(&mut self, args: &[Datum], _: &EvalContext<'_>) -> Result<()> {
         self.0 += i64::from(!first(args).is_null());
         Ok(())
-    }
-
-    fn retract(&mut self, args: &[Datum], _: &EvalContext<'_>) -> Result<bool> {
-        self.0 -= i64::from(!first(args).is_null());
-        Ok(true)
     }
 
     fn into_state(self: Box<Self>) -> Vec<Datum> {
@@ -119,14 +109,6 @@ impl Accumulator for Integers {
             self.count += 1;
         }
         Ok(())
-    }
-
-    fn retract(&mut self, args: &[Datum], _: &EvalContext<'_>) -> Result<bool> {
-        if let Some(value) = first(args).as_i64() {
-            self.total -= i128::from(value);
-            self.count -= 1;
-        }
-        Ok(true)
     }
 
     fn into_state(self: Box<Self>) -> Vec<Datum> {
@@ -173,11 +155,6 @@ impl Accumulator for Numerics {
             self.sum.add(value);
         }
         Ok(())
-    }
-
-    /// Only values of one display scale could be taken out without changing how the sum prints: start over.
-    fn retract(&mut self, _: &[Datum], _: &EvalContext<'_>) -> Result<bool> {
-        Ok(false)
     }
 
     fn into_state(self: Box<Self>) -> Vec<Datum> {
@@ -278,14 +255,6 @@ impl Accumulator for Intervals {
             self.count += 1;
         }
         Ok(())
-    }
-
-    fn retract(&mut self, args: &[Datum], _: &EvalContext<'_>) -> Result<bool> {
-        if let Datum::Interval(value) = first(args) {
-            self.total = self.total.checked_sub(*value)?;
-            self.count -= 1;
-        }
-        Ok(true)
     }
 
     fn into_state(self: Box<Self>) -> Vec<Datum> {
