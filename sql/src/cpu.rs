@@ -12,7 +12,9 @@
 //! While the node is overloaded, a supervised task also takes a turn from [`admission`] for each slice that it uses. Threads that
 //! compute on their own sleep at checkpoints if there are too many of them.
 //!
-//! Short statements pay one reading of the clock per poll. Checkpoints come with every check for cancellation (see
+//! The start of each transaction counts as short work, to which parallel scans give way.
+//!
+//! Short statements pay two readings of the clock per poll. Checkpoints come with every check for cancellation (see
 //! `expr::work`); code that is about to run long without any calls [`release_worker`] first.
 
 use admission::Meter;
@@ -26,6 +28,9 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 
 /// How long one poll may keep its worker.
 const SLICE: Duration = Duration::from_millis(5);
+
+/// How much of a transaction's processor time counts as short work.
+const SHORT_WORK_MAX: Duration = Duration::from_millis(1);
 
 /// Tokio gives the worker back if no thread has taken it in time, and does not tell. So the hand-off is repeated.
 const REPEAT_AFTER: Duration = Duration::from_millis(100);
@@ -51,6 +56,8 @@ enum Running {
 
 thread_local! {
     static RUNNING: Cell<Running> = const { Cell::new(Running::Unsupervised) };
+    /// How much more of the running task's time counts as short work.
+    static SHORT_WORK_LEFT: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
 /// Restores the thread's state when a poll returns or unwinds.
@@ -68,16 +75,34 @@ pub async fn supervised<F: Future>(future: F) -> F::Output {
     if Handle::current().runtime_flavor() != RuntimeFlavor::MultiThread {
         return suspendable(future).await;
     }
-    let mut meter = Meter::new(admission::controller());
+    let controller = admission::controller();
+    let (mut meter, mut short_work_left) = (Meter::new(controller), Duration::ZERO);
     poll_fn(|context| {
         let since = Instant::now();
         ready!(meter.poll_ready(since, context));
         let _polling = Polling(RUNNING.replace(Running::OnWorker { since }));
+        SHORT_WORK_LEFT.set(short_work_left);
         let polled = future.as_mut().poll(context);
         meter.charge(since);
+        short_work_left = SHORT_WORK_LEFT.take();
+        if !short_work_left.is_zero() {
+            let used = since.elapsed().min(short_work_left);
+            short_work_left -= used;
+            controller.count_short_work(used);
+        }
         polled
     })
     .await
+}
+
+/// The running task begins a transaction.
+pub(crate) fn begin_short_work() {
+    SHORT_WORK_LEFT.set(SHORT_WORK_MAX);
+}
+
+/// The running task's transaction is a report. Otherwise quick reports in a loop would give way to themselves.
+pub(crate) fn end_short_work() {
+    SHORT_WORK_LEFT.set(Duration::ZERO);
 }
 
 /// When the running poll began on its worker, which saves reading the clock. Otherwise the present time.

@@ -17,6 +17,7 @@
 
 use crate::compute::ComputeBudget;
 use crate::queue::{Priority, Queue, Waiter};
+use crate::short_work::ShortWork;
 use crate::stalls::{STALL_MIN, Stalls};
 use crate::writes::WriteThrottle;
 use parking_lot::Mutex;
@@ -54,6 +55,7 @@ pub struct Controller {
     closed: Notify,
     stalls: Mutex<Stalls>,
     compute: ComputeBudget,
+    short_work: ShortWork,
     writes: WriteThrottle,
     wait_seconds: HistogramVec,
     /// Its children, by priority.
@@ -89,6 +91,7 @@ impl Default for Controller {
             closed: Notify::new(),
             stalls: Mutex::default(),
             compute: ComputeBudget::new((THREADS_PER_CORE_MAX * cores) as u32),
+            short_work: ShortWork::new(Instant::now()),
             writes: WriteThrottle::default(),
             waits: Priority::ALL
                 .map(|priority| wait_seconds.with_label_values(&[priority.label()])),
@@ -146,6 +149,16 @@ impl Controller {
     /// The thread that was charged for `used` has not slept, because its statement was interrupted.
     pub fn refund_thread(&self, used: Duration) {
         self.compute.refund(used);
+    }
+
+    /// Counts processor time that a session has `used` early in a transaction.
+    pub fn count_short_work(&self, used: Duration) {
+        self.short_work.count(used);
+    }
+
+    /// How many readers of one scan may run now, if short transactions need some of the cores. At least one.
+    pub fn spare_cores(&self) -> Option<usize> {
+        self.short_work.spare(self.cores)
     }
 
     pub fn writes(&self) -> &WriteThrottle {
@@ -212,6 +225,7 @@ impl Controller {
         let now = Instant::now();
         let delay = now.duration_since(due);
         self.delay_seconds.observe(delay.as_secs_f64());
+        self.short_work.measure(now);
         if delay >= STALL_MIN {
             self.stalls.lock().record(due..now);
         }

@@ -5,6 +5,7 @@
 //! queue.rs       the order of the turns
 //! meter.rs       makes a running task take a turn for each slice of processor time
 //! compute.rs     limits the threads that compute outside the runtime
+//! short_work.rs  measures the cores that short transactions need
 //! writes.rs      slows writes while compactions are behind
 //! stalls.rs      the recent periods in which the runtime stood still
 //! wait_limit.rs  lets a session end a wait for a slow leader
@@ -17,6 +18,7 @@ mod compute;
 mod controller;
 mod meter;
 mod queue;
+mod short_work;
 mod stalls;
 pub mod wait_limit;
 mod writes;

@@ -23,6 +23,7 @@ impl Session {
     /// Whether a transaction that begins now must call [`await_admission`](Self::await_admission).
     pub fn needs_admission(&mut self) -> bool {
         self.forget_admission_wait();
+        crate::cpu::begin_short_work();
         admission::controller().is_overloaded(crate::cpu::poll_began())
     }
 

@@ -1,7 +1,8 @@
 //! One scan that several copies of a subplan read at the same time.
 //!
 //! The scan is cut into pieces, and each copy takes the next piece when it has finished its last. Pieces in different
-//! ranges are therefore read in parallel, as are those within one range.
+//! ranges are therefore read in parallel, as are those within one range. While short transactions need some of the cores, as many
+//! readers pause between two pieces.
 
 use crate::error::SqlResult;
 use crate::exec::access::Cursor;
@@ -9,15 +10,22 @@ use crate::exec::context::ExecContext;
 use core_domain::{Key, KvReads, ReadAt, ScanOptions, Span};
 use planner::physical::Node;
 use std::collections::VecDeque;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 use tokio::sync::Mutex;
 
 /// Keys are not spread evenly, so there are more pieces than readers.
 const PIECES_PER_READER: usize = 8;
 
+const PAUSE: Duration = Duration::from_millis(5);
+/// Then a reader takes a piece anyway, so that it does not depend on the progress of the others.
+const PAUSES_MAX: usize = 200;
+
 pub(crate) struct SharedScan {
     node: Arc<Node>,
     readers: usize,
+    paused: AtomicUsize,
     /// `None` until the first reader comes.
     pieces: Mutex<Option<VecDeque<Vec<Span>>>>,
 }
@@ -25,7 +33,8 @@ pub(crate) struct SharedScan {
 impl SharedScan {
     /// `node` is a read.
     pub fn new(node: &Arc<Node>, readers: usize) -> Self {
-        Self { node: node.clone(), readers, pieces: Mutex::default() }
+        crate::cpu::end_short_work();
+        Self { node: node.clone(), readers, paused: AtomicUsize::new(0), pieces: Mutex::default() }
     }
 
     pub(super) fn is_of(&self, node: &Arc<Node>) -> bool {
@@ -59,8 +68,24 @@ impl SharedScan {
 
     /// Gives a cursor that is at its end the next piece. False if none is left.
     pub(super) async fn refill(&self, cursor: &mut Cursor) -> bool {
+        self.give_way().await;
         let piece = self.pieces.lock().await.as_mut().and_then(VecDeque::pop_front);
         piece.map(|spans| cursor.read_instead(spans)).is_some()
+    }
+
+    /// Pauses while there are pieces left, and more readers run than there are spare cores.
+    async fn give_way(&self) {
+        for _ in 0..PAUSES_MAX {
+            let Some(spare) = admission::controller().spare_cores() else { return };
+            let is_over = self.pieces.lock().await.as_ref().is_none_or(VecDeque::is_empty);
+            let join = |paused: usize| (paused + spare < self.readers).then_some(paused + 1);
+            let order = Ordering::Relaxed;
+            if is_over || self.paused.fetch_update(order, order, join).is_err() {
+                return;
+            }
+            tokio::time::sleep(PAUSE).await;
+            self.paused.fetch_sub(1, order);
+        }
     }
 }
 
