@@ -154,6 +154,13 @@ fn distributed_plans_give_the_answers_of_local_ones() {
     let mut client = connect(&nodes[0]);
     let plan = client.query(&format!("EXPLAIN {SUM}")).unwrap().join("\n");
     assert!(plan.contains("Gather") && !plan.contains("Nodes: "), "{plan}");
+    let filtered = "SELECT id FROM sale WHERE lower(note) LIKE '%n12%'";
+    await_plan(&mut client, filtered, "(actual rows=111 loops=1)");
+    // A Gather would compute the whole join for its first row.
+    let join = "SELECT a.id, b.id FROM sale a JOIN sale b ON a.buyer = b.buyer";
+    await_plan(&mut client, join, "Gather");
+    let plan = run(&mut client, &format!("EXPLAIN ANALYZE {join} LIMIT 1")).join("\n");
+    assert!(!plan.contains("Gather"), "{plan}");
     for id in [500, 1500, 2900] {
         let failed = client.query(&format!("SELECT sum(1 / (id - {id})) FROM sale")).unwrap();
         assert!(failed.concat().contains("22012"), "{failed:?}");
