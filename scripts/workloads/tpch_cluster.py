@@ -1,8 +1,8 @@
 #!/usr/bin/python3 -B
 """How three nodes share the CPU time of TPC-H's queries, and how much more they need than one node.
 
-One client asks the first node. The single node and the cluster run one after the other, and their answers are compared.
-Of the warm rounds, the one with the least CPU time counts.
+One client asks the first node. The single node and the cluster take turns, because the machine's speed drifts, and their
+answers are compared. Of the warm rounds, the one with the least CPU time counts.
 """
 
 import argparse
@@ -46,7 +46,7 @@ def main() -> int:
     binary = parser.parse_args().binary
     asked = tpch.read_queries(settings.TPCH_SCALE)
     try:
-        alone, together = (rounds(binary, count, asked) for count in (1, NODES))
+        alone, together = rounds(binary, asked)
     except StatementError as error:
         print(f"tpch_cluster FAILED: {error}")
         return 1
@@ -58,10 +58,12 @@ def main() -> int:
     return 1 if differing else 0
 
 
-def rounds(binary: str, count: int, asked: Sequence[Query]) -> list[Round]:
-    with tpch_nodes.loaded(binary, count, settings.TPCH_SCALE) as nodes:
-        wait_until_idle(nodes)
-        return [run_round(nodes, asked) for _ in range(WARM_UP_ROUNDS + settings.ROUNDS)]
+def rounds(binary: str, asked: Sequence[Query]) -> tuple[list[Round], list[Round]]:
+    scale = settings.TPCH_SCALE
+    with tpch_nodes.loaded(binary, 1, scale) as one, tpch_nodes.loaded(binary, NODES, scale) as three:
+        wait_until_idle(one + three)
+        pairs = [(run_round(one, asked), run_round(three, asked)) for _ in range(WARM_UP_ROUNDS + settings.ROUNDS)]
+    return [alone for alone, _ in pairs], [together for _, together in pairs]
 
 
 def wait_until_idle(nodes: Sequence[Node]) -> None:
