@@ -3,9 +3,11 @@
 use super::memory::{self, Kept};
 use super::stage::{Batches, batch_of};
 use super::widths::batch_bytes;
+use bytes::Bytes;
 use datafusion::arrow::array::{ArrayRef, AsArray};
+use datafusion::arrow::buffer::Buffer;
 use datafusion::arrow::compute::concat_batches;
-use datafusion::arrow::ipc::reader::StreamReader;
+use datafusion::arrow::ipc::reader::StreamDecoder;
 use datafusion::arrow::ipc::writer::StreamWriter;
 use datafusion::arrow::record_batch::RecordBatch;
 use datafusion::common::{Result, internal_datafusion_err};
@@ -105,7 +107,7 @@ impl Page {
             Self::Spilled(file, place) => {
                 let mut bytes = vec![0; (place.end - place.start) as usize];
                 file.reader.read_exact_at(&mut bytes, place.start)?;
-                decode(&bytes)
+                decode(bytes.into())
             }
         }
     }
@@ -157,7 +159,8 @@ pub(super) fn encode(batch: &RecordBatch) -> Result<Vec<u8>> {
     Ok(writer.into_inner()?)
 }
 
-pub(super) fn decode(bytes: &[u8]) -> Result<RecordBatch> {
-    let first = StreamReader::try_new(bytes, None)?.next();
-    Ok(first.ok_or_else(|| internal_datafusion_err!("a page of rows is empty"))??)
+/// The columns share `bytes`.
+pub(super) fn decode(bytes: Bytes) -> Result<RecordBatch> {
+    let first = StreamDecoder::new().decode(&mut Buffer::from(bytes))?;
+    first.ok_or_else(|| internal_datafusion_err!("a page of rows is empty"))
 }
