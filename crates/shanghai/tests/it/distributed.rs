@@ -168,6 +168,47 @@ fn distributed_plans_give_the_answers_of_local_ones() {
 }
 
 #[test]
+fn joins_and_groups_on_the_first_key_column_move_only_hashed_rows() {
+    const GROUPED: &str =
+        "SELECT sale, count(*), string_agg(n::text, ',' ORDER BY n) FROM line GROUP BY sale";
+    let nodes = cluster();
+    let mut client = connect(&nodes[1]);
+    run(&mut client, "CREATE TABLE line (sale int2, n int, amount int, PRIMARY KEY (sale, n))");
+    run(
+        &mut client,
+        "INSERT INTO line SELECT sale, n, n FROM generate_series(-20, 20) sale, generate_series(1, 200) n; \
+         INSERT INTO line VALUES (-32768, 1, 1), (32767, 1, 1), (32767, 2, 2); \
+         CREATE TABLE wish AS SELECT g::int8 AS sale FROM generate_series(-30, 30) g; \
+         INSERT INTO wish VALUES (NULL), (7), (-32768), (32767), (1e12), (-1e12)",
+    );
+    // Ranges end among the rows of one sale.
+    run(&mut client, "ALTER TABLE line SPLIT AT VALUES (-7, 50), (7, 50), (7, 99), (32767, 2)");
+    run(&mut client, "ANALYZE line, wish");
+    run(&mut client, "SET enable_indexscan = off");
+    let joins = [
+        "SELECT w.sale, count(*), sum(amount) FROM wish w JOIN line l ON l.sale = w.sale GROUP BY 1",
+        "SELECT w.sale, count(amount) FROM wish w LEFT JOIN line l ON l.sale = w.sale GROUP BY 1",
+        "SELECT l.sale, count(*) FROM wish w LEFT JOIN line l ON l.sale = w.sale GROUP BY 1",
+        "SELECT l.sale, count(*) FROM wish w FULL JOIN line l ON l.sale = w.sale + 9 GROUP BY 1",
+        "SELECT sale FROM wish w WHERE NOT EXISTS (SELECT FROM line WHERE sale = w.sale AND amount > w.sale * 20)",
+    ];
+    await_plan(&mut client, GROUPED, "Nodes: n1, n2, n3");
+    let plan = run(&mut client, &format!("EXPLAIN {GROUPED}")).join("\n");
+    assert!(!plan.contains("Repartition"), "{plan}");
+    expect_local_answer(&mut client, GROUPED);
+    for sql in joins {
+        await_plan(&mut client, sql, "Range Key");
+        expect_local_answer(&mut client, sql);
+    }
+
+    // Only the coordinator has the transaction's own rows.
+    run(&mut client, "BEGIN; INSERT INTO line SELECT g, 0, 5 FROM generate_series(-20, 20) g");
+    for sql in joins.into_iter().chain([GROUPED]) {
+        expect_local_answer(&mut client, sql);
+    }
+}
+
+#[test]
 fn workers_read_as_the_session_would() {
     let nodes = cluster();
     let (mut client, mut other) = (connect(&nodes[1]), connect(&nodes[2]));

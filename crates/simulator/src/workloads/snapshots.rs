@@ -102,7 +102,7 @@ impl Workload for Snapshots {
                 let second = match operation.cached_read {
                     Some(1) => table.read_cached(session).await?,
                     _ if operation.distributed_read == Some(1) => {
-                        table.read_distributed(session).await?
+                        table.read_aligned(session).await?
                     }
                     _ => table.read(session, operation.uses_index).await?,
                 };

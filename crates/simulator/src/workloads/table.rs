@@ -202,6 +202,20 @@ impl Table {
         Ok(rows)
     }
 
+    /// The same through a join that sends each hashed row to the worker that reads its key. A row that goes astray comes twice.
+    pub async fn read_aligned(&self, session: &mut Session) -> Result<Vec<[i64; 2]>> {
+        let Self { name, indexed, .. } = self;
+        session.run("SET LOCAL distribution = on").await?;
+        session.run("SET LOCAL executor = vectorized").await?;
+        let joined = format!(
+            "SELECT coalesce(a.id, b.id), coalesce(b.{indexed}, -1) \
+             FROM {name} a FULL JOIN {name} b ON a.id = b.id AND a.{indexed} <= b.{indexed}"
+        );
+        let mut rows = session.run(&joined).await?.numbers();
+        rows.sort_unstable();
+        Ok(rows)
+    }
+
     /// A scan by the indexed column finds the same rows as a scan of the table.
     pub async fn verify_index(&self, session: &mut Session) -> Result<()> {
         let name = self.name;

@@ -6,7 +6,7 @@ use super::logical::{Col, Output, Query, Scan};
 use super::read::Best;
 use super::{Environment, Executor, Options};
 use crate::access::terms::FOREIGN;
-use crate::plan::physical::{Estimate, Node, Op, Read, WithQuery};
+use crate::plan::physical::{Division, Estimate, Node, Op, Read, WithQuery};
 use crate::plan::{Access, CteId, Field, Subqueries};
 use crate::{PlanError, Result};
 use expr::Expr;
@@ -280,7 +280,8 @@ impl Builder<'_> {
         let alias = self.estimator.columns.fields[scan.cols.start].qualifier.clone();
         let layout = scan.output.iter().map(|ordinal| scan.cols.start + ordinal).collect();
         let (columns, keeps_order) = (scan.output.clone(), best.path.sorted > 0);
-        let read = Read { table, alias, access, filter, columns, keeps_order, is_divided: false };
+        let division = Division::Whole;
+        let read = Read { table, alias, access, filter, columns, keeps_order, division };
         Built {
             sorted: best.path.sorted,
             ..self.node(Op::Read(Arc::new(read)), layout, best.estimate)

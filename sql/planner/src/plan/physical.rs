@@ -141,8 +141,18 @@ pub struct Read {
     pub columns: Vec<usize>,
     /// An operator above relies on the order of its rows.
     pub keeps_order: bool,
-    /// In a distributed plan: each worker reads only the spans that it was assigned.
-    pub is_divided: bool,
+    pub division: Division,
+}
+
+/// How the workers of a distributed plan share a read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Division {
+    /// A node that runs it reads all of it.
+    Whole,
+    /// Each worker reads only the spans that it was assigned.
+    BySpans,
+    /// The same, and rows that are equal in the first column of the table's key go to one worker.
+    Aligned,
 }
 
 /// Moves the rows of `input` between the nodes of a distributed plan. The optimizer makes none: they depend on where the rows are
@@ -167,6 +177,8 @@ pub enum Routing {
     Repartition(Vec<Expr>),
     /// To every worker, for the runtime filters of the hash join above. The join then keeps only what `Repartition` would have sent.
     BroadcastAndKeep(Vec<Expr>),
+    /// To the worker that reads the rows with this integer key, in the aligned read that probes the hash join above.
+    ToOwner(Box<Expr>),
 }
 
 /// Fields: [left][right], and [left] alone for Semi and Anti.

@@ -72,6 +72,7 @@ impl Node {
                 let exchange = Arc::make_mut(exchange);
                 let keys = match &mut exchange.routing {
                     Routing::Gather | Routing::Broadcast => Vec::new(),
+                    Routing::ToOwner(key) => vec![&mut **key],
                     Routing::Repartition(keys) | Routing::BroadcastAndKeep(keys) => {
                         keys.iter_mut().collect()
                     }
@@ -93,10 +94,16 @@ impl Node {
 impl Join {
     /// How the rows that it hashes come to it, in a distributed plan.
     pub fn hashed_routing(&self) -> Option<&Routing> {
-        let hashed = if self.method == JoinMethod::HashLeft { &self.left } else { &self.right };
-        match &hashed.op {
+        match &self.hashed_and_probing()[0].op {
             Op::Exchange(exchange) => Some(&exchange.routing),
             _ => None,
+        }
+    }
+
+    pub fn hashed_and_probing(&self) -> [&Arc<Node>; 2] {
+        match self.method {
+            JoinMethod::HashLeft => [&self.left, &self.right],
+            JoinMethod::HashRight | JoinMethod::Lookup => [&self.right, &self.left],
         }
     }
 }

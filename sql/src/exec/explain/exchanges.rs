@@ -55,8 +55,11 @@ impl Describer<'_> {
             Routing::Broadcast => ("Broadcast", &[][..]),
             Routing::BroadcastAndKeep(keys) => ("Broadcast", &keys[..]),
             Routing::Repartition(keys) => ("Repartition", &keys[..]),
+            Routing::ToOwner(key) => ("Repartition", std::slice::from_ref(&**key)),
         };
-        let mut entry = Entry::new(node_type).list("Hash Key", self.texts(keys, &columns));
+        let label =
+            if matches!(plan.routing, Routing::ToOwner(_)) { "Range Key" } else { "Hash Key" };
+        let mut entry = Entry::new(node_type).list(label, self.texts(keys, &columns));
         if plan.is_from_coordinator {
             entry = entry.detail("Sender", "coordinator");
         }

@@ -87,14 +87,14 @@ impl Lowering {
         let inputs = [gathered(build.plan.clone()), probe.plan.clone()];
         let (slots, projection) = compacted(joined_slots(join, left, right), needed);
         let fragment = self.context.fragment.as_ref();
-        let hashed = if hashes_left { &join.left } else { &join.right };
+        let [hashed, _] = join.hashed_and_probing();
         let join = HashJoin {
             on,
             kind,
             filter: filter.transpose()?,
             projection,
             filters,
-            are_filters_shared: join.hashed_routing().is_some()
+            are_filters_shared: !matches!(join.hashed_routing(), None | Some(Routing::ToOwner(_)))
                 && fragment.is_some_and(|own| own.workers.len() > 1),
             own_part: fragment.and_then(|own| own.kept_part(hashed, eval)),
             facts: eval.facts.clone(),

@@ -1,4 +1,4 @@
-//! Deals rows out by a hash of their keys, to the nodes of a distributed plan or to the parts of a join that spills.
+//! Deals rows out by their keys, to the nodes of a distributed plan or to the parts of a join that spills.
 //!
 //! The hash is our own because all nodes must agree on it, whatever processor they run on.
 
@@ -8,7 +8,7 @@ use datafusion::arrow::array::{ArrayRef, UInt32Array};
 use datafusion::arrow::compute::take_arrays;
 use datafusion::arrow::record_batch::RecordBatch;
 use datafusion::arrow::row::{RowConverter, SortField};
-use datafusion::common::Result;
+use datafusion::common::{Result, internal_datafusion_err};
 use datafusion::physical_expr::PhysicalExpr;
 use std::sync::Arc;
 
@@ -16,8 +16,14 @@ pub(super) struct Partitioner {
     /// Equal values must have equal bytes.
     pub keys: Vec<Arc<dyn PhysicalExpr>>,
     pub count: usize,
+    pub rule: Rule,
+}
+
+pub(super) enum Rule {
     /// The rows of one part spread evenly under another seed.
-    pub seed: u64,
+    Hash { seed: u64 },
+    /// For one integer key: ascending intervals, each with its first value and its part. The first also takes NULL.
+    Intervals(Vec<(i64, usize)>),
 }
 
 impl Partitioner {
@@ -36,16 +42,36 @@ impl Partitioner {
     }
 
     fn rows_by_part(&self, batch: &RecordBatch) -> Result<Vec<Vec<u32>>> {
-        let mut hashes = vec![mixed(self.seed, 1); batch.num_rows()];
-        for key in &self.keys {
-            add_column(&key.evaluate(batch)?.into_array(batch.num_rows())?, &mut hashes)?;
-        }
-        let mut parts = vec![Vec::new(); self.count];
-        for (row, hash) in (0..).zip(hashes) {
-            parts[(((hash >> 32) * self.count as u64) >> 32) as usize].push(row);
+        let count = batch.num_rows();
+        let mut keys = self.keys.iter().map(|key| key.evaluate(batch)?.into_array(count));
+        let even_share = count / self.count + count / 16;
+        let mut parts = Vec::from_iter((0..self.count).map(|_| Vec::with_capacity(even_share)));
+        match &self.rule {
+            Rule::Hash { seed } => {
+                let mut hashes = vec![mixed(*seed, 1); count];
+                keys.try_for_each(|values| add_column(&values?, &mut hashes))?;
+                for (row, hash) in (0..).zip(hashes) {
+                    parts[(((hash >> 32) * self.count as u64) >> 32) as usize].push(row);
+                }
+            }
+            Rule::Intervals(intervals) => {
+                let values = keys.next().transpose()?.and_then(|values| Exact::of(&values));
+                let Exact { values, nulls, .. } =
+                    values.ok_or_else(|| internal_datafusion_err!("a key is not an integer"))?;
+                for (row, value) in values.iter().enumerate() {
+                    let is_null = nulls.as_ref().is_some_and(|nulls| nulls.is_null(row));
+                    let part = part_of(if is_null { i64::MIN } else { *value }, intervals);
+                    parts[part].push(row as u32);
+                }
+            }
         }
         Ok(parts)
     }
+}
+
+fn part_of(value: i64, intervals: &[(i64, usize)]) -> usize {
+    let after = intervals.partition_point(|(first, _)| *first <= value);
+    intervals.get(after.saturating_sub(1)).map_or(0, |(_, part)| *part)
 }
 
 fn taken(batch: &RecordBatch, rows: Vec<u32>) -> Result<RecordBatch> {

@@ -9,7 +9,7 @@
 use super::fault::{from_sql, into_datafusion};
 use super::hash_join::{HashJoin, Table};
 use super::memory::{self, Kept};
-use super::partitioner::Partitioner;
+use super::partitioner::{Partitioner, Rule};
 use super::spool::{PageFile, Pending, Spool};
 use super::stage::{Batches, replayed};
 use super::widths::in_batches;
@@ -130,8 +130,10 @@ impl HashJoin {
         splits: u64,
     ) -> Result<Vec<Spool>> {
         // The nodes of a distributed plan have got their rows under the seed zero.
-        let (partitioner, file) =
-            (Partitioner { keys, count: PARTS, seed: splits + 1 }, PageFile::new()?);
+        let (partitioner, file) = (
+            Partitioner { keys, count: PARTS, rule: Rule::Hash { seed: splits + 1 } },
+            PageFile::new()?,
+        );
         let mut parts =
             Vec::from_iter((0..PARTS).map(|_| (Pending::default(), Spool::in_file(&file))));
         let page_bytes = 2 * memory::batch_bytes_max() / PARTS;

@@ -8,7 +8,7 @@ use catalog::statistics::TableStatistics;
 use catalog::{IndexId, TableDescriptor};
 use expr::Expr;
 use planner::optimize::{self, Choice, Environment, Executor, Options, Plans, Tables};
-use planner::physical::{Node, Op, Read};
+use planner::physical::{Division, Node, Op, Read};
 use planner::{Access, Field, Rel};
 use std::sync::Arc;
 
@@ -105,7 +105,7 @@ pub(crate) fn table_plan(
         filter: filter.cloned(),
         columns,
         keeps_order: true,
-        is_divided: false,
+        division: Division::Whole,
     };
     Arc::new(Node { op: Op::Read(Arc::new(read)), fields, estimate })
 }

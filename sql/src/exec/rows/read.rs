@@ -20,7 +20,7 @@ use async_trait::async_trait;
 use datum::Datum;
 use expr::Expr;
 use expr::work::STEP;
-use planner::physical::{Node, Read};
+use planner::physical::{Division, Node, Read};
 use std::sync::Arc;
 
 /// The first page has as many rows as are wanted; each further one at most this many times more.
@@ -112,7 +112,9 @@ impl Reader {
 
     async fn open(&mut self, context: &QueryContext) -> SqlResult<()> {
         self.seek(context, [&[][..]].into_iter())?;
-        if let (true, Some(cursor)) = (self.plan.is_divided, &mut self.cursor) {
+        if self.plan.division != Division::Whole
+            && let Some(cursor) = &mut self.cursor
+        {
             let outside = || SqlError::internal("a divided read is outside its run");
             cursor.read_instead(context.fragment.as_ref().ok_or_else(outside)?.share(&self.node));
         }
@@ -254,7 +256,7 @@ impl Operator for Reader {
     fn take_offset(&mut self, context: &QueryContext, rows: usize) -> SqlResult<bool> {
         // In a cursor, an entry does not tell whether its row has been written since.
         let is_plain = self.plan.filter.is_none()
-            && !self.plan.is_divided
+            && self.plan.division == Division::Whole
             && context.shared_scan.is_none()
             && !context.exec.is_for_later();
         if !is_plain || self.cursor.is_some() {

@@ -1,8 +1,9 @@
 //! Places an aggregate whose input is divided among workers.
 //!
 //! ```text
+//! by an aligned key       Whole                                    the result stays divided
 //! few groups              Final ◀─ Gather ◀─ Partial
-//! many groups             Final ◀─ Repartition ◀─ Partial          the result stays divided
+//! many groups             Final ◀─ Repartition ◀─ Partial          likewise
 //! about one row in each   Whole ◀─ Repartition                     likewise
 //! ```
 //!
@@ -37,6 +38,10 @@ impl Placer<'_> {
         let Some(input) = input.divided else { return placed };
         let Some(own) = self.detached(node) else { return placed };
         let Op::Aggregate(plan) = &own.op else { return placed };
+        if let Some(input) = plan.groups.iter().find_map(|key| self.aligned(&input, key)) {
+            placed.divided = Some(Divided::of(own, vec![input]));
+            return placed;
+        }
         let (groups, rows) = (node.estimate.rows, plan.input.estimate.rows);
         let are_few = plan.groups.is_empty() || groups <= FEW_GROUPS_MAX;
         if !plan.calls.iter().all(has_partial_step) || (!are_few && rows < 2.0 * groups) {

@@ -8,10 +8,11 @@
 
 use super::layout::{Layout, Numbered};
 use super::messages::{
-    End, Failure, Report, Request, RunId, SentPlan, Shares, Start, is_node_error,
+    End, Failure, Report, Request, RunId, SentPlan, Shares, Start, Team, is_node_error,
 };
 use super::participant::Participant;
-use super::{placer, scans, shared_snapshot};
+use super::scans::{self, Assignment};
+use super::{placer, shared_snapshot};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::relational::fault::into_sql;
@@ -53,24 +54,26 @@ pub(super) async fn run(gather: Arc<Node>, context: QueryContext) -> SqlResult<S
     let (mut culprits, mut failures) = (BTreeSet::new(), 0);
     loop {
         let excluded = (failures < FAILURES_MAX).then_some(&culprits);
-        let shares = scans::assign(&layout, excluded, exec).await?;
+        let assignment = scans::assign(&layout, excluded, exec).await?;
+        let shares = &assignment.shares;
         // Also a run that fails has read: its error may depend on the rows.
         if let Some(store) = exec.txn.committed() {
             let spans = shares.values().flat_map(Shares::values).flatten().cloned().collect();
             store.note_shared_reads(spans, &[]);
         }
         let is_alone = shares.keys().all(|node| *node == runs.node);
-        let Failure { error, culprit } = match attempt(&layout, &shares, &inputs, &context).await {
-            Ok((rows, reports)) => {
-                runs.outcomes
-                    .with_label_values(&[if is_alone { "local" } else { "completed" }])
-                    .inc();
-                CodeProbe::QueryDistributed.reach_if(!is_alone);
-                note_success(&layout, &shares, reports, failures, exec);
-                return Ok(rows);
-            }
-            Err(failure) => failure,
-        };
+        let Failure { error, culprit } =
+            match attempt(&layout, &assignment, &inputs, &context).await {
+                Ok((rows, reports)) => {
+                    runs.outcomes
+                        .with_label_values(&[if is_alone { "local" } else { "completed" }])
+                        .inc();
+                    CodeProbe::QueryDistributed.reach_if(!is_alone);
+                    note_success(&layout, shares, reports, failures, exec);
+                    return Ok(rows);
+                }
+                Err(failure) => failure,
+            };
         // Alone, this node needs no memory for exchanges.
         let culprit = culprit.or(error.sqlstate.starts_with("53").then_some(runs.node));
         let Some(culprit) = culprit.filter(|_| !is_alone) else { return Err(error) };
@@ -109,19 +112,20 @@ async fn read_input(exchange: &Numbered, context: &QueryContext) -> SqlResult<(A
 
 async fn attempt(
     layout: &Arc<Layout>,
-    shares: &BTreeMap<NodeId, Shares>,
+    Assignment { shares, owners }: &Assignment,
     inputs: &Inputs,
     context: &QueryContext,
 ) -> Result<(Spool, Vec<Report>), Failure> {
-    let (exec, workers) = (&context.exec, Vec::from_iter(shares.keys().copied()));
+    let exec = &context.exec;
+    let team = Team { workers: shares.keys().copied().collect(), owners: owners.clone() };
     let (runs, trips) = (&exec.host.shared().runs, RoundTrips::current());
     let run = RunId { coordinator: runs.node, number: core_domain::random() };
     let own = shares.get(&runs.node).cloned().unwrap_or_default();
-    let running = Running(Participant::new((run, workers.clone()), layout.clone(), own, exec));
+    let running = Running(Participant::new((run, team.clone()), layout.clone(), own, exec));
     let participant = &running.0;
     runs.add(participant, || ());
-    if workers != [runs.node] {
-        let start = start_message(run, &workers, layout, exec)?;
+    if team.workers != [runs.node] {
+        let start = start_message(run, team, layout, exec)?;
         for (node, shares) in shares.iter().filter(|(node, _)| **node != runs.node) {
             let start = Box::new(Start { shares: shares.clone(), ..start.clone() });
             participant.spawn(supervise(participant.clone(), *node, start));
@@ -137,18 +141,13 @@ async fn attempt(
     }
 }
 
-fn start_message(
-    run: RunId,
-    workers: &[NodeId],
-    layout: &Layout,
-    exec: &ExecContext,
-) -> SqlResult<Start> {
+fn start_message(run: RunId, team: Team, layout: &Layout, exec: &ExecContext) -> SqlResult<Start> {
     let shared = shared_snapshot(exec);
     let (_, snapshot) = shared.ok_or_else(|| SqlError::internal("a snapshot cannot be shared"))?;
     let setting = |name: &str| Ok((name.to_owned(), exec.host.settings().lock().show(name)?));
     Ok(Start {
         run,
-        workers: workers.to_vec(),
+        team,
         plan: SentPlan::new(layout)?,
         shares: Shares::new(),
         database: exec.database,

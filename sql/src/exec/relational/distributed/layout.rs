@@ -1,6 +1,6 @@
 //! Numbers the nodes of a run's plan, alike on every participant.
 
-use planner::physical::{Exchange, JoinMethod, Node, Op, Read};
+use planner::physical::{Division, Exchange, JoinMethod, Node, Op, Read};
 use std::sync::Arc;
 
 #[derive(Default)]
@@ -51,6 +51,21 @@ impl Layout {
             Op::Read(read) => Some((number, &**read)),
             _ => None,
         })
+    }
+
+    /// The number of the aligned read that probes the join of an exchange's rows. That side of the join has no other.
+    pub fn read_that_probes(&self, exchange: usize) -> Option<usize> {
+        let hashed = &self.exchanges[exchange].node;
+        let probing = self.nodes.iter().find_map(|node| match &node.op {
+            Op::Join(join) => {
+                let [own, probing] = join.hashed_and_probing();
+                Arc::ptr_eq(own, hashed).then_some(probing)
+            }
+            _ => None,
+        })?;
+        let first = self.nodes.iter().position(|node| Arc::ptr_eq(node, probing))?;
+        let is_aligned = |read: &Read| read.division == Division::Aligned;
+        self.reads().find(|(at, read)| *at >= first && is_aligned(read)).map(|(at, _)| at)
     }
 
     pub fn exchange_number(&self, node: &Arc<Node>) -> Option<usize> {

@@ -9,6 +9,7 @@
 //!
 //! A message is the binary's format number and postcard. Plans differ between releases, so only nodes of one format work together.
 
+use super::alignment::Owners;
 use crate::error::SqlError;
 use crate::exec::rows::profile::Actual;
 use bytes::Bytes;
@@ -17,6 +18,7 @@ use core_domain::{NodeId, SharedSnapshot, Span};
 use datum::TypeContext;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The classes of SQLSTATEs that are about a node, and not about the query or its rows.
 const NODE_ERROR_CLASSES: [&str; 8] = ["08", "40", "53", "55", "57", "58", "72", "XX"];
@@ -44,8 +46,7 @@ pub(crate) type Answer = Result<(), SentError>;
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Start {
     pub run: RunId,
-    /// Ascending. The coordinator may be one.
-    pub workers: Vec<NodeId>,
+    pub team: Team,
     pub plan: SentPlan,
     pub shares: Shares,
     pub database: u32,
@@ -57,8 +58,17 @@ pub(crate) struct Start {
     pub is_profiled: bool,
 }
 
+/// What every participant knows of the others.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Team {
+    /// Ascending. The coordinator may be one.
+    pub workers: Vec<NodeId>,
+    /// Of the aligned reads, by the numbers of their nodes.
+    pub owners: BTreeMap<usize, Owners>,
+}
+
 /// What one worker reads: ascending spans for divided reads, by the numbers of their nodes.
-pub(crate) type Shares = std::collections::BTreeMap<usize, Vec<Span>>;
+pub(crate) type Shares = BTreeMap<usize, Vec<Span>>;
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct SentPlan {
@@ -70,9 +80,9 @@ pub(crate) struct SentPlan {
 pub(crate) struct Delivery {
     pub run: RunId,
     pub(super) address: PageAddress,
-    /// In Arrow's IPC format.
-    pub(super) rows: Option<Bytes>,
     pub(super) end: Option<End>,
+    /// In Arrow's IPC format. It comes last, so that the message's buffer does not grow again after it.
+    pub(super) rows: Option<Bytes>,
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]

@@ -12,6 +12,7 @@
 //!
 //! ```text
 //! scans.rs        where the rows are, and which worker reads which spans
+//! alignment.rs    scans that keep equal keys on one worker
 //! placer.rs       puts exchanges into a plan        aggregates.rs  splits an aggregate into two steps
 //! portable.rs     plans on their way to workers     layout.rs      numbers the nodes of such a plan
 //! gather.rs       the coordinator of a run          runs.rs        the runs that a node takes part in
@@ -23,6 +24,7 @@
 //! after any failure.
 
 mod aggregates;
+mod alignment;
 mod exchanges;
 mod gather;
 mod inbox;

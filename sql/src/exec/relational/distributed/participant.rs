@@ -5,9 +5,10 @@
 //! producer starts all that come before it in the plan, and finishing one starts all that are below it.
 
 use super::address;
+use super::alignment::Owners;
 use super::inbox::Inbox;
 use super::layout::Layout;
-use super::messages::{End, Failure, Report, RunId, Shares};
+use super::messages::{End, Failure, Report, RunId, Shares, Team};
 use super::runs::Runs;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
@@ -15,7 +16,7 @@ use crate::exec::relational::fault::into_sql;
 use crate::exec::relational::kernel::Kernel;
 use crate::exec::relational::keys::KeyForm;
 use crate::exec::relational::lower::{Lowering, execute};
-use crate::exec::relational::partitioner::Partitioner;
+use crate::exec::relational::partitioner::{Partitioner, Rule};
 use crate::exec::relational::spool::Spool;
 use crate::exec::relational::stage::Plan;
 use crate::exec::rows::QueryContext;
@@ -25,17 +26,21 @@ use datafusion::physical_expr::PhysicalExpr;
 use expr::{Expr, OwnedContext};
 use futures::{FutureExt, StreamExt};
 use parking_lot::Mutex;
-use planner::physical::{Exchange, Node, Op, Routing};
-use std::collections::HashMap;
+use planner::physical::{Division, Exchange, Node, Op, Routing};
+use std::collections::{BTreeMap, HashMap};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use tokio::sync::watch;
+
+const BY_HASH: Rule = Rule::Hash { seed: 0 };
 
 pub(crate) struct Participant {
     pub(super) run: RunId,
     pub(super) runs: Arc<Runs>,
     /// Ascending.
     pub workers: Vec<NodeId>,
+    /// Of the aligned reads, by the numbers of their nodes.
+    owners: BTreeMap<usize, Owners>,
     pub(super) layout: Arc<Layout>,
     /// By the addresses of the reads.
     shares: HashMap<usize, Vec<Span>>,
@@ -63,7 +68,7 @@ enum Producer {
 
 impl Participant {
     pub(super) fn new(
-        (run, workers): (RunId, Vec<NodeId>),
+        (run, Team { workers, owners }): (RunId, Team),
         layout: Arc<Layout>,
         shares: Shares,
         exec: &Arc<ExecContext>,
@@ -80,7 +85,7 @@ impl Participant {
                 &workers
             }));
         }
-        let looked_up = layout.reads().filter(|(_, read)| !read.is_divided);
+        let looked_up = layout.reads().filter(|(_, read)| read.division == Division::Whole);
         let tables = looked_up.map(|(_, read)| Span::prefix(Key::table_prefix(read.table.id)));
         let expected = Vec::from_iter(shares.values().flatten().cloned().chain(tables));
         exec.txn.committed().into_iter().for_each(|store| store.expect_reads(&expected));
@@ -91,6 +96,7 @@ impl Participant {
             run,
             runs,
             workers,
+            owners,
             layout,
             inboxes,
             lowering: Mutex::default(),
@@ -116,23 +122,43 @@ impl Participant {
         let Op::Exchange(exchange) = &node.op else { return None };
         let Routing::BroadcastAndKeep(keys) = &exchange.routing else { return None };
         let part = self.workers.iter().position(|own| *own == self.runs.node)?;
-        Some((self.partitioner(exchange, keys, eval), part))
+        Some((self.partitioner(exchange, keys, BY_HASH, eval), part))
     }
 
-    fn partitioner(&self, exchange: &Exchange, keys: &[Expr], eval: &OwnedContext) -> Partitioner {
+    fn partitioner(
+        &self,
+        exchange: &Exchange,
+        keys: &[Expr],
+        rule: Rule,
+        eval: &OwnedContext,
+    ) -> Partitioner {
         let kernel = |key: &Expr| {
             let mut placed = key.clone();
             placed.map_columns(&|field| exchange.columns.partition_point(|own| *own < field));
             let form = KeyForm::equality(key.ty(), false);
             Arc::new(Kernel::new(&placed, form, eval)) as Arc<dyn PhysicalExpr>
         };
-        Partitioner { keys: keys.iter().map(kernel).collect(), count: self.workers.len(), seed: 0 }
+        Partitioner { keys: keys.iter().map(kernel).collect(), count: self.workers.len(), rule }
     }
 
-    fn repartitioner(&self, number: usize, eval: &OwnedContext) -> Option<Partitioner> {
+    fn repartitioner(&self, number: usize, eval: &OwnedContext) -> SqlResult<Option<Partitioner>> {
         let exchange = &self.layout.exchanges[number].plan;
-        let Routing::Repartition(keys) = &exchange.routing else { return None };
-        Some(self.partitioner(exchange, keys, eval))
+        Ok(match &exchange.routing {
+            Routing::Repartition(keys) => Some(self.partitioner(exchange, keys, BY_HASH, eval)),
+            Routing::ToOwner(key) => {
+                let unowned = || SqlError::internal("the keys of an exchange have no owners");
+                let rule = self.by_owners(number).ok_or_else(unowned)?;
+                Some(self.partitioner(exchange, std::slice::from_ref(&**key), rule, eval))
+            }
+            Routing::Gather | Routing::Broadcast | Routing::BroadcastAndKeep(_) => None,
+        })
+    }
+
+    fn by_owners(&self, exchange: usize) -> Option<Rule> {
+        let Owners(intervals) = self.owners.get(&self.layout.read_that_probes(exchange)?)?;
+        let with_part =
+            |(first, node): &(i64, NodeId)| Some((*first, self.workers.binary_search(node).ok()?));
+        intervals.iter().map(with_part).collect::<Option<_>>().map(Rule::Intervals)
     }
 
     /// The caller must hold `lowering`.
@@ -184,7 +210,7 @@ impl Participant {
             self.start(self.layout.exchanges[number].last_below);
             if is_reported { End::Reported(self.report(&context.exec)) } else { End::Complete }
         };
-        self.send(number, batches.boxed(), self.repartitioner(number, &context.eval), end).await
+        self.send(number, batches.boxed(), self.repartitioner(number, &context.eval)?, end).await
     }
 
     /// Sends rows that the coordinator has computed.
@@ -195,7 +221,7 @@ impl Participant {
         eval: &OwnedContext,
     ) {
         let (own, partitioner) = (self.clone(), self.repartitioner(number, eval));
-        self.spawn(async move { own.send(number, rows.batches(), partitioner, || end).await });
+        self.spawn(async move { own.send(number, rows.batches(), partitioner?, || end).await });
     }
 
     /// Runs `work` until the run ends. Its failure is that of the run.

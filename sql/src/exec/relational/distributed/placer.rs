@@ -3,6 +3,7 @@
 //! Each subplan gets two forms: one whose rows arrive at the coordinator, and if possible a *divided* one, whose rows stay on the
 //! workers. The first is a Gather of the second wherever that pays, so the highest such Gather wins.
 
+use super::alignment::aligned;
 use super::portable::{detached, with_inputs};
 use super::scans::{self, Reach};
 use super::{address, is_forced, shared_snapshot};
@@ -11,8 +12,9 @@ use crate::exec::relational::lower::{Needed, TOP_ROWS_MAX, reading};
 use crate::exec::rows::{QueryContext, counts};
 use datum::{Datum, SqlType};
 use expr::Expr;
+use planner::access::key_column;
 use planner::physical::{
-    Apply, Estimate, Exchange, Join, JoinMethod, JoinType, Limit, Node, Op, Routing, Sort,
+    Apply, Division, Estimate, Exchange, Join, JoinMethod, JoinType, Limit, Node, Op, Routing, Sort,
 };
 use planner::stack::with_stack;
 use planner::{ApplyKind, ProjectItem};
@@ -168,7 +170,7 @@ impl<'a> Placer<'a> {
     fn scan(&self, node: &Arc<Node>) -> Option<Divided> {
         let (reach, mut own) = (*self.scans.get(&address(node))?, self.detached(node)?);
         if let Op::Read(read) = &mut own.op {
-            Arc::make_mut(read).is_divided = true;
+            Arc::make_mut(read).division = Division::BySpans;
         }
         Some(Divided { node: Arc::new(own), reach, coordinator_cost: 0.0 })
     }
@@ -261,14 +263,21 @@ impl<'a> Placer<'a> {
         // Each hashed row that counts without a partner must meet all its partners on one worker.
         let keeps_hashed =
             join.kind == JoinType::Full || (hashed == 0 && join.kind != JoinType::Inner);
-        let routing = match (large, keeps_hashed) {
-            (Some(_), _) => Routing::Repartition(keys(hashed)),
-            (None, true) if is_hash_join(join) => Routing::BroadcastAndKeep(keys(hashed)),
-            (None, true) => return None,
-            (None, false) => Routing::Broadcast,
+        let moves_many = rows > SMALL_TABLE_ROWS || keeps_hashed || self.is_forced;
+        let to_owner = (moves_many && is_hash_join(join))
+            .then(|| self.aligned_probes(probes, keys(probing), keys(hashed)))
+            .flatten();
+        let (owned_probes, to_owner) = to_owner.unzip();
+        let routing = match (to_owner, large, keeps_hashed) {
+            (Some(routing), ..) => routing,
+            (None, Some(_), _) => Routing::Repartition(keys(hashed)),
+            (None, None, true) if is_hash_join(join) => Routing::BroadcastAndKeep(keys(hashed)),
+            (None, None, true) => return None,
+            (None, None, false) => Routing::Broadcast,
         };
-        let probes = match routing {
-            Routing::Broadcast => probes.clone(),
+        let probes = match (owned_probes, &routing) {
+            (Some(probes), _) => probes,
+            (None, Routing::Broadcast) => probes.clone(),
             _ => probes.sent(Routing::Repartition(keys(probing)), &needed[probing]),
         };
         let pays = |own: &&Divided| self.gathered(own, &needed[hashed]).is_some();
@@ -279,6 +288,32 @@ impl<'a> Placer<'a> {
         };
         let inputs = if hashed == 0 { vec![table, probes] } else { vec![probes, table] };
         Some(Divided::of(own, inputs))
+    }
+
+    /// `probes` with a scan that is aligned on one of a join's keys, and the routing that brings the hashed rows there.
+    fn aligned_probes(
+        &self,
+        probes: &Divided,
+        probing_keys: Vec<Expr>,
+        hashed_keys: Vec<Expr>,
+    ) -> Option<(Divided, Routing)> {
+        // A worker's runtime filters have only its own keys, so they must not reach a scan whose rows go to other workers.
+        let is_between_workers =
+            |node: &Node| matches!(&node.op, Op::Exchange(own) if !own.is_from_coordinator);
+        if has_node(&probes.node, is_between_workers) {
+            return None;
+        }
+        let mut pairs = probing_keys.iter().zip(hashed_keys);
+        pairs.find_map(|(probing, hashed)| {
+            hashed.sql_type().is_integer().then_some(())?;
+            Some((self.aligned(probes, probing)?, Routing::ToOwner(Box::new(hashed))))
+        })
+    }
+
+    /// `divided` in a form that has the rows with equal `key` on one worker, without an exchange.
+    pub fn aligned(&self, divided: &Divided, key: &Expr) -> Option<Divided> {
+        let node = with_stack(|| aligned(&divided.node, key_column(key)?, &self.context.exec))?;
+        Some(Divided { node, ..*divided })
     }
 
     /// Under a LIMIT, each worker sends only its first rows.

@@ -64,7 +64,7 @@ impl Runs {
         cancel: impl FnOnce() + Send + 'static,
     ) {
         let (run, layout) = (start.run, Arc::new(Layout::of(gather)));
-        let participant = Participant::new((run, start.workers), layout, start.shares, exec);
+        let participant = Participant::new((run, start.team), layout, start.shares, exec);
         let Some(polled) = self.add(&participant, cancel) else { return participant.stop() };
         let runs = self.clone();
         participant.spawn(async move {
@@ -129,7 +129,7 @@ impl Runs {
         };
         let participant = timeout(START_WAIT_MAX, started).await.map_err(|_| unknown_run())?;
         let inbox = participant.inboxes.get(address.exchange).ok_or_else(unknown_run)?;
-        let rows = rows.map(|rows| spool::decode(&rows)).transpose().map_err(into_sql)?;
+        let rows = rows.map(spool::decode).transpose().map_err(into_sql)?;
         Ok(inbox.accept(address, rows, end).await?)
     }
 

@@ -3,6 +3,7 @@
 //! Each range is cut into equal parts for its nearest replicas. That does not depend on the query or on its coordinator, so a node
 //! reads the same rows every time, and its column cache needs only those.
 
+use super::alignment::{Owners, align};
 use super::layout::Layout;
 use super::messages::Shares;
 use super::{is_forced, shared_snapshot};
@@ -13,7 +14,7 @@ use crate::exec::rows::{between, cut_at};
 use core_domain::{ConsistencyLevel, Key, NearestReplicas, NodeId, ReadAt, ScanOptions, Span};
 use planner::Access;
 use planner::optimize::Tables;
-use planner::physical::{Node, Read};
+use planner::physical::{Division, Node, Read};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::timeout;
@@ -36,6 +37,14 @@ pub(super) struct Reach {
     pub is_shared: bool,
 }
 
+#[derive(Default)]
+pub(super) struct Assignment {
+    /// Of at least one worker.
+    pub shares: BTreeMap<NodeId, Shares>,
+    /// Of the aligned reads, by the numbers of their nodes.
+    pub owners: BTreeMap<usize, Owners>,
+}
+
 /// What a scan reads in one range.
 struct Part {
     range: NearestReplicas,
@@ -47,9 +56,7 @@ pub(super) async fn survey(node: &Node, read: &Read, ctx: &ExecContext) -> Optio
     let Access::Index { range, covering } = &read.access else { return None };
     let is_possible = match read.access.is_by_row_key() {
         true => ctx.host.is_committed(&read.table),
-        false if *covering => {
-            ctx.host.is_committed(&read.table) && !has_own_rows(&all_of(read), ctx)
-        }
+        false if *covering => ctx.host.is_committed(&read.table) && !has_own_rows_in(read, ctx),
         false => can_look_up(read, ctx),
     };
     if !is_possible || range.is_unique || range.reverse || read.keeps_order {
@@ -69,7 +76,7 @@ pub(super) async fn survey(node: &Node, read: &Read, ctx: &ExecContext) -> Optio
 /// Whether a worker may read any rows of the table, without the coordinator learning which.
 pub(super) fn can_look_up(read: &Read, ctx: &ExecContext) -> bool {
     ctx.host.is_committed(&read.table)
-        && !has_own_rows(&all_of(read), ctx)
+        && !has_own_rows_in(read, ctx)
         && shared_snapshot(ctx).is_some_and(|(_, snapshot)| !snapshot.is_tracked)
 }
 
@@ -80,54 +87,77 @@ pub(super) async fn is_near(read: &Read, ctx: &ExecContext) -> bool {
     parts.iter().all(|part| part.range.nodes.contains(&ctx.host.node()))
 }
 
-/// The shares of at least one worker. Without `excluded`, that is the coordinator.
+/// Without `excluded`, the coordinator is the only worker.
 pub(super) async fn assign(
     layout: &Layout,
     excluded: Option<&BTreeSet<NodeId>>,
     ctx: &ExecContext,
-) -> SqlResult<BTreeMap<NodeId, Shares>> {
-    let (mut all, here) = (BTreeMap::<NodeId, Shares>::new(), ctx.host.node());
-    for (number, read) in layout.reads().filter(|(_, read)| read.is_divided) {
-        let mut give =
-            |node, span| all.entry(node).or_default().entry(number).or_default().push(span);
-        let spans = spans_of(read, ctx)?;
-        let parts = match excluded {
-            Some(_) => locate(spans.clone(), ctx).await,
-            None => None,
-        };
-        let (Some(parts), Some(excluded)) = (parts, excluded) else {
-            spans.into_iter().for_each(|span| give(here, span));
-            continue;
-        };
+) -> SqlResult<Assignment> {
+    let mut all = Assignment::default();
+    for (number, read) in layout.reads().filter(|(_, read)| read.division != Division::Whole) {
         let is_large = is_forced(ctx) || layout.nodes[number].estimate.total >= CUT_COST_MIN;
-        for (at, part) in parts.iter().enumerate() {
-            let mut nodes = part.range.nodes.clone();
-            nodes.retain(|node| !excluded.contains(node));
-            if nodes.is_empty() {
-                nodes.push(here);
+        let is_aligned = read.division == Division::Aligned;
+        // The statement may have written since it was placed. Aligning would take those rows from the coordinator.
+        let excluded = excluded.filter(|_| !(is_aligned && has_own_rows_in(read, ctx)));
+        let mut pieces = divide(read, is_large, excluded, ctx).await?;
+        if is_aligned {
+            let (moved, owners) = align(pieces, ctx.code(&read.table)?.row_keys.keys())?;
+            for (_, node) in &owners.0 {
+                all.shares.entry(*node).or_default();
             }
-            let is_written = part.spans.iter().any(|span| has_own_rows(span, ctx));
-            let count = match is_large && (nodes.len() > 1 || is_written) {
-                true => nodes.len() * PIECES_MIN.div_ceil(parts.len()),
-                false => 1,
-            };
-            let pieces = cut(part, count, [at > 0, at + 1 < parts.len()], ctx).await;
-            // Small tables and ranges go to different nodes.
-            let first = (part.range.range.0 as usize + read.table.oid as usize) % nodes.len();
-            for (at, piece) in pieces.iter().enumerate() {
-                let node = nodes[(first + at * nodes.len() / pieces.len()) % nodes.len()];
-                give(if has_own_rows(piece, ctx) { here } else { node }, piece.clone());
-            }
+            all.owners.insert(number, owners);
+            pieces = moved;
+        }
+        for (node, piece) in pieces {
+            all.shares.entry(node).or_default().entry(number).or_default().push(piece);
         }
     }
-    if all.is_empty() {
-        all.insert(here, Shares::new());
+    if all.shares.is_empty() {
+        all.shares.insert(ctx.host.node(), Shares::new());
     }
     Ok(all)
 }
 
-fn all_of(read: &Read) -> Span {
-    Span::prefix(Key::table_prefix(read.table.id))
+/// The ascending pieces of a read, each with its worker.
+async fn divide(
+    read: &Read,
+    is_large: bool,
+    excluded: Option<&BTreeSet<NodeId>>,
+    ctx: &ExecContext,
+) -> SqlResult<Vec<(NodeId, Span)>> {
+    let (spans, here) = (spans_of(read, ctx)?, ctx.host.node());
+    let parts = match excluded {
+        Some(_) => locate(spans.clone(), ctx).await,
+        None => None,
+    };
+    let (Some(parts), Some(excluded)) = (parts, excluded) else {
+        return Ok(spans.into_iter().map(|span| (here, span)).collect());
+    };
+    let mut all = Vec::new();
+    for (at, part) in parts.iter().enumerate() {
+        let mut nodes = part.range.nodes.clone();
+        nodes.retain(|node| !excluded.contains(node));
+        if nodes.is_empty() {
+            nodes.push(here);
+        }
+        let is_written = part.spans.iter().any(|span| has_own_rows(span, ctx));
+        let count = match is_large && (nodes.len() > 1 || is_written) {
+            true => nodes.len() * PIECES_MIN.div_ceil(parts.len()),
+            false => 1,
+        };
+        let pieces = cut(part, count, [at > 0, at + 1 < parts.len()], ctx).await;
+        // Small tables and ranges go to different nodes.
+        let first = (part.range.range.0 as usize + read.table.oid as usize) % nodes.len();
+        for (at, piece) in pieces.iter().enumerate() {
+            let node = nodes[(first + at * nodes.len() / pieces.len()) % nodes.len()];
+            all.push((if has_own_rows(piece, ctx) { here } else { node }, piece.clone()));
+        }
+    }
+    Ok(all)
+}
+
+pub(super) fn has_own_rows_in(read: &Read, ctx: &ExecContext) -> bool {
+    has_own_rows(&Span::prefix(Key::table_prefix(read.table.id)), ctx)
 }
 
 /// Whether the statement may see other rows there than the committed ones.
