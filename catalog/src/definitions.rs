@@ -15,6 +15,9 @@ use crate::{Catalog, Oid, ViewColumn, ViewDescriptor};
 use datum::ColumnType;
 use std::sync::Arc;
 
+/// The overload mark in a stored call of a function that is built in, comes with an extension, or constructs a range.
+pub const BUILT_IN_MARK: u64 = 0;
+
 #[derive(Clone, Copy, Debug)]
 pub struct Definition<'a> {
     pub sql: &'a str,
@@ -279,7 +282,9 @@ impl Catalog {
         let (mut called, mut is_ambiguous) = (Vec::new(), false);
         for (schema, name) in qualified_calls(definition.sql) {
             let overloads = self.resolve_routines(database, &[], Some(&schema), &name);
-            // An extension in the same schema may have a function of that name.
+            // An extension or a range type in the same schema may have a function of that name.
+            is_ambiguous |=
+                overloads.iter().any(|own| self.is_range_constructor(own.schema, &name));
             is_ambiguous |=
                 overloads.len() > 1 || crate::extension::Extension::with_function(&name).is_some();
             called.extend(overloads.iter().map(|own| own.oid));

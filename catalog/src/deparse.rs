@@ -12,7 +12,6 @@ pub mod trigger;
 
 use crate::Oid;
 use crate::definitions::{Context, Definition, Printer};
-use crate::extension::Extension;
 use crate::index_method::{class_of_key, operator_classes};
 use crate::snapshot::Catalog;
 use crate::table::{
@@ -70,7 +69,13 @@ impl<'a> Names<'a> {
         let element =
             ty.ty.element_type().filter(|_| ty.ty.is_array() && ty.own_domain().is_none());
         let oid = ty.defined_oid().unwrap_or_else(|| element.as_ref().unwrap_or(&ty.ty).oid());
-        let Some(place) = catalog.type_place(self.database, oid) else { return ty.name() };
+        let Some(place) = catalog.type_place(self.database, oid) else {
+            let own = element.as_ref().unwrap_or(&ty.ty);
+            let found =
+                || catalog.resolve_type(self.database, self.search_path, None, own.sql_name());
+            let is_hidden = own.is_late() && found().is_some_and(|found| found.ty != *own);
+            return if is_hidden { format!("pg_catalog.{ty}") } else { ty.name() };
+        };
         let brackets = if element.is_some() { "[]" } else { "" };
         match catalog.resolve_type(self.database, self.search_path, None, place.name) {
             Some(found) if found.oid() == oid => {
@@ -85,11 +90,10 @@ impl<'a> Names<'a> {
         self.placed_type(catalog, oid).unwrap_or_else(|| format_type(oid, typmod))
     }
 
-    /// The name of a type that is in no system schema.
+    /// The name of a type that may need its schema.
     pub fn placed_type(&self, catalog: &Catalog, oid: Oid) -> Option<String> {
         let ty = catalog.column_type(oid)?;
-        let is_placed =
-            ty.defined_oid().is_some() || Extension::with_type(ty.ty.sql_name()).is_some();
+        let is_placed = ty.defined_oid().is_some() || ty.ty.is_of_extension() || ty.ty.is_late();
         is_placed.then(|| self.type_name(catalog, &ty))
     }
 

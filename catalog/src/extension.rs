@@ -22,40 +22,106 @@ pub struct Extension {
     pub comment: &'static str,
     /// Its OID, if every database has it in `pg_catalog` from the start.
     pub preinstalled: Option<Oid>,
+    /// It came with format 8.
+    pub is_late: bool,
+    /// An extension that must be created first.
+    pub requires: Option<&'static str>,
     types: &'static [&'static str],
     functions: &'static [&'static str],
 }
 
-pub static EXTENSIONS: [Extension; 10] = [
+pub static EXTENSIONS: [Extension; 16] = [
+    Extension {
+        name: "bloom",
+        version: "1.0",
+        comment: "bloom access method - signature file based index",
+        is_late: true,
+        ..Extension::PLAIN
+    },
     Extension {
         name: "btree_gin",
         version: "1.3",
         comment: "support for indexing common datatypes in GIN",
-        preinstalled: None,
-        types: &[],
-        functions: &[],
+        ..Extension::PLAIN
     },
     Extension {
         name: "btree_gist",
         version: "1.7",
         comment: "support for indexing common datatypes in GiST",
-        preinstalled: None,
-        types: &[],
-        functions: &[],
+        ..Extension::PLAIN
     },
     Extension {
         name: "citext",
         version: "1.6",
         comment: "data type for case-insensitive character strings",
-        preinstalled: None,
         types: &["citext"],
-        functions: &[],
+        ..Extension::PLAIN
+    },
+    Extension {
+        name: "cube",
+        version: "1.5",
+        comment: "data type for multidimensional cubes",
+        is_late: true,
+        types: &["cube"],
+        functions: &[
+            "cube",
+            "cube_contained",
+            "cube_contains",
+            "cube_dim",
+            "cube_distance",
+            "cube_enlarge",
+            "cube_inter",
+            "cube_is_point",
+            "cube_ll_coord",
+            "cube_overlap",
+            "cube_size",
+            "cube_subset",
+            "cube_union",
+            "cube_ur_coord",
+            "distance_chebyshev",
+            "distance_taxicab",
+        ],
+        ..Extension::PLAIN
+    },
+    Extension {
+        name: "earthdistance",
+        version: "1.1",
+        comment: "calculate great-circle distances on the surface of the Earth",
+        is_late: true,
+        requires: Some("cube"),
+        types: &["earth"],
+        functions: &[
+            "earth",
+            "earth_box",
+            "earth_distance",
+            "gc_to_sec",
+            "geo_distance",
+            "latitude",
+            "ll_to_earth",
+            "longitude",
+            "sec_to_gc",
+        ],
+        ..Extension::PLAIN
+    },
+    Extension {
+        name: "fuzzystrmatch",
+        version: "1.1",
+        comment: "determine similarities and distance between strings",
+        is_late: true,
+        functions: &[
+            "difference",
+            "levenshtein",
+            "levenshtein_less_equal",
+            "metaphone",
+            "soundex",
+            "text_soundex",
+        ],
+        ..Extension::PLAIN
     },
     Extension {
         name: "hstore",
         version: "1.8",
         comment: "data type for storing sets of (key, value) pairs",
-        preinstalled: None,
         types: &["hstore"],
         functions: &[
             "akeys",
@@ -82,21 +148,46 @@ pub static EXTENSIONS: [Extension; 10] = [
             "slice",
             "svals",
         ],
+        ..Extension::PLAIN
+    },
+    Extension {
+        name: "intarray",
+        version: "1.5",
+        comment: "functions, operators, and index support for 1-D arrays of integers",
+        is_late: true,
+        types: &["query_int"],
+        functions: &[
+            "icount",
+            "idx",
+            "intset",
+            "sort",
+            "sort_asc",
+            "sort_desc",
+            "subarray",
+            "uniq",
+        ],
+        ..Extension::PLAIN
+    },
+    Extension {
+        name: "ltree",
+        version: "1.2",
+        comment: "data type for hierarchical tree-like structures",
+        is_late: true,
+        types: &["lquery", "ltree", "ltxtquery"],
+        functions: &["index", "lca", "ltree2text", "nlevel", "subltree", "subpath", "text2ltree"],
+        ..Extension::PLAIN
     },
     Extension {
         name: "pg_stat_statements",
         version: "1.10",
         comment: "track planning and execution statistics of all SQL statements executed",
         preinstalled: Some(13_950),
-        types: &[],
-        functions: &[],
+        ..Extension::PLAIN
     },
     Extension {
         name: "pg_trgm",
         version: "1.6",
         comment: "text similarity measurement and index searching based on trigrams",
-        preinstalled: None,
-        types: &[],
         functions: &[
             "set_limit",
             "show_limit",
@@ -105,37 +196,33 @@ pub static EXTENSIONS: [Extension; 10] = [
             "strict_word_similarity",
             "word_similarity",
         ],
+        ..Extension::PLAIN
     },
     Extension {
         name: "pgcrypto",
         version: "1.3",
         comment: "cryptographic functions",
-        preinstalled: None,
-        types: &[],
         functions: &["crypt", "digest", "gen_random_bytes", "gen_random_uuid", "gen_salt", "hmac"],
+        ..Extension::PLAIN
     },
     Extension {
         name: "plpgsql",
         version: "1.0",
         comment: "PL/pgSQL procedural language",
         preinstalled: Some(13_559),
-        types: &[],
-        functions: &[],
+        ..Extension::PLAIN
     },
     Extension {
         name: "unaccent",
         version: "1.1",
         comment: "text search dictionary that removes accents",
-        preinstalled: None,
-        types: &[],
         functions: &["unaccent"],
+        ..Extension::PLAIN
     },
     Extension {
         name: "uuid-ossp",
         version: "1.1",
         comment: "generate universally unique identifiers (UUIDs)",
-        preinstalled: None,
-        types: &[],
         functions: &[
             "uuid_generate_v1",
             "uuid_generate_v1mc",
@@ -148,10 +235,22 @@ pub static EXTENSIONS: [Extension; 10] = [
             "uuid_ns_url",
             "uuid_ns_x500",
         ],
+        ..Extension::PLAIN
     },
 ];
 
 impl Extension {
+    const PLAIN: Self = Self {
+        name: "",
+        version: "",
+        comment: "",
+        preinstalled: None,
+        is_late: false,
+        requires: None,
+        types: &[],
+        functions: &[],
+    };
+
     pub fn named(name: &str) -> Option<&'static Self> {
         EXTENSIONS.iter().find(|extension| extension.name == name)
     }

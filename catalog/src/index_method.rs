@@ -61,6 +61,7 @@ pub struct OperatorClass {
 const ANYARRAY: Oid = 2277;
 const ANYENUM: Oid = 3500;
 const ANYRANGE: Oid = 3831;
+const ANYMULTIRANGE: Oid = 4537;
 /// Classes are numbered from here. No descriptor stores these numbers.
 const FIRST_CLASS_OID: Oid = 11_000;
 
@@ -97,6 +98,8 @@ pub fn method_oid(method: &str) -> Oid {
         "gin" => 2742,
         "brin" => 3580,
         "spgist" => 4000,
+        // An extension has no fixed OIDs.
+        "bloom" => 8990,
         _ => 0,
     }
 }
@@ -112,7 +115,7 @@ pub fn settle_index(
     table: &TableDescriptor,
     index: &mut IndexDescriptor,
 ) -> Result<Option<String>> {
-    check_abilities(index)?;
+    check_abilities(index, catalog.extension_named(table.database, "bloom").is_some())?;
     let mut terms = vec![TermClass::Scalar; index.columns.len()];
     let types: Vec<SqlType> = table.index_keys(index).iter().map(|(_, ty)| ty.ty.clone()).collect();
     let is_installed = |class: &OperatorClass| {
@@ -136,8 +139,9 @@ pub fn settle_index(
             check_exclusion(operator.sql(), &index.method, terms[at], ty)?;
         }
     }
-    // GIN and BRIN serve a condition on any of their keys; an ordered index needs one on its first.
-    let serves_each_key = terms.len() > 1 && matches!(index.method.as_str(), "gin" | "brin");
+    // GIN, BRIN and bloom serve a condition on any of their keys; an ordered index needs one on its first.
+    let serves_each_key =
+        terms.len() > 1 && matches!(index.method.as_str(), "gin" | "brin" | "bloom");
     let all_are = |class| terms.iter().all(|own| *own == class);
     index.kind = if all_are(TermClass::Opaque) {
         IndexKind::Empty
@@ -203,6 +207,7 @@ fn parse_classes(line: &'static str) -> Vec<OperatorClass> {
         "array" => ANYARRAY,
         "enum" => ANYENUM,
         "range" => ANYRANGE,
+        "multirange" => ANYMULTIRANGE,
         "char" => SqlType::Char.oid(),
         _ => SqlType::from_name(ty).expect("classes.txt names built-in types").oid(),
     };
@@ -223,6 +228,8 @@ impl OperatorClass {
         let general = match ty {
             SqlType::Array(_) => ANYARRAY,
             SqlType::Range(_) => ANYRANGE,
+            SqlType::Multirange(_) => ANYMULTIRANGE,
+            SqlType::Earth => SqlType::Cube.oid(),
             SqlType::Varchar | SqlType::Citext => SqlType::Text.oid(),
             SqlType::Cidr => SqlType::Inet.oid(),
             _ if ty.is_enum() => ANYENUM,
@@ -267,20 +274,20 @@ fn find_class(
 }
 
 /// Refuses what PostgreSQL's method of that name cannot do, so that a dump loads there again.
-fn check_abilities(index: &IndexDescriptor) -> Result<()> {
+fn check_abilities(index: &IndexDescriptor, has_bloom: bool) -> Result<()> {
     let method = index.method.as_str();
     let lacking = match method {
         "btree" => return Ok(()),
-        _ if method_oid(method) == 0 => {
+        _ if method_oid(method) == 0 || (method == "bloom" && !has_bloom) => {
             return Err(CatalogError::new(
                 "42704",
                 format!("access method \"{method}\" does not exist"),
             ));
         }
         _ if index.unique => "unique indexes",
-        "hash" | "gin" | "brin" if !index.include.is_empty() => "included columns",
+        "hash" | "gin" | "brin" | "bloom" if !index.include.is_empty() => "included columns",
         "hash" | "spgist" if index.columns.len() > 1 => "multicolumn indexes",
-        "gin" | "brin" if !index.exclusion.is_empty() => "exclusion constraints",
+        "gin" | "brin" | "bloom" if !index.exclusion.is_empty() => "exclusion constraints",
         _ if index.columns.iter().any(|key| key.descending) => "ASC/DESC options",
         _ if index.columns.iter().any(|key| key.nulls_first) => "NULLS FIRST/LAST options",
         _ => return Ok(()),
@@ -292,12 +299,19 @@ fn check_abilities(index: &IndexDescriptor) -> Result<()> {
 }
 
 fn check_exclusion(operator: &str, method: &str, terms: TermClass, ty: &SqlType) -> Result<()> {
-    let has_overlap =
-        matches!(ty, SqlType::Range(_) | SqlType::Array(_) | SqlType::Inet | SqlType::Cidr);
+    let is_range = matches!(ty, SqlType::Range(_) | SqlType::Multirange(_));
+    let has_overlap = is_range || matches!(ty, SqlType::Array(_) | SqlType::Inet | SqlType::Cidr);
+    let unsupported = || {
+        CatalogError::unsupported(format_args!(
+            "operator {operator} on type {ty} in an exclusion constraint"
+        ))
+    };
     match (operator, terms) {
         ("=", TermClass::Scalar | TermClass::Interval | TermClass::Trigrams)
         | ("&&", TermClass::Interval) => Ok(()),
         ("<>", TermClass::Scalar) if method == "gist" => Ok(()),
+        ("-|-", TermClass::Interval) if is_range => Ok(()),
+        (_, TermClass::Opaque) if ty.is_late() => Err(unsupported()),
         ("&&", _) if !has_overlap => {
             Err(CatalogError::new("42883", format!("operator does not exist: {ty} && {ty}")))
         }
@@ -307,8 +321,6 @@ fn check_exclusion(operator: &str, method: &str, terms: TermClass, ty: &SqlType)
             );
             Err(CatalogError::new("42809", message))
         }
-        _ => Err(CatalogError::unsupported(format_args!(
-            "operator {operator} on type {ty} in an exclusion constraint"
-        ))),
+        _ => Err(unsupported()),
     }
 }

@@ -102,6 +102,8 @@ pub enum PseudoType {
     AnyNonArray = 2776,
     AnyEnum = 3500,
     AnyRange = 3831,
+    AnyMultirange = 4537,
+    AnyCompatibleMultirange = 4538,
     AnyCompatible = 5077,
     AnyCompatibleArray = 5078,
     AnyCompatibleNonArray = 5079,
@@ -313,7 +315,7 @@ impl RoutineType {
 }
 
 impl PseudoType {
-    const NAMES: [(Self, &'static str); 11] = [
+    const NAMES: [(Self, &'static str); 13] = [
         (Self::Trigger, "trigger"),
         (Self::EventTrigger, "event_trigger"),
         (Self::AnyElement, "anyelement"),
@@ -321,6 +323,8 @@ impl PseudoType {
         (Self::AnyNonArray, "anynonarray"),
         (Self::AnyEnum, "anyenum"),
         (Self::AnyRange, "anyrange"),
+        (Self::AnyMultirange, "anymultirange"),
+        (Self::AnyCompatibleMultirange, "anycompatiblemultirange"),
         (Self::AnyCompatible, "anycompatible"),
         (Self::AnyCompatibleArray, "anycompatiblearray"),
         (Self::AnyCompatibleNonArray, "anycompatiblenonarray"),

@@ -172,8 +172,7 @@ impl Connection {
     }
 
     fn has_defined_types(&self, bind: &Bind<'_>) -> bool {
-        let is_defined =
-            |ty: &SqlType| ty.element_type().as_ref().unwrap_or(ty).defined().is_some();
+        let is_defined = |ty: &SqlType| ty.element_type().as_ref().unwrap_or(ty).is_defined();
         self.statement(bind.statement)
             .is_ok_and(|prepared| prepared.param_types.iter().any(is_defined))
     }

@@ -149,7 +149,9 @@ impl Outgoing {
         session: &Session,
     ) -> Result<(), DatumError> {
         match value {
-            Datum::Text(text) => self.bytes.extend_from_slice(text.as_bytes()),
+            Datum::Text(text) if !matches!(ty, SqlType::Xml) => {
+                self.bytes.extend_from_slice(text.as_bytes())
+            }
             Datum::Int4(value) => self.integer(i64::from(*value)),
             Datum::Int8(value) => self.integer(*value),
             Datum::Int2(value) => self.integer(i64::from(*value)),

@@ -192,6 +192,7 @@ fn changed_names(
             let schema = after.schema_name(new.schema);
             after.resolve_routines(database, &[], schema, &new.name).len() > 1
                 || Extension::with_function(&new.name).is_some()
+                || after.is_range_constructor(new.schema, &new.name)
         };
         let is_new = before.routine(new.oid).is_none_or(|old| old.parameters != new.parameters);
         is_new && is_overload() || new.types().any(is_changed)

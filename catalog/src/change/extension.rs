@@ -8,12 +8,19 @@ use crate::{CommentKey, Oid, Result};
 use std::sync::Arc;
 
 impl CatalogChange {
-    /// The caller has checked that the database does not have it.
+    /// The caller has checked that the database does not have it. The extension that it requires is created too, if that is missing.
     ///
     /// # Errors
     /// 42710 if the schema has a type with the name of one of the extension's.
     pub fn create_extension(&mut self, extension: &Extension, schema: Oid) -> Result<()> {
         self.expect_permanent_schema(schema, extension.name)?;
+        let missing = extension
+            .requires
+            .filter(|name| self.catalog.extension_named(self.database, name).is_none());
+        if let Some(required) = missing.and_then(Extension::named) {
+            self.notice(format!("installing required extension \"{}\"", required.name));
+            self.create_extension(required, schema)?;
+        }
         for name in extension.members().filter(|name| Extension::with_type(name).is_some()) {
             self.expect_free_type_name(schema, name)?;
         }

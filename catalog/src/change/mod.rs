@@ -33,6 +33,7 @@ mod namespace;
 mod owned;
 mod partition;
 mod policy;
+mod range_types;
 pub mod restore;
 mod role;
 mod routine;
@@ -53,6 +54,7 @@ pub use definition::{
 };
 pub use dependency::{DropBehavior, DropKind, relation_comment};
 pub use grant::Grant;
+pub use range_types::NewRange;
 pub use statistics::{AlterStatistics, NewStatistics, StatisticsChange};
 pub use trigger::TriggerSelector;
 pub use types::{NewType, NewTypeKind, TypeChange};

@@ -2,7 +2,7 @@
 
 use super::dependency::{Edge, Object};
 use super::name::mentions;
-use crate::definitions::Place;
+use crate::definitions::{BUILT_IN_MARK, Place};
 use crate::extension::Extension;
 use crate::snapshot::references::{Holders, Reference};
 use crate::{Catalog, Oid};
@@ -11,9 +11,12 @@ use datum::ColumnType;
 /// `oid` is that of a defined type, or of a relation for its row type.
 pub(super) fn type_users(catalog: &Catalog, oid: Oid, add: &mut impl FnMut(Object, Edge)) {
     let Some(place) = catalog.type_place(0, oid) else { return };
+    if let Some(other) = catalog.defined_type(oid).and_then(|ty| ty.counterpart()) {
+        add(Object::Type(other), Edge::Auto);
+    }
     let is_it = |ty: &ColumnType| ty.defined_oid() == Some(oid);
     let holders = catalog.holders_of(Reference::Type(oid));
-    users(catalog, place.schema, &[place.name], &holders, &is_it, add);
+    users(catalog, place.schema, &[place.name], &holders, &is_it, &|_, _| true, add);
 }
 
 pub(super) fn extension_users(catalog: &Catalog, oid: Oid, add: &mut impl FnMut(Object, Edge)) {
@@ -21,8 +24,23 @@ pub(super) fn extension_users(catalog: &Catalog, oid: Oid, add: &mut impl FnMut(
     let names: Vec<&str> =
         Extension::named(&own.name).into_iter().flat_map(Extension::members).collect();
     let is_it = |ty: &ColumnType| ty.defined_oid().is_none() && names.contains(&ty.ty.sql_name());
+    for other in catalog.extensions_of(own.database) {
+        if Extension::named(&other.name).is_some_and(|other| other.requires == Some(&own.name)) {
+            add(Object::Extension(other.oid), Edge::Normal);
+        }
+    }
     let holders = catalog.all_holders(own.database);
-    users(catalog, own.schema, &names, &holders, &is_it, add);
+    // Where a user's routine has the same name, each stored call of the extension's function has a mark.
+    let is_meant = |name: &str, sql: &str| {
+        let overloads =
+            catalog.resolve_routines(own.database, &[], catalog.schema_name(own.schema), name);
+        let may_lack_mark = Extension::named(&own.name).is_none_or(|own| !own.is_late);
+        overloads.is_empty()
+            || may_lack_mark
+            || Extension::with_type(name).is_some()
+            || sql.contains(&format!("/*{BUILT_IN_MARK:020}*/"))
+    };
+    users(catalog, own.schema, &names, &holders, &is_it, &is_meant, add);
     for table in holders.tables() {
         for index in &table.indexes {
             if crate::index_method::extensions_of_index(table, index).contains(&own.name.as_str()) {
@@ -32,20 +50,21 @@ pub(super) fn extension_users(catalog: &Catalog, oid: Oid, add: &mut impl FnMut(
     }
 }
 
-/// `holders` has all that may have a type for which `is_it` holds.
+/// `holders` has all that may have a type for which `is_it` holds. `is_meant`: whether a name in a text may stand for the object.
 fn users(
     catalog: &Catalog,
     schema: Oid,
     names: &[&str],
     holders: &Holders<'_>,
     is_it: &dyn Fn(&ColumnType) -> bool,
+    is_meant: &dyn Fn(&str, &str) -> bool,
     add: &mut impl FnMut(Object, Edge),
 ) {
     let Some(schema) = catalog.schema(schema) else { return };
     let mut add = |object| add(object, Edge::Normal);
     for ty in holders.types() {
         for (at, _) in ty.parts().enumerate().filter(|(_, part)| is_it(part)) {
-            add(if ty.domain().is_some() {
+            add(if ty.attributes().is_empty() {
                 Object::Type(ty.oid)
             } else {
                 Object::Attribute(ty.oid, at)
@@ -73,7 +92,9 @@ fn users(
     routines.for_each(|routine| add(Object::Routine(routine.oid)));
     let mentioning = catalog.mentioning(schema.database, names.iter().copied());
     for (oid, place, definition) in mentioning.definitions() {
-        if !names.iter().any(|name| mentions(definition.sql, &schema.name, name)) {
+        if !names.iter().any(|name| {
+            mentions(definition.sql, &schema.name, name) && is_meant(name, definition.sql)
+        }) {
             continue;
         }
         add(definition_owner(catalog, oid, place));

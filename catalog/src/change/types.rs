@@ -1,7 +1,7 @@
 //! CREATE and ALTER of enums, domains and composite types.
 
 use super::name::free_name;
-use super::{CatalogChange, DropBehavior, NewCheck, Validation};
+use super::{CatalogChange, DropBehavior, NewCheck, NewRange, Validation};
 use crate::persistence::ObjectKey;
 use crate::types::{
     DomainCheck, DomainDescriptor, Label, LayoutChanges, TypeDescriptor, TypeKind, contains_type,
@@ -34,6 +34,7 @@ pub enum NewTypeKind {
         checks: Vec<NewCheck>,
         collation: Option<Oid>,
     },
+    Range(NewRange),
 }
 
 #[derive(Clone, Debug)]
@@ -97,6 +98,7 @@ impl CatalogChange {
         self.expect_permanent_schema(new.schema, &new.name)?;
         self.expect_free_type_name(new.schema, &new.name)?;
         let (kind, changes): (_, Vec<_>) = match new.kind {
+            NewTypeKind::Range(range) => return self.create_range(new.schema, new.name, range),
             NewTypeKind::Enum(labels) => {
                 let add = |name| TypeChange::AddLabel { name, beside: None, if_not_exists: false };
                 (TypeKind::Enum(Vec::new()), labels.into_iter().map(add).collect())
@@ -112,9 +114,23 @@ impl CatalogChange {
                 (TypeKind::Domain(domain), checks.into_iter().map(TypeChange::AddCheck).collect())
             }
         };
-        let (oid, database, owner) = (self.allocate_oid(), self.database, self.role);
-        let (schema, name) = (new.schema, new.name);
-        let mut ty = TypeDescriptor {
+        let oid = self.allocate_oid();
+        let mut ty = self.new_type(oid, new.schema, new.name, kind);
+        changes.iter().try_for_each(|change| self.change_type(&mut ty, change))?;
+        self.put_type(ty);
+        Ok(oid)
+    }
+
+    pub(super) fn new_type(
+        &self,
+        oid: Oid,
+        schema: Oid,
+        name: String,
+        kind: TypeKind,
+    ) -> TypeDescriptor {
+        let (database, owner, layout_changes) =
+            (self.database, self.role, LayoutChanges::default());
+        TypeDescriptor {
             oid,
             database,
             schema,
@@ -122,12 +138,9 @@ impl CatalogChange {
             owner,
             kind,
             layout: 0,
-            layout_changes: LayoutChanges::default(),
+            layout_changes,
             linked: None,
-        };
-        changes.iter().try_for_each(|change| self.change_type(&mut ty, change))?;
-        self.put_type(ty);
-        Ok(oid)
+        }
     }
 
     /// # Errors
@@ -144,6 +157,7 @@ impl CatalogChange {
         if matches!(change, TypeChange::DropAttribute { .. } | TypeChange::RetypeAttribute(_)) {
             ty.raise_layout(dropped);
         }
+        self.follow_counterpart(&ty)?;
         self.put_type(ty);
         Ok(())
     }
@@ -443,6 +457,16 @@ impl CatalogChange {
                 "2BP01",
                 format!("cannot drop type {name} because {reason}"),
             ));
+        }
+        let mut named = oids.iter().filter_map(|oid| self.catalog.defined_type(*oid));
+        let alone = named.find_map(|ty| match &ty.kind {
+            TypeKind::Multirange(range) if !oids.contains(&range.oid()) => Some((&ty.name, range)),
+            _ => None,
+        });
+        if let Some((name, range)) = alone {
+            let message = format!("cannot drop type {name} because type {range} requires it");
+            return Err(CatalogError::new("2BP01", message)
+                .hint(format!("You can drop type {range} instead.")));
         }
         let targets: Vec<_> =
             oids.iter().map(|oid| super::dependency::Object::Type(*oid)).collect();

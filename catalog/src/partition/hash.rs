@@ -30,6 +30,7 @@ impl HashVersion {
         match ty {
             T::Char | T::Timetz | T::Interval | T::Inet | T::Cidr | T::Macaddr => Self::Composites,
             T::Citext | T::Hstore | T::Jsonb | T::Range(_) => Self::Composites,
+            T::Macaddr8 | T::Multirange(_) | T::Ltree | T::Cube | T::Earth => Self::Composites,
             T::Array(_) | T::Int2Vector | T::OidVector => Self::Composites,
             _ if ty.is_record() => Self::Composites,
             _ => Self::Scalars,
@@ -44,7 +45,10 @@ impl HashVersion {
         match (ty.element(), ty.ty.composite()) {
             (Some(element), _) => self.survives_dump(&element),
             (None, Some(composite)) => composite.fields.iter().all(|own| self.survives_dump(own)),
-            (None, None) => !ty.ty.is_enum(),
+            (None, None) => {
+                !ty.ty.is_enum()
+                    && !matches!(ty.ty, SqlType::Ltree | SqlType::Cube | SqlType::Earth)
+            }
         }
     }
 
@@ -81,6 +85,8 @@ fn hash_value(ty: &SqlType, value: &Datum) -> u64 {
         Datum::Hstore(v) => hash_hstore(v),
         Datum::Jsonb(v) => hash_jsonb(v),
         Datum::Range(v) => hash_range(v),
+        Datum::Multirange(v) => hash_sequence(1, v.ranges().iter().map(hash_range)),
+        Datum::Macaddr8(v) => hash_bytes(v),
         Datum::Array(v) if *ty == SqlType::OidVector => {
             let oids = v.items.iter().filter_map(Datum::as_i64);
             hash_bytes(&Vec::from_iter(oids.flat_map(|oid| (oid as u32).to_le_bytes())))
@@ -115,7 +121,7 @@ fn hash_inet(inet: Inet) -> u64 {
 
 fn hash_range(range: &Range) -> u64 {
     let element = range.ty().element();
-    let bound = |cut: &Cut| cut.value().map_or(0, |value| hash_scalar(&element, value));
+    let bound = |cut: &Cut| cut.value().map_or(0, |value| hash_value(&element, value));
     let (lower, upper) = range.cuts().map_or((0, 0), |(lower, upper)| (bound(lower), bound(upper)));
     append(hash_integer(range.flags().into()) ^ lower, upper)
 }

@@ -4,7 +4,7 @@ use super::{TypeDescriptor, TypeKind, composite, defined};
 use crate::persistence::ObjectKey;
 use crate::{Catalog, CatalogError, Oid, Result, TableDescriptor, ViewDescriptor};
 use datum::defined::{ARRAY_OID_OFFSET, DefinedKind, EnumLabel};
-use datum::{ColumnType, Domain};
+use datum::{ColumnType, DefinedRange, Domain, RangeType, SqlType};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
@@ -240,6 +240,22 @@ impl Linker<'_> {
                     collation: domain.collation,
                 }))
             }
+            Some((TypeKind::Range(range), _)) => {
+                let multirange_oid = range.multirange;
+                let missing =
+                    || CatalogError::corrupt(format_args!("type {multirange_oid} is missing"));
+                let multirange_name =
+                    catalog.defined_type(multirange_oid).ok_or_else(missing)?.name.clone();
+                let (name, element) = (name.to_owned(), inner[0].ty.ty.clone());
+                let own = DefinedRange { oid, name, multirange_oid, multirange_name, element };
+                SqlType::Range(RangeType::Defined(Arc::new(own))).into()
+            }
+            Some((TypeKind::Multirange(_), _)) => match &inner[0].ty.ty {
+                SqlType::Range(range) => SqlType::Multirange(range.clone()).into(),
+                other => {
+                    return Err(CatalogError::corrupt(format_args!("{other} is no range type")));
+                }
+            },
             Some((TypeKind::Composite(_), _)) | None => {
                 let fields = parts.iter().zip(inner).map(|(part, own)| (part.0, own.ty));
                 composite(catalog, oid, name, fields)

@@ -1,4 +1,4 @@
-//! Types that the catalog defines: enums, domains, composite types, and the row type of each table and view.
+//! Types that the catalog defines: enums, domains, composite, range and multirange types, and the row type of each table and view.
 //!
 //! A stored column names its type by OID. In memory it carries the whole definition, which `link.rs` puts there after
 //! a load and after each change. A row type has the OID of its relation.
@@ -54,6 +54,20 @@ pub enum TypeKind {
     Enum(Vec<Label>),
     Composite(Vec<ViewColumn>),
     Domain(DomainDescriptor),
+    /// From format 8.
+    Range(RangeDescriptor),
+    /// With its range type.
+    Multirange(#[serde(with = "column_type_serde")] ColumnType),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RangeDescriptor {
+    #[serde(with = "column_type_serde")]
+    pub element: ColumnType,
+    /// A predefined one that orders by bytes.
+    #[serde(with = "crate::collation::reference")]
+    pub collation: Option<Oid>,
+    pub multirange: Oid,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -91,7 +105,7 @@ impl TypeDescriptor {
     pub fn domain(&self) -> Option<&DomainDescriptor> {
         match &self.kind {
             TypeKind::Domain(domain) => Some(domain),
-            TypeKind::Enum(_) | TypeKind::Composite(_) => None,
+            _ => None,
         }
     }
 
@@ -99,7 +113,7 @@ impl TypeDescriptor {
     pub fn attributes(&self) -> &[ViewColumn] {
         match &self.kind {
             TypeKind::Composite(attributes) => attributes,
-            TypeKind::Enum(_) | TypeKind::Domain(_) => &[],
+            _ => &[],
         }
     }
 
@@ -107,7 +121,16 @@ impl TypeDescriptor {
     pub fn labels(&self) -> &[Label] {
         match &self.kind {
             TypeKind::Enum(labels) => labels,
-            TypeKind::Composite(_) | TypeKind::Domain(_) => &[],
+            _ => &[],
+        }
+    }
+
+    /// The multirange type of a range type, and the reverse.
+    pub fn counterpart(&self) -> Option<Oid> {
+        match &self.kind {
+            TypeKind::Range(range) => Some(range.multirange),
+            TypeKind::Multirange(range) => Some(range.oid()),
+            _ => None,
         }
     }
 
@@ -131,7 +154,12 @@ impl TypeDescriptor {
     /// The types that it is made of.
     pub(crate) fn parts(&self) -> impl Iterator<Item = &ColumnType> {
         let attributes = self.attributes().iter().map(|attribute| &attribute.ty);
-        attributes.chain(self.domain().map(|domain| &domain.base))
+        attributes.chain(match &self.kind {
+            TypeKind::Domain(domain) => Some(&domain.base),
+            TypeKind::Range(range) => Some(&range.element),
+            TypeKind::Multirange(range) => Some(range),
+            TypeKind::Enum(_) | TypeKind::Composite(_) => None,
+        })
     }
 
     pub(crate) fn parts_mut(&mut self) -> Vec<&mut ColumnType> {
@@ -139,6 +167,8 @@ impl TypeDescriptor {
             TypeKind::Enum(_) => Vec::new(),
             TypeKind::Composite(attributes) => attributes.iter_mut().map(|a| &mut a.ty).collect(),
             TypeKind::Domain(domain) => vec![&mut domain.base],
+            TypeKind::Range(range) => vec![&mut range.element],
+            TypeKind::Multirange(range) => vec![range],
         }
     }
 }
@@ -171,7 +201,7 @@ impl BoundTypes {
 }
 
 impl Catalog {
-    /// An enum, domain or composite type, but no row type.
+    /// One that CREATE TYPE or CREATE DOMAIN has made, so no row type.
     pub fn defined_type(&self, oid: Oid) -> Option<&Arc<TypeDescriptor>> {
         self.types.get(&oid)
     }
@@ -282,9 +312,26 @@ impl Catalog {
                 let guard = crate::search_guard::SearchGuard::in_path(search_path, database, self);
                 let mut schemas = self.search_schemas(database, search_path);
                 schemas.retain(|schema| guard.is_none_or(|own| own.admits_type(*schema, name)));
-                schemas.into_iter().find_map(within)
+                let mut found = schemas.into_iter().filter_map(within);
+                // A user's type hides a late built-in one, so that the name keeps the meaning that it had before format 8.
+                let first = found.next()?;
+                let is_hidable = first.ty.is_late()
+                    && first.defined_oid().is_none()
+                    && !first.ty.is_of_extension();
+                Some(
+                    is_hidable
+                        .then(|| found.find(|own| own.defined_oid().is_some()))
+                        .flatten()
+                        .unwrap_or(first),
+                )
             }
         }
+    }
+
+    /// Whether the schema has a range or multirange type of this name, which can be called like a function.
+    pub(crate) fn is_range_constructor(&self, schema: Oid, name: &str) -> bool {
+        let ty = self.type_in(schema, name).and_then(|oid| self.defined_type(oid));
+        ty.is_some_and(|own| own.counterpart().is_some())
     }
 
     pub(crate) fn put_type(&mut self, ty: TypeDescriptor) {
@@ -343,6 +390,9 @@ pub fn contains_type(ty: &ColumnType, oid: Oid) -> bool {
 
 pub(crate) fn contains_any_type(ty: &ColumnType, is_meant: &dyn Fn(Oid) -> bool) -> bool {
     if ty.defined_oid().is_some_and(is_meant) {
+        return true;
+    }
+    if ty.domain.is_none() && ty.ty.defined_range().is_some_and(|range| is_meant(range.oid)) {
         return true;
     }
     match (&ty.domain, ty.element()) {

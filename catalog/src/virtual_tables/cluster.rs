@@ -24,7 +24,7 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
         "pg_auth_members" => pg_auth_members,
         "pg_db_role_setting" => pg_db_role_setting,
         "pg_tablespace" => pg_tablespace,
-        "pg_settings" => pg_settings,
+        "pg_settings" | "pg_show_all_settings" => pg_settings,
         "pg_stat_activity" => pg_stat_activity,
         "pg_locks" => pg_locks,
         "pg_prepared_statements" => pg_prepared_statements,

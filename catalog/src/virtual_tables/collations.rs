@@ -30,7 +30,11 @@ pub(super) fn pg_collation(
             .put("collversion", locale.version())
             .done()
     };
-    catalog.all_collations(context.database).map(row).collect()
+    catalog
+        .all_collations(context.database)
+        .filter(|own| context.seeks(own.oid, &own.name))
+        .map(row)
+        .collect()
 }
 
 /// Fills the three columns that name a collation, unless it is the default one.

@@ -13,12 +13,12 @@ pub(super) fn pg_constraint(
     context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
     let mut rows = Vec::new();
-    for stored in catalog.tables_of(context.database) {
+    for stored in context.tables(catalog) {
         for constraint in &stored.constraints {
             rows.push(constraint_row(table, stored, constraint));
         }
     }
-    for ty in catalog.types_of(context.database) {
+    for ty in context.defined_types(catalog) {
         rows.extend(ty.domain().iter().flat_map(|domain| &domain.checks).map(|check| {
             plain_row(table, check.oid, &check.name, ty.schema)
                 .put("contype", b'c')

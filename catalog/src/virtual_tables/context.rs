@@ -1,6 +1,9 @@
 //! What system relations need to know beyond the catalog. The session fills it in.
 
-use super::{JobInfo, RangeCheckInfo, SpanInfo, StatementsInfo, UsageInfo, VersionInfo};
+use super::{
+    CastInfo, JobInfo, OperatorInfo, RangeCheckInfo, Sought, SpanInfo, StatementsInfo, UsageInfo,
+    VersionInfo,
+};
 use crate::deparse::Names;
 use crate::keys::SequenceState;
 use crate::statistics::Analysis;
@@ -25,6 +28,10 @@ pub struct VirtualContext {
     pub started: i64,
     /// The function registry: pg_proc.
     pub functions: Arc<[FunctionInfo]>,
+    pub operators: Arc<[OperatorInfo]>,
+    pub casts: Arc<[CastInfo]>,
+    /// `None` if all rows are read.
+    pub sought: Option<Sought>,
     pub settings: Vec<SettingInfo>,
     pub sessions: Vec<SessionInfo>,
     pub locks: Vec<LockInfo>,

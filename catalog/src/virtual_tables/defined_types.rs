@@ -1,4 +1,4 @@
-//! Enums, domains, composite types and row types in pg_type, pg_enum and their kin.
+//! The types that the catalog defines, and row types, in pg_type, pg_enum and their kin.
 
 use super::row::Row;
 use super::{Rows, VirtualContext, VirtualTable, types};
@@ -6,12 +6,14 @@ use crate::definitions::{Context, Definition};
 use crate::types::TypeKind;
 use crate::{Catalog, Oid, deparse};
 use datum::defined::{ARRAY_OID_OFFSET, EnumLabel};
-use datum::{ColumnType, Datum};
+use datum::{ColumnType, Datum, SqlType};
 
 /// PostgreSQL's input, output, receive and send functions.
 const ARRAY_IO: [Oid; 4] = [750, 751, 2400, 2401];
 const ENUM_IO: [Oid; 4] = [3506, 3507, 3532, 3533];
 const RECORD_IO: [Oid; 4] = [2290, 2291, 2402, 2403];
+const RANGE_IO: [Oid; 4] = [3834, 3835, 3836, 3837];
+const MULTIRANGE_IO: [Oid; 4] = [4231, 4232, 4233, 4234];
 const DOMAIN_IN: Oid = 2597;
 const DOMAIN_RECV: Oid = 2598;
 const ARRAY_SUBSCRIPT_HANDLER: Oid = 6179;
@@ -34,6 +36,8 @@ fn io_functions(ty: &ColumnType) -> [Oid; 4] {
         Some(built_in) => built_in.io_functions(),
         None if ty.ty.is_enum() => ENUM_IO,
         None if ty.ty.is_record() => RECORD_IO,
+        None if matches!(ty.ty, SqlType::Range(_)) => RANGE_IO,
+        None if matches!(ty.ty, SqlType::Multirange(_)) => MULTIRANGE_IO,
         None => ARRAY_IO,
     };
     match ty.own_domain() {
@@ -49,9 +53,9 @@ pub(super) fn types(
     context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
     let database = context.database;
-    let oids = (catalog.types_of(database).map(|ty| ty.oid))
-        .chain(catalog.tables_of(database).map(|table| table.oid))
-        .chain(catalog.views_of(database).map(|view| view.oid));
+    let oids = (context.defined_types(catalog).map(|ty| ty.oid))
+        .chain(context.tables(catalog).map(|table| table.oid))
+        .chain(context.views(catalog).map(|view| view.oid));
     let mut rows = Vec::new();
     for oid in oids {
         let (Some(ty), Some(place)) = (catalog.column_type(oid), catalog.type_place(database, oid))
@@ -67,6 +71,8 @@ pub(super) fn types(
             .put("typarray", if has_array { oid + ARRAY_OID_OFFSET } else { 0 });
         let own = match catalog.defined_type(oid).map(|ty| &ty.kind) {
             Some(TypeKind::Enum(_)) => own.put("typtype", b'e'),
+            Some(TypeKind::Range(_)) => own.put("typtype", b'r'),
+            Some(TypeKind::Multirange(_)) => own.put("typtype", b'm'),
             Some(TypeKind::Composite(_)) | None => own.put("typtype", b'c').put("typrelid", oid),
             Some(TypeKind::Domain(domain)) => {
                 let context_of = Context::Default(&domain.base);
@@ -109,7 +115,7 @@ fn type_row<'a>(table: &'a VirtualTable, ty: &ColumnType) -> Row<'a> {
         .put("typcategory", ty.ty.category().letter() as u8)
         .all(&["typispreferred", "typnotnull"], false)
         .put("typisdefined", true)
-        .put("typdelim", b',')
+        .put("typdelim", ty.ty.element_type().as_ref().unwrap_or(&ty.ty).delimiter() as u8)
         .all(&["typrelid", "typsubscript", "typelem", "typarray", "typbasetype"], 0u32)
         .put("typinput", input)
         .put("typoutput", output)
@@ -125,7 +131,7 @@ fn type_row<'a>(table: &'a VirtualTable, ty: &ColumnType) -> Row<'a> {
 
 fn pg_enum(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
     let mut rows = Vec::new();
-    for ty in catalog.types_of(context.database) {
+    for ty in context.defined_types(catalog) {
         let mut orders: Vec<f32> =
             ty.labels().iter().map(|l| EnumLabel::sort_order(&l.key)).collect();
         if !orders.is_sorted_by(|a, b| a < b) {

@@ -207,6 +207,9 @@ fn type_edges(catalog: &Catalog, database: Oid, edges: &mut Vec<Depends>) {
         edges.extend(
             own.attributes().iter().zip(1..).filter_map(|(a, n)| uses(relation(own.oid, n), &a.ty)),
         );
+        if let crate::types::TypeKind::Multirange(range) = &own.kind {
+            edges.push((ty(own.oid), ty(range.oid()), b'i'));
+        }
         for domain in own.domain().iter() {
             edges.extend(uses(ty(own.oid), &domain.base));
             edges.extend(

@@ -1,11 +1,11 @@
-//! pg_extension, pg_available_extensions and pg_available_extension_versions.
+//! pg_extension, and the views and functions pg_available_extensions and pg_available_extension_versions.
 
 use super::row::Row;
 use super::{Rows, SystemSchema, VirtualContext, VirtualTable};
 use crate::bootstrap::BOOTSTRAP_ROLE;
 use crate::extension::{EXTENSIONS, Extension};
 use crate::{Catalog, Oid};
-use datum::Datum;
+use datum::{Datum, SqlType};
 
 pub(super) fn rows_of(name: &str) -> Option<Rows> {
     Some(match name {
@@ -53,7 +53,7 @@ fn pg_available_extensions(
         Row::new(table)
             .put("name", extension.name)
             .put("default_version", extension.version)
-            .put(
+            .put_if_present(
                 "installed_version",
                 installed(extension, catalog, context).map(|_| extension.version),
             )
@@ -72,10 +72,14 @@ fn pg_available_extension_versions(
         Row::new(table)
             .put("name", extension.name)
             .put("version", extension.version)
-            .put("installed", installed(extension, catalog, context).is_some())
+            .put_if_present("installed", installed(extension, catalog, context).is_some())
             .all(&["superuser", "trusted"], true)
             .put("relocatable", false)
             .put("schema", extension.preinstalled.map(|_| SystemSchema::PgCatalog.name()))
+            .put(
+                "requires",
+                extension.requires.map(|name| Datum::array(SqlType::Name, vec![name.into()])),
+            )
             .put("comment", extension.comment)
             .done()
     };

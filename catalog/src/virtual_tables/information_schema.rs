@@ -76,14 +76,13 @@ fn tables(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> 
             .put("is_typed", "NO")
             .done()
     };
-    let system = super::listed().map(|t| row(t.schema.name(), t.name, t.is_view, false));
-    let stored = catalog
-        .tables_of(context.database)
+    let system = context.system_relations().map(|t| row(t.schema.name(), t.name, t.is_view, false));
+    let stored = context
+        .tables(catalog)
         .filter(|t| t.materialized.is_none())
         .map(|t| row(schema(catalog, t.schema), &t.name, false, true));
-    let views = catalog
-        .views_of(context.database)
-        .map(|v| row(schema(catalog, v.schema), &v.name, true, false));
+    let views =
+        context.views(catalog).map(|v| row(schema(catalog, v.schema), &v.name, true, false));
     system.chain(stored).chain(views).collect()
 }
 
@@ -104,7 +103,7 @@ fn columns(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) ->
     let database = database(catalog, context);
     let is_accessible = |relation, id| is_accessible(catalog, context, relation, id);
     let mut rows = Vec::new();
-    for system in super::listed() {
+    for system in context.system_relations() {
         for (at, c) in system.columns.iter().enumerate() {
             let column = Column {
                 schema: system.schema.name(),
@@ -119,7 +118,7 @@ fn columns(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) ->
             rows.push(column_row(table, catalog, context, &database, &column));
         }
     }
-    for stored in catalog.tables_of(context.database).filter(|t| t.materialized.is_none()) {
+    for stored in context.tables(catalog).filter(|t| t.materialized.is_none()) {
         for c in stored.columns.iter().filter(|c| is_accessible(stored.oid, c.id)) {
             let column = Column {
                 schema: schema(catalog, stored.schema),
@@ -134,7 +133,7 @@ fn columns(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) ->
             rows.push(column_row(table, catalog, context, &database, &column));
         }
     }
-    for view in catalog.views_of(context.database) {
+    for view in context.views(catalog) {
         let columns = view.columns.iter().enumerate();
         for (at, c) in columns.filter(|(at, _)| is_accessible(view.oid, ColumnId(*at as u16 + 1))) {
             let column = Column {
@@ -232,17 +231,13 @@ fn described<'a>(
 
 /// A row with the lengths and precisions of a type.
 fn measured<'a>(table: &'a VirtualTable, ty: &ColumnType) -> Row<'a> {
-    let precision = numeric_precision(ty);
     Row::new(table)
-        .put(
-            "character_maximum_length",
-            ty.length().or(ty.bit_length()).filter(|_| !ty.ty.is_array()).map(|n| n as i32),
-        )
-        .put("character_octet_length", octets(ty))
-        .put("numeric_precision", precision.map(|(p, _, _)| p))
-        .put("numeric_precision_radix", numeric_radix(ty))
-        .put("numeric_scale", precision.map(|(_, _, s)| s))
-        .put("datetime_precision", datetime_precision(ty))
+        .put("character_maximum_length", ty.maximum_length())
+        .put("character_octet_length", ty.octet_length())
+        .put("numeric_precision", ty.numeric_precision())
+        .put("numeric_precision_radix", ty.numeric_radix())
+        .put("numeric_scale", ty.numeric_scale())
+        .put("datetime_precision", ty.datetime_precision())
         .put("interval_type", interval_type(ty))
 }
 
@@ -277,7 +272,7 @@ impl<'a> TypeName<'a> {
 }
 
 fn domains(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
-    let rows = catalog.types_of(context.database).filter_map(|ty| {
+    let rows = context.defined_types(catalog).filter_map(|ty| {
         let domain = ty.domain()?;
         let default =
             domain.default.as_ref().map(|sql| context.names().default(catalog, sql, &domain.base));
@@ -289,47 +284,6 @@ fn domains(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) ->
         Some(row.put("domain_default", default).put("dtd_identifier", "1").done())
     });
     rows.collect()
-}
-
-/// Four bytes for each character, or the largest value there is.
-fn octets(ty: &ColumnType) -> Option<i32> {
-    match (&ty.ty, ty.length()) {
-        (SqlType::Varchar | SqlType::Bpchar, Some(n)) => Some((n as i32).saturating_mul(4)),
-        (SqlType::Text | SqlType::Varchar | SqlType::Bpchar, None) => Some(1 << 30),
-        _ => None,
-    }
-}
-
-/// (precision, radix, scale).
-fn numeric_precision(ty: &ColumnType) -> Option<(i32, i32, Option<i32>)> {
-    match &ty.ty {
-        SqlType::Int2 => Some((16, 2, Some(0))),
-        SqlType::Int4 => Some((32, 2, Some(0))),
-        SqlType::Int8 => Some((64, 2, Some(0))),
-        SqlType::Float4 => Some((24, 2, None)),
-        SqlType::Float8 => Some((53, 2, None)),
-        SqlType::Numeric => ty.numeric_precision_scale().map(|(p, s)| (p, 10, Some(s))),
-        _ => None,
-    }
-}
-
-fn numeric_radix(ty: &ColumnType) -> Option<i32> {
-    match ty.ty {
-        SqlType::Numeric => Some(10),
-        _ => numeric_precision(ty).map(|(_, radix, _)| radix),
-    }
-}
-
-fn datetime_precision(ty: &ColumnType) -> Option<i32> {
-    match ty.ty {
-        SqlType::Date => Some(0),
-        SqlType::Time
-        | SqlType::Timetz
-        | SqlType::Timestamp
-        | SqlType::Timestamptz
-        | SqlType::Interval => Some(ty.seconds_precision().map_or(6, |p| p as i32)),
-        _ => None,
-    }
 }
 
 /// The fields of an interval, such as `DAY TO SECOND(2)`.
@@ -362,7 +316,7 @@ fn constraints<'a>(
     catalog: &'a Catalog,
     context: &VirtualContext,
 ) -> impl Iterator<Item = (&'a Arc<TableDescriptor>, &'a ConstraintDescriptor)> {
-    let tables = catalog.tables_of(context.database);
+    let tables = context.tables(catalog);
     tables.flat_map(|t| t.constraints.iter().map(move |c| (t, c)))
 }
 
@@ -406,7 +360,7 @@ fn table_constraints(
             .put("nulls_distinct", distinct);
         rows.push(row.done());
     }
-    for of in catalog.tables_of(context.database) {
+    for of in context.tables(catalog) {
         for column in of.columns.iter().filter(|c| c.not_null) {
             let row = row(of, &not_null_name(of, column), "CHECK")
                 .put("is_deferrable", "NO")
@@ -433,7 +387,7 @@ fn check_constraints(
             .done()
     };
     let mut rows = Vec::new();
-    for of in catalog.tables_of(context.database) {
+    for of in context.tables(catalog) {
         for (constraint, check) in of.checks() {
             rows.push(row(
                 of.schema,
@@ -446,7 +400,7 @@ fn check_constraints(
             rows.push(row(of.schema, &not_null_name(of, column), clause));
         }
     }
-    for ty in catalog.types_of(context.database) {
+    for ty in context.defined_types(catalog) {
         let Some(domain) = ty.domain().filter(|_| context.rights.inherits(ty.owner)) else {
             continue;
         };
@@ -501,7 +455,7 @@ fn referential_constraints(
 ) -> Vec<Vec<Datum>> {
     let database = database(catalog, context);
     let mut rows = Vec::new();
-    for of in catalog.tables_of(context.database) {
+    for of in context.tables(catalog) {
         for (constraint, key) in of.foreign_keys() {
             let referenced = catalog.table(key.referenced_table);
             let unique = referenced.and_then(|t| t.constraint_of_index(key.referenced_index));
@@ -596,7 +550,7 @@ fn constraint_table_usage(
 fn views(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
     let database = database(catalog, context);
     let updates = ["is_updatable", "is_insertable_into"];
-    let rows = catalog.views_of(context.database).map(|v| {
+    let rows = context.views(catalog).map(|v| {
         let is_owner = context.rights.owns(Securable::Relation(v.oid), catalog);
         let diverts = |event| {
             let mut triggers =
@@ -632,7 +586,7 @@ fn view_table_usage(
 ) -> Vec<Vec<Datum>> {
     let database = database(catalog, context);
     let mut rows = Vec::new();
-    for view in catalog.views_of(context.database) {
+    for view in context.views(catalog) {
         for dependency in &view.dependencies {
             let Some(used) = catalog.relation_by_oid(dependency.relation) else { continue };
             let row = Row::new(table)
@@ -655,14 +609,14 @@ fn sequences(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) 
         let owner = s.owned_by.and_then(|(t, c)| catalog.table(t)?.column(c)?.identity);
         owner.is_some_and(|i| i.sequence == s.oid)
     };
-    let rows = catalog.sequences_of(context.database).filter(|s| !is_identity(s)).map(|s| {
+    let rows = context.sequences_in(catalog).filter(|s| !is_identity(s)).map(|s| {
         let ty = ColumnType::plain(s.ty());
         Row::new(table)
             .put("sequence_catalog", &database)
             .put("sequence_schema", schema(catalog, s.schema))
             .put("sequence_name", &s.name)
             .put("data_type", ty.ty.name())
-            .put("numeric_precision", numeric_precision(&ty).map(|(p, ..)| p))
+            .put("numeric_precision", ty.numeric_precision())
             .put("numeric_precision_radix", 2i32)
             .put("numeric_scale", 0i32)
             .put("start_value", s.start.to_string())

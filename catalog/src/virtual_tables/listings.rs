@@ -33,15 +33,18 @@ fn pg_tables(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) 
             .put("rowsecurity", stored.is_some_and(|t| t.row_security.enabled))
             .done()
     };
-    let system = super::listed().filter(|t| !t.is_view).map(|t| row(t.schema.name(), t.name, None));
-    let stored = catalog.tables_of(context.database).filter(|t| t.materialized.is_none());
+    let system = context
+        .system_relations()
+        .filter(|t| !t.is_view)
+        .map(|t| row(t.schema.name(), t.name, None));
+    let stored = context.tables(catalog).filter(|t| t.materialized.is_none());
     let stored =
         stored.map(|t| row(catalog.schema_name(t.schema).unwrap_or_default(), &t.name, Some(t)));
     system.chain(stored).collect()
 }
 
 fn pg_views(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
-    let system = super::listed().filter(|t| t.is_view);
+    let system = context.system_relations().filter(|t| t.is_view);
     let system = system.filter(|t| t.schema != SystemSchema::PgToast).map(|t| {
         Row::new(table)
             .put("schemaname", t.schema.name())
@@ -49,7 +52,7 @@ fn pg_views(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -
             .put("viewowner", catalog.role_name(BOOTSTRAP_ROLE))
             .done()
     });
-    let stored = catalog.views_of(context.database).map(|v| {
+    let stored = context.views(catalog).map(|v| {
         Row::new(table)
             .put("schemaname", catalog.schema_name(v.schema))
             .put("viewname", &v.name)
@@ -65,7 +68,7 @@ fn pg_matviews(
     catalog: &Catalog,
     context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
-    let rows = catalog.tables_of(context.database).filter_map(|view| {
+    let rows = context.tables(catalog).filter_map(|view| {
         let row = Row::new(table)
             .put("ispopulated", view.materialized.as_ref()?.is_populated)
             .put("schemaname", catalog.schema_name(view.schema))
@@ -84,7 +87,7 @@ fn pg_indexes(
     context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
     let mut rows = Vec::new();
-    for of in catalog.tables_of(context.database) {
+    for of in context.tables(catalog) {
         for index in &of.indexes {
             let row = Row::new(table)
                 .put("schemaname", catalog.schema_name(of.schema))
@@ -105,7 +108,7 @@ fn pg_sequences(
     catalog: &Catalog,
     context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
-    let rows = catalog.sequences_of(context.database).map(|s| {
+    let rows = context.sequences_in(catalog).map(|s| {
         let is_readable = context.rights.has(
             Privileges::SELECT | Privileges::USAGE,
             Securable::Relation(s.oid),

@@ -8,7 +8,8 @@
 //!
 //! ```text
 //! context.rs              what rows need to know beyond the catalog: sessions, settings, functions
-//! row.rs                  builds a row by column names
+//! row.rs                  builds a row by column names              lookup.rs  reads by a key
+//! operators.rs            pg_operator, pg_cast
 //! types.rs                pg_type
 //! defined_types.rs        the types that the catalog defines, pg_enum
 //! extensions.rs           pg_extension and what is available        depend.rs  pg_depend
@@ -37,7 +38,9 @@ mod depend;
 mod extensions;
 mod information_schema;
 mod listings;
+mod lookup;
 mod operations;
+mod operators;
 pub mod partitions;
 pub(crate) mod policies;
 mod privileges;
@@ -57,8 +60,10 @@ pub use context::{
     ConflictInfo, CursorInfo, EventInfo, FunctionInfo, LockInfo, NodeInfo, PreparedInfo,
     ProvisionalInfo, RangeInfo, SessionInfo, SettingInfo, VirtualContext,
 };
+pub use lookup::Sought;
 pub use operations::{JobInfo, RangeCheckInfo, VersionInfo};
-pub(crate) use programs::class_schema;
+pub use operators::{CastInfo, OperatorInfo};
+pub(crate) use programs::{class_schema, has_btree_class};
 pub use programs::{is_default_operator_class, operator_class_accepts};
 pub(crate) use relations::view_of_rule;
 pub use routines::LANGUAGES;
@@ -149,8 +154,6 @@ const UNFILLED: &[&str] = &[
     "data_type_privileges",
     "pg_amop",
     "pg_amproc",
-    "pg_cast",
-    "pg_operator",
     "pg_opfamily",
     "pg_shdepend",
     "pg_stat_gssapi",
@@ -217,15 +220,17 @@ impl VirtualTable {
         }
     }
 
-    /// Every row, each as wide as `columns`.
+    /// The rows that `context` seeks, each as wide as `columns`.
     pub fn rows(&self, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
         // A routine may take or return the row type of a table that the role cannot read.
         let hides_relations = self.schema == SystemSchema::InformationSchema
             && !matches!(self.name, "routines" | "parameters");
-        match hides_relations && !context.rights.is_unrestricted() {
+        let mut rows = match hides_relations && !context.rights.is_unrestricted() {
             true => (self.rows)(self, &privileges::accessible(catalog, context), context),
             false => (self.rows)(self, catalog, context),
-        }
+        };
+        context.sought.iter().for_each(|sought| rows.retain(|row| sought.has_key_of(row)));
+        rows
     }
 }
 
@@ -298,6 +303,7 @@ fn rows_of(schema: SystemSchema, name: &str) -> Rows {
             .or_else(|| cluster::rows_of(name))
             .or_else(|| activity::rows_of(name))
             .or_else(|| programs::rows_of(name))
+            .or_else(|| operators::rows_of(name))
             .or_else(|| routines::rows_of(name))
             .or_else(|| triggers::rows_of(name))
             .or_else(|| policies::rows_of(name))

@@ -66,7 +66,7 @@ fn pg_partitioned_table(
     catalog: &Catalog,
     context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
-    let rows = catalog.tables_of(context.database).filter_map(|of| {
+    let rows = context.tables(catalog).filter_map(|of| {
         let key = of.partition_key.as_ref()?;
         let column = |part: &KeyPart| match part.source {
             KeySource::Column(id) => of.column(id),

@@ -26,6 +26,8 @@ const BTREE_CLASSES: &[(Oid, &str, Oid, Oid, bool)] = &[
     (4218, "varchar_pattern_ops", 2095, 25, false),
     (4219, "bpchar_pattern_ops", 2097, 1042, false),
     (8906, "citext_ops", 8907, 8900, true),
+    (8980, "ltree_ops", 8981, 8920, true),
+    (8982, "cube_ops", 8983, 8930, true),
     (10000, "array_ops", 397, 2277, true),
     (10002, "bit_ops", 423, 1560, true),
     (10003, "bool_ops", 424, 16, true),
@@ -37,6 +39,7 @@ const BTREE_CLASSES: &[(Oid, &str, Oid, Oid, bool)] = &[
     (10015, "inet_ops", 1974, 869, true),
     (10022, "interval_ops", 1982, 1186, true),
     (10024, "macaddr_ops", 1984, 829, true),
+    (10026, "macaddr8_ops", 3371, 774, true),
     (10028, "name_ops", 1994, 19, true),
     (10034, "record_ops", 2994, 2249, true),
     (10038, "time_ops", 1996, 1083, true),
@@ -49,6 +52,7 @@ const BTREE_CLASSES: &[(Oid, &str, Oid, Oid, bool)] = &[
     (10071, "tsvector_ops", 3626, 3614, true),
     (10074, "tsquery_ops", 3683, 3615, true),
     (10076, "range_ops", 3901, 3831, true),
+    (10080, "multirange_ops", 4199, 4537, true),
     (10088, "jsonb_ops", 4033, 3802, true),
 ];
 
@@ -69,6 +73,7 @@ pub fn operator_class_accepts(name: &str, ty: &SqlType) -> Option<bool> {
     Some(match SqlType::from_oid(*input) {
         None if *input == ANYENUM => ty.is_enum(),
         None if name == "range_ops" => matches!(ty, SqlType::Range(_)),
+        None if name == "multirange_ops" => matches!(ty, SqlType::Multirange(_)),
         None => ty.is_array(),
         Some(SqlType::Text | SqlType::Bpchar) if is_text(ty) => true,
         Some(SqlType::Inet) => matches!(ty, SqlType::Inet | SqlType::Cidr),
@@ -86,6 +91,10 @@ pub fn is_default_operator_class(name: &str, ty: &SqlType) -> bool {
     btree_class_named(name) == Some(btree_class(ty))
 }
 
+pub(crate) fn has_btree_class(ty: &SqlType) -> bool {
+    btree_class(ty) != 0
+}
+
 /// The operator class that an index column of this type has.
 pub(super) fn btree_class(ty: &SqlType) -> Oid {
     let wanted = match ty {
@@ -93,6 +102,8 @@ pub(super) fn btree_class(ty: &SqlType) -> Oid {
         SqlType::Defined(_) if ty.is_enum() => ANYENUM,
         SqlType::Defined(_) => SqlType::Record.oid(),
         SqlType::Range(_) => 3831,
+        SqlType::Multirange(_) => 4537,
+        SqlType::Earth => SqlType::Cube.oid(),
         SqlType::Cidr => SqlType::Inet.oid(),
         SqlType::Varchar => SqlType::Text.oid(),
         other => other.oid(),
@@ -120,7 +131,7 @@ pub(crate) fn class_schema(class: &OperatorClass, catalog: &Catalog, database: O
     }
 }
 
-fn pg_am(table: &VirtualTable, _catalog: &Catalog, _context: &VirtualContext) -> Vec<Vec<Datum>> {
+fn pg_am(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
     let row = |(oid, name, kind): (Oid, &str, u8)| {
         Row::new(table)
             .put("oid", oid)
@@ -130,6 +141,8 @@ fn pg_am(table: &VirtualTable, _catalog: &Catalog, _context: &VirtualContext) ->
             .done()
     };
     let methods = ["btree", "hash", "gist", "gin", "spgist", "brin"]
+        .into_iter()
+        .chain(catalog.extension_named(context.database, "bloom").map(|_| "bloom"))
         .map(|name| (method_oid(name), name, b'i'));
     [(2, "heap", b't')].into_iter().chain(methods).map(row).collect()
 }

@@ -39,21 +39,20 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
 pub(super) fn stored<'a>(
     catalog: &'a Catalog,
     context: &VirtualContext,
-) -> impl Iterator<Item = Relation<'a>> {
-    let database = context.database;
-    let tables = catalog.tables_of(database).flat_map(|table| {
+) -> impl Iterator<Item = Relation<'a>> + use<'a> {
+    let tables = context.tables(catalog).flat_map(|table| {
         let indexes = table.indexes.iter().map(move |index| Relation::Index(table, index));
         std::iter::once(Relation::Table(table)).chain(indexes)
     });
-    let views = catalog.views_of(database).map(Relation::View);
-    tables.chain(views).chain(catalog.sequences_of(database).map(Relation::Sequence))
+    let views = context.views(catalog).map(Relation::View);
+    tables.chain(views).chain(context.sequences_in(catalog).map(Relation::Sequence))
 }
 
 fn everything<'a>(
     catalog: &'a Catalog,
     context: &VirtualContext,
 ) -> impl Iterator<Item = Relation<'a>> {
-    super::listed().map(Relation::Virtual).chain(stored(catalog, context))
+    context.system_relations().map(Relation::Virtual).chain(stored(catalog, context))
 }
 
 /// pg_attrdef has OIDs of its own; ours follow from the column. Far from what we hand out.
@@ -144,7 +143,7 @@ fn pg_class(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -
             .done()
     };
     let composites =
-        catalog.types_of(context.database).filter(|ty| matches!(ty.kind, TypeKind::Composite(_)));
+        context.defined_types(catalog).filter(|ty| matches!(ty.kind, TypeKind::Composite(_)));
     let composites = composites.map(|ty| {
         let row =
             class_row(table, ty.oid, b'c').put("relname", &ty.name).put("relnamespace", ty.schema);
@@ -331,10 +330,8 @@ fn pg_attribute(
             }
         }
     }
-    rows.extend(
-        catalog.tables_of(context.database).flat_map(|of| dropped_columns(table, catalog, of)),
-    );
-    for ty in catalog.types_of(context.database) {
+    rows.extend(context.tables(catalog).flat_map(|of| dropped_columns(table, catalog, of)));
+    for ty in context.defined_types(catalog) {
         let attributes = ty.attributes().iter().zip(1..);
         rows.extend(attributes.map(|(own, n)| {
             Attribute {
@@ -353,7 +350,7 @@ fn pg_attrdef(
     context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
     let mut rows = Vec::new();
-    for stored in catalog.tables_of(context.database) {
+    for stored in context.tables(catalog) {
         for column in &stored.columns {
             let sql = match (&column.default, &column.generated) {
                 (Some(sql), _) => sql,
@@ -374,7 +371,7 @@ fn pg_attrdef(
 
 fn pg_index(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
     let mut rows = Vec::new();
-    for stored in catalog.tables_of(context.database) {
+    for stored in context.tables(catalog) {
         for index in &stored.indexes {
             rows.push(index_row(table, stored, index));
         }
@@ -468,7 +465,7 @@ fn pg_sequence(
     catalog: &Catalog,
     context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
-    let rows = catalog.sequences_of(context.database).map(|s| {
+    let rows = context.sequences_in(catalog).map(|s| {
         Row::new(table)
             .put("seqrelid", s.oid)
             .put("seqtypid", s.type_oid)
@@ -521,7 +518,9 @@ fn pg_description(
             .put("description", text)
             .done()
     };
-    let comments = catalog.comments().filter(|(key, _)| !is_shared(key.class));
+    let comments = catalog
+        .comments()
+        .filter(|(key, _)| !is_shared(key.class) && context.seeks(key.object, ""));
     let initial = catalog.initial_comment(context.database);
     let comments = comments.chain(initial.iter().map(|(key, text)| (key, *text)));
     let comments = comments.map(|(key, text)| row(key.class, key.object, key.sub, text));

@@ -64,18 +64,27 @@ pub(super) fn source(routine: &RoutineDescriptor) -> &str {
 }
 
 fn pg_proc(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
-    let defined = catalog.routines_of(context.database).map(|routine| {
-        let defaults = routine
-            .inputs()
-            .filter_map(|own| deparse::routine::parameter_default(catalog, context.names(), own));
-        let defaults: Vec<String> = defaults.collect();
-        with_parameters(routine_row(table, routine), routine)
-            .put("pronargdefaults", defaults.len() as i16)
-            .put("proargdefaults", (!defaults.is_empty()).then(|| defaults.join(", ")))
-            .put("proacl", acl_column(Securable::Routine(routine.oid), catalog))
-            .done()
-    });
-    context.functions.iter().map(|own| built_in_row(table, own)).chain(defined).collect()
+    let defined = catalog
+        .routines_of(context.database)
+        .filter(|own| context.seeks(own.oid, &own.name))
+        .map(|routine| {
+            let defaults = routine.inputs().filter_map(|own| {
+                deparse::routine::parameter_default(catalog, context.names(), own)
+            });
+            let defaults: Vec<String> = defaults.collect();
+            with_parameters(routine_row(table, routine), routine)
+                .put("pronargdefaults", defaults.len() as i16)
+                .put("proargdefaults", (!defaults.is_empty()).then(|| defaults.join(", ")))
+                .put("proacl", acl_column(Securable::Routine(routine.oid), catalog))
+                .done()
+        });
+    context
+        .functions
+        .iter()
+        .filter(|own| context.seeks(own.oid, &own.name))
+        .map(|own| built_in_row(table, own))
+        .chain(defined)
+        .collect()
 }
 
 fn built_in_row(table: &VirtualTable, f: &FunctionInfo) -> Vec<Datum> {

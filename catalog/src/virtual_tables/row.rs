@@ -27,6 +27,11 @@ impl<'a> Row<'a> {
         self
     }
 
+    /// For a column that only some of the relations with these rows have.
+    pub(super) fn put_if_present(self, name: &str, value: impl IntoValue) -> Self {
+        if self.table.column_index(name).is_some() { self.put(name, value) } else { self }
+    }
+
     /// Several columns that have one value.
     pub(super) fn all(self, names: &[&str], value: impl IntoValue) -> Self {
         let value = value.into_value();

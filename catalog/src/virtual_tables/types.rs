@@ -10,7 +10,8 @@ use crate::Oid;
 use crate::bootstrap::BOOTSTRAP_ROLE;
 use crate::extension::Extension;
 use crate::snapshot::Catalog;
-use datum::Datum;
+use crate::types::TypeKind;
+use datum::{Datum, SqlType};
 use std::sync::LazyLock;
 
 #[derive(Clone, Copy, Debug)]
@@ -18,7 +19,7 @@ pub struct BuiltinType {
     pub oid: Oid,
     pub name: &'static str,
     pub len: i16,
-    /// `b` base, `r` range, `p` pseudo.
+    /// `b` base, `r` range, `m` multirange, `p` pseudo.
     pub kind: u8,
     pub element: Oid,
     pub array: Oid,
@@ -103,7 +104,7 @@ pub(super) fn rows(
             .put("typcategory", byte(w[5]))
             .put("typispreferred", w[6] == "t")
             .put("typisdefined", true)
-            .put("typdelim", b',')
+            .put("typdelim", delimiter(ty))
             .put("typrelid", 0u32)
             .put("typsubscript", number(w[18]))
             .put("typelem", ty.element)
@@ -126,36 +127,50 @@ pub(super) fn rows(
     };
     TYPES
         .iter()
+        .filter(|ty| context.seeks(ty.oid, ty.name))
         .filter_map(row)
         .chain(super::defined_types::types(table, catalog, context))
         .collect()
 }
 
-/// The range type, its element type, the element's operator class, and the canonical and difference functions.
-const RANGES: [[Oid; 5]; 6] = [
-    [3904, 23, 1978, 3914, 3922],
-    [3906, 1700, 3125, 0, 3924],
-    [3908, 1114, 3128, 0, 3929],
-    [3910, 1184, 3127, 0, 3930],
-    [3912, 1082, 3122, 3915, 3925],
-    [3926, 20, 3124, 3928, 3923],
+fn delimiter(ty: &BuiltinType) -> u8 {
+    let own = if ty.name.starts_with('_') { ty.element } else { ty.oid };
+    SqlType::from_oid(own).map_or(b',', |own| own.delimiter() as u8)
+}
+
+/// The range type, its multirange type, its element type, the element's operator class, and the canonical and difference functions.
+const RANGES: [[Oid; 6]; 6] = [
+    [3904, 4451, 23, 1978, 3914, 3922],
+    [3906, 4532, 1700, 3125, 0, 3924],
+    [3908, 4533, 1114, 3128, 0, 3929],
+    [3910, 4534, 1184, 3127, 0, 3930],
+    [3912, 4535, 1082, 3122, 3915, 3925],
+    [3926, 4536, 20, 3124, 3928, 3923],
 ];
 
 pub(super) fn pg_range(
     table: &VirtualTable,
-    _catalog: &Catalog,
-    _context: &VirtualContext,
+    catalog: &Catalog,
+    context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
-    let row = |[range, element, class, canonical, difference]: [Oid; 5]| {
+    let row = |[range, multirange, element, class, canonical, difference]: [Oid; 6],
+               collation: Oid| {
         Row::new(table)
             .put("rngtypid", range)
             .put("rngsubtype", element)
-            .put("rngmultitypid", 0u32)
-            .put("rngcollation", 0u32)
+            .put("rngmultitypid", multirange)
+            .put("rngcollation", collation)
             .put("rngsubopc", class)
             .put("rngcanonical", canonical)
             .put("rngsubdiff", difference)
             .done()
     };
-    RANGES.into_iter().map(row).collect()
+    let defined = catalog.types_of(context.database).filter_map(|ty| {
+        let TypeKind::Range(own) = &ty.kind else { return None };
+        let class = super::programs::btree_class(&own.element.ty);
+        let collation =
+            crate::collation::column_collation(&own.element, own.collation).unwrap_or(0);
+        Some(row([ty.oid, own.multirange, own.element.oid(), class, 0, 0], collation))
+    });
+    RANGES.into_iter().map(|own| row(own, 0)).chain(defined).collect()
 }

@@ -49,6 +49,8 @@ pub enum Feature {
     ChangeLists,
     /// Parts of a query's plan that run on other nodes.
     DistributedQueries,
+    /// Types, functions, extensions and clauses that older nodes do not know, in what the catalog stores.
+    LateSql,
 }
 
 impl Feature {
@@ -67,7 +69,8 @@ impl Feature {
             | Self::PackedParts
             | Self::StatisticsObjects
             | Self::ChangeLists
-            | Self::DistributedQueries => 8,
+            | Self::DistributedQueries
+            | Self::LateSql => 8,
         }
     }
 }
@@ -88,6 +91,7 @@ impl fmt::Display for Feature {
             Self::StatisticsObjects => "statistics objects",
             Self::ChangeLists => "scans of the column cache",
             Self::DistributedQueries => "distributed queries",
+            Self::LateSql => "definitions with the types, functions and clauses of this release",
         })
     }
 }

@@ -17,7 +17,7 @@ pub const TARGET: Target = Target { name: "literals", check, seeds, dictionary }
 const DIGITS_MAX: u64 = 2_000;
 
 /// Literals by the name of their type, `|` between them.
-const SAMPLES: [(&str, &str); 29] = [
+const SAMPLES: [(&str, &str); 44] = [
     ("bool", "t|off| YES "),
     ("int2", "-32768| +7"),
     ("int4", "2147483647|0"),
@@ -49,6 +49,21 @@ const SAMPLES: [(&str, &str); 29] = [
     ("money", "-$1,234.567|(92233720368547758.08)"),
     ("int4range", "empty|(1,2147483646]|[,\"3\")"),
     ("daterange", "[2024-02-29,infinity]|(\"0044-03-15 BC\",)"),
+    ("nummultirange", "{}|{[1,2.5],(2,3), empty,(4,)}"),
+    ("macaddr8", "08:00:2b:01:02:03:04:05|0800.2b01.0203"),
+    ("point", "(1.5,-2)|1e300,NaN"),
+    ("line", "{1,-1,0}|[(0,0),(1,2)]"),
+    ("lseg", "[(0,0),(1,2)]|0,0,1,2"),
+    ("box", "(0,2),(1,0)|((0,0),(1,1))"),
+    ("path", "[(0,0),(1,1)]|0,0,1,1,2,0"),
+    ("polygon", "((0,0),(1,1),(2,0))"),
+    ("circle", "<(1,2),3>|1,2,0"),
+    ("xml", "|a<b c='&amp;'><!-- d --></b><![CDATA[<]]>"),
+    ("ltree", "|Top.a_1.é"),
+    ("lquery", "*.a@*.!c%.*{1,2}"),
+    ("ltxtquery", "a & !(b* & c@)"),
+    ("query_int", "1 & !(2 & -3)"),
+    ("cube", "1,2|(1,2),(3,4)|[(0),(1e-5)]"),
     ("citext", "Émile"),
     ("hstore", r#"|a=>1, "é \""=>NULL"#),
     ("tsvector", r"|a:1A,16383 'it''s' é\ b"),
@@ -139,7 +154,8 @@ fn check_text(ty: &ColumnType, value: &Datum, context: &TypeContext) {
     let back = text::parse(ty, &printed, context);
     let back = back.unwrap_or_else(|error| panic!("{ty:?} printed as {printed:?}: {error}"));
     // As in PostgreSQL, `a & (b & c)` prints without its parentheses and reads back as another tree.
-    if ty.ty.element_type().as_ref().unwrap_or(&ty.ty) != &SqlType::Tsquery {
+    let scalar = ty.ty.element_type().unwrap_or_else(|| ty.ty.clone());
+    if !["tsquery", "ltxtquery", "query_int"].contains(&scalar.catalog_name().as_str()) {
         assert_eq!(&back, value, "{ty:?} printed as {printed:?}");
     }
     assert_eq!(text::to_string(&back, &ty.ty, context), printed);

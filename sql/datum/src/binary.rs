@@ -9,13 +9,14 @@
 //! | time; timetz | µs i64; and seconds **west** i32 |
 //! | timestamp, timestamptz | µs since **2000**-01-01 i64 |
 //! | interval | µs i64, days i32, months i32 |
-//! | jsonb, jsonpath | version 1, then text |
+//! | jsonb, jsonpath, ltree, lquery, ltxtquery | version 1, then text |
 //! | inet, cidr | as in [`Inet::write`] |
-//! | macaddr; money | 6; cents i64 |
+//! | macaddr; macaddr8; money | 6; 8; cents i64 |
 //! | bit, bit varying | the number of bits i32, then the bits from the highest of each byte |
 //! | range | flags u8, then per bound that exists length i32 and bytes |
+//! | multirange | ranges i32, then per range length i32 and bytes |
 //! | array | ndim i32, has-null i32, element oid, (length, lower bound) i32 each, then per item length i32 and bytes |
-//! | hstore, tsvector, tsquery | see their modules |
+//! | hstore, tsvector, tsquery, cube, figures | see their modules |
 //! | enum | its label |
 //! | record | fields i32, then per field oid, length i32, bytes |
 
@@ -27,8 +28,9 @@ use num_traits::{Signed, ToPrimitive, Zero};
 use crate::defined::inline;
 use crate::numeric::pow10;
 use crate::{
-    ArrayDim, ArrayValue, BitString, ColumnType, Datum, DatumError, Hstore, Inet, Interval,
-    JsonPath, Numeric, Range, Result, SqlType, TsQuery, TsVector, json, sqlstate, typmod,
+    ArrayDim, ArrayValue, BitString, ColumnType, Cube, Datum, DatumError, Figure, Hstore, Inet,
+    Interval, JsonPath, Multirange, Numeric, Range, Result, SqlType, TsQuery, TsVector,
+    TypeContext, json, macaddr, sqlstate, typmod, xml,
 };
 
 /// Days from 1970-01-01 to 2000-01-01.
@@ -51,6 +53,15 @@ pub fn encode(datum: &Datum, ty: &SqlType, out: &mut Vec<u8>) {
         Datum::Float4(v) => out.extend_from_slice(&v.to_be_bytes()),
         Datum::Float8(v) => out.extend_from_slice(&v.to_be_bytes()),
         Datum::Numeric(v) => encode_numeric(v, out),
+        Datum::Text(v) if matches!(ty, SqlType::Xml) => {
+            let mut text = String::new();
+            xml::format(v, &mut text);
+            out.extend_from_slice(text.as_bytes());
+        }
+        Datum::Text(v) if matches!(ty, SqlType::Lquery | SqlType::Ltxtquery) => {
+            out.extend([1].into_iter().chain(v.bytes()))
+        }
+        Datum::Ltree(v) => out.extend([1].into_iter().chain(v.bytes())),
         Datum::Text(v) | Datum::Json(v) | Datum::Citext(v) => out.extend_from_slice(v.as_bytes()),
         Datum::Bytea(v) => out.extend_from_slice(v),
         Datum::Date(v) => {
@@ -92,6 +103,14 @@ pub fn encode(datum: &Datum, ty: &SqlType, out: &mut Vec<u8>) {
             out.push(v.flags());
             v.values().for_each(|bound| encode_with_length(bound, &v.ty().element(), out));
         }
+        Datum::Multirange(v) => {
+            out.extend_from_slice(&(v.ranges().len() as i32).to_be_bytes());
+            let part = SqlType::Range(v.ty().clone());
+            v.ranges().iter().for_each(|own| encode_with_length(&own.clone().into(), &part, out));
+        }
+        Datum::Macaddr8(v) => out.extend_from_slice(v),
+        Datum::Figure(v) => out.extend(v.bytes()),
+        Datum::Cube(v) => v.write(out),
         Datum::Oid(v) => out.extend_from_slice(&v.to_be_bytes()),
         Datum::Char(v) => out.push(*v),
         Datum::Array(v) => encode_array(v, ty, out),
@@ -223,6 +242,10 @@ impl<'a> Reader<'a> {
         self.array().map(i64::from_be_bytes)
     }
 
+    pub(crate) fn f64(&mut self) -> Result<f64> {
+        self.array().map(f64::from_be_bytes)
+    }
+
     fn text(&mut self) -> Result<&'a str> {
         text_of(std::mem::take(&mut self.rest))
     }
@@ -334,10 +357,34 @@ fn read(ty: &SqlType, r: &mut Reader<'_>) -> Result<Datum> {
         SqlType::Money => Datum::Money(r.i64()?),
         SqlType::Range(range) => {
             let ([flags], element) = (r.array()?, ColumnType::plain(range.element()));
-            Range::from_flags(*range, flags, || {
+            Range::from_flags(range.clone(), flags, || {
                 decode(&element, r.sized()?.ok_or_else(bad_format)?)
             })?
             .into()
+        }
+        SqlType::Multirange(range) => {
+            let (part, mut ranges) = (ColumnType::plain(SqlType::Range(range.clone())), Vec::new());
+            for _ in 0..r.count()? {
+                if let Datum::Range(own) = decode(&part, r.sized()?.ok_or_else(bad_format)?)? {
+                    ranges.push(Arc::unwrap_or_clone(own));
+                }
+            }
+            Multirange::new(range.clone(), ranges).into()
+        }
+        SqlType::Macaddr8 => {
+            Datum::Macaddr8(macaddr::widened(std::mem::take(&mut r.rest)).ok_or_else(bad_format)?)
+        }
+        SqlType::Figure(figure) => Figure::read(*figure, r)?.into(),
+        SqlType::Xml | SqlType::QueryInt => {
+            crate::text::parse(&ty.clone().into(), r.text()?, &TypeContext::default())?
+        }
+        SqlType::Ltree | SqlType::Lquery | SqlType::Ltxtquery => {
+            crate::text::parse(&ty.clone().into(), r.versioned_text(ty)?, &TypeContext::default())?
+        }
+        SqlType::Cube => Cube::read(r)?.into(),
+        SqlType::Earth => {
+            let point = Cube::read(r)?;
+            point.check_on_earth().map(|()| point.into())?
         }
         SqlType::Citext => Datum::Citext(r.text()?.into()),
         SqlType::Hstore => Hstore::read(r)?.into(),

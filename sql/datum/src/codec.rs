@@ -7,15 +7,16 @@
 //! | integers, oid, money, date, time, timestamp(tz) | little endian two's complement, only as many bytes as needed: 0 is none |
 //! | float4, float8 | 4, 8, little endian |
 //! | numeric | scale u8 (252: a u16 follows; 253, 254, 255: -infinity, infinity, NaN), then the mantissa as an integer |
-//! | text, citext, json, jsonpath, bytea, uuid, macaddr | as they are |
+//! | text, citext, json, jsonpath, xml, ltree and its patterns, query_int, bytea, uuid, macaddr, macaddr8 | as they are |
 //! | inet, cidr | family (2 or 3), prefix length, 0, the number of octets, the octets |
 //! | bit, bit varying | the number of bits u32 big endian, then the bits from the highest of each byte |
 //! | range | flags u8 as on the wire, then the bounds that exist as items |
+//! | multirange | its ranges as items |
 //! | timetz | offset i32, then µs as an integer |
 //! | interval | months i32, days i32, then µs as an integer |
 //! | jsonb | tag byte, then by tag: [`mod@jsonb_tag`] |
 //! | array | dimensions u8, (length, lower bound) i32 each, then items |
-//! | hstore, tsvector, tsquery | see their modules |
+//! | hstore, tsvector, tsquery, cube, figures | see their modules |
 //! | enum | its label's key |
 //! | composite type | ff ff, then items; missing ones at the end are NULL |
 //! | record | count u16, types as in [`write_type`], then items, then sized field names if it has any |
@@ -27,8 +28,8 @@ use std::sync::Arc;
 use num_bigint::BigInt;
 
 use crate::{
-    ArrayDim, ArrayValue, BitString, Datum, DatumError, Inet, Interval, JsonPath, Jsonb, Numeric,
-    Range, Result, SqlType, TsVector, binary,
+    ArrayDim, ArrayValue, BitString, Datum, DatumError, Inet, Interval, JsonPath, Jsonb,
+    Multirange, Numeric, Range, Result, SqlType, TsVector, binary,
 };
 
 pub use crate::defined::inline::{read_type, write_type};
@@ -68,7 +69,9 @@ pub fn write_datum(datum: &Datum, out: &mut Vec<u8>) {
         Datum::Float4(v) => out.extend_from_slice(&v.to_le_bytes()),
         Datum::Float8(v) => out.extend_from_slice(&v.to_le_bytes()),
         Datum::Numeric(v) => push_numeric(v, out),
-        Datum::Text(v) | Datum::Json(v) | Datum::Citext(v) => out.extend_from_slice(v.as_bytes()),
+        Datum::Text(v) | Datum::Json(v) | Datum::Citext(v) | Datum::Ltree(v) => {
+            out.extend_from_slice(v.as_bytes())
+        }
         Datum::Bytea(v) => out.extend_from_slice(v),
         Datum::Date(v) => push_int(i64::from(*v), out),
         Datum::Time(v) | Datum::Timestamp(v) | Datum::Timestamptz(v) => push_int(*v, out),
@@ -90,10 +93,13 @@ pub fn write_datum(datum: &Datum, out: &mut Vec<u8>) {
         Datum::Hstore(v) => v.write(out),
         Datum::Tsvector(v) => out.extend_from_slice(v.stored()),
         Datum::Tsquery(v) => v.write(out),
-        Datum::Range(v) => {
-            out.push(v.flags());
-            v.values().for_each(|bound| push_item(bound, out));
+        Datum::Range(v) => push_range(v, out),
+        Datum::Multirange(v) => {
+            v.ranges().iter().for_each(|own| push_sized_item(|out| push_range(own, out), out))
         }
+        Datum::Macaddr8(v) => out.extend_from_slice(v),
+        Datum::Figure(v) => out.extend(v.bytes()),
+        Datum::Cube(v) => v.write(out),
         Datum::Char(v) => out.push(*v),
         Datum::Array(v) => {
             out.push(v.dims.len() as u8);
@@ -171,8 +177,17 @@ fn push_item(datum: &Datum, out: &mut Vec<u8>) {
     if datum.is_null() {
         return out.push(0);
     }
+    push_sized_item(|payload| write_datum(datum, payload), out);
+}
+
+fn push_range(range: &Range, out: &mut Vec<u8>) {
+    out.push(range.flags());
+    range.values().for_each(|bound| push_item(bound, out));
+}
+
+fn push_sized_item(write: impl FnOnce(&mut Vec<u8>), out: &mut Vec<u8>) {
     let mut payload = Vec::new();
-    write_datum(datum, &mut payload);
+    write(&mut payload);
     push_varint(payload.len() as u64 + 1, out);
     out.extend_from_slice(&payload);
 }
@@ -237,6 +252,10 @@ pub fn read_datum(ty: &SqlType, input: &[u8]) -> Result<Datum> {
         | SqlType::Name
         | SqlType::Unknown
         | SqlType::Refcursor
+        | SqlType::Xml
+        | SqlType::Lquery
+        | SqlType::Ltxtquery
+        | SqlType::QueryInt
         | SqlType::Void => Datum::text(text()?),
         SqlType::Json => Datum::Json(Arc::from(text()?)),
         SqlType::Bytea => Datum::bytea(input),
@@ -274,13 +293,27 @@ pub fn read_datum(ty: &SqlType, input: &[u8]) -> Result<Datum> {
         SqlType::Range(range) => {
             let (flags, mut rest) = input.split_first().ok_or_else(damaged)?;
             let bound = || read_item(&range.element(), &mut rest)?.ok_or_else(damaged);
-            Range::from_flags(*range, *flags, bound).map_err(|_| damaged())?.into()
+            Range::from_flags(range.clone(), *flags, bound).map_err(|_| damaged())?.into()
         }
+        SqlType::Multirange(range) => {
+            let (part, mut rest, mut ranges) = (SqlType::Range(range.clone()), input, Vec::new());
+            while !rest.is_empty() {
+                let Some(Datum::Range(own)) = read_item(&part, &mut rest)? else {
+                    return Err(damaged());
+                };
+                ranges.push(Arc::unwrap_or_clone(own));
+            }
+            Multirange::new(range.clone(), ranges).into()
+        }
+        SqlType::Macaddr8 => Datum::Macaddr8(input.try_into().map_err(|_| damaged())?),
+        SqlType::Ltree => Datum::Ltree(text()?.into()),
         SqlType::Citext => Datum::Citext(text()?.into()),
         SqlType::Tsvector => TsVector::from_stored(input).ok_or_else(damaged)?.into(),
-        SqlType::Hstore | SqlType::Tsquery => {
-            binary::decode(&ty.clone().into(), input).map_err(|_| damaged())?
-        }
+        SqlType::Hstore
+        | SqlType::Tsquery
+        | SqlType::Figure(_)
+        | SqlType::Cube
+        | SqlType::Earth => binary::decode(&ty.clone().into(), input).map_err(|_| damaged())?,
         SqlType::Oid
         | SqlType::Xid
         | SqlType::Regclass

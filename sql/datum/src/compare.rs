@@ -6,7 +6,7 @@ use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
 use std::mem::discriminant;
 
-use crate::{ArrayValue, Datum, Jsonb, SqlType, citext};
+use crate::{ArrayValue, Datum, Jsonb, SqlType, citext, ltree};
 
 /// Trailing blanks do not count in `char(n)`; all else is [`Datum::compare`].
 pub fn compare_as(ty: &SqlType, a: &Datum, b: &Datum) -> Ordering {
@@ -76,6 +76,11 @@ impl Datum {
             (Datum::Bits(a), Datum::Bits(b)) => a.cmp(b),
             (Datum::Money(a), Datum::Money(b)) => a.cmp(b),
             (Datum::Range(a), Datum::Range(b)) => a.cmp(b),
+            (Datum::Multirange(a), Datum::Multirange(b)) => a.cmp(b),
+            (Datum::Macaddr8(a), Datum::Macaddr8(b)) => a.cmp(b),
+            (Datum::Figure(a), Datum::Figure(b)) => (a.ty(), a.bytes()).cmp(&(b.ty(), b.bytes())),
+            (Datum::Ltree(a), Datum::Ltree(b)) => ltree::sort_key(a).cmp(ltree::sort_key(b)),
+            (Datum::Cube(a), Datum::Cube(b)) => a.sort_key().cmp(&b.sort_key()),
             (Datum::Citext(a), Datum::Citext(b)) => citext::compare(a, b),
             (Datum::Hstore(a), Datum::Hstore(b)) => a.sort_key().cmp(&b.sort_key()),
             (Datum::Tsvector(a), Datum::Tsvector(b)) => a.sort_key().cmp(&b.sort_key()),
@@ -143,6 +148,11 @@ fn tag(datum: &Datum) -> u8 {
         Datum::Hstore(_) => 27,
         Datum::Tsvector(_) => 28,
         Datum::Tsquery(_) => 29,
+        Datum::Multirange(_) => 30,
+        Datum::Macaddr8(_) => 31,
+        Datum::Figure(_) => 32,
+        Datum::Ltree(_) => 33,
+        Datum::Cube(_) => 34,
     }
 }
 
@@ -179,7 +189,7 @@ impl Hash for Datum {
             Datum::Float4(v) => float_bits(f64::from(*v)).hash(state),
             Datum::Float8(v) => float_bits(*v).hash(state),
             Datum::Numeric(v) => v.hash(state),
-            Datum::Text(v) | Datum::Json(v) => v.hash(state),
+            Datum::Text(v) | Datum::Json(v) | Datum::Ltree(v) => v.hash(state),
             Datum::Bytea(v) => v.hash(state),
             Datum::Date(v) => v.hash(state),
             Datum::Time(v) | Datum::Timestamp(v) | Datum::Timestamptz(v) => v.hash(state),
@@ -192,6 +202,10 @@ impl Hash for Datum {
             Datum::Bits(v) => v.hash(state),
             Datum::Money(v) => v.hash(state),
             Datum::Range(v) => v.hash(state),
+            Datum::Multirange(v) => v.hash(state),
+            Datum::Macaddr8(v) => v.hash(state),
+            Datum::Figure(v) => v.bytes().hash(state),
+            Datum::Cube(v) => v.sort_key().hash(state),
             Datum::Citext(v) => citext::fold(v).hash(state),
             Datum::Hstore(v) => v.hash(state),
             Datum::Tsvector(v) => v.hash(state),

@@ -47,6 +47,8 @@ pub struct TypeContext {
     /// PostgreSQL's `extra_float_digits`: above 0 floats print in their shortest exact form.
     pub extra_float_digits: i32,
     pub bytea_output: ByteaOutput,
+    /// The setting `xmloption` is `document`.
+    pub is_xml_document: bool,
     /// Transaction start in microseconds since 1970 UTC: what `'now'`, `'today'` and friends read.
     pub now: i64,
 }
@@ -59,6 +61,7 @@ impl Default for TypeContext {
             interval_style: IntervalStyle::Postgres,
             extra_float_digits: 1,
             bytea_output: ByteaOutput::Hex,
+            is_xml_document: false,
             now: 0,
         }
     }

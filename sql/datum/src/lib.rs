@@ -14,7 +14,8 @@
 //! What datum does not know: tables, names of relations (a `regclass` is its oid here), SQL syntax (but for
 //! `keywords`: which words need quotes), functions by name, sessions, clocks. All time-dependent input (`'now'`) reads `TypeContext::now`.
 //!
-//! Conventions: `Text`, `Varchar`, `Bpchar`, `Name`, `Refcursor`, `Unknown` all carry `Datum::Text`; `Oid`, `Xid` and `Reg*` carry
+//! Conventions: `Text`, `Varchar`, `Bpchar`, `Name`, `Refcursor`, `Xml`, `Lquery`, `Ltxtquery`, `QueryInt`, `Unknown` all carry `Datum::Text`;
+//! `Cube` and `Earth` carry `Datum::Cube`; `Oid`, `Xid` and `Reg*` carry
 //! `Datum::Oid`; `Int2Vector` and `OidVector` carry `Datum::Array`; `Inet` and `Cidr` carry `Datum::Inet`; `Bit` and
 //! `Varbit` carry `Datum::Bits`. Dates are days and timestamps microseconds since
 //! 1970-01-01; `i32`/`i64` `MIN`/`MAX` are -infinity/infinity. Every message and SQLSTATE is PostgreSQL 15's.
@@ -22,15 +23,18 @@
 pub mod binary;
 mod bit_string;
 pub mod blanks;
+pub mod boolean_query;
 pub mod citext;
 pub mod codec;
 mod collation;
 mod compare;
 mod context;
+mod cube;
 pub mod datetime;
 pub mod defined;
 mod encoding;
 mod error;
+pub mod figure;
 pub mod float;
 mod hstore;
 mod interval;
@@ -38,7 +42,9 @@ pub mod json;
 mod jsonb;
 pub mod jsonpath;
 pub mod keywords;
-mod macaddr;
+pub mod ltree;
+pub mod macaddr;
+mod measures;
 pub mod memcmp;
 mod money;
 mod network;
@@ -50,22 +56,25 @@ pub mod text;
 mod types;
 pub mod typmod;
 mod value;
+pub mod xml;
 mod zone;
 
 pub use bit_string::BitString;
 pub use collation::{COLLATION_VERSION, Collator, TextOrder, compare_in};
 pub use compare::{compare_as, eq_as, hash_as, key};
 pub use context::{ByteaOutput, DateOrder, DateStyle, DateStyleFormat, IntervalStyle, TypeContext};
+pub use cube::Cube;
 pub use defined::{DefinedType, Domain};
 pub use encoding::Encoding;
 pub use error::{DatumError, Result, sqlstate};
+pub use figure::{Figure, FigureType};
 pub use hstore::Hstore;
 pub use interval::Interval;
 pub use jsonb::{Jsonb, JsonbObject};
 pub use jsonpath::JsonPath;
 pub use network::Inet;
 pub use numeric::Numeric;
-pub use range::{Cut, Range, RangeType};
+pub use range::{Cut, DefinedRange, Multirange, Range, RangeSet, RangeType};
 pub use search::{TsQuery, TsVector};
 pub use types::{Category, ColumnType, SqlType};
 pub use value::{ArrayDim, ArrayValue, Datum, RecordValue};

@@ -1,4 +1,4 @@
-//! The text form of `macaddr`, a hardware address of six octets.
+//! The text forms of `macaddr` and `macaddr8`, hardware addresses of six and of eight octets.
 
 use crate::text::{push_hex, trim};
 use crate::{DatumError, Result, sqlstate};
@@ -34,8 +34,35 @@ pub(crate) fn parse(input: &str) -> Result<[u8; 6]> {
     Ok(address)
 }
 
-pub(crate) fn format(address: [u8; 6], out: &mut String) {
-    for (at, octet) in address.into_iter().enumerate() {
+/// Reads six or eight pairs of digits. Any pair may be followed by `:`, `-` or `.`, the same throughout.
+pub(crate) fn parse_wide(input: &str) -> Result<[u8; 8]> {
+    let (mut rest, mut octets, mut separator) = (trim(input), Vec::new(), None);
+    while let Some((pair, after)) = rest.split_at_checked(2).filter(|_| octets.len() < 8) {
+        let Some(octet) = u8::from_str_radix(pair, 16).ok().filter(|_| !pair.starts_with('+'))
+        else {
+            break;
+        };
+        octets.push(octet);
+        rest = match after.chars().next().filter(|c| matches!(c, ':' | '-' | '.')) {
+            Some(own) if *separator.get_or_insert(own) == own => &after[1..],
+            _ => after,
+        };
+    }
+    widened(&octets)
+        .filter(|_| rest.is_empty())
+        .ok_or_else(|| DatumError::invalid_syntax("macaddr8", input))
+}
+
+/// An address of six octets gets ff and fe in its middle. `None` unless there are six or eight.
+pub fn widened(octets: &[u8]) -> Option<[u8; 8]> {
+    match *octets {
+        [a, b, c, d, e, f] => Some([a, b, c, 0xff, 0xfe, d, e, f]),
+        _ => octets.try_into().ok(),
+    }
+}
+
+pub(crate) fn format(address: &[u8], out: &mut String) {
+    for (at, octet) in address.iter().copied().enumerate() {
         if at > 0 {
             out.push(':');
         }

@@ -14,13 +14,14 @@
 //! | numeric | class (01 -inf, 02 negative, 03 zero, 04 positive, 05 inf, 06 NaN); then for finite non-zero: decimal exponent of the first digit + 2^23 in 3 bytes, pairs of digits + 1, 00; inverted if negative |
 //! | text, bytea | bytes with 00 written 00 ff, then 00 01 |
 //! | citext | as text, in lower case |
-//! | uuid, macaddr | 16 bytes, 6 bytes |
+//! | uuid, macaddr, macaddr8 | 16 bytes, 6 bytes, 8 bytes |
+//! | ltree | as text, with 01 for each dot |
 //! | inet, cidr | 04 or 06, the network's octets, the prefix length, the address's octets |
 //! | bit, bit varying | the bits as bytea, then their number as u32 |
-//! | range, jsonb | see the modules `range` and `jsonb` |
+//! | range, multirange, jsonb | see the modules `range` and `jsonb` |
 //! | interval | its span in µs (30 days a month) as i128, sign flipped |
 //! | timetz | UTC µs as i64, seconds west as i32, signs flipped |
-//! | hstore, tsvector, tsquery | its sort key, then its row payload, each as bytea |
+//! | hstore, tsvector, tsquery, cube | its sort key, then its row payload, each as bytea |
 //! | enum | its label's key, as bytea |
 //! | composite type | per field 02 payload, or 03 for NULL; NULLs at the end are left out; then 04 |
 //! | array | per item 02 payload, or 03 for NULL; 01 at the end; dimensions u8, lengths, lower bounds as i32 |
@@ -37,7 +38,7 @@ use crate::interval::MICROS_PER_DAY;
 use crate::numeric::pow10;
 use crate::{
     ArrayDim, ArrayValue, BitString, ColumnType, Datum, DatumError, Inet, Interval, Numeric,
-    Result, SqlType, citext, codec, sqlstate, typmod,
+    Result, SqlType, citext, codec, ltree, sqlstate, typmod,
 };
 
 mod jsonb;
@@ -109,17 +110,12 @@ pub fn skip(ty: &SqlType, desc: bool, nulls_first: bool, input: &mut &[u8]) -> R
 /// Whether a type can be a key column at all.
 pub fn is_indexable(ty: &SqlType) -> bool {
     match ty {
-        SqlType::Json
-        | SqlType::Jsonpath
-        | SqlType::Void
-        | SqlType::Refcursor
-        | SqlType::Record
-        | SqlType::Unknown => false,
+        SqlType::Void | SqlType::Record | SqlType::Unknown => false,
         SqlType::Array(element) => is_indexable(element),
         SqlType::Defined(defined) => defined
             .composite()
             .is_none_or(|composite| composite.fields.iter().all(|field| is_indexable(&field.ty))),
-        _ => true,
+        other => other.has_equality(),
     }
 }
 
@@ -130,8 +126,10 @@ pub fn is_lossless(ty: &ColumnType) -> bool {
         | SqlType::Float8
         | SqlType::Interval
         | SqlType::Jsonb
+        | SqlType::Cube
+        | SqlType::Earth
         | SqlType::Citext => false,
-        SqlType::Range(range) => is_lossless(&range.element().into()),
+        SqlType::Range(range) | SqlType::Multirange(range) => is_lossless(&range.element().into()),
         SqlType::Numeric => ty.numeric_precision_scale().is_some(),
         SqlType::Bpchar => ty.length().is_some(),
         SqlType::Array(_) => ty.element().is_some_and(|element| is_lossless(&element)),
@@ -204,6 +202,10 @@ fn encode_value(datum: &Datum, ty: &SqlType, out: &mut Vec<u8>) -> Result<()> {
         }
         (_, Datum::Citext(v)) => push_bytes(citext::fold(v).as_bytes(), out),
         (_, Datum::Range(v)) => range::encode(v, out)?,
+        (_, Datum::Multirange(v)) => range::encode_all(v, out)?,
+        (_, Datum::Macaddr8(v)) => out.extend_from_slice(v),
+        (_, Datum::Ltree(v)) => push_bytes(&Vec::from_iter(ltree::sort_key(v)), out),
+        (_, Datum::Cube(v)) => push_with_payload(&v.sort_key(), &v.normalized().into(), out),
         (_, Datum::Hstore(v)) => push_with_payload(&v.sort_key(), datum, out),
         (_, Datum::Tsvector(v)) => push_with_payload(&v.sort_key(), datum, out),
         (_, Datum::Tsquery(v)) => push_with_payload(&v.sort_key(), datum, out),
@@ -407,11 +409,15 @@ fn decode_value(ty: &SqlType, r: &mut Reader<'_>) -> Option<Datum> {
         }
         SqlType::Money => Datum::Money(r.i64()?),
         SqlType::Citext => Datum::Citext(String::from_utf8(r.bytes()?).ok()?.into()),
-        SqlType::Hstore | SqlType::Tsvector | SqlType::Tsquery => {
+        SqlType::Hstore | SqlType::Tsvector | SqlType::Tsquery | SqlType::Cube | SqlType::Earth => {
             r.bytes()?;
             codec::read_datum(ty, &r.bytes()?).ok()?
         }
-        SqlType::Range(ty) => range::decode(*ty, r)?.into(),
+        SqlType::Range(ty) => range::decode(ty, r)?.into(),
+        SqlType::Multirange(ty) => range::decode_all(ty, r)?.into(),
+        SqlType::Macaddr8 => Datum::Macaddr8(r.array()?),
+        SqlType::Ltree => Datum::Ltree(ltree::from_sort_key(&r.bytes()?)?.into()),
+        SqlType::Xml | SqlType::Lquery | SqlType::Ltxtquery | SqlType::QueryInt => r.text()?,
         SqlType::Jsonb => Datum::Jsonb(Arc::new(jsonb::decode(r)?)),
         SqlType::Interval => {
             Datum::Interval(interval_of_span(i128::from_be_bytes(r.array()?) ^ i128::MIN)?)
@@ -423,7 +429,12 @@ fn decode_value(ty: &SqlType, r: &mut Reader<'_>) -> Option<Datum> {
             Some(composite) => defined.record(decode_fields(&composite.fields, r)?),
             None => defined.value_with_key(&r.bytes()?).ok()?,
         },
-        SqlType::Json | SqlType::Jsonpath | SqlType::Void | SqlType::Unknown | SqlType::Record => {
+        SqlType::Figure(_)
+        | SqlType::Json
+        | SqlType::Jsonpath
+        | SqlType::Void
+        | SqlType::Unknown
+        | SqlType::Record => {
             return None;
         }
     })

@@ -4,13 +4,15 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use crate::blanks::TrimBlanks;
+use crate::boolean_query::BooleanQuery;
 use crate::datetime;
 use crate::defined::composite;
+use crate::ltree::{self, LabelPattern, PathPattern};
 use crate::search::{Config, Dictionary};
 use crate::{
-    BitString, ByteaOutput, ColumnType, Datum, DatumError, Hstore, Inet, Interval, JsonPath,
-    Numeric, Range, Result, SqlType, TsQuery, TsVector, TypeContext, float, json, macaddr, money,
-    sqlstate, typmod,
+    BitString, ByteaOutput, ColumnType, Cube, Datum, DatumError, Figure, Hstore, Inet, Interval,
+    JsonPath, Multirange, Numeric, Range, Result, SqlType, TsQuery, TsVector, TypeContext, float,
+    json, macaddr, money, sqlstate, typmod, xml,
 };
 
 mod array;
@@ -82,7 +84,20 @@ fn parse_plain(ty: &SqlType, input: &str, ctx: &TypeContext) -> Result<Datum> {
         SqlType::Macaddr => Datum::Macaddr(macaddr::parse(input)?),
         SqlType::Bit | SqlType::Varbit => BitString::parse(input)?.into(),
         SqlType::Money => Datum::Money(money::parse(input)?),
-        SqlType::Range(range) => Range::parse(*range, input, ctx)?.into(),
+        SqlType::Range(range) => Range::parse(range, input, ctx)?.into(),
+        SqlType::Multirange(range) => Multirange::parse(range, input, ctx)?.into(),
+        SqlType::Macaddr8 => Datum::Macaddr8(macaddr::parse_wide(input)?),
+        SqlType::Figure(figure) => Figure::parse(*figure, input)?.into(),
+        SqlType::Xml => xml::check(input, ctx.is_xml_document).map(|()| Datum::text(input))?,
+        SqlType::Ltree => ltree::check(input).map(|()| Datum::Ltree(input.into()))?,
+        SqlType::Lquery => PathPattern::parse(input)?.to_string().into(),
+        SqlType::Ltxtquery => BooleanQuery::parse(input, LabelPattern::parse)?.to_string().into(),
+        SqlType::QueryInt => BooleanQuery::of_integers(input)?.to_string().into(),
+        SqlType::Cube => Cube::parse(input)?.into(),
+        SqlType::Earth => {
+            let point = Cube::parse(input)?;
+            point.check_on_earth().map(|()| point.into())?
+        }
         SqlType::Citext => Datum::Citext(input.into()),
         SqlType::Hstore => Hstore::parse(input)?.into(),
         SqlType::Tsvector => TsVector::parse(input)?.into(),
@@ -141,7 +156,8 @@ pub fn format(datum: &Datum, ty: &SqlType, ctx: &TypeContext, out: &mut String) 
         Datum::Numeric(v) => {
             let _ = write!(out, "{v}");
         }
-        Datum::Text(v) | Datum::Json(v) | Datum::Citext(v) => out.push_str(v),
+        Datum::Text(v) if matches!(ty, SqlType::Xml) => xml::format(v, out),
+        Datum::Text(v) | Datum::Json(v) | Datum::Citext(v) | Datum::Ltree(v) => out.push_str(v),
         Datum::Bytea(v) => format_bytea(v, ctx.bytea_output, out),
         Datum::Date(v) => datetime::format_date(*v, ctx, out),
         Datum::Time(v) => datetime::format_time(*v, out),
@@ -154,10 +170,14 @@ pub fn format(datum: &Datum, ty: &SqlType, ctx: &TypeContext, out: &mut String) 
         Datum::Jsonpath(v) => out.push_str(&v.to_string()),
         Datum::Inet(v) if *ty == SqlType::Cidr => out.push_str(&v.with_prefix_text()),
         Datum::Inet(v) => out.push_str(&v.to_string()),
-        Datum::Macaddr(v) => macaddr::format(*v, out),
+        Datum::Macaddr(v) => macaddr::format(v, out),
+        Datum::Macaddr8(v) => macaddr::format(v, out),
         Datum::Bits(v) => out.push_str(&v.to_string()),
         Datum::Money(v) => money::format(*v, out),
         Datum::Range(v) => v.format(ctx, out),
+        Datum::Multirange(v) => v.format(ctx, out),
+        Datum::Figure(v) => v.format(ctx, out),
+        Datum::Cube(v) => v.format(ctx, out),
         Datum::Hstore(v) => v.format(out),
         Datum::Tsvector(v) => v.format(out),
         Datum::Tsquery(v) => v.format(out),

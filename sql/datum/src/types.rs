@@ -1,9 +1,9 @@
 //! SQL types, their oids and names. `ColumnType` adds the type modifier: `varchar(10)`, `numeric(12,2)`.
 
-use crate::RangeType;
 use crate::blanks::TrimBlanks;
 use crate::defined::{ARRAY_OID_OFFSET, DefinedType, Domain};
 use crate::keywords::quote_identifier;
+use crate::{FigureType, RangeType};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -40,6 +40,17 @@ pub enum SqlType {
     Varbit,
     Money,
     Range(RangeType),
+    Multirange(RangeType),
+    Macaddr8,
+    Figure(FigureType),
+    Xml,
+    Ltree,
+    Lquery,
+    Ltxtquery,
+    Cube,
+    /// A `Cube` that is a point on the surface of the Earth. In PostgreSQL it is a domain.
+    Earth,
+    QueryInt,
     /// Text that compares without regard to case. In PostgreSQL it comes from an extension.
     Citext,
     Hstore,
@@ -85,6 +96,7 @@ pub enum Category {
     Boolean,
     BitString,
     Network,
+    Geometric,
     Range,
     Composite,
     DateTime,
@@ -105,6 +117,7 @@ impl Category {
             Self::Boolean => 'B',
             Self::BitString => 'V',
             Self::Network => 'I',
+            Self::Geometric => 'G',
             Self::Range => 'R',
             Self::Composite => 'C',
             Self::DateTime => 'D',
@@ -122,7 +135,7 @@ impl Category {
 
 impl SqlType {
     /// Every built-in type that is not an array.
-    pub const SCALARS: [SqlType; 55] = [
+    pub const SCALARS: [SqlType; 76] = [
         SqlType::Bool,
         SqlType::Int2,
         SqlType::Int4,
@@ -178,6 +191,27 @@ impl SqlType {
         SqlType::Range(RangeType::Timestamp),
         SqlType::Range(RangeType::Timestamptz),
         SqlType::Range(RangeType::Date),
+        SqlType::Multirange(RangeType::Int4),
+        SqlType::Multirange(RangeType::Int8),
+        SqlType::Multirange(RangeType::Numeric),
+        SqlType::Multirange(RangeType::Timestamp),
+        SqlType::Multirange(RangeType::Timestamptz),
+        SqlType::Multirange(RangeType::Date),
+        SqlType::Figure(FigureType::Point),
+        SqlType::Figure(FigureType::Line),
+        SqlType::Figure(FigureType::Lseg),
+        SqlType::Figure(FigureType::Box),
+        SqlType::Figure(FigureType::Path),
+        SqlType::Figure(FigureType::Polygon),
+        SqlType::Figure(FigureType::Circle),
+        SqlType::Macaddr8,
+        SqlType::Xml,
+        SqlType::Ltree,
+        SqlType::Lquery,
+        SqlType::Ltxtquery,
+        SqlType::Cube,
+        SqlType::Earth,
+        SqlType::QueryInt,
     ];
 
     pub fn array_of(element: SqlType) -> SqlType {
@@ -236,8 +270,33 @@ impl SqlType {
     pub fn has_equality(&self) -> bool {
         match self {
             SqlType::Array(element) => element.has_equality(),
-            other => !matches!(other, SqlType::Json | SqlType::Jsonpath | SqlType::Refcursor),
+            SqlType::Json | SqlType::Jsonpath | SqlType::Refcursor | SqlType::Xml => false,
+            SqlType::Lquery | SqlType::Ltxtquery | SqlType::QueryInt => false,
+            // The operator `=` of some figures compares their sizes, and is not transitive.
+            SqlType::Figure(_) => false,
+            _ => true,
         }
+    }
+
+    /// Whether it, or its element type, came with format 8. Older nodes do not know it, and users may have given its name to a type of theirs.
+    pub fn is_late(&self) -> bool {
+        match self {
+            SqlType::Array(element) => element.is_late(),
+            SqlType::Range(range) => matches!(range, RangeType::Defined(_)),
+            SqlType::Multirange(_) | SqlType::Macaddr8 | SqlType::Figure(_) | SqlType::Xml => true,
+            SqlType::Ltree | SqlType::Lquery | SqlType::Ltxtquery | SqlType::QueryInt => true,
+            other => matches!(other, SqlType::Cube | SqlType::Earth),
+        }
+    }
+
+    /// Whether it, or its element type, is visible only after CREATE EXTENSION.
+    pub fn is_of_extension(&self) -> bool {
+        (8900..9000).contains(&self.oid())
+    }
+
+    /// What separates the elements in the text of an array of it.
+    pub fn delimiter(&self) -> char {
+        if matches!(self, SqlType::Figure(FigureType::Box)) { ';' } else { ',' }
     }
 
     pub fn is_integer(&self) -> bool {
@@ -305,10 +364,20 @@ impl SqlType {
             SqlType::Tsquery => (3615, 3645),
             SqlType::Regconfig => (3734, 3735),
             SqlType::Regdictionary => (3769, 3770),
+            SqlType::Macaddr8 => (774, 775),
+            SqlType::Xml => (142, 143),
+            SqlType::Figure(figure) => figure.oids(),
             // An extension has no fixed oids. PostgreSQL leaves these unused.
             SqlType::Citext => (8900, 8901),
             SqlType::Hstore => (8910, 8911),
+            SqlType::Ltree => (8920, 8921),
+            SqlType::Lquery => (8922, 8923),
+            SqlType::Ltxtquery => (8924, 8925),
+            SqlType::Cube => (8930, 8931),
+            SqlType::Earth => (8932, 8933),
+            SqlType::QueryInt => (8940, 8941),
             SqlType::Range(range) => range.oids(),
+            SqlType::Multirange(range) => range.multirange_oids(),
             SqlType::Defined(defined) => (defined.oid, defined.oid + ARRAY_OID_OFFSET),
             SqlType::Array(element) => (element.array_oid(), 0),
         }
@@ -334,7 +403,7 @@ impl SqlType {
     pub fn name(&self) -> String {
         match self {
             SqlType::Array(element) => format!("{}[]", element.name()),
-            SqlType::Defined(defined) => quote_identifier(&defined.name).into_owned(),
+            other if other.is_defined() => quote_identifier(other.sql_name()).into_owned(),
             other => other.sql_name().to_owned(),
         }
     }
@@ -420,7 +489,17 @@ impl SqlType {
             SqlType::Regconfig => "regconfig",
             SqlType::Regdictionary => "regdictionary",
             SqlType::Hstore => "hstore",
+            SqlType::Macaddr8 => "macaddr8",
+            SqlType::Xml => "xml",
+            SqlType::Ltree => "ltree",
+            SqlType::Lquery => "lquery",
+            SqlType::Ltxtquery => "ltxtquery",
+            SqlType::Cube => "cube",
+            SqlType::Earth => "earth",
+            SqlType::QueryInt => "query_int",
+            SqlType::Figure(figure) => figure.name(),
             SqlType::Range(range) => range.name(),
+            SqlType::Multirange(range) => range.multirange_name(),
             SqlType::Defined(defined) => &defined.name,
             SqlType::Array(element) => element.scalar_catalog_name(),
         }
@@ -461,7 +540,8 @@ impl SqlType {
             | SqlType::Timestamp
             | SqlType::Timestamptz => 8,
             SqlType::Macaddr => 6,
-            SqlType::Money => 8,
+            SqlType::Money | SqlType::Macaddr8 => 8,
+            SqlType::Figure(figure) => figure.typlen(),
             SqlType::Timetz => 12,
             SqlType::Interval | SqlType::Uuid => 16,
             SqlType::Name => 64,
@@ -492,7 +572,8 @@ impl SqlType {
             | SqlType::Money => Category::Numeric,
             SqlType::Inet | SqlType::Cidr => Category::Network,
             SqlType::Bit | SqlType::Varbit => Category::BitString,
-            SqlType::Range(_) => Category::Range,
+            SqlType::Range(_) | SqlType::Multirange(_) => Category::Range,
+            SqlType::Figure(_) => Category::Geometric,
             SqlType::Text
             | SqlType::Varchar
             | SqlType::Bpchar
@@ -511,6 +592,14 @@ impl SqlType {
             | SqlType::Jsonb
             | SqlType::Jsonpath
             | SqlType::Macaddr
+            | SqlType::Macaddr8
+            | SqlType::Xml
+            | SqlType::Ltree
+            | SqlType::Lquery
+            | SqlType::Ltxtquery
+            | SqlType::Cube
+            | SqlType::Earth
+            | SqlType::QueryInt
             | SqlType::Hstore
             | SqlType::Tsvector
             | SqlType::Tsquery

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use crate::defined::{DefinedType, EnumValue};
 use crate::{
-    BitString, Hstore, Inet, Interval, JsonPath, Jsonb, Numeric, Range, SqlType, TsQuery, TsVector,
+    BitString, Cube, Figure, Hstore, Inet, Interval, JsonPath, Jsonb, Multirange, Numeric, Range,
+    SqlType, TsQuery, TsVector,
 };
 
 #[derive(Debug, Clone, Default)]
@@ -48,6 +49,11 @@ pub enum Datum {
     /// Cents.
     Money(i64),
     Range(Arc<Range>),
+    Multirange(Arc<Multirange>),
+    Macaddr8([u8; 8]),
+    Figure(Arc<Figure>),
+    Ltree(Arc<str>),
+    Cube(Arc<Cube>),
     Citext(Arc<str>),
     Hstore(Arc<Hstore>),
     Tsvector(TsVector),
@@ -249,7 +255,12 @@ impl Datum {
             Datum::Hstore(_) => SqlType::Hstore,
             Datum::Tsvector(_) => SqlType::Tsvector,
             Datum::Tsquery(_) => SqlType::Tsquery,
-            Datum::Range(range) => SqlType::Range(range.ty()),
+            Datum::Range(range) => SqlType::Range(range.ty().clone()),
+            Datum::Multirange(set) => SqlType::Multirange(set.ty().clone()),
+            Datum::Macaddr8(_) => SqlType::Macaddr8,
+            Datum::Figure(figure) => SqlType::Figure(figure.ty()),
+            Datum::Ltree(_) => SqlType::Ltree,
+            Datum::Cube(_) => SqlType::Cube,
             Datum::Oid(_) => SqlType::Oid,
             Datum::Char(_) => SqlType::Char,
             Datum::Array(a) => SqlType::array_of(a.element.clone()),
@@ -261,7 +272,7 @@ impl Datum {
     /// Heap and inline bytes, roughly; for memory accounting and row size limits.
     pub fn size_bytes(&self) -> usize {
         let heap = match self {
-            Datum::Text(s) | Datum::Json(s) | Datum::Citext(s) => s.len() + 16,
+            Datum::Text(s) | Datum::Json(s) | Datum::Citext(s) | Datum::Ltree(s) => s.len() + 16,
             Datum::Bytea(b) => b.len() + 16,
             Datum::Numeric(n) => n.heap_bytes(),
             Datum::Jsonb(j) => j.size_bytes(),
@@ -270,7 +281,12 @@ impl Datum {
             Datum::Tsquery(query) => 40 + query.size_bytes(),
             Datum::Jsonpath(path) => 96 + 16 * path.source().len(),
             Datum::Bits(bits) => 48 + bits.bytes().len(),
-            Datum::Range(range) => 48 + range.values().map(Datum::size_bytes).sum::<usize>(),
+            Datum::Range(range) => range.size_bytes(),
+            Datum::Multirange(set) => {
+                56 + set.ranges().iter().map(Range::size_bytes).sum::<usize>()
+            }
+            Datum::Figure(figure) => 56 + size_of_val(figure.vertices()),
+            Datum::Cube(cube) => 40 + size_of_val(cube.extents()),
             Datum::Array(a) => 64 + a.items.iter().map(Datum::size_bytes).sum::<usize>(),
             Datum::Record(r) => 48 + r.fields.iter().map(Datum::size_bytes).sum::<usize>(),
             _ => 0,
@@ -304,6 +320,24 @@ impl From<BitString> for Datum {
 impl From<Range> for Datum {
     fn from(value: Range) -> Datum {
         Datum::Range(Arc::new(value))
+    }
+}
+
+impl From<Multirange> for Datum {
+    fn from(value: Multirange) -> Datum {
+        Datum::Multirange(Arc::new(value))
+    }
+}
+
+impl From<Figure> for Datum {
+    fn from(value: Figure) -> Datum {
+        Datum::Figure(Arc::new(value))
+    }
+}
+
+impl From<Cube> for Datum {
+    fn from(value: Cube) -> Datum {
+        Datum::Cube(Arc::new(value))
     }
 }
 

@@ -3,8 +3,8 @@
 
 use crate::error::{ExprError, Result};
 use datum::{
-    ArrayValue, BitString, Datum, Hstore, Inet, Interval, JsonPath, Jsonb, Numeric, Range, SqlType,
-    TsQuery, TsVector,
+    ArrayValue, BitString, Cube, Datum, Figure, Hstore, Inet, Interval, JsonPath, Jsonb,
+    Multirange, Numeric, Range, RangeSet, SqlType, TsQuery, TsVector,
 };
 use std::sync::Arc;
 
@@ -28,12 +28,14 @@ take! {
     boolean: bool = Bool, int4: i32 = Int4, int8: i64 = Int8, float8: f64 = Float8,
     date: i32 = Date, time: i64 = Time, timestamp: i64 = Timestamp, timestamptz: i64 = Timestamptz,
     interval: Interval = Interval, oid: u32 = Oid, inet: Inet = Inet, macaddr: [u8; 6] = Macaddr,
-    money: i64 = Money,
+    money: i64 = Money, macaddr8: [u8; 8] = Macaddr8,
 }
 
 pub(crate) fn text(args: &[Datum], index: usize) -> Result<&str> {
     match args.get(index) {
-        Some(Datum::Text(value) | Datum::Json(value) | Datum::Citext(value)) => Ok(value),
+        Some(
+            Datum::Text(value) | Datum::Json(value) | Datum::Citext(value) | Datum::Ltree(value),
+        ) => Ok(value),
         _ => mismatch(args),
     }
 }
@@ -53,7 +55,12 @@ borrow! {
     bytes: [u8] = Bytea, numeric: Numeric = Numeric, jsonb: Arc<Jsonb> = Jsonb,
     array: Arc<ArrayValue> = Array, bits: BitString = Bits, range: Range = Range,
     jsonpath: JsonPath = Jsonpath, hstore: Hstore = Hstore, tsvector: TsVector = Tsvector,
-    tsquery: TsQuery = Tsquery,
+    tsquery: TsQuery = Tsquery, multirange: Multirange = Multirange, figure: Figure = Figure,
+    cube: Cube = Cube,
+}
+
+pub(crate) fn range_set(args: &[Datum], index: usize) -> Result<RangeSet<'_>> {
+    args.get(index).and_then(RangeSet::of).map_or_else(|| mismatch(args), Ok)
 }
 
 /// An optional argument, where present.

@@ -3,13 +3,15 @@
 use crate::context::EvalContext;
 use crate::defined::{TypeConstraints, convert_record, redefine};
 use crate::error::{EvalResult, ExprError, Result};
-use crate::functions::hstore;
+use crate::functions::{geometry, hstore, network};
 use crate::registry::Volatility;
 use crate::resolve::CoercionContext;
 use crate::routines;
 use datum::blanks::TrimBlanks;
 use datum::datetime::{self, MICROS_PER_DAY as DAY};
-use datum::{ArrayValue, BitString, Category, ColumnType, Datum, Numeric, SqlType};
+use datum::{
+    ArrayValue, BitString, Category, ColumnType, Datum, FigureType, Multirange, Numeric, SqlType,
+};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -37,12 +39,17 @@ enum Method {
 
 /// The least context in which a cast is applied; `None` where there is none. Includes identity.
 pub fn allowed(from: &SqlType, to: &SqlType) -> Option<CoercionContext> {
+    if from == to || *from == SqlType::Unknown {
+        return Some(CoercionContext::Implicit);
+    }
+    declared(from, to).or_else(|| by_text(from, to))
+}
+
+/// The same for two different types, without the conversions through text.
+pub fn declared(from: &SqlType, to: &SqlType) -> Option<CoercionContext> {
     use CoercionContext::{Assignment, Explicit, Implicit};
     use SqlType::*;
-    if from == to || *from == Unknown {
-        return Some(Implicit);
-    }
-    let known = match (from, to) {
+    match (from, to) {
         (Int2, Int4 | Int8 | Numeric | Float4 | Float8) => Some(Implicit),
         (Int4, Int8 | Numeric | Float4 | Float8) => Some(Implicit),
         (Int8, Numeric | Float4 | Float8) => Some(Implicit),
@@ -70,17 +77,33 @@ pub fn allowed(from: &SqlType, to: &SqlType) -> Option<CoercionContext> {
             Some(Assignment)
         }
         (Interval | Timetz, Time) => Some(Assignment),
+        (Macaddr, Macaddr8) | (Macaddr8, Macaddr) | (Cube, Earth) | (Earth, Cube) => Some(Implicit),
+        (Range(from), SqlType::Multirange(to)) if from == to => Some(Explicit),
+        (Figure(from), Figure(to)) => between_figures(*from, *to),
         (Hstore, Json | Jsonb) => Some(Explicit),
         (Array(element), Hstore) if **element == Text => Some(Explicit),
         (Json, Jsonb) | (Jsonb, Json) => Some(Assignment),
         (Jsonb, Bool | Numeric | Int2 | Int4 | Int8 | Float4 | Float8) => Some(Explicit),
         (Int2Vector, Array(element)) => allowed(&Int2, element),
         (OidVector, Array(element)) => allowed(&Oid, element),
+        (Array(element), OidVector) => allowed(element, &Oid).and(Some(Explicit)),
+        (Array(element), Int2Vector) => allowed(element, &Int2).and(Some(Explicit)),
         (Record, other) | (other, Record) if other.is_record() => Some(Implicit),
         (Array(from), Array(to)) => allowed(from, to),
         _ => None,
-    };
-    known.or_else(|| by_text(from, to))
+    }
+}
+
+fn between_figures(from: FigureType, to: FigureType) -> Option<CoercionContext> {
+    use FigureType::{Box, Circle, Lseg, Path, Point, Polygon};
+    match (from, to) {
+        (Point, Box) | (Path | Box, Polygon) | (Polygon, Path) => Some(CoercionContext::Assignment),
+        (Lseg | Box | Polygon | Circle, Point)
+        | (Box, Lseg | Circle)
+        | (Polygon, Box | Circle)
+        | (Circle, Box | Polygon) => Some(CoercionContext::Explicit),
+        _ => None,
+    }
 }
 
 /// I/O conversions: anything to a string type on assignment, a string type to anything explicitly.
@@ -107,7 +130,7 @@ pub fn is_relabel(from: &SqlType, to: &SqlType) -> bool {
     match (from, to) {
         _ if from == to => true,
         (Text | Varchar | Name, Text | Varchar) | (Text | Varchar, Bpchar) => true,
-        (Cidr, Inet) | (Bit, Varbit) | (Varbit, Bit) => true,
+        (Cidr, Inet) | (Bit, Varbit) | (Varbit, Bit) | (Earth, Cube) => true,
         // An array prints by the element type in its value, and a cidr prints unlike an inet.
         (Array(from), Array(_)) if **from == Cidr => false,
         (Array(from), Array(to))
@@ -231,6 +254,7 @@ impl BoundCast {
                         | Float8
                         | Money
                         | Range(_)
+                        | SqlType::Multirange(_)
                 )
         };
         let elements = self.from.ty.element_type().zip(self.to.ty.element_type());
@@ -375,7 +399,7 @@ pub(crate) fn type_oid(name: &str, ctx: &EvalContext<'_>) -> Option<u32> {
         if stripped == "\"char\"" { stripped.as_str() } else { stripped.trim_matches('"') };
     // The types of extensions are found in their schemas alone.
     SqlType::from_name(unquoted)
-        .filter(|ty| !matches!(ty.sql_name(), "citext" | "hstore"))
+        .filter(|ty| !ty.is_of_extension())
         .map(|ty| ty.oid())
         .or_else(|| routines::pseudo_type_oid(unquoted))
 }
@@ -403,6 +427,9 @@ fn convert(value: Datum, from: &SqlType, target: &ColumnType, ctx: &EvalContext<
             ctx,
         );
     }
+    if let (Datum::Array(array), SqlType::OidVector | SqlType::Int2Vector) = (&value, to) {
+        return to_vector(array, from, to, ctx);
+    }
     if let (Datum::Record(record), true) = (&value, to.is_record()) {
         return convert_record(record, to, ctx);
     }
@@ -429,6 +456,20 @@ fn convert(value: Datum, from: &SqlType, target: &ColumnType, ctx: &EvalContext<
             },
             value => read_text(&value, from, to, ctx),
         },
+        SqlType::Figure(to) if let Datum::Figure(from) = &value => {
+            Ok(geometry::convert(from, *to)?.into())
+        }
+        SqlType::Multirange(ty) if let Datum::Range(range) = &value => {
+            Ok(Multirange::new(ty.clone(), vec![datum::Range::clone(range)]).into())
+        }
+        SqlType::Macaddr if let Datum::Macaddr8(wide) = value => network::narrowed(wide),
+        SqlType::Macaddr8 if let Datum::Macaddr(narrow) = value => {
+            Ok(datum::macaddr::widened(&narrow).map_or(Datum::Null, Datum::Macaddr8))
+        }
+        SqlType::Earth if let Datum::Cube(point) = &value => {
+            Ok(point.check_on_earth().map(|()| value.clone())?)
+        }
+        SqlType::Cube if matches!(value, Datum::Cube(_)) => Ok(value),
         SqlType::Hstore if let Datum::Array(array) = &value => hstore::from_array(array),
         SqlType::Json | SqlType::Jsonb if let Datum::Hstore(map) = &value => {
             parse_input(target, &hstore::to_json(map, false)?, ctx)
@@ -471,6 +512,21 @@ fn convert(value: Datum, from: &SqlType, target: &ColumnType, ctx: &EvalContext<
         },
         to => read_text(&value, from, to, ctx),
     }
+}
+
+/// A vector has one dimension, which counts from zero, and no NULL.
+fn to_vector(
+    array: &ArrayValue,
+    from: &SqlType,
+    to: &SqlType,
+    ctx: &EvalContext<'_>,
+) -> EvalResult {
+    if array.dims.len() > 1 || array.items.contains(&Datum::Null) {
+        return Err(ExprError::datatype_mismatch(format!("array is not a valid {to}")));
+    }
+    let dims = array.dims.iter().map(|dim| datum::ArrayDim { lower: 0, ..*dim }).collect();
+    let element = to.element_type().unwrap_or(SqlType::Oid);
+    convert_array(&ArrayValue { dims, ..array.clone() }, from, &element.into(), ctx)
 }
 
 fn convert_array(

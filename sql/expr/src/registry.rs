@@ -66,11 +66,14 @@ pub enum ArgPattern {
     AnyEnum,
     /// A range over the type of `AnyElement`.
     AnyRange,
+    /// The multirange type of `AnyRange`.
+    AnyMultirange,
     /// As `AnyElement`, but arguments are brought to their common type.
     AnyCompatible,
     AnyCompatibleArray,
     AnyCompatibleNonArray,
     AnyCompatibleRange,
+    AnyCompatibleMultirange,
 }
 
 impl ArgPattern {
@@ -88,6 +91,8 @@ impl fmt::Display for ArgPattern {
             Self::AnyArray => f.write_str("anyarray"),
             Self::AnyNonArray => f.write_str("anynonarray"),
             Self::AnyRange => f.write_str("anyrange"),
+            Self::AnyMultirange => f.write_str("anymultirange"),
+            Self::AnyCompatibleMultirange => f.write_str("anycompatiblemultirange"),
             Self::AnyEnum => f.write_str("anyenum"),
             Self::AnyCompatibleNonArray => f.write_str("anycompatiblenonarray"),
             Self::AnyCompatibleRange => f.write_str("anycompatiblerange"),
@@ -138,13 +143,18 @@ pub struct FunctionDef {
     /// Asks `SessionFacts` about the session or its catalog, so only an executor can call it.
     pub reads_session: bool,
     pub kind: FunctionKind,
+    /// It came with format 8. Older nodes do not know it, and users may have given its name to a routine of theirs.
+    pub is_late: bool,
     /// Stable within one version of the program; above PostgreSQL's own.
     pub oid: u32,
 }
 
 impl FunctionDef {
+    /// `None` for those of figures, which have no order: they compare sizes, within a tolerance.
     pub fn comparison(&self) -> Option<Comparison> {
-        if self.is_operator && self.args.len() == 2 {
+        if self.is_operator
+            && matches!(&self.args[..], [left, _] if !matches!(left, ArgPattern::Exact(SqlType::Figure(_))))
+        {
             Comparison::from_symbol(self.name)
         } else {
             None
@@ -286,6 +296,7 @@ impl BoundFunction {
             | SqlType::Interval
             | SqlType::Defined(_)
             | SqlType::Range(_)
+            | SqlType::Multirange(_)
             | SqlType::Bytea => true,
             SqlType::Date | SqlType::Timestamp => !self.prints_json(),
             _ => false,
@@ -357,6 +368,7 @@ pub struct Registry {
     volatility: Option<Volatility>,
     /// For the definitions that follow.
     pub(crate) reads_session: bool,
+    is_late: bool,
     count: u32,
 }
 
@@ -374,6 +386,11 @@ static TABLE: LazyLock<Table> = LazyLock::new(|| {
     crate::window::register(&mut registry);
     crate::defined::register(&mut registry);
     crate::routines::register(&mut registry);
+    // They come last, so the others keep the OIDs that `regproc` columns store.
+    (registry.is_late, registry.volatility) = (true, None);
+    crate::operators::compare::register_late(&mut registry);
+    crate::functions::register_late(&mut registry);
+    crate::aggregates::register_late(&mut registry);
     Table { functions: registry.functions, operators: registry.operators }
 });
 
@@ -386,6 +403,13 @@ pub fn functions(name: &str) -> &'static [FunctionDef] {
 pub fn operators(symbol: &str) -> &'static [FunctionDef] {
     let symbol = if symbol == "!=" { "<>" } else { symbol };
     TABLE.operators.get(symbol).map_or(&[], Vec::as_slice)
+}
+
+/// In the order of their OIDs.
+pub fn all_operators() -> Vec<FuncRef> {
+    let mut all: Vec<FuncRef> = TABLE.operators.values().flatten().map(FuncRef).collect();
+    all.sort_by_key(|def| def.oid);
+    all
 }
 
 /// Everything by oid order: `pg_proc`.
@@ -534,6 +558,7 @@ impl Registry {
             volatility: self.volatility.unwrap_or(Volatility::Immutable),
             reads_session: self.reads_session,
             kind,
+            is_late: self.is_late,
             oid: FIRST_OID + self.count,
         }
     }
@@ -549,6 +574,7 @@ fn pattern(name: &str) -> ArgPattern {
         "anyarray" => ArgPattern::AnyArray,
         "anynonarray" => ArgPattern::AnyNonArray,
         "anyrange" => ArgPattern::AnyRange,
+        "anymultirange" => ArgPattern::AnyMultirange,
         "anyenum" => ArgPattern::AnyEnum,
         "anycompatible" => ArgPattern::AnyCompatible,
         "anycompatiblearray" => ArgPattern::AnyCompatibleArray,

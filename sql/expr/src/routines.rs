@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 /// The pseudo-types that are no [`SqlType`].
-const PSEUDO_TYPES: [(u32, &str); 14] = [
+const PSEUDO_TYPES: [(u32, &str); 16] = [
     (2275, "cstring"),
     (2276, "\"any\""),
     (2277, "anyarray"),
@@ -26,6 +26,8 @@ const PSEUDO_TYPES: [(u32, &str); 14] = [
     (3500, "anyenum"),
     (3831, "anyrange"),
     (3838, "event_trigger"),
+    (4537, "anymultirange"),
+    (4538, "anycompatiblemultirange"),
     (5077, "anycompatible"),
     (5078, "anycompatiblearray"),
     (5079, "anycompatiblenonarray"),
@@ -130,11 +132,12 @@ pub(crate) fn parse(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> Result<u
     let defined = ctx.facts.routines_named(name.trim_blanks());
     let name = cast::display_name(name.trim_blanks());
     let name = name.strip_prefix("pg_catalog.").unwrap_or(&name);
-    let built_in =
-        BY_OID.values().filter(|own| own.name == name).map(|own| (own.oid, own.arguments.clone()));
-    let mut found = built_in
-        .chain(defined)
-        .filter(|(_, own)| arguments.as_ref().is_none_or(|types| types == own));
+    let fits = |own: &Vec<u32>| arguments.as_ref().is_none_or(|types| types == own);
+    let hides_late = defined.iter().any(|(_, own)| fits(own));
+    let is_hidden = |oid: u32| hides_late && built_in(oid).is_some_and(|def| def.is_late);
+    let built_ins = BY_OID.values().filter(|own| own.name == name && !is_hidden(own.oid));
+    let built_ins = built_ins.map(|own| (own.oid, own.arguments.clone()));
+    let mut found = built_ins.chain(defined).filter(|(_, own)| fits(own));
     match (found.next(), found.next()) {
         (None, _) => Err(ExprError::new("42883", format!("function \"{text}\" does not exist"))),
         (Some(_), Some(_)) if arguments.is_none() => {

@@ -286,6 +286,10 @@ pub trait SessionFacts: Send + Sync {
     ) -> Result<bool> {
         Err(ExprError::unsupported("pg_has_role()"))
     }
+    /// How many rows the last ANALYZE of a table counted; 0 without one.
+    fn analyzed_rows(&self, _relation: u32) -> Result<i64> {
+        Err(ExprError::unsupported("pg_stat_get_live_tuples()"))
+    }
     /// An estimate in bytes; `None`: no such relation.
     fn relation_size(&self, _relation: u32, _which: RelationSize) -> Result<Option<i64>> {
         Err(ExprError::unsupported("pg_relation_size()"))
@@ -402,6 +406,8 @@ pub enum ObjectKind {
     Conversion,
     TextSearch,
     Statistics,
+    /// A setting.
+    Parameter,
 }
 
 /// As the privilege functions take it.

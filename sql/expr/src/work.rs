@@ -113,7 +113,11 @@ impl EvalContext<'_> {
 #[inline]
 fn weight(value: &Datum) -> usize {
     match value {
-        Datum::Text(text) | Datum::Json(text) | Datum::Citext(text) => text.len(),
+        Datum::Text(text) | Datum::Json(text) | Datum::Citext(text) | Datum::Ltree(text) => {
+            text.len()
+        }
+        Datum::Multirange(set) => set.ranges().len() * STEP,
+        Datum::Figure(figure) => figure.vertices().len() * STEP,
         Datum::Tsvector(vector) => vector.stored().len(),
         Datum::Tsquery(query) => query.node_count() * STEP,
         Datum::Hstore(map) => map.iter().len() * STEP,

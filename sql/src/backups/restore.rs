@@ -146,6 +146,10 @@ impl RestoreTask {
         if trial.catalog.tables().any(|table| !table.statistics.is_empty()) {
             run.server.require_feature(core_domain::Feature::StatisticsObjects)?;
         }
+        // Any stored text may call what older nodes cannot bind.
+        if snapshot.data_format > run.server.config.cluster_view.cluster_version().active() {
+            run.server.require_feature(core_domain::Feature::LateSql)?;
+        }
         Ok((change.finish(), reservation))
     }
 

@@ -33,6 +33,7 @@ pub(super) struct Snapshot {
     pub are_privileges_enforced: bool,
     /// As the manifest has it.
     pub cluster: String,
+    pub data_format: u32,
 }
 
 impl Snapshot {
@@ -72,9 +73,9 @@ impl Snapshot {
             .copied()
             .find(|link| link.end >= at)
             .unwrap_or(Link::full(chain.start));
-        let Manifest { are_privileges_enforced, cluster, .. } =
+        let Manifest { are_privileges_enforced, cluster, data_format, .. } =
             Manifest::read(destination, last).await?;
-        Ok(Self { catalog, rows, are_privileges_enforced, cluster })
+        Ok(Self { catalog, rows, are_privileges_enforced, cluster, data_format })
     }
 
     pub fn next_row_id(&self) -> SqlResult<i64> {

@@ -15,7 +15,7 @@ use super::write::deferred::Deferred;
 use crate::error::{Notice, SqlResult};
 use crate::settings::{Delegate, Effective, Restriction, Settings};
 use async_trait::async_trait;
-use catalog::virtual_tables::{RangeInfo, VirtualTable};
+use catalog::virtual_tables::{RangeInfo, Sought, VirtualTable};
 use catalog::{Catalog, Rights, TableDescriptor, VirtualContext};
 use core_domain::{Feature, KvStore, KvTransaction, NodeId};
 use datum::Datum;
@@ -113,6 +113,7 @@ pub(crate) trait Host: SessionFacts {
         &self,
         ctx: &ExecContext,
         table: &VirtualTable,
+        sought: Option<Sought>,
     ) -> SqlResult<VirtualContext>;
 
     /// Runs a user-defined function. Returns one value for each row.

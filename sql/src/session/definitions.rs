@@ -87,6 +87,7 @@ impl Facts {
             | ObjectKind::Database
             | ObjectKind::Language
             | ObjectKind::Tablespace
+            | ObjectKind::Parameter
             | ObjectKind::Conversion => None,
         }
     }

@@ -302,13 +302,18 @@ impl SessionFacts for Facts {
     fn serial_sequence(&self, table: &str, column: &str) -> expr::Result<Option<String>> {
         let no_table = || ExprError::new("42P01", format!("relation \"{table}\" does not exist"));
         let oid = self.relation_oid(table).ok_or_else(no_table)?;
-        let table = self.catalog.table(oid).ok_or_else(no_table)?;
-        let Some((_, found)) = table.column_named(column) else {
-            return Err(ExprError::new(
+        let no_column = |relation: &str| {
+            ExprError::new(
                 "42703",
-                format!("column \"{column}\" of relation \"{}\" does not exist", table.name),
-            ));
+                format!("column \"{column}\" of relation \"{relation}\" does not exist"),
+            )
         };
+        if let Some(view) = self.catalog.view(oid) {
+            let is_there = view.columns.iter().any(|own| own.name == column);
+            return is_there.then_some(None).ok_or_else(|| no_column(&view.name));
+        }
+        let table = self.catalog.table(oid).ok_or_else(no_table)?;
+        let (_, found) = table.column_named(column).ok_or_else(|| no_column(&table.name))?;
         let mut owned = self.catalog.sequences_owned_by(oid);
         let sequence = owned.find(|s| s.owned_by.is_some_and(|(_, c)| c == found.id));
         Ok(sequence.map(|s| deparse::qualified(&self.catalog, s.schema, &s.name)))
@@ -521,6 +526,13 @@ impl SessionFacts for Facts {
         privilege: &str,
     ) -> expr::Result<bool> {
         Ok(self.membership(user, role, privilege)?)
+    }
+
+    fn analyzed_rows(&self, relation: u32) -> expr::Result<i64> {
+        let (own, cache) = (self.core.uncommitted.lock(), &self.server.shared.statistics);
+        cache.note_use();
+        let analysis = self.catalog.table(relation).and_then(|table| own.visible(cache, table.id));
+        Ok(analysis.map_or(0, |own| own.statistics.rows as i64))
     }
 
     fn relation_size(&self, relation: u32, which: RelationSize) -> expr::Result<Option<i64>> {

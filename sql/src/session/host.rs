@@ -15,7 +15,7 @@ use crate::server::peers::authorize_signal_to;
 use crate::settings::registry::position;
 use crate::settings::{Delegate, Restriction, Settings};
 use async_trait::async_trait;
-use catalog::virtual_tables::{RangeInfo, VirtualTable};
+use catalog::virtual_tables::{RangeInfo, Sought, VirtualTable};
 use catalog::{Catalog, Rights, TableDescriptor, VirtualContext};
 use core_domain::{Feature, KvTransaction, NodeId};
 use datum::Datum;
@@ -114,8 +114,9 @@ impl Host for Facts {
         &self,
         ctx: &ExecContext,
         table: &VirtualTable,
+        sought: Option<Sought>,
     ) -> SqlResult<VirtualContext> {
-        self.gather_virtual_context(ctx, table).await
+        self.gather_virtual_context(ctx, table, sought).await
     }
 
     async fn call_function(

@@ -50,6 +50,7 @@
 mod admit;
 mod alter_system;
 mod begin;
+mod built_ins;
 mod command;
 mod commit_check;
 mod constraints;

@@ -154,6 +154,7 @@ impl Prepared {
             types: Vec::new(),
             as_of: None,
             notifies: false,
+            is_late: false,
             acts_until_end: false,
             ignored: Vec::new(),
             calls_routines: false,

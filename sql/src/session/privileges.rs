@@ -32,6 +32,11 @@ impl Facts {
         let rights =
             Actor { role: role.unwrap_or(0), ..actor }.rights(self.database, &self.catalog);
         let known = match kind {
+            // No role can be granted either, and a setting that any role may change needs none.
+            ObjectKind::Parameter => {
+                parse_privileges(privileges, &["set", "alter system"])?;
+                return Ok(Some(rights.is_unrestricted()));
+            }
             ObjectKind::Table => "select insert update delete truncate references trigger",
             ObjectKind::Column | ObjectKind::AnyColumn => "select insert update references",
             ObjectKind::Sequence => "usage select update",
@@ -42,7 +47,7 @@ impl Facts {
             _ => "usage",
         };
         let found = self.find(kind, object)?;
-        let wanted = parse_privileges(privileges, known)?;
+        let wanted = parse_privileges(privileges, &Vec::from_iter(known.split(' ')))?;
         if let (ObjectKind::Sequence, Some(oid)) = (kind, found) {
             crate::exec::sequence::expect(&self.catalog, oid)?;
         }
@@ -111,7 +116,7 @@ impl Facts {
             ObjectName::Oid(oid) => Some(*oid),
             ObjectName::Column { .. } => None,
         };
-        let wanted = parse_privileges(privileges, "member usage")?;
+        let wanted = parse_privileges(privileges, &["member", "usage"])?;
         // A session that trust admitted without a role is a superuser's.
         let Some(user) = user else { return Ok(true) };
         let (rights, Some(role)) = (Rights::of(user, self.database, &self.catalog), role) else {
@@ -167,8 +172,7 @@ impl Facts {
             ObjectKind::Schema => self.catalog.schema_name(oid).is_some(),
             ObjectKind::Database => self.catalog.database(oid).is_some(),
             ObjectKind::Function => {
-                self.catalog.routine(oid).is_some()
-                    || crate::session::virtual_context::has_function(oid)
+                self.catalog.routine(oid).is_some() || crate::session::built_ins::has_function(oid)
             }
             ObjectKind::Type => {
                 types::by_oid(oid).is_some() || self.catalog.column_type(oid).is_some()
@@ -213,13 +217,13 @@ fn has_column(relation: &Relation<'_>, is_it: impl Fn(usize, &str) -> bool) -> b
 }
 
 /// Each privilege of a list, and whether it asks for the right to pass it on.
-fn parse_privileges(list: &str, known: &str) -> SqlResult<Vec<(String, bool)>> {
+fn parse_privileges(list: &str, known: &[&str]) -> SqlResult<Vec<(String, bool)>> {
     let parse = |written: &str| {
         let lower = written.trim_blanks().to_ascii_lowercase();
         let plain = lower.strip_suffix(" with grant option");
         let plain = plain.or_else(|| lower.strip_suffix(" with admin option"));
         let name = plain.unwrap_or(&lower);
-        match known.split(' ').any(|word| word == name) {
+        match known.contains(&name) {
             true => Ok((name.to_owned(), plain.is_some())),
             false => {
                 let message = format!("unrecognized privilege type: \"{}\"", written.trim_blanks());

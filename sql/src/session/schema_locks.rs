@@ -22,7 +22,7 @@ use crate::locks::table_locks::{TableGuards, changed_despite_lock};
 use crate::server::{catalog_cache, catalog_commit};
 use catalog::Catalog;
 use catalog::private::{PrivateCatalog, SchemaLocks};
-use core_domain::{KvTransaction, LockMode, StatementMode, Timestamp, WaitPolicy};
+use core_domain::{Feature, KvTransaction, LockMode, StatementMode, Timestamp, WaitPolicy};
 use datum::Datum;
 use planner::{DdlPlan, Plan, TableLockMode};
 use std::sync::Arc;
@@ -85,6 +85,9 @@ impl Session {
         prepared: &Arc<Prepared>,
         params: &Arc<[Datum]>,
     ) -> SqlResult<BegunDdl> {
+        if plan.planned.is_late {
+            self.server.require_feature(Feature::LateSql)?;
+        }
         let is_local =
             |plan: &VersionedPlan| matches!(&plan.planned.plan, Plan::Ddl(ddl) if ddl.is_local());
         if is_local(plan) {
@@ -126,6 +129,9 @@ impl Session {
         let catalog = self.with_temporary(base.catalog().clone())?;
         let types = source.prepared.map_or(&[][..], |prepared| &prepared.param_types);
         let planned = self.bind_on(&catalog, source.parsed, types)?;
+        if planned.is_late {
+            self.server.require_feature(Feature::LateSql)?;
+        }
         let mut plan = Arc::new(self.versioned(&catalog, planned));
         let ctx = self.begin_statement(&plan, params.clone()).await?;
         if let Some(prepared) = source.prepared {

@@ -1,5 +1,6 @@
 //! What `pg_catalog` and `shanghai` show beyond the catalog: settings, sessions, functions.
 
+use super::built_ins;
 use super::facts::Facts;
 use crate::error::SqlResult;
 use crate::exec::context::ExecContext;
@@ -11,12 +12,11 @@ use catalog::VirtualContext;
 use catalog::keys::SequenceState;
 use catalog::statistics::Analysis;
 use catalog::virtual_tables::{
-    FunctionInfo, SessionInfo, SpanInfo, StatementsInfo, UsageInfo, VirtualTable,
+    SessionInfo, Sought, SpanInfo, StatementsInfo, UsageInfo, VirtualTable,
 };
-use expr::{ArgPattern, FuncRef, FunctionKind, Volatility};
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, OnceLock};
 
 impl Facts {
     /// Made for a statement that reads this system relation.
@@ -27,6 +27,7 @@ impl Facts {
         &self,
         ctx: &ExecContext,
         table: &VirtualTable,
+        sought: Option<Sought>,
     ) -> SqlResult<VirtualContext> {
         let locks = match table.name {
             "pg_locks" | "pg_stat_activity" | "pg_stat_database" => {
@@ -72,11 +73,9 @@ impl Facts {
             "pg_sequences" => self.sequence_states(ctx).await?,
             _ => HashMap::new(),
         };
-        let analyses = match table.name {
-            "pg_class" | "pg_stats" | "pg_stat_all_tables" | "pg_stat_user_tables" => {
-                self.analyses()
-            }
-            _ => HashMap::new(),
+        let settings = match table.name {
+            "pg_settings" | "pg_show_all_settings" => self.core.settings.lock().infos(),
+            _ => Vec::new(),
         };
         let usage = match table.name {
             "pg_stat_database"
@@ -96,7 +95,7 @@ impl Facts {
             self.core.warn_once(&format!("{} is not filled in: it shows no rows", table.name));
         }
         let named = |name| ctx.named.as_ref().filter(|_| table.name == name);
-        Ok(VirtualContext {
+        let mut context = VirtualContext {
             printer: Some(planner::print_definition),
             call_finder: Some(planner::objects_used),
             prepared: named("pg_prepared_statements").map_or_else(Vec::new, |n| n.prepared.clone()),
@@ -116,22 +115,33 @@ impl Facts {
             search_path: self.authority.schemas.to_vec(),
             now: ctx.types.now,
             sequences,
-            functions: functions(),
-            settings: self.core.settings.lock().infos(),
+            functions: built_ins::functions(),
+            operators: built_ins::OPERATORS.clone(),
+            casts: built_ins::CASTS.clone(),
+            sought,
+            settings,
             sessions: locks.map(|locks| self.session_infos(locks)).unwrap_or_default(),
             locks: locks.map(|locks| locks.infos(&self.catalog)).unwrap_or_default(),
-            nodes: self.server.config.cluster_view.nodes(),
+            nodes: if table.name == "nodes" {
+                self.server.config.cluster_view.nodes()
+            } else {
+                Vec::new()
+            },
             ranges,
-            analyses,
+            analyses: HashMap::new(),
             types: ctx.types.clone(),
-        })
+        };
+        if let "pg_class" | "pg_stats" | "pg_stat_all_tables" | "pg_stat_user_tables" = table.name {
+            context.analyses = self.analyses(&context);
+        }
+        Ok(context)
     }
 
     /// By table OID.
-    fn analyses(&self) -> HashMap<u32, Arc<Analysis>> {
+    fn analyses(&self, context: &VirtualContext) -> HashMap<u32, Arc<Analysis>> {
         let (own, cache) = (self.core.uncommitted.lock(), &self.server.shared.statistics);
         cache.note_use();
-        let tables = self.catalog.tables_of(self.database);
+        let tables = context.tables(&self.catalog);
         tables.filter_map(|table| Some((table.oid, own.visible(cache, table.id)?))).collect()
     }
 
@@ -188,67 +198,5 @@ impl Facts {
             }
         });
         infos.collect()
-    }
-}
-
-/// Whether pg_proc has a row with this oid.
-pub(crate) fn has_function(oid: u32) -> bool {
-    functions().iter().any(|function| function.oid == oid)
-}
-
-/// The function registry as pg_proc lists it.
-fn functions() -> Arc<[FunctionInfo]> {
-    static FUNCTIONS: OnceLock<Arc<[FunctionInfo]>> = OnceLock::new();
-    FUNCTIONS
-        .get_or_init(|| {
-            let all = expr::registry::all_functions().into_iter();
-            let callable = all.filter(|f| !f.0.is_operator).map(function);
-            callable.chain(expr::routines::type_functions().map(type_function)).collect()
-        })
-        .clone()
-}
-
-fn function(function: FuncRef) -> FunctionInfo {
-    let def = function.0;
-    FunctionInfo {
-        oid: def.oid,
-        name: def.name.to_owned(),
-        kind: match def.kind {
-            FunctionKind::Scalar(_) | FunctionKind::Set { .. } => b'f',
-            FunctionKind::Aggregate(_) => b'a',
-            FunctionKind::Window(_) => b'w',
-        },
-        arguments: def.args.iter().map(ArgPattern::oid).collect(),
-        returns: def.returns.oid(),
-        returns_set: def.returns_set(),
-        strict: def.strict,
-        volatility: match def.volatility {
-            Volatility::Immutable => b'i',
-            Volatility::Stable => b's',
-            Volatility::Volatile => b'v',
-        },
-        variadic: match def.args.last() {
-            Some(last) if def.variadic => last.oid(),
-            _ => 0,
-        },
-        defaults: def.defaults.len() as i16,
-        direct_arguments: match def.kind {
-            FunctionKind::Aggregate(aggregate) => aggregate.ordered_set_direct.map(|n| n as i16),
-            FunctionKind::Scalar(_) | FunctionKind::Set { .. } | FunctionKind::Window(_) => None,
-        },
-        description: None,
-    }
-}
-
-fn type_function(routine: expr::routines::Routine) -> FunctionInfo {
-    FunctionInfo {
-        oid: routine.oid,
-        name: routine.name.to_owned(),
-        kind: b'f',
-        arguments: routine.arguments,
-        returns: routine.returns,
-        strict: true,
-        volatility: b's',
-        ..FunctionInfo::default()
     }
 }

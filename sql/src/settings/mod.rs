@@ -518,6 +518,7 @@ impl Settings {
                 "escape" => ByteaOutput::Escape,
                 _ => ByteaOutput::Hex,
             },
+            is_xml_document: position("xmloption").is_some_and(|at| text(at) == "document"),
             now: 0,
         };
         let timeout =

@@ -88,8 +88,8 @@ async fn a_catalog_that_is_not_filled_in_warns() {
     let mut c = Database::new().connect().await;
     c.expect(&[
         (
-            "select count(*) from pg_cast a, pg_cast b",
-            "0\nSELECT 1\nWARNING: pg_cast is not filled in: it shows no rows",
+            "select count(*) from pg_amop a, pg_amop b",
+            "0\nSELECT 1\nWARNING: pg_amop is not filled in: it shows no rows",
         ),
         ("select count(*) from pg_trigger", "0\nSELECT 1"),
         ("show wal_level", "replica\nSHOW"),
@@ -103,7 +103,7 @@ async fn what_cannot_be_answered_is_refused() {
     c.run("create table t (id int)").await;
     for sql in [
         "create database copy template shanghai",
-        "select pg_stat_get_live_tuples('t'::regclass)",
+        "select pg_stat_get_dead_tuples('t'::regclass)",
         "select pg_get_functiondef(oid) from pg_proc where proname = 'lower'",
         "select current_setting('last_guarantee')",
         "select 'a' ~ '(?b)a+'",

@@ -43,7 +43,9 @@ impl Copier<'_> {
             let schema = self.schema_like(old.schema)?;
             self.copy_extension(old, schema);
         }
-        Ok(())
+        let required = Extension::named(&old.name).and_then(|own| own.requires);
+        let required = required.and_then(|name| self.source.extension_named(old.database, name));
+        required.map_or(Ok(()), |own| self.provide_extension(own))
     }
 
     pub(super) fn provide(
@@ -91,6 +93,7 @@ impl Copier<'_> {
         collations.extend(ty.domain().map(|domain| domain.collation));
         self.provide_collations(ty.database, &collations, &texts)?;
         self.provide(ty.database, &ty.parts().collect::<Vec<_>>(), &texts)?;
+        ty.counterpart().map_or(Ok(()), |other| self.provide_type(other))?;
         match existing.map(|oid| self.change.catalog.defined_type(oid)) {
             None => self.copy_type(ty, schema),
             Some(Some(existing)) if self.reads_values_of(existing, ty) => {}
@@ -151,6 +154,11 @@ impl Copier<'_> {
                     && (old.not_null || !new.not_null)
                     && new.checks.iter().all(|check| !check.validated || held(&check.sql))
             }
+            (TypeKind::Range(new), TypeKind::Range(old)) => {
+                is_same(&new.element, &old.element)
+                    && new.multirange == self.current(old.multirange)
+            }
+            (TypeKind::Multirange(new), TypeKind::Multirange(old)) => is_same(new, old),
             _ => false,
         }
     }
@@ -172,6 +180,8 @@ impl Copier<'_> {
                 self.recollate(&mut domain.collation);
                 domain.checks.iter_mut().for_each(|c| c.oid = self.allocate(c.oid))
             }
+            TypeKind::Range(range) => range.multirange = self.current(range.multirange),
+            TypeKind::Multirange(_) => {}
             TypeKind::Composite(attributes) => {
                 attributes.iter_mut().for_each(|own| self.recollate(&mut own.collation))
             }

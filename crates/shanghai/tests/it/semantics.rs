@@ -16,9 +16,6 @@ const NOT_COMPARED: [(&str, &str); 8] = [
     ("select current_setting('server_version')", "our own version"),
 ];
 
-/// Types and features that are refused with a clear error for now.
-const NOT_THERE_YET: [&str; 1] = ["select point"];
-
 /// Statements of several rows whose order nothing fixes. The recording joined rows with `|` as well.
 const UNORDERED: [&str; 3] = [
     "select a, count(*) from t group by rollup(a)",
@@ -50,10 +47,6 @@ async fn answers_are_postgresqls() {
         }
         let got = answer(&client, sql).await;
         let expected = expected.trim_start().trim_end_matches('|');
-        if NOT_THERE_YET.iter().any(|start| sql.starts_with(start)) {
-            assert!(got.starts_with("ERROR"), "{sql} works now: compare it\n{got}");
-            continue;
-        }
         compared += 1;
         let same = match UNORDERED.contains(&sql) {
             true => sorted(&got) == sorted(expected),

@@ -12,10 +12,8 @@ pub(crate) mod inline;
 
 pub use enums::{EnumLabel, EnumValue};
 
-use crate::{ColumnType, SqlType};
+use crate::{ColumnType, DefinedRange, RangeType, SqlType};
 use serde::{Deserialize, Serialize};
-use std::cmp::Ordering;
-use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 /// The OID of a defined type's array type is its own plus this.
@@ -92,25 +90,27 @@ macro_rules! identified_by_oid {
 
         impl Eq for $name {}
 
-        impl Hash for $name {
-            fn hash<H: Hasher>(&self, state: &mut H) {
-                self.oid.hash(state);
+        impl std::hash::Hash for $name {
+            fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
+                state.write_u32(self.oid);
             }
         }
 
         impl Ord for $name {
-            fn cmp(&self, other: &Self) -> Ordering {
+            fn cmp(&self, other: &Self) -> std::cmp::Ordering {
                 self.oid.cmp(&other.oid)
             }
         }
 
         impl PartialOrd for $name {
-            fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+            fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
                 Some(self.cmp(other))
             }
         }
     )+};
 }
+
+pub(crate) use identified_by_oid;
 
 identified_by_oid!(DefinedType, Domain);
 
@@ -137,6 +137,20 @@ impl SqlType {
             SqlType::Defined(defined) => Some(defined),
             _ => None,
         }
+    }
+
+    /// The definition of a range or multirange type of the catalog.
+    pub fn defined_range(&self) -> Option<&Arc<DefinedRange>> {
+        match self {
+            SqlType::Range(RangeType::Defined(own))
+            | SqlType::Multirange(RangeType::Defined(own)) => Some(own),
+            _ => None,
+        }
+    }
+
+    /// Whether the catalog defines it. An array type is not defined.
+    pub fn is_defined(&self) -> bool {
+        self.defined().is_some() || self.defined_range().is_some()
     }
 
     pub fn composite(&self) -> Option<&Composite> {
@@ -187,8 +201,8 @@ impl ColumnType {
     pub fn defined_oid(&self) -> Option<u32> {
         match (&self.domain, &self.ty) {
             (Some(domain), _) => Some(domain.oid),
-            (None, SqlType::Array(element)) => Some(element.defined()?.oid),
-            (None, other) => Some(other.defined()?.oid),
+            (None, SqlType::Array(element)) => element.is_defined().then(|| element.oid()),
+            (None, other) => other.is_defined().then(|| other.oid()),
         }
     }
 }

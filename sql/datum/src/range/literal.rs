@@ -1,22 +1,23 @@
 //! The text form of ranges: `empty`, `[1,5)`, `("2024-01-01 10:00:00",)`.
 
 use super::{Cut, Range, RangeType};
+use crate::blanks::is_blank;
 use crate::{ColumnType, Datum, DatumError, Result, TypeContext, sqlstate, text};
 
 impl Range {
-    pub(crate) fn parse(ty: RangeType, input: &str, ctx: &TypeContext) -> Result<Self> {
+    pub(crate) fn parse(ty: &RangeType, input: &str, ctx: &TypeContext) -> Result<Self> {
         let bounds = split(text::trim(input)).map_err(|detail| {
             let message = format!("malformed range literal: \"{input}\"");
             DatumError::new(sqlstate::INVALID_TEXT_REPRESENTATION, message).with_detail(detail)
         })?;
-        let Some([lower, upper]) = bounds else { return Ok(Self::empty(ty)) };
+        let Some([lower, upper]) = bounds else { return Ok(Self::empty(ty.clone())) };
         let element = ColumnType::plain(ty.element());
         let value = |bound: &Bound| match &bound.text {
             Some(text) => text::parse(&element, text, ctx),
             None => Ok(Datum::Null),
         };
         let lower = Cut::lower(value(&lower)?, lower.inclusive);
-        Self::new(ty, lower, Cut::upper(value(&upper)?, upper.inclusive))
+        Self::new(ty.clone(), lower, Cut::upper(value(&upper)?, upper.inclusive))
     }
 
     pub(crate) fn format(&self, ctx: &TypeContext, out: &mut String) {
@@ -24,9 +25,10 @@ impl Range {
         let push_value = |cut: &Cut, out: &mut String| {
             let Some(value) = cut.value() else { return };
             let text = text::to_string(value, &self.ty.element(), ctx);
-            // No element type prints a comma, a bracket, a quote or a backslash.
-            let quote = if text.contains(' ') { "\"" } else { "" };
-            out.extend([quote, &text, quote]);
+            if !text.is_empty() && !text.contains(|c| is_blank(c) || "\"\\()[],".contains(c)) {
+                return out.push_str(&text);
+            }
+            out.extend(["\"", &text.replace('\\', "\\\\").replace('"', "\"\""), "\""]);
         };
         out.push(if matches!(lower, Cut::Before(_)) { '[' } else { '(' });
         push_value(lower, out);

@@ -1,4 +1,4 @@
-//! The six built-in range types.
+//! The six built-in range types, and those that the catalog defines.
 //!
 //! A range is the span between two [`Cut`]s of its element type's line. A cut lies just before or
 //! just after a value, so lower and upper bounds compare with each other without special cases:
@@ -7,13 +7,18 @@
 //!   [1,5)   Before(1) .. Before(5)          (1,5]   After(1) .. After(5)          [1,)   Before(1) .. End
 //! ```
 //!
-//! Ranges of integers and dates are kept in the form `[a,b)`, so that equal ranges have equal bounds.
+//! Built-in ranges of integers and dates are kept in the form `[a,b)`, so that equal ranges have equal bounds.
 //! <https://www.postgresql.org/docs/15/rangetypes.html>
 
 mod literal;
+mod multirange;
+
+pub use multirange::{Multirange, RangeSet};
 
 use std::cmp::Ordering;
+use std::sync::Arc;
 
+use crate::defined::ARRAY_OID_OFFSET;
 use crate::{Datum, DatumError, Result, SqlType, datetime, sqlstate};
 
 /// Bits of the first byte of the binary form.
@@ -23,7 +28,7 @@ const UPPER_INCLUSIVE: u8 = 4;
 const LOWER_UNBOUNDED: u8 = 8;
 const UPPER_UNBOUNDED: u8 = 16;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum RangeType {
     Int4,
     Int8,
@@ -31,11 +36,26 @@ pub enum RangeType {
     Timestamp,
     Timestamptz,
     Date,
+    Defined(Arc<DefinedRange>),
 }
+
+/// A range type of the catalog, with its multirange type. Two versions of it are equal: identity is the OID.
+#[derive(Debug, Clone)]
+pub struct DefinedRange {
+    pub oid: u32,
+    /// Without its schema, and unquoted.
+    pub name: String,
+    pub multirange_oid: u32,
+    pub multirange_name: String,
+    /// A built-in type that is no range.
+    pub element: SqlType,
+}
+
+crate::defined::identified_by_oid!(DefinedRange);
 
 impl RangeType {
     /// The type of the bounds.
-    pub fn element(self) -> SqlType {
+    pub fn element(&self) -> SqlType {
         match self {
             Self::Int4 => SqlType::Int4,
             Self::Int8 => SqlType::Int8,
@@ -43,10 +63,11 @@ impl RangeType {
             Self::Timestamp => SqlType::Timestamp,
             Self::Timestamptz => SqlType::Timestamptz,
             Self::Date => SqlType::Date,
+            Self::Defined(own) => own.element.clone(),
         }
     }
 
-    pub(crate) fn name(self) -> &'static str {
+    pub(crate) fn name(&self) -> &str {
         match self {
             Self::Int4 => "int4range",
             Self::Int8 => "int8range",
@@ -54,11 +75,24 @@ impl RangeType {
             Self::Timestamp => "tsrange",
             Self::Timestamptz => "tstzrange",
             Self::Date => "daterange",
+            Self::Defined(own) => &own.name,
+        }
+    }
+
+    pub(crate) fn multirange_name(&self) -> &str {
+        match self {
+            Self::Int4 => "int4multirange",
+            Self::Int8 => "int8multirange",
+            Self::Numeric => "nummultirange",
+            Self::Timestamp => "tsmultirange",
+            Self::Timestamptz => "tstzmultirange",
+            Self::Date => "datemultirange",
+            Self::Defined(own) => &own.multirange_name,
         }
     }
 
     /// The oids of the type and of its array type.
-    pub(crate) fn oids(self) -> (u32, u32) {
+    pub(crate) fn oids(&self) -> (u32, u32) {
         match self {
             Self::Int4 => (3904, 3905),
             Self::Numeric => (3906, 3907),
@@ -66,6 +100,20 @@ impl RangeType {
             Self::Timestamptz => (3910, 3911),
             Self::Date => (3912, 3913),
             Self::Int8 => (3926, 3927),
+            Self::Defined(own) => (own.oid, own.oid + ARRAY_OID_OFFSET),
+        }
+    }
+
+    /// The same of its multirange type.
+    pub(crate) fn multirange_oids(&self) -> (u32, u32) {
+        match self {
+            Self::Int4 => (4451, 6150),
+            Self::Numeric => (4532, 6151),
+            Self::Timestamp => (4533, 6152),
+            Self::Timestamptz => (4534, 6153),
+            Self::Date => (4535, 6155),
+            Self::Int8 => (4536, 6157),
+            Self::Defined(own) => (own.multirange_oid, own.multirange_oid + ARRAY_OID_OFFSET),
         }
     }
 }
@@ -162,8 +210,8 @@ impl Range {
             let message = "range lower bound must be less than or equal to range upper bound";
             return Err(DatumError::new(sqlstate::DATA_EXCEPTION, message));
         }
-        if lower >= upper {
-            return Ok(Self::empty(ty));
+        if lower >= upper || matches!(ty, RangeType::Defined(_)) {
+            return Ok(Self::between(ty, lower, upper));
         }
         Ok(Self::between(ty, lower.canonical()?, upper.canonical()?))
     }
@@ -173,8 +221,8 @@ impl Range {
         Self { ty, cuts: (lower < upper).then_some((lower, upper)) }
     }
 
-    pub fn ty(&self) -> RangeType {
-        self.ty
+    pub fn ty(&self) -> &RangeType {
+        &self.ty
     }
 
     /// The lower and the upper bound; `None` for the empty range.
@@ -185,14 +233,20 @@ impl Range {
     #[must_use]
     pub fn intersection(&self, other: &Self) -> Self {
         match self.cuts().zip(other.cuts()) {
-            Some((a, b)) => Self::between(self.ty, a.0.max(b.0).clone(), a.1.min(b.1).clone()),
-            None => Self::empty(self.ty),
+            Some((a, b)) => {
+                Self::between(self.ty.clone(), a.0.max(b.0).clone(), a.1.min(b.1).clone())
+            }
+            None => Self::empty(self.ty.clone()),
         }
     }
 
     /// The values of the bounds that exist, the lower one first. They follow the flags in binary forms.
     pub(crate) fn values(&self) -> impl Iterator<Item = &Datum> {
         self.cuts.iter().flat_map(|(lower, upper)| lower.value().into_iter().chain(upper.value()))
+    }
+
+    pub(crate) fn size_bytes(&self) -> usize {
+        48 + self.values().map(Datum::size_bytes).sum::<usize>()
     }
 
     /// The first byte of binary forms.

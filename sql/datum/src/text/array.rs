@@ -147,7 +147,7 @@ impl Reader<'_> {
             let is_brace = match self.rest.chars().next() {
                 None => return Err(self.malformed("Unexpected end of input.")),
                 Some('{') => true,
-                Some(c @ (',' | '}')) => {
+                Some(c) if c == '}' || c == self.element.ty.delimiter() => {
                     return Err(self.malformed(&format!("Unexpected \"{c}\" character.")));
                 }
                 Some(_) => false,
@@ -172,7 +172,7 @@ impl Reader<'_> {
             count += 1;
             self.skip_blanks();
             match self.rest.chars().next() {
-                Some(',') => self.rest = &self.rest[1..],
+                Some(c) if c == self.element.ty.delimiter() => self.rest = &self.rest[1..],
                 Some('}') => {
                     self.rest = &self.rest[1..];
                     return self.close(depth, count);
@@ -207,13 +207,13 @@ impl Reader<'_> {
         let mut closed = false;
         // Trailing blanks belong to the item only if they were quoted or escaped.
         let mut kept = 0usize;
-        let mut chars = self.rest.char_indices();
+        let (mut chars, delimiter) = (self.rest.char_indices(), self.element.ty.delimiter());
         let end = loop {
             let Some((at, c)) = chars.next() else {
                 return Err(self.malformed("Unexpected end of input."));
             };
             match c {
-                ',' | '}' => break at,
+                _ if c == '}' || c == delimiter => break at,
                 '{' => return Err(self.malformed("Unexpected \"{\" character.")),
                 '\\' => {
                     let Some((_, escaped)) = chars.next() else {

@@ -83,14 +83,13 @@ enum Container {
 }
 
 impl Container {
-    fn needs_quotes(self, text: &str) -> bool {
-        let (open, close) = match self {
+    fn needs_quotes(self, text: &str, ty: &SqlType) -> bool {
+        let marks = match self {
             Self::Array if text.eq_ignore_ascii_case("null") => return true,
-            Self::Array => ('{', '}'),
-            Self::Record => ('(', ')'),
+            Self::Array => ['{', '}', ty.delimiter()],
+            Self::Record => ['(', ')', ','],
         };
-        let is_special =
-            |c| matches!(c, '"' | '\\' | ',') || c == open || c == close || is_blank(c);
+        let is_special = |c| matches!(c, '"' | '\\') || marks.contains(&c) || is_blank(c);
         text.is_empty() || text.contains(is_special)
     }
 }
@@ -143,7 +142,7 @@ impl<E: From<DatumError>> Writer<'_, '_, E> {
         self.out.push('{');
         for at in 0..dim.length {
             if at > 0 {
-                self.out.push(',');
+                self.out.push(element.delimiter());
             }
             if !inner.is_empty() {
                 self.dimension(inner, items, element)?;
@@ -183,7 +182,7 @@ impl<E: From<DatumError>> Writer<'_, '_, E> {
         let (start, quoted) = (self.out.len(), std::mem::take(&mut self.quoted));
         self.value(item, ty)?;
         self.quoted = quoted;
-        if !within.needs_quotes(&self.out[start..]) {
+        if !within.needs_quotes(&self.out[start..], ty) {
             return Ok(());
         }
         let text = self.out.split_off(start);

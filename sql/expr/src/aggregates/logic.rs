@@ -5,7 +5,7 @@ use super::{Accumulator, New, first};
 use crate::args::{boolean, mismatch};
 use crate::context::EvalContext;
 use crate::error::{EvalResult, Result};
-use crate::functions::{bit_strings, money, ranges};
+use crate::functions::{bit_strings, money, multiranges, ranges};
 use crate::registry::Registry;
 use datum::{Datum, SqlType};
 
@@ -36,10 +36,17 @@ pub(super) fn register(r: &mut Registry) {
     r.aggregate("any_value(anyelement) anyelement", |_| fold(|pair| Ok(pair[0].clone())));
 }
 
+pub(super) fn register_late(r: &mut Registry) {
+    let signature = "range_intersect_agg(anymultirange) anymultirange";
+    unordered(r.aggregate(signature, |_| fold(multiranges::intersection)));
+    unordered(r.aggregate("min(bytea) bytea", MIN));
+    unordered(r.aggregate("max(bytea) bytea", MAX));
+}
+
 const MIN: New = |bound| Box::new(Extreme::new(bound, false));
 const MAX: New = |bound| Box::new(Extreme::new(bound, true));
 
-/// As PostgreSQL has them: no bool, uuid, jsonb or bytea in version 15.
+/// As PostgreSQL has them: no bool, uuid or jsonb.
 const EXTREMES: &[(&str, New)] = &[
     ("min(int2) int2", MIN),
     ("min(int4) int4", MIN),

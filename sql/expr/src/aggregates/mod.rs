@@ -4,6 +4,7 @@
 mod collect;
 mod logic;
 mod ordered_set;
+mod range_union;
 mod statistics;
 mod sum;
 
@@ -48,6 +49,12 @@ pub(crate) fn register(r: &mut Registry) {
     collect::register(r);
     statistics::register(r);
     ordered_set::register(r);
+}
+
+/// Those that came with format 8.
+pub(crate) fn register_late(r: &mut Registry) {
+    range_union::register(r);
+    logic::register_late(r);
 }
 
 type New = fn(&BoundFunction) -> Box<dyn Accumulator>;

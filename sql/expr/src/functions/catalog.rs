@@ -444,15 +444,14 @@ fn register_odds(r: &mut Registry) {
             .then(|| methods.contains(&method))
             .into())
     });
-    for signature in [
-        "pg_stat_get_numscans(oid) int8",
-        "pg_stat_get_live_tuples(oid) int8",
-        "pg_stat_get_dead_tuples(oid) int8",
-    ] {
-        r.strict(signature, |_, call| {
-            Err(ExprError::unsupported(format!("function {}", call.bound.def.name)))
-        });
-    }
+    let absent = |_: &[Datum], call: &Invocation<'_>| {
+        Err(ExprError::unsupported(format!("function {}", call.bound.def.name)))
+    };
+    r.strict("pg_stat_get_numscans(oid) int8", absent);
+    r.strict("pg_stat_get_live_tuples(oid) int8", |args, call| {
+        Ok(call.ctx.facts.analyzed_rows(oid(args, 0)?)?.into())
+    });
+    r.strict("pg_stat_get_dead_tuples(oid) int8", absent);
     r.strict("pg_describe_object(oid, oid, int4) text", |args, call| {
         const PG_PROC: u32 = 1255;
         let (class, object) = (oid(args, 0)?, oid(args, 1)?);
@@ -460,5 +459,33 @@ fn register_odds(r: &mut Registry) {
             Some(built_in) => Ok(format!("function {built_in}").into()),
             None => Ok(call.ctx.facts.describe_object(class, object, int4(args, 2)?)?.into()),
         }
+    });
+}
+
+/// The information schema's functions of a type's OID and modifier.
+pub(super) fn register_measures(r: &mut Registry) {
+    fn measure(args: &[Datum], of: fn(&ColumnType) -> Option<i32>) -> EvalResult {
+        let modifier = int4(args, 1)?;
+        Ok(SqlType::from_oid(oid(args, 0)?)
+            .and_then(|ty| of(&ColumnType::new(ty, modifier)))
+            .into())
+    }
+    r.strict("_pg_char_max_length(oid, int4) int4", |args, _| {
+        measure(args, ColumnType::maximum_length)
+    });
+    r.strict("_pg_char_octet_length(oid, int4) int4", |args, _| {
+        measure(args, ColumnType::octet_length)
+    });
+    r.strict("_pg_numeric_precision(oid, int4) int4", |args, _| {
+        measure(args, ColumnType::numeric_precision)
+    });
+    r.strict("_pg_numeric_precision_radix(oid, int4) int4", |args, _| {
+        measure(args, ColumnType::numeric_radix)
+    });
+    r.strict("_pg_numeric_scale(oid, int4) int4", |args, _| {
+        measure(args, ColumnType::numeric_scale)
+    });
+    r.strict("_pg_datetime_precision(oid, int4) int4", |args, _| {
+        measure(args, ColumnType::datetime_precision)
     });
 }

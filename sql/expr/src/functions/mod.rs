@@ -8,18 +8,24 @@ mod catalog;
 mod citext;
 mod crypt;
 mod crypto;
+mod cube;
 mod degrees;
 mod encodings;
 mod format;
+mod fuzzy;
+pub(crate) mod geometry;
 pub(crate) mod hstore;
+mod intarray;
 mod json;
 mod json_records;
 mod jsonb_edit;
 mod jsonpath;
+mod ltree;
 mod math;
 pub(crate) mod money;
 mod monitoring;
-mod network;
+pub(crate) mod multiranges;
+pub(crate) mod network;
 mod operator_names;
 mod privileges;
 pub(crate) mod ranges;
@@ -37,6 +43,7 @@ pub(crate) mod to_timestamp;
 pub mod trigram;
 mod unaccent;
 mod unicode;
+mod xml;
 
 use crate::context::EvalContext;
 use crate::error::{ExprError, Result};
@@ -80,6 +87,20 @@ pub(crate) fn register(r: &mut Registry) {
     monitoring::register(r);
     privileges::register(r);
     r.reads_session = false;
+}
+
+/// Those that came with format 8.
+pub(crate) fn register_late(r: &mut Registry) {
+    multiranges::register(r);
+    geometry::register(r);
+    network::register_macaddr8(r);
+    xml::register(r);
+    ltree::register(r);
+    cube::register(r);
+    intarray::register(r);
+    fuzzy::register(r);
+    catalog::register_measures(r);
+    privileges::register_parameters(r);
 }
 
 /// Marks an overload whose kernel calls [`setting`].

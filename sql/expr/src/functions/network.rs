@@ -1,6 +1,6 @@
-//! Operators and functions of `inet`, `cidr` and `macaddr`.
+//! Operators and functions of `inet`, `cidr`, `macaddr` and `macaddr8`.
 
-use crate::args::{inet, int4, int8, macaddr};
+use crate::args::{inet, int4, int8, macaddr, macaddr8};
 use crate::error::{EvalResult, ExprError, Result};
 use crate::registry::{Invocation, Registry};
 use datum::{Datum, Inet, SqlType};
@@ -126,4 +126,35 @@ fn register_macaddr(r: &mut Registry) {
         let [a, b, c, ..] = macaddr(args, 0)?;
         Ok(Datum::Macaddr([a, b, c, 0, 0, 0]))
     });
+}
+
+pub(super) fn register_macaddr8(r: &mut Registry) {
+    fn combine(args: &[Datum], operation: fn(u8, u8) -> u8) -> crate::error::EvalResult {
+        let (a, b) = (macaddr8(args, 0)?, macaddr8(args, 1)?);
+        Ok(Datum::Macaddr8(std::array::from_fn(|at| operation(a[at], b[at]))))
+    }
+    r.operator("~ macaddr8 macaddr8", |args, _| {
+        Ok(Datum::Macaddr8(macaddr8(args, 0)?.map(|octet| !octet)))
+    });
+    r.operator("macaddr8 & macaddr8 macaddr8", |args, _| combine(args, |a, b| a & b));
+    r.operator("macaddr8 | macaddr8 macaddr8", |args, _| combine(args, |a, b| a | b));
+    r.strict("trunc(macaddr8) macaddr8", |args, _| {
+        let [a, b, c, ..] = macaddr8(args, 0)?;
+        Ok(Datum::Macaddr8([a, b, c, 0, 0, 0, 0, 0]))
+    });
+    r.strict("macaddr8_set7bit(macaddr8) macaddr8", |args, _| {
+        let mut address = macaddr8(args, 0)?;
+        address[0] |= 0x02;
+        Ok(Datum::Macaddr8(address))
+    });
+}
+
+/// The cast from `macaddr8`.
+pub(crate) fn narrowed(address: [u8; 8]) -> crate::error::EvalResult {
+    match address {
+        [a, b, c, 0xff, 0xfe, d, e, f] => Ok(Datum::Macaddr([a, b, c, d, e, f])),
+        _ => {
+            Err(crate::ExprError::new("22003", "macaddr8 data out of range to convert to macaddr"))
+        }
+    }
 }

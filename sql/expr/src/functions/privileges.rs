@@ -80,6 +80,18 @@ pub(super) fn register(r: &mut Registry) {
     r.volatility(Volatility::Immutable);
 }
 
+pub(super) fn register_parameters(r: &mut Registry) {
+    r.volatility(Volatility::Stable);
+    for signature in [
+        "has_parameter_privilege(text, text) bool",
+        "has_parameter_privilege(name, text, text) bool",
+        "has_parameter_privilege(oid, text, text) bool",
+    ] {
+        r.strict(signature, has_privilege);
+    }
+    r.volatility(Volatility::Immutable);
+}
+
 /// The access list that an object has before any GRANT.
 fn default_acl(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     let [Datum::Char(kind), Datum::Oid(owner)] = args else { return mismatch(args) };
@@ -159,6 +171,7 @@ fn kind(name: &str) -> ObjectKind {
         "has_type_privilege" => ObjectKind::Type,
         "has_language_privilege" => ObjectKind::Language,
         "has_tablespace_privilege" => ObjectKind::Tablespace,
+        "has_parameter_privilege" => ObjectKind::Parameter,
         _ => ObjectKind::Table,
     }
 }

@@ -1,22 +1,22 @@
 //! Constructors, operators and functions of the range types.
 
-use crate::args::{mismatch, range};
+use crate::args::{mismatch, range, range_set};
 use crate::error::{EvalResult, ExprError};
-use crate::registry::{Invocation, Registry};
-use datum::{Cut, Datum, Range, SqlType};
+use crate::registry::{Invocation, Kernel, Registry};
+use datum::{Cut, Datum, Range, RangeSet, SqlType};
 
 /// The lower and the upper bound of a range that is not empty.
-type Cuts<'a> = (&'a Cut, &'a Cut);
+pub(super) type Cuts<'a> = (&'a Cut, &'a Cut);
 
 pub(super) fn register(r: &mut Registry) {
     for ty in SqlType::SCALARS {
-        let SqlType::Range(range) = ty else { continue };
+        let SqlType::Range(range) = &ty else { continue };
         let (name, bound) = (ty.catalog_name(), range.element().catalog_name());
         r.lenient(format!("{name}({bound}, {bound}) {name}").leak(), construct);
         r.lenient(format!("{name}({bound}, {bound}, text) {name}").leak(), construct);
     }
-    register_bounds(r);
-    register_tests(r);
+    register_bounds(r, "anyrange");
+    register_tests(r, "anyrange", "anyrange");
     r.operator("anyrange * anyrange anyrange", |args, _| intersection(args));
     r.operator("anyrange + anyrange anyrange", union);
     r.operator("anyrange - anyrange anyrange", difference);
@@ -33,53 +33,66 @@ fn construct(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
             .with_hint("Valid values are \"[]\", \"[)\", \"(]\", and \"()\"."));
     };
     let lower = Cut::lower(args[0].clone(), *open == b'[');
-    Ok(Range::new(*ty, lower, Cut::upper(args[1].clone(), *close == b']'))?.into())
+    Ok(Range::new(ty.clone(), lower, Cut::upper(args[1].clone(), *close == b']'))?.into())
 }
 
-fn register_bounds(r: &mut Registry) {
+/// `ty` is `anyrange` or `anymultirange`.
+pub(super) fn register_bounds(r: &mut Registry, ty: &str) {
     fn test(args: &[Datum], holds: fn(Cuts<'_>) -> bool) -> EvalResult {
-        Ok(range(args, 0)?.cuts().is_some_and(holds).into())
+        Ok(range_set(args, 0)?.hull().is_some_and(holds).into())
     }
-    r.strict("lower(anyrange) anyelement", |args, _| {
-        Ok(range(args, 0)?.cuts().and_then(|cuts| cuts.0.value()).cloned().into())
-    });
-    r.strict("upper(anyrange) anyelement", |args, _| {
-        Ok(range(args, 0)?.cuts().and_then(|cuts| cuts.1.value()).cloned().into())
-    });
-    r.strict("isempty(anyrange) bool", |args, _| Ok(range(args, 0)?.cuts().is_none().into()));
-    r.strict("lower_inc(anyrange) bool", |args, _| test(args, |a| matches!(a.0, Cut::Before(_))));
-    r.strict("upper_inc(anyrange) bool", |args, _| test(args, |a| matches!(a.1, Cut::After(_))));
-    r.strict("lower_inf(anyrange) bool", |args, _| test(args, |a| *a.0 == Cut::Start));
-    r.strict("upper_inf(anyrange) bool", |args, _| test(args, |a| *a.1 == Cut::End));
+    let functions: [(&str, &str, Kernel); 7] = [
+        ("lower", "anyelement", |args, _| {
+            Ok(range_set(args, 0)?.hull().and_then(|cuts| cuts.0.value()).cloned().into())
+        }),
+        ("upper", "anyelement", |args, _| {
+            Ok(range_set(args, 0)?.hull().and_then(|cuts| cuts.1.value()).cloned().into())
+        }),
+        ("isempty", "bool", |args, _| Ok(range_set(args, 0)?.hull().is_none().into())),
+        ("lower_inc", "bool", |args, _| test(args, |a| matches!(a.0, Cut::Before(_)))),
+        ("upper_inc", "bool", |args, _| test(args, |a| matches!(a.1, Cut::After(_)))),
+        ("lower_inf", "bool", |args, _| test(args, |a| *a.0 == Cut::Start)),
+        ("upper_inf", "bool", |args, _| test(args, |a| *a.1 == Cut::End)),
+    ];
+    for (name, result, kernel) in functions {
+        r.strict(format!("{name}({ty}) {result}").leak(), kernel);
+    }
 }
 
-fn register_tests(r: &mut Registry) {
-    /// False if either range is empty.
+/// `left` and `right` are `anyrange` or `anymultirange`.
+pub(super) fn register_tests(r: &mut Registry, left: &str, right: &str) {
+    /// False if either is empty.
     fn test(args: &[Datum], holds: fn(Cuts<'_>, Cuts<'_>) -> bool) -> EvalResult {
-        let both = range(args, 0)?.cuts().zip(range(args, 1)?.cuts());
+        let both = range_set(args, 0)?.hull().zip(range_set(args, 1)?.hull());
         Ok(both.is_some_and(|(a, b)| holds(a, b)).into())
     }
-    r.operator("anyrange && anyrange bool", |args, _| test(args, |a, b| a.0 < b.1 && b.0 < a.1));
-    r.operator("anyrange << anyrange bool", |args, _| test(args, |a, b| a.1 <= b.0));
-    r.operator("anyrange >> anyrange bool", |args, _| test(args, |a, b| a.0 >= b.1));
-    r.operator("anyrange &< anyrange bool", |args, _| test(args, |a, b| a.1 <= b.1));
-    r.operator("anyrange &> anyrange bool", |args, _| test(args, |a, b| a.0 >= b.0));
-    r.operator("anyrange -|- anyrange bool", |args, _| test(args, |a, b| a.1 == b.0 || b.1 == a.0));
-    for signature in ["anyrange @> anyrange bool", "anyrange @> anyelement bool"] {
-        r.operator(signature, |args, _| Ok(contains(range(args, 0)?, &args[1]).into()));
+    let mut define = |left: &str, symbol: &str, right: &str, kernel: Kernel| {
+        r.operator(format!("{left} {symbol} {right} bool").leak(), kernel);
+    };
+    define(left, "&&", right, |args, _| {
+        Ok(range_set(args, 0)?.overlaps(range_set(args, 1)?).into())
+    });
+    define(left, "<<", right, |args, _| test(args, |a, b| a.1 <= b.0));
+    define(left, ">>", right, |args, _| test(args, |a, b| a.0 >= b.1));
+    define(left, "&<", right, |args, _| test(args, |a, b| a.1 <= b.1));
+    define(left, "&>", right, |args, _| test(args, |a, b| a.0 >= b.0));
+    define(left, "-|-", right, |args, _| {
+        Ok(range_set(args, 0)?.is_adjacent_to(range_set(args, 1)?).into())
+    });
+    let element = (left == right).then_some("anyelement");
+    for part in [right].into_iter().chain(element) {
+        define(left, "@>", part, |args, _| Ok(contains(range_set(args, 0)?, &args[1]).into()));
     }
-    for signature in ["anyrange <@ anyrange bool", "anyelement <@ anyrange bool"] {
-        r.operator(signature, |args, _| Ok(contains(range(args, 1)?, &args[0]).into()));
+    for part in [left].into_iter().chain(element) {
+        define(part, "<@", right, |args, _| Ok(contains(range_set(args, 1)?, &args[0]).into()));
     }
 }
 
-/// `part` is a range or an element.
-fn contains(whole: &Range, part: &Datum) -> bool {
-    let covers =
-        |part: Cuts<'_>| whole.cuts().is_some_and(|own| own.0 <= part.0 && part.1 <= own.1);
-    match part {
-        Datum::Range(part) => part.cuts().is_none_or(covers),
-        element => covers((&Cut::Before(element.clone()), &Cut::After(element.clone()))),
+/// `part` is a range, a multirange or an element.
+fn contains(whole: RangeSet<'_>, part: &Datum) -> bool {
+    match RangeSet::of(part) {
+        Some(set) => set.parts().all(|own| whole.covers(own)),
+        None => whole.covers((&Cut::Before(part.clone()), &Cut::After(part.clone()))),
     }
 }
 
@@ -94,7 +107,7 @@ fn merge(args: &[Datum]) -> EvalResult {
         (None, _) => args[1].clone(),
         (_, None) => args[0].clone(),
         (Some(a), Some(b)) => {
-            Range::between(first.ty(), b.0.min(a.0).clone(), a.1.max(b.1).clone()).into()
+            Range::between(first.ty().clone(), b.0.min(a.0).clone(), a.1.max(b.1).clone()).into()
         }
     })
 }
@@ -114,7 +127,7 @@ fn difference(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
         (true, false) => (a.0, a.1.min(b.0)),
         (false, _) => (a.0.max(b.1), a.1),
     };
-    Ok(Range::between(first.ty(), lower.clone(), upper.clone()).into())
+    Ok(Range::between(first.ty().clone(), lower.clone(), upper.clone()).into())
 }
 
 fn not_contiguous(operation: &str) -> ExprError {

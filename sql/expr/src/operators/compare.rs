@@ -66,6 +66,13 @@ pub(super) fn register(r: &mut Registry) {
     }
 }
 
+pub(crate) fn register_late(r: &mut Registry) {
+    let plain: Six = six!(plain_order);
+    for ty in ["anymultirange", "macaddr8", "ltree", "cube"] {
+        six_operators(r, ty, ty, &plain);
+    }
+}
+
 const SAME: &[&str] = &[
     "bool",
     "int2",

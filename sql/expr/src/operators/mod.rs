@@ -3,7 +3,7 @@
 mod arith;
 mod arrays;
 mod bits;
-mod compare;
+pub(crate) mod compare;
 mod json;
 mod pattern;
 mod strings;

@@ -230,7 +230,8 @@ fn depends_on_session(ty: &SqlType, text: &str) -> bool {
         SqlType::Date | SqlType::Timestamp | SqlType::Time => {
             named_time() || !text.trim_start_blanks().chars().take(4).all(|c| c.is_ascii_digit())
         }
-        SqlType::Range(range) => text
+        SqlType::Xml => true,
+        SqlType::Range(range) | SqlType::Multirange(range) => text
             .split(['[', '(', ','])
             .any(|bound| !bound.is_empty() && depends_on_session(&range.element(), bound)),
         other => other.is_reg(),

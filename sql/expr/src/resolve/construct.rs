@@ -6,6 +6,7 @@ use crate::error::{ExprError, Result};
 use crate::registry::{BoundFunction, RecordShape};
 use crate::tree::{BoolTest, Comparison, Expr, Position, RowPair, Subscript};
 use crate::value_set::ValueSet;
+use datum::FigureType::{self, Line, Lseg, Point};
 use datum::{ColumnType, SqlType};
 use std::sync::Arc;
 
@@ -407,15 +408,18 @@ impl Resolver<'_> {
         if *array.sql_type() == SqlType::Hstore {
             return self.hstore_subscript(array, &subscripts, position);
         }
-        if let (SqlType::Name, [Subscript::Index(index)]) =
-            (array.sql_type(), subscripts.as_slice())
-        {
+        let function = match array.sql_type() {
+            SqlType::Name => Some("name_subscript"),
+            SqlType::Figure(Point | Line | Lseg | FigureType::Box) => Some("figure_subscript"),
+            _ => None,
+        };
+        if let (Some(function), [Subscript::Index(index)]) = (function, subscripts.as_slice()) {
             let index = self.coerce(
                 index.clone(),
                 &ColumnType::plain(SqlType::Int4),
                 CoercionContext::Assignment,
             )?;
-            return self.resolve_scalar("name_subscript", vec![array, index], position);
+            return self.resolve_scalar(function, vec![array, index], position);
         }
         let element = array.sql_type().element_type().ok_or_else(|| {
             ExprError::datatype_mismatch(format!(

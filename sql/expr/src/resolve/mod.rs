@@ -16,6 +16,7 @@ mod chain;
 mod coerce;
 mod common_type;
 mod construct;
+mod constructors;
 mod function;
 mod operator;
 mod overload;

@@ -52,7 +52,9 @@ impl Resolver<'_> {
             placed.filter_map(|(at, overload)| place(at, overload, args.len(), options)).collect();
         if with_built_ins && options.names.is_empty() {
             let built_ins = function::candidates(name, args.to_vec(), options).1.into_iter();
-            all.extend(built_ins.map(|mut own| {
+            // Any routine that fits hides the late ones, in a call that an older program can have made.
+            let is_late_call = args.iter().any(|arg| arg.sql_type().is_late());
+            all.extend(built_ins.filter(|own| is_late_call || !own.def.is_late).map(|mut own| {
                 own.args.truncate(args.len());
                 Candidate { def: None, args: own.args, is_variadic: own.is_variadic }
             }));

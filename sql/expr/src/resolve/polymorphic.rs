@@ -3,18 +3,18 @@
 use super::candidate::can_coerce;
 use super::common_type::select;
 use crate::registry::ArgPattern;
-use datum::SqlType;
+use datum::{RangeType, SqlType};
 
 /// What the polymorphic names stand for in one call.
 #[derive(Default)]
 pub(super) struct Binding {
     /// The type of `anyelement`.
     pub element: Option<SqlType>,
-    /// The type of `anyrange`.
-    range: Option<SqlType>,
+    /// That of `anyrange` and `anymultirange`.
+    range: Option<RangeType>,
     /// The common type of `anycompatible`.
     pub compatible: Option<SqlType>,
-    compatible_range: Option<SqlType>,
+    compatible_range: Option<RangeType>,
 }
 
 /// Whether actual types fit declared ones; unknown fits everything.
@@ -38,19 +38,19 @@ pub(super) fn bind(args: &[ArgPattern], types: &[SqlType]) -> Option<Binding> {
                 agree(&mut binding.element, ty)?;
             }
             ArgPattern::AnyEnum => agree(&mut binding.element, ty)?,
-            ArgPattern::AnyRange => {
-                let SqlType::Range(range) = ty else { return None };
+            ArgPattern::AnyRange | ArgPattern::AnyMultirange => {
+                let range = range_of(ty, *arg == ArgPattern::AnyMultirange)?;
                 agree(&mut binding.element, &range.element())?;
-                agree(&mut binding.range, ty)?;
+                agree(&mut binding.range, range)?;
             }
             ArgPattern::AnyArray => agree(&mut binding.element, &ty.element_type()?)?,
             ArgPattern::AnyCompatibleNonArray if ty.is_array() => return None,
             ArgPattern::AnyCompatible | ArgPattern::AnyCompatibleNonArray => {
                 compatible.push(ty.clone())
             }
-            ArgPattern::AnyCompatibleRange => {
-                let SqlType::Range(range) = ty else { return None };
-                agree(&mut binding.compatible_range, ty)?;
+            ArgPattern::AnyCompatibleRange | ArgPattern::AnyCompatibleMultirange => {
+                let range = range_of(ty, *arg == ArgPattern::AnyCompatibleMultirange)?;
+                agree(&mut binding.compatible_range, range)?;
                 // A range cannot be converted, so its element type must be the common one.
                 binding.compatible = Some(range.element());
                 compatible.push(range.element());
@@ -75,7 +75,14 @@ pub(super) fn bind(args: &[ArgPattern], types: &[SqlType]) -> Option<Binding> {
     Some(binding)
 }
 
-fn agree(slot: &mut Option<SqlType>, ty: &SqlType) -> Option<()> {
+fn range_of(ty: &SqlType, wants_multirange: bool) -> Option<&RangeType> {
+    match (ty, wants_multirange) {
+        (SqlType::Range(range), false) | (SqlType::Multirange(range), true) => Some(range),
+        _ => None,
+    }
+}
+
+fn agree<T: Clone + PartialEq>(slot: &mut Option<T>, ty: &T) -> Option<()> {
     match slot {
         Some(known) => (known == ty).then_some(()),
         None => {
@@ -101,11 +108,15 @@ impl Binding {
                 SqlType::Int2Vector | SqlType::OidVector => Some(actual.clone()),
                 _ => self.element.clone().map(SqlType::array_of),
             },
-            ArgPattern::AnyRange => self.range.clone(),
+            ArgPattern::AnyRange => self.range.clone().map(SqlType::Range),
+            ArgPattern::AnyMultirange => self.range.clone().map(SqlType::Multirange),
             ArgPattern::AnyCompatible | ArgPattern::AnyCompatibleNonArray => {
                 self.compatible.clone()
             }
-            ArgPattern::AnyCompatibleRange => self.compatible_range.clone(),
+            ArgPattern::AnyCompatibleRange => self.compatible_range.clone().map(SqlType::Range),
+            ArgPattern::AnyCompatibleMultirange => {
+                self.compatible_range.clone().map(SqlType::Multirange)
+            }
             ArgPattern::AnyCompatibleArray => self.compatible.clone().map(SqlType::array_of),
         }
     }

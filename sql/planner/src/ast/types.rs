@@ -12,6 +12,11 @@ pub enum TypeStmt {
         name: ObjectName,
         attributes: Vec<ColumnClause>,
     },
+    CreateRange {
+        name: ObjectName,
+        /// A value that names no type is read as if it did.
+        options: Vec<(Ident, TypeName)>,
+    },
     /// A domain is declared as a column is.
     CreateDomain {
         name: ObjectName,
@@ -44,8 +49,18 @@ pub enum AlterTypeAction {
 
 #[derive(Clone, Debug)]
 pub enum ExtensionStmt {
-    Create { name: Ident, if_not_exists: bool, schema: Option<Ident>, version: Option<String> },
-    Drop { names: Vec<Ident>, if_exists: bool, cascade: bool },
+    Create {
+        name: Ident,
+        if_not_exists: bool,
+        schema: Option<Ident>,
+        version: Option<String>,
+        cascade: bool,
+    },
+    Drop {
+        names: Vec<Ident>,
+        if_exists: bool,
+        cascade: bool,
+    },
 }
 
 #[derive(Clone, Debug)]

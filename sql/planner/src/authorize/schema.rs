@@ -7,6 +7,7 @@ use crate::plan::{
     ObjectKind,
 };
 use catalog::change::{AutoIncrement, TriggerSelector, TypeChange};
+use catalog::change::{NewRange, NewTypeKind};
 use catalog::{
     CatalogError, NewColumn, NewForeignKey, NewTable, Oid, Privileges, Rights, Securable,
 };
@@ -73,7 +74,12 @@ impl Authorizer<'_> {
                 self.require_owner(Securable::Relation(*table))?;
                 if query.is_some() { self.rows() } else { Ok(()) }
             }
-            DdlPlan::CreateType(new) => self.create_in(new.schema),
+            DdlPlan::CreateType(new) => match &new.kind {
+                NewTypeKind::Range(NewRange { multirange: Some((other, _)), .. }) => {
+                    self.create_in(new.schema).and_then(|()| self.create_in(*other))
+                }
+                _ => self.create_in(new.schema),
+            },
             DdlPlan::AlterType { ty, changes } => self.alter_type(*ty, changes),
             DdlPlan::DropTypes { types, .. } => types.iter().try_for_each(|ty| {
                 let schema = self.catalog.defined_type(*ty).map_or(0, |ty| ty.schema);

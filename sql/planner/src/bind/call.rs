@@ -16,6 +16,17 @@ use expr::{CallOptions, Expr, FunctionKind, ResolvedCall, Resolver};
 /// Functions that are found in the schema `shanghai` too.
 const OWN_FUNCTIONS: [&str; 1] = ["resolve_conflict"];
 
+/// The built-in functions that may be qualified with that schema.
+const OF_INFORMATION_SCHEMA: [&str; 7] = [
+    "_pg_char_max_length",
+    "_pg_char_octet_length",
+    "_pg_datetime_precision",
+    "_pg_expandarray",
+    "_pg_numeric_precision",
+    "_pg_numeric_precision_radix",
+    "_pg_numeric_scale",
+];
+
 impl Binder<'_> {
     pub(crate) fn call(&mut self, call: &Call, pos: Pos) -> Result<Expr> {
         if let Some(rank) = self.hypothetical_rank(call, pos)? {
@@ -126,7 +137,7 @@ impl Binder<'_> {
     pub(crate) fn resolve_call(&mut self, call: &Call, name: &str, pos: Pos) -> Result<Bound> {
         let at = self.at(pos);
         let routines = self.routines_for(call)?;
-        if routines.is_empty() {
+        if routines.is_empty() && self.constructed_type(call).is_none() {
             self.check_function_schema(call, pos)?;
         }
         self.notifies |= name == "pg_notify";
@@ -177,17 +188,24 @@ impl Binder<'_> {
         // Under a guard, another role's overload cannot take the place of a built-in function that fits.
         let yields = call.name.schema().is_none()
             && self.are_untrusted(&routines)
+            && self.finds_extension_function(&call.name) != Some(false)
             && self.resolver.resolve_function(name, args.clone(), &options).is_ok();
         if !routines.is_empty() && !yields {
             if let Some(resolved) = self.resolve_routine(call, &routines, &args, &options, pos)? {
                 return Ok(resolved);
             }
-            if self.check_function_schema(call, pos).is_err() {
+            if self.check_function_schema(call, pos).is_err()
+                && self.constructed_type(call).is_none()
+            {
                 return Err(self.resolver.missing(&call.name.to_string(), &args, &options).into());
             }
         }
+        if let Some(range) = self.range_constructor(call, &args, pos)? {
+            return Ok(Bound::Resolved(ResolvedCall::Scalar(range), None));
+        }
         match self.resolver.resolve_function(name, args, &options) {
             Ok(mut resolved) => {
+                self.note_late(is_late(&resolved));
                 if let ResolvedCall::Scalar(Expr::Call { func, .. })
                 | ResolvedCall::Set(expr::SetCall { bound: func, .. }) = &mut resolved
                 {
@@ -203,6 +221,33 @@ impl Binder<'_> {
                 Err(error)
             }
         }
+    }
+
+    /// The range or multirange type of the catalog that has the name of the function. Built-in functions come first.
+    fn constructed_type(&self, call: &Call) -> Option<ColumnType> {
+        let (context, name) = (self.context, &call.name);
+        if call.special || (name.schema().is_none() && Resolver::exists(name.name())) {
+            return None;
+        }
+        let ty = context.catalog.resolve_type(
+            context.database,
+            &self.search_path,
+            name.schema(),
+            name.name(),
+        )?;
+        (ty.ty.defined_range().is_some() && ty.domain.is_none()).then_some(ty)
+    }
+
+    fn range_constructor(&self, call: &Call, args: &[Expr], pos: Pos) -> Result<Option<Expr>> {
+        let Some(ty) = self.constructed_type(call) else { return Ok(None) };
+        self.find_type(&call.name)?;
+        self.note(|notes| _ = notes.types.insert(call.name.pos(), ty.clone()));
+        let found = self.resolver.construct_range(&ty.ty, args, call.variadic, self.at(pos))?;
+        let missing =
+            || self.resolver.missing(&call.name.to_string(), args, &CallOptions::at(self.at(pos)));
+        Ok(Some(
+            found.filter(|_| call.args.iter().all(|arg| arg.name.is_none())).ok_or_else(missing)?,
+        ))
     }
 
     pub(super) fn check_function_schema(&self, call: &Call, pos: Pos) -> Result<()> {
@@ -223,7 +268,9 @@ impl Binder<'_> {
         match call.name.schema() {
             None | Some("pg_catalog") => Ok(()),
             Some("shanghai") if OWN_FUNCTIONS.contains(&call.name.name()) => Ok(()),
-            Some("information_schema") if call.name.name() == "_pg_expandarray" => Ok(()),
+            Some("information_schema") if OF_INFORMATION_SCHEMA.contains(&call.name.name()) => {
+                Ok(())
+            }
             Some(schema) => {
                 self.schema(schema, pos)?;
                 if schema == "information_schema" && call.name.name().starts_with("_pg") {
@@ -254,7 +301,11 @@ impl Binder<'_> {
                     arg.value.pos,
                 ));
             }
-            bound.push(self.expr(&arg.value)?);
+            match self.expr(&arg.value)? {
+                // JDBC sends these in place of a function's OUT arguments.
+                Expr::Param { ty, .. } if ty.ty == SqlType::Void && name.is_none() => continue,
+                value => bound.push(value),
+            }
             names.push(name);
         }
         if names.iter().all(Option::is_none) {
@@ -478,6 +529,17 @@ pub(crate) fn set_type(set: &expr::SetCall) -> ColumnType {
     match set.bound.columns.as_slice() {
         [(_, ty)] => ty.clone(),
         _ => set.bound.ty.clone(),
+    }
+}
+
+fn is_late(call: &ResolvedCall) -> bool {
+    match call {
+        ResolvedCall::Scalar(Expr::Call { func, .. })
+        | ResolvedCall::Set(expr::SetCall { bound: func, .. })
+        | ResolvedCall::Aggregate(expr::AggregateCall { bound: func, .. }) => func.def.is_late,
+        // A type's name as a function.
+        ResolvedCall::Scalar(cast) => cast.sql_type().is_late(),
+        ResolvedCall::Window(_) => false,
     }
 }
 

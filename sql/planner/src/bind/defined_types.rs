@@ -1,4 +1,4 @@
-//! CREATE, ALTER and DROP of enums, domains and composite types.
+//! CREATE, ALTER and DROP of enums, domains, composite types and range types.
 
 use super::Binder;
 use super::alter::ddl;
@@ -6,12 +6,12 @@ use super::deparse::Tree;
 use super::scope::Clause;
 use super::table::NamedType;
 use crate::ast::{
-    AlterTypeAction, ColumnClause, ColumnConstraint, ConstraintClause, ConstraintClauseKind,
+    AlterTypeAction, ColumnClause, ColumnConstraint, ConstraintClause, ConstraintClauseKind, Ident,
     ObjectName, TypeName, TypeStmt,
 };
 use crate::error::{PlanError, Result};
 use crate::plan::{DdlPlan, Planned};
-use catalog::change::{NewType, NewTypeKind, TypeChange};
+use catalog::change::{NewRange, NewType, NewTypeKind, TypeChange};
 use catalog::types::TypeDescriptor;
 use catalog::{NewCheck, ViewColumn};
 use datum::{ColumnType, SqlType};
@@ -26,6 +26,9 @@ impl<'a> Binder<'a> {
             TypeStmt::CreateComposite { name, attributes } => {
                 let attributes = attributes.iter().map(|clause| self.attribute(clause));
                 (name, NewTypeKind::Composite(attributes.collect::<Result<_>>()?), "CREATE TYPE")
+            }
+            TypeStmt::CreateRange { name, options } => {
+                (name, NewTypeKind::Range(self.new_range(options)?), "CREATE TYPE")
             }
             TypeStmt::CreateDomain { name, clause } => {
                 (name, self.new_domain(clause)?, "CREATE DOMAIN")
@@ -77,6 +80,46 @@ impl<'a> Binder<'a> {
         }
         let collation = self.declared_collation(clause.collation.as_ref(), &ty)?;
         Ok(ViewColumn { name: clause.name.name.clone(), ty, collation })
+    }
+
+    fn new_range(&mut self, options: &[(Ident, TypeName)]) -> Result<NewRange> {
+        let (mut element, mut collation, mut multirange, mut class) = (None, None, None, None);
+        for (at, (option, value)) in options.iter().enumerate() {
+            if options[..at].iter().any(|(earlier, _)| earlier.name == option.name) {
+                return Err(self.error("42601", "conflicting or redundant options", option.pos));
+            }
+            match option.name.as_str() {
+                "subtype" => element = Some(self.ty(value)?),
+                "collation" => collation = Some(&value.name),
+                "subtype_opclass" => class = Some(value.name.name()),
+                "multirange_type_name" => {
+                    multirange =
+                        Some((self.creation_schema(&value.name)?, value.name.name().to_owned()));
+                }
+                "subtype_diff" => self.ignore("subtype_diff", "indexes of ranges do not need it"),
+                "canonical" => {
+                    return Err(PlanError::unsupported("a canonical function of a range type"));
+                }
+                other => {
+                    return Err(PlanError::syntax(format!(
+                        "type attribute \"{other}\" not recognized"
+                    )));
+                }
+            }
+        }
+        let element =
+            element.ok_or_else(|| PlanError::syntax("type attribute \"subtype\" is required"))?;
+        if class.is_some_and(|name| {
+            !catalog::virtual_tables::is_default_operator_class(name, &element.ty)
+        }) {
+            return Err(PlanError::unsupported("another subtype_opclass than the default one"));
+        }
+        self.note_late(true);
+        Ok(NewRange {
+            collation: self.declared_collation(collation, &element)?,
+            element,
+            multirange,
+        })
     }
 
     fn new_domain(&mut self, clause: &ColumnClause) -> Result<NewTypeKind> {

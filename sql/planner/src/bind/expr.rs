@@ -142,7 +142,9 @@ impl Binder<'_> {
                 Quantified::Array(array) => {
                     let (left, array) = (self.expr(left)?, self.expr(array)?);
                     let at = self.at(op.pos);
-                    Ok(self.resolver.any_all(&op.name, left, array, *all, at)?)
+                    let test = self.resolver.any_all(&op.name, left, array, *all, at)?;
+                    self.note_late(matches!(&test, Expr::AnyAll { op, .. } if op.def.is_late));
+                    Ok(test)
                 }
             },
             ExprKind::Cast(arg, ty) => {
@@ -241,6 +243,7 @@ impl Binder<'_> {
         let at = self.at(op.pos);
         let call = self.resolver.resolve_operator(&op.name, left, right, Position(at))?;
         let Expr::Call { func, .. } = &call else { return Ok(call) };
+        self.note_late(func.def.is_late);
         let func = func.clone();
         self.check_row_from_json(call, &func)
     }
@@ -351,6 +354,8 @@ impl Binder<'_> {
             }
         }
         let arg = self.expr(arg)?;
+        let is_to_vector = matches!(target.ty, SqlType::OidVector | SqlType::Int2Vector);
+        self.note_late(is_to_vector && matches!(arg.sql_type(), SqlType::Array(_)));
         Ok(self.resolver.cast(arg, &target, at)?)
     }
 

@@ -13,8 +13,13 @@ const CREATE: &str = "CREATE EXTENSION";
 impl Binder<'_> {
     pub(super) fn extension_statement(&mut self, stmt: &ExtensionStmt) -> Result<Planned> {
         match stmt {
-            ExtensionStmt::Create { name, if_not_exists, schema, version } => self
-                .create_extension(&name.name, *if_not_exists, schema.as_ref(), version.as_deref()),
+            ExtensionStmt::Create { name, if_not_exists, schema, version, cascade } => self
+                .create_extension(
+                    &name.name,
+                    [*if_not_exists, *cascade],
+                    schema.as_ref(),
+                    version.as_deref(),
+                ),
             ExtensionStmt::Drop { names, if_exists, cascade } => {
                 let (mut extensions, mut missing) = (Vec::new(), Vec::new());
                 for name in names {
@@ -41,7 +46,7 @@ impl Binder<'_> {
     fn create_extension(
         &mut self,
         name: &str,
-        if_not_exists: bool,
+        [if_not_exists, cascade]: [bool; 2],
         schema: Option<&Ident>,
         version: Option<&str>,
     ) -> Result<Planned> {
@@ -73,6 +78,16 @@ impl Binder<'_> {
             );
             return Err(PlanError::new("22023", message));
         }
+        let is_missing =
+            |name: &&str| !cascade && catalog.extension_named(database, name).is_none();
+        if let Some(required) = extension.requires.filter(is_missing) {
+            return Err(PlanError::new(
+                "42704",
+                format!("required extension \"{required}\" is not installed"),
+            )
+            .hint("Use CREATE EXTENSION ... CASCADE to install required extensions too."));
+        }
+        self.note_late(extension.is_late);
         let schema = match schema {
             Some(schema) => self.schema(&schema.name, schema.pos)?,
             None => catalog.creation_schema(database, &self.search_path)?,

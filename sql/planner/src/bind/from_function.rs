@@ -32,11 +32,14 @@ impl Binder<'_> {
     ) -> Result<Source> {
         if let ([(Ast { kind: ExprKind::Call(call), .. }, _)], false) = (calls, ordinality)
             && call.args.is_empty()
-            && let Some(table) = call
-                .name
-                .schema()
-                .and_then(|schema| virtual_tables::function(schema, call.name.name()))
+            && let Some(table) = virtual_tables::function(
+                call.name.schema().unwrap_or("pg_catalog"),
+                call.name.name(),
+            )
+            && (table.schema != virtual_tables::SystemSchema::PgCatalog
+                || self.routines_for(call)?.is_empty())
         {
+            self.note_late(table.schema == virtual_tables::SystemSchema::PgCatalog);
             return self.named(virtual_scan(table), &call.name, alias);
         }
         self.push_level(Scope::default(), Clause::From);

@@ -71,6 +71,7 @@ impl Binder<'_> {
                 .find(|own| own.sql() == symbol);
             found.ok_or_else(|| PlanError::unsupported(format!("operator {symbol} in EXCLUDE")))
         };
+        self.note_late(elements.iter().any(|(_, symbol)| symbol == O::Adjacent.sql()));
         Ok(NewExclusion {
             index: NewIndex { name: clause.name.as_ref().map(|own| own.name.clone()), ..index },
             operators: elements.iter().map(operator).collect::<Result<_>>()?,

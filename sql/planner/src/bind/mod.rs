@@ -97,7 +97,7 @@ pub use inline::body_statements;
 pub use partitions::{partition_constraint, partition_tree};
 pub use routine_call::bound_routine;
 use scope::{Level, Witnesses};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -200,6 +200,7 @@ fn bind_once(
         binder.variables_read.iter().copied().chain(planned.cursor_variable).collect();
     planned.depends_on_literals = binder.depends_on_literals;
     planned.notifies = binder.notifies;
+    planned.is_late = binder.is_late.get() || planned.params.iter().any(SqlType::is_late);
     planned.acts_until_end = binder.acts_until_end;
     if let Some(as_of) = &statement.as_of {
         if !reads_only(&planned.plan) {
@@ -272,6 +273,7 @@ pub(crate) struct Binder<'a> {
     /// A call was bound that makes the plan's flags of these names true.
     notifies: bool,
     acts_until_end: bool,
+    is_late: Cell<bool>,
     depends_on_literals: bool,
     /// The CTEs met so far that run before the body, for `Plan::WithWrites`.
     pub(crate) writes: Vec<(crate::plan::CteId, crate::plan::WithPart)>,
@@ -330,6 +332,7 @@ impl<'a> Binder<'a> {
             next_source: 0,
             notifies: false,
             acts_until_end: false,
+            is_late: Cell::default(),
             depends_on_literals: false,
             writes: Vec::new(),
             values: Vec::new(),
@@ -367,6 +370,11 @@ impl<'a> Binder<'a> {
     /// Has the client warned that a part of the statement has no effect.
     pub(crate) fn ignore(&mut self, what: impl std::fmt::Display, why: &str) {
         self.ignored.push(crate::ignored_text(what, why));
+    }
+
+    /// For [`Planned::is_late`].
+    pub(crate) fn note_late(&self, is_late: bool) {
+        self.is_late.set(self.is_late.get() || is_late);
     }
 
     pub(crate) fn fresh_cte(&mut self) -> crate::plan::CteId {
@@ -625,6 +633,7 @@ pub(crate) fn planned(plan: Plan, tag: Tag) -> Planned {
         types: Vec::new(),
         as_of,
         notifies,
+        is_late: false,
         acts_until_end,
         ignored: Vec::new(),
         calls_routines: false,

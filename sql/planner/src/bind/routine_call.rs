@@ -6,6 +6,7 @@ use super::{Binder, planned};
 use crate::ast::{Arg, Call, Expr as Ast, ExprKind, Ident, ObjectName, Pos};
 use crate::error::{PlanError, Result};
 use crate::plan::{CallPlan, OutColumn, Plan, Planned, Tag};
+use catalog::definitions::BUILT_IN_MARK;
 use catalog::deparse::Names;
 use catalog::routine::{
     self, Aggregate, FunctionRef, Parameter, ParameterMode, PseudoType, RoutineDescriptor,
@@ -27,9 +28,6 @@ struct Filled {
     /// Of an aggregate.
     state_type: Option<ColumnType>,
 }
-
-/// The [`Call::overload`] of a function that is built in, or comes with an extension.
-pub(super) const BUILT_IN_MARK: u64 = 0;
 
 /// The [`Call::overload`] of a routine: FNV-1a of the names of its input types. Unlike OIDs, they survive a restore.
 pub(super) fn overload_mark(routine: &RoutineDescriptor, catalog: &Catalog) -> u64 {
@@ -458,6 +456,8 @@ pub(super) fn pattern(ty: &RoutineType) -> ArgPattern {
             PseudoType::AnyNonArray => ArgPattern::AnyNonArray,
             PseudoType::AnyEnum => ArgPattern::AnyEnum,
             PseudoType::AnyRange => ArgPattern::AnyRange,
+            PseudoType::AnyMultirange => ArgPattern::AnyMultirange,
+            PseudoType::AnyCompatibleMultirange => ArgPattern::AnyCompatibleMultirange,
             PseudoType::AnyCompatible => ArgPattern::AnyCompatible,
             PseudoType::AnyCompatibleArray => ArgPattern::AnyCompatibleArray,
             PseudoType::AnyCompatibleNonArray => ArgPattern::AnyCompatibleNonArray,

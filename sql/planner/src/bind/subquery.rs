@@ -118,6 +118,7 @@ impl Binder<'_> {
         let test = if let ([left], [column]) = (left.as_slice(), columns.as_slice()) {
             let (left, column) = (Some(left.clone()), column.clone());
             let mut test = self.resolver.resolve_operator(op, left, column, Position(at))?;
+            self.note_late(matches!(&test, Expr::Call { func, .. } if func.def.is_late));
             let of_left = match &self.collation {
                 row @ Collation::Record(_) if !is_record => self.field_collation(row, 0),
                 other => other.clone(),

@@ -46,37 +46,20 @@ impl Binder<'_> {
             self.check_usage(name)?;
         }
         let (catalog, database) = (self.context.catalog, self.context.database);
-        let ty = catalog.resolve_type(database, &self.search_path, name.schema(), name.name());
+        let resolve = |path| catalog.resolve_type(database, path, name.schema(), name.name());
+        // Stored text qualifies the types of users, so none of them hides a built-in one there.
+        let built_in =
+            self.in_stored_text().then(|| resolve(&[])).flatten().filter(|own| own.ty.is_late());
+        let ty = built_in.or_else(|| resolve(&self.search_path));
+        self.note_late(ty.as_ref().is_some_and(|own| own.ty.is_late()));
         self.types.borrow_mut().extend(ty.as_ref().and_then(ColumnType::defined_oid));
         Ok(ty)
     }
 
     fn no_type(&self, name: &TypeName) -> PlanError {
         let word = name.name.name();
-        let known = [
-            "macaddr8",
-            "point",
-            "line",
-            "lseg",
-            "box",
-            "path",
-            "polygon",
-            "circle",
-            "xml",
-            "int4multirange",
-            "int8multirange",
-            "nummultirange",
-            "tsmultirange",
-            "tstzmultirange",
-            "datemultirange",
-            "pg_lsn",
-            "txid_snapshot",
-            "regoper",
-            "regoperator",
-            "regcollation",
-            "tid",
-            "cid",
-        ];
+        let known =
+            ["pg_lsn", "txid_snapshot", "regoper", "regoperator", "regcollation", "tid", "cid"];
         if known.contains(&word) {
             return PlanError::unsupported(format!("type {word}")).at(self.at(name.pos));
         }

@@ -4,6 +4,7 @@ use super::builder::{Builder, Built};
 use super::conditions::{hash_keys, split_fields, terms_of};
 use super::cost::{self, Wanted, bounded};
 use super::logical::{self, Col, Logical, Output, Scan, Tree, reads};
+use super::system::SystemScan;
 use super::{Executor, deeper, read};
 use crate::Result;
 use crate::plan::physical::{
@@ -19,7 +20,6 @@ use expr::{BoolTest, Comparison, Expr};
 use std::sync::Arc;
 
 /// Guesses where nothing is known.
-const SYSTEM_RELATION_ROWS: f64 = 200.0;
 const FUNCTION_ROWS: f64 = 100.0;
 const WORKING_TABLE_ROWS: f64 = 10.0;
 const RECURSION_ROUNDS: f64 = 10.0;
@@ -44,10 +44,18 @@ impl Builder<'_> {
                 let estimate = input.estimate();
                 input.under(estimate, |input| Op::Sample { input, sample: Arc::new(sample) })
             }
-            Logical::Virtual { table, ordinals, cols } => {
-                let op = Op::Virtual { table: *table, columns: ordinals.as_slice().into() };
-                self.leaf(op, cols, SYSTEM_RELATION_ROWS)
+            Logical::Filter { conjuncts, .. }
+                if let Some(scan) = SystemScan::of(node)
+                    && let Some(key) = scan.key(conjuncts.iter()) =>
+            {
+                let rows = self.system_rows(scan, Some(key), &[]);
+                self.filter(rows, conjuncts.clone(), 1.0)
             }
+            Logical::Virtual { table, ordinals, cols } => self.system_rows(
+                SystemScan { table: *table, ordinals, cols, conjuncts: &[] },
+                None,
+                &[],
+            ),
             Logical::Values { rows, cols } => {
                 let mut rows = rows.clone();
                 self.place(rows.iter_mut().flatten(), &[]);

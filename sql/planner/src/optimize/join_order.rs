@@ -6,6 +6,7 @@ use super::cost::{self, Wanted};
 use super::join_search::{Candidate, Search, Side, Source};
 use super::logical::{Col, Joins, Logical, Tree};
 use super::read;
+use super::system::SystemScan;
 use crate::Result;
 use crate::access::terms::key_column;
 use crate::plan::Access;
@@ -59,6 +60,14 @@ impl Builder<'_> {
             let right = match &step.side {
                 Side::Joined(joined) => self.replay(search, joined)?,
                 Side::Member(at) => match (search.source(*at), step.method) {
+                    (Source::Plan(_), JoinMethod::Lookup)
+                        if let Some(scan) =
+                            SystemScan::of(&search.joins.members[*at].tree.node) =>
+                    {
+                        let key = scan.key(on.iter().copied());
+                        on.extend(scan.conjuncts);
+                        self.system_rows(scan, key, &plan.layout)
+                    }
                     (Source::Plan(built), _) => built.clone(),
                     (Source::Table(scan), JoinMethod::Lookup) => {
                         let request = read::Request {

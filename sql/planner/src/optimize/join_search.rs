@@ -15,6 +15,7 @@ use super::estimate::Estimator;
 use super::join_graph::{classes, equal_columns};
 use super::logical::{Col, Joins, Scan, reads};
 use super::read;
+use super::system::SystemScan;
 use crate::Result;
 use crate::access::terms::key_column;
 use crate::plan::physical::{Estimate, JoinMethod, JoinType, Node, Op};
@@ -502,7 +503,9 @@ impl<'j> Search<'j> {
 
     /// The cost of finding one left row's partners by an index that the join's conditions narrow.
     fn lookup(&mut self, estimator: &Estimator<'_>, at: usize, on: Vec<usize>) -> Option<Estimate> {
-        let Source::Table(scan) = self.inputs[at].source else { return None };
+        let Source::Table(scan) = self.inputs[at].source else {
+            return SystemScan::of(&self.joins.members[at].tree.node)?.lookup(&self.exprs(&on));
+        };
         if on.is_empty() || scan.conjuncts.iter().any(Expr::is_volatile) {
             return None;
         }

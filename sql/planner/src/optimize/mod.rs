@@ -42,6 +42,7 @@ mod prune;
 mod read;
 mod rewrite;
 mod switches;
+mod system;
 mod transient_index;
 
 pub(crate) use switches::has_switch;

@@ -25,7 +25,6 @@ impl Parser<'_> {
                     "nullif",
                     "grouping",
                     "xmlelement",
-                    "xmlconcat",
                     "values",
                 ]) && !self.at_word("values") =>
                 {
@@ -249,14 +248,15 @@ impl Parser<'_> {
                 };
                 return Ok(Some(self.special_call(word, args, pos)));
             }
-            "xmlexists" | "xmlforest" | "xmlparse" | "xmlpi" | "xmlroot" | "xmlserialize"
-            | "xmltable" | "xmlelement"
+            "xmlexists" | "xmlforest" | "xmlpi" | "xmlroot" | "xmlserialize" | "xmltable"
+            | "xmlelement"
                 if self.peek_at(1) == &Tok::LParen =>
             {
                 return Err(crate::PlanError::unsupported(word.to_uppercase()));
             }
             "collation" if self.word_at(1, "for") => return self.collation_for(pos).map(Some),
             "extract" | "position" | "substring" | "overlay" | "trim" | "treat" | "normalize" => {}
+            "xmlconcat" | "xmlparse" => {}
             _ => return Ok(None),
         }
         if self.peek_at(1) != &Tok::LParen {
@@ -279,8 +279,27 @@ impl Parser<'_> {
             "overlay" => self.overlay(pos).map(Some),
             "normalize" => self.normalize(pos).map(Some),
             "trim" => self.trim(pos).map(Some),
+            "xmlconcat" => {
+                self.advance();
+                let args = self.parenthesised(Self::exprs)?;
+                Ok(Some(self.special_call(word, args, pos)))
+            }
+            "xmlparse" => self.xml_parse(pos).map(Some),
             _ => Ok(None),
         }
+    }
+
+    /// `xmlparse(DOCUMENT text)`. As in PostgreSQL, blanks are kept whatever it says of them.
+    fn xml_parse(&mut self, pos: Pos) -> Result<Expr> {
+        self.advance();
+        self.parenthesised(|p| {
+            let form = p.accept_one_of(&["document", "content"]).ok_or_else(|| p.unexpected())?;
+            let args = vec![p.expr()?, node(ExprKind::Bool(form == 0), pos)];
+            if p.accept_one_of(&["preserve", "strip"]).is_some() {
+                p.expect_word("whitespace")?;
+            }
+            Ok(p.special_call("xmlparse", args, pos))
+        })
     }
 
     /// `normalize(text [, NFC])`

@@ -2,7 +2,7 @@
 
 use super::cursor::Parser;
 use super::lexer::Tok;
-use crate::ast::{AlterTypeAction, ColumnClause, ExtensionStmt, Ident, Stmt, TypeStmt};
+use crate::ast::{AlterTypeAction, ColumnClause, ExtensionStmt, Ident, Stmt, TypeName, TypeStmt};
 use crate::error::Result;
 use catalog::change::TypeChange;
 
@@ -13,8 +13,9 @@ impl Parser<'_> {
         if !self.accept_word("as") {
             return self.unsupported("CREATE TYPE for a base type");
         }
-        if self.at_word("range") {
-            return self.unsupported("CREATE TYPE AS RANGE");
+        if self.accept_word("range") {
+            let options = self.list_or_none(Self::range_option)?;
+            return Ok(Stmt::Type(Box::new(TypeStmt::CreateRange { name, options })));
         }
         Ok(Stmt::Type(Box::new(match self.accept_word("enum") {
             true => TypeStmt::CreateEnum { name, labels: self.list_or_none(Self::string)? },
@@ -27,6 +28,17 @@ impl Parser<'_> {
     /// `(a, b)` or `()`.
     fn list_or_none<T>(&mut self, item: fn(&mut Self) -> Result<T>) -> Result<Vec<T>> {
         self.parenthesised(|p| if p.peek() == &Tok::RParen { Ok(Vec::new()) } else { p.list(item) })
+    }
+
+    fn range_option(&mut self) -> Result<(Ident, TypeName)> {
+        let name = self.label()?;
+        if !self.accept_op("=") {
+            return Err(self.unexpected());
+        }
+        let Tok::Str(text) = self.peek() else { return Ok((name, self.type_name()?)) };
+        let quoted = super::parse_type_name(text).ok_or_else(|| self.unexpected())?;
+        self.advance();
+        Ok((name, quoted))
     }
 
     fn attribute(&mut self) -> Result<ColumnClause> {
@@ -153,17 +165,17 @@ impl Parser<'_> {
     pub(super) fn create_extension(&mut self) -> Result<Stmt> {
         self.expect_word("extension")?;
         let (if_not_exists, name) = (self.if_not_exists(), self.name()?);
-        let (mut schema, mut version) = (None, None);
+        let (mut schema, mut version, mut cascade) = (None, None, false);
         self.accept_word("with");
         while let Some(option) = self.accept_one_of(&["schema", "version", "cascade"]) {
             match option {
                 0 => schema = Some(self.name()?),
                 1 if matches!(self.peek(), Tok::Str(_)) => version = Some(self.string()?),
                 1 => version = Some(self.name()?.name),
-                _ => {}
+                _ => cascade = true,
             }
         }
-        Ok(Stmt::Extension(ExtensionStmt::Create { name, if_not_exists, schema, version }))
+        Ok(Stmt::Extension(ExtensionStmt::Create { name, if_not_exists, schema, version, cascade }))
     }
 
     pub(super) fn drop_extensions(&mut self) -> Result<Stmt> {

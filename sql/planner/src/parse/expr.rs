@@ -239,7 +239,10 @@ impl Parser<'_> {
         let own = Box::new(take(left));
         self.advance();
         let negated = self.accept_word("not");
-        self.refuse(&["document"], "IS DOCUMENT")?;
+        if self.accept_word("document") {
+            let test = self.special_call("xml_is_document", vec![*own], pos);
+            return Ok(if negated { node(ExprKind::Not(Box::new(test)), pos) } else { test });
+        }
         if self.at_one_of(&["normalized", "nfc", "nfd", "nfkc", "nfkd"]) {
             return self.is_normalized(*own, negated);
         }

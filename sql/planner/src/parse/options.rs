@@ -7,17 +7,18 @@ use crate::error::{PlanError, Result};
 use catalog::CheckOption;
 
 /// <https://www.postgresql.org/docs/15/sql-createindex.html#SQL-CREATEINDEX-STORAGE-PARAMETERS>
-const INDEX_PARAMETERS: [&str; 7] = [
+const INDEX_PARAMETERS: [&str; 8] = [
     "autosummarize",
     "buffering",
     "deduplicate_items",
     "fastupdate",
     "fillfactor",
     "gin_pending_list_limit",
+    "length",
     "pages_per_range",
 ];
-const OPERATOR_CLASS_PARAMETERS: [&str; 4] =
-    ["false_positive_rate", "n_distinct_per_range", "siglen", "values_per_range"];
+const OPERATOR_CLASS_PARAMETERS: [&str; 5] =
+    ["false_positive_rate", "n_distinct_per_range", "numranges", "siglen", "values_per_range"];
 
 const ONE_LAYOUT: &str = "all tables and indexes are stored in the same way";
 pub(super) const SAME_STATISTICS: &str = "ANALYZE treats all columns in the same way";
@@ -114,7 +115,10 @@ impl Parser<'_> {
 
     fn known_options(&mut self, known: &[&str]) -> Result<Vec<(String, String)>> {
         let options = self.storage_options()?;
-        match options.iter().find(|(name, _)| !known.contains(&name.as_str())) {
+        let is_of_bloom =
+            |name: &str| name.strip_prefix("col").is_some_and(|own| own.parse::<u8>().is_ok());
+        match options.iter().find(|(name, _)| !known.contains(&name.as_str()) && !is_of_bloom(name))
+        {
             None => Ok(options),
             Some((name, _)) => {
                 Err(PlanError::new("22023", format!("unrecognized parameter \"{name}\"")))

@@ -84,6 +84,8 @@ pub struct Planned {
     pub types: Vec<Oid>,
     /// AS OF SYSTEM TIME: what it reads is read as of then.
     pub as_of: Option<std::sync::Arc<str>>,
+    /// Uses a type, a function or a clause that came with format 8. Older nodes could not read what a schema change stores of it.
+    pub is_late: bool,
     /// Calls `pg_notify`.
     pub notifies: bool,
     /// Calls that, or another function whose effect ends with its transaction: what it reads must be read to the end

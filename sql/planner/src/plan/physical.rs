@@ -93,6 +93,8 @@ pub enum Op {
     #[serde(skip)]
     Virtual {
         table: VirtualTableRef,
+        /// It may leave out the rows with other keys. A filter or a join above tests the key again.
+        key: Option<Arc<SystemKey>>,
         columns: Arc<[usize]>,
     },
     /// Fields: [input][one per call]. The calls share their partition and order, by which the input is sorted.
@@ -153,6 +155,14 @@ pub enum Division {
     BySpans,
     /// The same, and rows that are equal in the first column of the table's key go to one worker.
     Aligned,
+}
+
+/// A column by which a system relation is looked up.
+#[derive(Clone, Debug)]
+pub struct SystemKey {
+    pub ordinal: usize,
+    /// Each is a value or an array of them. In a lookup join they are over the left row.
+    pub values: Vec<Expr>,
 }
 
 /// Moves the rows of `input` between the nodes of a distributed plan. The optimizer makes none: they depend on where the rows are

@@ -3,9 +3,6 @@
 
 use crate::support::{World, describe};
 
-/// Types that are not there yet, and say so.
-const MISSING: &[&str] = &["select point(1,2)"];
-
 /// Errors of evaluation, not of binding.
 const AT_RUN_TIME: &[&str] = &[
     "out of range",
@@ -23,10 +20,6 @@ fn postgresql_s_own_answers_to_binding() {
     for line in text.lines().filter(|line| !line.starts_with('#')) {
         let Some((sql, answer)) = line.split_once("  =>  ") else { continue };
         let sql = sql.replace("\\;", ";");
-        if MISSING.contains(&sql.as_str()) {
-            assert!(bind_all(&world, &sql).is_err(), "{sql} works now: take it off the list");
-            continue;
-        }
         count += 1;
         match (bind_all(&world, &sql), answer.strip_prefix("ERROR:  ")) {
             (Ok(()), None) => {}

@@ -127,7 +127,11 @@ impl<'a> Describer<'a> {
     fn operator(&mut self, node: &Arc<Node>) -> SqlResult<Described> {
         match &node.op {
             Op::Read(read) => Ok(self.read(read, self.run(node), &[])),
-            Op::Virtual { table, .. } => Ok(self.system_table(table.0.name, &node.fields)),
+            Op::Virtual { table, key, .. } => {
+                let Described { entry, columns } = self.system_table(table.0.name, &node.fields);
+                let key = key.iter().map(|key| table.0.columns[key.ordinal].name.to_owned());
+                Ok(Described { entry: entry.list("Lookup Key", key.collect()), columns })
+            }
             Op::Values(rows) => Ok(self.values(rows, &node.fields)),
             Op::Functions { functions, .. } => Ok(self.functions(functions, &node.fields)),
             Op::WithRef { id, name, keys } => {

@@ -8,7 +8,7 @@ use crate::exec::table_code::{IndexCode, TableCode};
 use catalog::ExclusionOperator;
 use catalog::keys::IndexEntry;
 use core_domain::{Key, Span, Value};
-use datum::{Datum, memcmp};
+use datum::{Datum, RangeSet, memcmp};
 use expr::EvalContext;
 use planner::access::inverted::{Interval, TermKeys, fingerprint, terms_of};
 
@@ -97,8 +97,13 @@ impl ExclusionKey {
         for (at, (value, operator)) in values.iter().zip(&index.index.exclusion).enumerate() {
             if *operator == ExclusionOperator::Equal {
                 memcmp::encode(value, index.keys.column_type(at), false, false, &mut group)?;
-            } else if *operator == ExclusionOperator::Overlaps {
-                let Some(own) = Interval::of(value) else { return Ok(None) };
+            } else if *operator != ExclusionOperator::NotEqual {
+                let extent = if *operator == ExclusionOperator::Adjacent {
+                    Interval::touching
+                } else {
+                    Interval::of
+                };
+                let Some(own) = extent(value) else { return Ok(None) };
                 interval.get_or_insert(own);
             }
         }
@@ -112,7 +117,9 @@ impl ExclusionKey {
                 ExclusionOperator::Equal => self.group == other.group,
                 ExclusionOperator::NotEqual => !datum::eq_as(index.keys.column_type(at), a, b),
                 ExclusionOperator::Overlaps => overlap(a, b),
-                ExclusionOperator::Adjacent => unreachable!("the catalog refuses this operator"),
+                ExclusionOperator::Adjacent => {
+                    RangeSet::of(a).zip(RangeSet::of(b)).is_some_and(|(a, b)| a.is_adjacent_to(b))
+                }
             }
         })
     }
@@ -136,8 +143,7 @@ impl ExclusionKey {
 
 fn overlap(a: &Datum, b: &Datum) -> bool {
     match (a, b) {
-        (Datum::Range(a), Datum::Range(b)) => a.intersection(b).cuts().is_some(),
         (Datum::Inet(a), Datum::Inet(b)) => a.contains(*b) || b.contains(*a),
-        _ => false,
+        _ => RangeSet::of(a).zip(RangeSet::of(b)).is_some_and(|(a, b)| a.overlaps(b)),
     }
 }

@@ -71,6 +71,16 @@ pub fn arrow_type(ty: &SqlType) -> DataType {
         | SqlType::Varbit
         | SqlType::Money
         | SqlType::Range(_)
+        | SqlType::Multirange(_)
+        | SqlType::Macaddr8
+        | SqlType::Figure(_)
+        | SqlType::Xml
+        | SqlType::Ltree
+        | SqlType::Lquery
+        | SqlType::Ltxtquery
+        | SqlType::Cube
+        | SqlType::Earth
+        | SqlType::QueryInt
         | SqlType::Citext
         | SqlType::Hstore
         | SqlType::Tsvector

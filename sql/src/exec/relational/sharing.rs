@@ -20,7 +20,11 @@ pub(crate) fn shared_address(value: &Datum) -> Option<usize> {
         (Arc::strong_count(allocation) > 1).then(|| Arc::as_ptr(allocation).addr())
     }
     match value {
-        Datum::Text(text) | Datum::Json(text) | Datum::Citext(text) => of(text),
+        Datum::Text(text) | Datum::Json(text) | Datum::Citext(text) | Datum::Ltree(text) => {
+            of(text)
+        }
+        Datum::Multirange(set) => of(set),
+        Datum::Figure(figure) => of(figure),
         Datum::Bytea(bytes) => of(bytes),
         Datum::Jsonb(json) => of(json),
         Datum::Jsonpath(path) => of(path),

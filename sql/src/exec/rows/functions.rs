@@ -9,9 +9,7 @@ use crate::exec::relational::{Kept, batch_bytes_max, row_bytes};
 use async_trait::async_trait;
 use datum::{Datum, SqlType};
 use expr::{Expr, Integers};
-use planner::plan::{
-    ProjectItem, SetCall, TableFunctionCall, TableFunctionSource, VirtualTableRef,
-};
+use planner::plan::{ProjectItem, SetCall, TableFunctionCall, TableFunctionSource};
 use std::sync::Arc;
 
 pub(super) struct Values {
@@ -39,32 +37,6 @@ impl Operator for Values {
             self.given += 1;
         }
         Ok((!rows.is_empty()).then_some(rows))
-    }
-}
-
-pub(super) struct Virtual {
-    /// `None` once it is read.
-    table: Option<VirtualTableRef>,
-    columns: Arc<[usize]>,
-}
-
-impl Virtual {
-    pub fn new(table: VirtualTableRef, columns: &Arc<[usize]>) -> Self {
-        Self { table: Some(table), columns: columns.clone() }
-    }
-}
-
-#[async_trait]
-impl Operator for Virtual {
-    async fn next(&mut self, context: &QueryContext, _: usize) -> Batch {
-        let (Some(VirtualTableRef(table)), exec) = (self.table.take(), &context.exec) else {
-            return Ok(None);
-        };
-        let catalog = exec.listed_catalog.as_ref().filter(|_| table.lists_definitions());
-        let rows = table
-            .rows(catalog.unwrap_or(&exec.catalog), &exec.host.virtual_context(exec, table).await?);
-        let picked = |row: Row| self.columns.iter().map(|ordinal| row[*ordinal].clone()).collect();
-        Ok(Some(rows.into_iter().map(picked).collect()))
     }
 }
 

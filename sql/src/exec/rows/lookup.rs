@@ -1,4 +1,4 @@
-//! Joins through an index of the right table.
+//! Joins through an index of the right table, or a key of a system relation.
 //!
 //! The keys of a batch of left rows are read together, and the rows found are joined to that batch by hashing. If a batch
 //! turns out to have very many partners, the join goes on one left row at a time, and streams each one's partners.
@@ -65,6 +65,7 @@ impl LookupJoin {
         };
         let needs_few = matches!(plan.kind, JoinType::Semi | JoinType::Anti)
             && plan.right.estimate.rows > partners_max;
+        let is_system = right.is_none();
         Self {
             plan: plan.clone(),
             left: Input::open(&plan.left, Demand::All),
@@ -73,8 +74,8 @@ impl LookupJoin {
             probes: Probes::default(),
             singles: VecDeque::new(),
             single: None,
-            is_batching: !plan.on.is_empty() && !needs_few,
-            batches_if_remote: !plan.on.is_empty() && needs_few,
+            is_batching: is_system || (!plan.on.is_empty() && !needs_few),
+            batches_if_remote: !is_system && !plan.on.is_empty() && needs_few,
             batch_sizes: ReadSizes::default(),
             batch_rows_max: (BATCH_KEYS_MAX / keys_per_row).clamp(1, BATCH_ROWS),
         }
@@ -91,9 +92,18 @@ impl LookupJoin {
         rows: &[Row],
         wanted: usize,
     ) -> SqlResult<bool> {
-        let reader = Self::reader(&mut self.right)?;
-        reader.seek(context, rows.iter().map(Vec::as_slice))?;
         self.table.clear();
+        let Some(reader) = &mut self.right else {
+            let partners = Box::pin(super::system::rows(&self.plan.right, rows, context)).await?;
+            if let Some(profile) = &context.exec.profile {
+                profile.record(&self.plan.right, |actual| {
+                    actual.loops += rows.len() as u64;
+                    actual.rows += partners.len() as u64;
+                });
+            }
+            return self.table.extend(partners, &context.eval.borrow()).map(|()| true);
+        };
+        reader.seek(context, rows.iter().map(Vec::as_slice))?;
         let rows_max = PARTNERS_PER_ROW_MAX * rows.len().max(wanted.min(BATCH_ROWS));
         let mut bytes = 0;
         while let Some(partners) = reader.next(context, rows_max).await? {

@@ -44,6 +44,7 @@ mod shared_scan;
 mod sliding;
 mod sort;
 mod streaming;
+mod system;
 mod to_lock;
 mod window;
 mod window_aggregate;

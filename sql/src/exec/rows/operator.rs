@@ -304,7 +304,7 @@ fn operator(node: &Arc<Node>, demand: Demand) -> Box<dyn Operator> {
         Op::Exchange(_) => Box::new(relational::Vectorized::new(node)),
         Op::Read(plan) => Box::new(read::Reader::new(node, plan)),
         Op::Sample { input, sample } => Box::new(streaming::Sample::new(whole(input), sample)),
-        Op::Virtual { table, columns } => Box::new(functions::Virtual::new(*table, columns)),
+        Op::Virtual { .. } => Box::new(super::system::SystemRead::new(node)),
         Op::Values(rows) => Box::new(functions::Values::new(rows)),
         Op::Functions { functions, ordinality } => {
             Box::new(functions::Functions::new(functions, *ordinality))

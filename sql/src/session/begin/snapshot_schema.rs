@@ -275,7 +275,7 @@ impl<'a> Comparison<'a> {
         let labels =
             |catalog: &'a Catalog| match catalog.defined_type(defined.oid).map(|own| &own.kind) {
                 Some(TypeKind::Enum(labels)) => labels.as_slice(),
-                Some(TypeKind::Composite(_) | TypeKind::Domain(_)) | None => &[],
+                _ => &[],
             };
         labels(self.now) == labels(self.then)
             || !labels(self.now).iter().any(|label| {

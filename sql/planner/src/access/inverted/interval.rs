@@ -1,7 +1,7 @@
-//! Ranges and networks as intervals of 64-bit positions. Values that overlap have intervals that overlap.
+//! Ranges, multiranges and networks as intervals of 64-bit positions. Values that overlap have intervals that overlap.
 //!
 //! A position is an integer, a day, a second, an IPv4 address, or the upper half of an IPv6 address. Signed numbers have
-//! their sign bit flipped.
+//! their sign bit flipped. Values of other types, which the range types of users may have, all have one position.
 //!
 //! ```text
 //! term ::= <level: 1 byte><first position: 8 bytes>       level: the hexadecimal digits of last - first
@@ -12,7 +12,7 @@
 
 use super::TermKeys;
 use core_domain::Span;
-use datum::{Cut, Datum};
+use datum::{Cut, Datum, RangeSet};
 
 const LEVEL_BITS: u32 = 4;
 const SECOND_MICROS: i128 = 1_000_000;
@@ -29,11 +29,20 @@ impl Interval {
 
     /// Of a range, one of a range's elements, or a network. `None` for NULL and the empty range.
     pub fn of(value: &Datum) -> Option<Self> {
+        Self::with_ends(value, false)
+    }
+
+    /// As [`of`](Self::of), with the position of an open upper bound. So the intervals of adjacent ranges overlap.
+    pub fn touching(value: &Datum) -> Option<Self> {
+        Self::with_ends(value, true)
+    }
+
+    fn with_ends(value: &Datum, is_closed: bool) -> Option<Self> {
         let [first, last] = match value {
             Datum::Null => return None,
-            Datum::Range(range) => {
-                let (lower, upper) = range.cuts()?;
-                let is_open = matches!(upper, Cut::Before(_));
+            _ if let Some(set) = RangeSet::of(value) => {
+                let (lower, upper) = set.hull()?;
+                let is_open = !is_closed && matches!(upper, Cut::Before(_));
                 let last = upper.value().map_or(u64::MAX, |bound| position(bound, is_open));
                 [lower.value().map_or(0, |bound| position(bound, false)), last]
             }
@@ -79,7 +88,15 @@ fn position(value: &Datum, just_below: bool) -> u64 {
             let beyond = if number.is_negative() { i128::MIN } else { i128::MAX };
             whole.to_i128_at_scale(0).unwrap_or(beyond).saturating_sub(step)
         }
-        integer => i128::from(integer.as_i64().unwrap_or_default()) - step,
+        Datum::Time(micros) => (i128::from(*micros) - step).div_euclid(SECOND_MICROS),
+        _ if let Some(number) = value.as_f64() => {
+            if number.is_nan() {
+                i128::MAX
+            } else {
+                number.floor() as i128
+            }
+        }
+        other => other.as_i64().map_or(0, |integer| i128::from(integer) - step),
     };
     (number.clamp(i64::MIN.into(), i64::MAX.into()) as i64 ^ i64::MIN) as u64
 }

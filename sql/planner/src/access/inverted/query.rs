@@ -26,8 +26,10 @@ pub(super) fn serves(class: TermClass, operator: &str, key: &SqlType, value: &Sq
         TermClass::Trigrams => {
             matches!(operator, "~~" | "~~*" | "~" | "~*" | "=" | "%" | "%>" | "%>>")
         }
-        TermClass::Interval if matches!(key, SqlType::Range(_)) => {
+        TermClass::Interval if matches!(key, SqlType::Range(_) | SqlType::Multirange(_)) => {
+            // A network has other positions by itself than as the bound of a range.
             matches!(operator, "&&" | "@>" | "<@" | "=")
+                && !matches!(value, SqlType::Inet | SqlType::Cidr)
         }
         TermClass::Interval => matches!(operator, "&&" | "<<" | "<<=" | ">>" | ">>=" | "="),
         TermClass::Opaque => false,

@@ -17,8 +17,7 @@ use expr::{CoercionContext, Resolver};
 const INPUTS_MAX: usize = 100;
 
 /// PostgreSQL's pseudo-types that no routine can have here.
-const MISSING_TYPES: [&str; 5] =
-    ["any", "anycompatiblemultirange", "anymultirange", "cstring", "internal"];
+const MISSING_TYPES: [&str; 3] = ["any", "cstring", "internal"];
 
 impl Binder<'_> {
     pub(super) fn routine_parameters(
@@ -86,6 +85,7 @@ impl Binder<'_> {
                 let is_built_in =
                     !ty.array && ty.name.schema().is_none_or(|own| own == "pg_catalog");
                 if is_built_in && let Some(pseudo) = PseudoType::named(name) {
+                    self.note_late(name.ends_with("multirange"));
                     return Ok(RoutineType::Pseudo(pseudo));
                 }
                 if is_built_in && MISSING_TYPES.contains(&name) {
@@ -206,15 +206,19 @@ pub(super) fn check_determined(
     let RoutineType::Pseudo(ty) = *ty else { return Ok(()) };
     let sources: &[P] = match ty {
         P::Trigger | P::EventTrigger => return Ok(()),
-        P::AnyRange | P::AnyCompatibleRange => &[ty],
+        P::AnyRange | P::AnyMultirange => &[P::AnyRange, P::AnyMultirange],
+        P::AnyCompatibleRange | P::AnyCompatibleMultirange => {
+            &[P::AnyCompatibleRange, P::AnyCompatibleMultirange]
+        }
         P::AnyElement | P::AnyArray | P::AnyNonArray | P::AnyEnum => {
-            &[P::AnyElement, P::AnyArray, P::AnyNonArray, P::AnyEnum, P::AnyRange]
+            &[P::AnyElement, P::AnyArray, P::AnyNonArray, P::AnyEnum, P::AnyRange, P::AnyMultirange]
         }
         P::AnyCompatible | P::AnyCompatibleArray | P::AnyCompatibleNonArray => &[
             P::AnyCompatible,
             P::AnyCompatibleArray,
             P::AnyCompatibleNonArray,
             P::AnyCompatibleRange,
+            P::AnyCompatibleMultirange,
         ],
     };
     if routine

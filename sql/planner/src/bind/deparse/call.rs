@@ -2,9 +2,10 @@
 
 use super::{Printer, Style};
 use crate::ast::{Call, Expr as Ast, ExprKind, FrameEdge, OrderItem, Over, WindowSpec};
-use crate::bind::routine_call::{BUILT_IN_MARK, choose, overload_mark};
+use crate::bind::routine_call::{choose, overload_mark};
 use crate::error::Result;
 use crate::plan::{FrameExclude, FrameMode};
+use catalog::definitions::BUILT_IN_MARK;
 use catalog::routine::ParameterMode;
 use datum::SqlType;
 use datum::keywords::quote_identifier;
@@ -88,9 +89,14 @@ impl Printer<'_> {
         let (catalog, database) = (self.catalog, self.names.database);
         let noted = self.notes.routines.get(&call.name.pos());
         let routine = noted.and_then(|(oid, _)| catalog.routine(*oid));
-        let name = routine.map_or(call.name.name(), |own| &own.name);
+        let constructed = self.notes.types.get(&call.name.pos());
+        let range = constructed.and_then(|ty| catalog.defined_type(ty.defined_oid()?));
+        let defined = routine
+            .map(|own| (own.schema, &*own.name))
+            .or(range.map(|own| (own.schema, &*own.name)));
+        let name = defined.map_or(call.name.name(), |(_, name)| name);
         let extension = catalog.extension_schema_of(database, name);
-        let schema = routine.map(|own| own.schema).or(extension)?;
+        let schema = defined.map(|(schema, _)| schema).or(extension)?;
         let overloads = catalog.resolve_routines(database, &[], catalog.schema_name(schema), name);
         let Some(routine) = routine else {
             return (!overloads.is_empty()).then_some(BUILT_IN_MARK);
@@ -133,6 +139,10 @@ impl Printer<'_> {
                 true => quote_identifier(&routine.name).into_owned(),
                 false => catalog::deparse::qualified(self.catalog, routine.schema, &routine.name),
             };
+        }
+        // The constructor of a range type.
+        if let Some(ty) = self.notes.types.get(&call.name.pos()) {
+            return self.type_name(ty);
         }
         let given = call.name.schema().filter(|schema| *schema != "pg_catalog");
         // PostgreSQL's own function comes first in every search path.
@@ -258,6 +268,15 @@ fn special_syntax(name: &str, values: &[&Ast], args: &[String]) -> Option<String
             }
             _ => return None,
         },
+        ("xml_is_document", [value]) => format!("({value} IS DOCUMENT)"),
+        ("xmlparse", [text, _]) => {
+            let is_document = matches!(values[1].kind, ExprKind::Bool(true));
+            format!(
+                "XMLPARSE({} {text} STRIP WHITESPACE)",
+                if is_document { "DOCUMENT" } else { "CONTENT" }
+            )
+        }
+        ("xmlconcat", _) => format!("XMLCONCAT({})", args.join(", ")),
         ("timezone", [zone, time]) => format!("({time} AT TIME ZONE {zone})"),
         ("overlaps", [a, b, c, d]) => format!("(({a}, {b}) OVERLAPS ({c}, {d}))"),
         ("position", [text, part]) => format!("POSITION(({part}) IN ({text}))"),

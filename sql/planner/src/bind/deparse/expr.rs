@@ -260,6 +260,13 @@ impl Printer<'_> {
         let extension = match types {
             _ if self.style == Style::Stored => None,
             _ if types.contains(&SqlType::Hstore) => Some("hstore"),
+            _ if types.iter().any(|ty| ty.sql_name() == "ltree") => Some("ltree"),
+            [SqlType::Cube, _] => Some("cube"),
+            _ if symbol == "<@>" => Some("earthdistance"),
+            _ if types.contains(&SqlType::QueryInt) => Some("intarray"),
+            [SqlType::Array(_), ..] if matches!(symbol, "#" | "+" | "-" | "|" | "&") => {
+                Some("intarray")
+            }
             [SqlType::Citext, _] => Some("citext"),
             [SqlType::Text, SqlType::Text] if symbol.contains('%') || symbol.contains("<->") => {
                 Some("pg_trgm")

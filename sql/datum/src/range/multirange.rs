@@ -1,0 +1,148 @@
+//! Multiranges: sets of values, as ranges that ascend and neither overlap nor touch.
+//!
+//! <https://www.postgresql.org/docs/18/rangetypes.html>
+
+use super::{Cut, Range, RangeType};
+use crate::blanks::TrimBlanks;
+use crate::{DatumError, Result, TypeContext, sqlstate};
+
+/// The derived order is PostgreSQL's: range by range.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Multirange {
+    ty: RangeType,
+    /// None is empty.
+    ranges: Vec<Range>,
+}
+
+impl Multirange {
+    /// The union of `ranges`.
+    pub fn new(ty: RangeType, mut ranges: Vec<Range>) -> Self {
+        ranges.retain(|range| range.cuts.is_some());
+        ranges.sort();
+        ranges.dedup_by(|next, last| match (&mut next.cuts, &mut last.cuts) {
+            (Some(next), Some(last)) if next.0 <= last.1 => {
+                if last.1 < next.1 {
+                    std::mem::swap(&mut last.1, &mut next.1);
+                }
+                true
+            }
+            _ => false,
+        });
+        Self { ty, ranges }
+    }
+
+    pub fn ty(&self) -> &RangeType {
+        &self.ty
+    }
+
+    pub fn ranges(&self) -> &[Range] {
+        &self.ranges
+    }
+
+    pub(crate) fn parse(ty: &RangeType, input: &str, ctx: &TypeContext) -> Result<Self> {
+        let texts = split(input).map_err(|detail| {
+            let message = format!("malformed multirange literal: \"{input}\"");
+            DatumError::new(sqlstate::INVALID_TEXT_REPRESENTATION, message).with_detail(detail)
+        })?;
+        let ranges = texts.into_iter().map(|text| Range::parse(ty, text, ctx));
+        Ok(Self::new(ty.clone(), ranges.collect::<Result<_>>()?))
+    }
+
+    pub(crate) fn format(&self, ctx: &TypeContext, out: &mut String) {
+        out.push('{');
+        for (at, range) in self.ranges.iter().enumerate() {
+            out.extend((at > 0).then_some(','));
+            range.format(ctx, out);
+        }
+        out.push('}');
+    }
+}
+
+/// A range or a multirange, for the operators that take either.
+#[derive(Clone, Copy)]
+pub struct RangeSet<'a>(&'a [Range]);
+
+impl<'a> RangeSet<'a> {
+    /// `None` for any other value.
+    pub fn of(value: &'a crate::Datum) -> Option<Self> {
+        match value {
+            crate::Datum::Range(range) if range.cuts.is_none() => Some(Self(&[])),
+            crate::Datum::Range(range) => Some(Self(std::slice::from_ref(range))),
+            crate::Datum::Multirange(set) => Some(Self(&set.ranges)),
+            _ => None,
+        }
+    }
+
+    /// The lowest and the highest bound. `None` if it is empty.
+    pub fn hull(self) -> Option<(&'a Cut, &'a Cut)> {
+        Some((self.0.first()?.cuts()?.0, self.0.last()?.cuts()?.1))
+    }
+
+    pub fn parts(self) -> impl Iterator<Item = (&'a Cut, &'a Cut)> {
+        self.0.iter().filter_map(Range::cuts)
+    }
+
+    /// The parts that end above `cut`.
+    pub fn above(self, cut: &Cut) -> Self {
+        let first = self.0.partition_point(|own| own.cuts().is_some_and(|own| own.1 <= cut));
+        Self(&self.0[first..])
+    }
+
+    pub fn covers(self, (lower, upper): (&Cut, &Cut)) -> bool {
+        self.above(lower).parts().next().is_some_and(|own| own.0 <= lower && upper <= own.1)
+    }
+
+    pub fn overlaps(self, other: Self) -> bool {
+        let meets = |(lower, upper): (&Cut, &Cut)| {
+            self.above(lower).parts().next().is_some_and(|own| own.0 < upper)
+        };
+        other.parts().any(meets)
+    }
+
+    pub fn is_adjacent_to(self, other: Self) -> bool {
+        self.hull().zip(other.hull()).is_some_and(|(a, b)| a.1 == b.0 || b.1 == a.0)
+    }
+}
+
+/// The texts of the ranges. The error is the detail of the message.
+fn split(input: &str) -> Result<Vec<&str>, &'static str> {
+    let mut rest = input.trim_start_blanks().strip_prefix('{').ok_or("Missing left brace.")?;
+    let mut texts = Vec::new();
+    loop {
+        rest = rest.trim_start_blanks();
+        if !(texts.is_empty() && rest.starts_with('}')) {
+            let (text, after) = rest.split_at(range_length(rest)?);
+            texts.push(text);
+            rest = after.trim_start_blanks();
+        }
+        rest = match rest.split_at_checked(1) {
+            Some((",", after)) => after,
+            Some(("}", after)) if after.trim_blanks().is_empty() => return Ok(texts),
+            Some(("}", _)) => return Err("Junk after closing right brace."),
+            _ if rest.is_empty() => return Err(ENDED),
+            _ => return Err("Expected comma or end of multirange."),
+        };
+    }
+}
+
+const ENDED: &str = "Unexpected end of input.";
+
+/// Of the range that `text` begins with.
+fn range_length(text: &str) -> Result<usize, &'static str> {
+    if text.get(..5).is_some_and(|word| word.eq_ignore_ascii_case("empty")) {
+        return Ok(5);
+    }
+    if !text.starts_with(['[', '(']) {
+        return Err(if text.is_empty() { ENDED } else { "Expected range start." });
+    }
+    let (mut chars, mut is_quoted) = (text.char_indices(), false);
+    while let Some((at, c)) = chars.next() {
+        match c {
+            '\\' => _ = chars.next(),
+            '"' => is_quoted = !is_quoted,
+            ']' | ')' if !is_quoted => return Ok(at + 1),
+            _ => {}
+        }
+    }
+    Err(ENDED)
+}
