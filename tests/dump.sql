@@ -197,3 +197,8 @@ ALTER TABLE early_visits DISABLE TRIGGER visited;
 INSERT INTO visits SELECT i, date '2019-10-01' + i * 30, 1 FROM generate_series(1, 20) i;
 CREATE TABLE cities (country text) PARTITION BY LIST (lower(country));
 CREATE TABLE nordic_cities PARTITION OF cities FOR VALUES IN ('no', 'se', NULL);
+
+CREATE TYPE floatrange AS RANGE (subtype = float8, multirange_type_name = floatranges);
+CREATE TABLE plots (sizes floatranges, size floatrange, outline polygon, corners box[], deed xml, EXCLUDE USING gist (size WITH -|-));
+INSERT INTO plots VALUES ('{[1,2],[3,4]}', '[1.5,2)', '(0,0),(1,1),(2,0)', '{(1,1),(0,0);(3,3),(2,2)}', '<deed/>');
+CREATE VIEW ring AS WITH RECURSIVE r (n) AS (SELECT 0 UNION ALL SELECT (n + 1) % 3 FROM r) CYCLE n SET is_cycle USING path SELECT n FROM r;

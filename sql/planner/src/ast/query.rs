@@ -42,6 +42,26 @@ pub struct CteDef {
     pub columns: Vec<Ident>,
     pub materialized: Option<bool>,
     pub body: CteBody,
+    pub search: Option<Search>,
+    pub cycle: Option<Cycle>,
+}
+
+/// `SEARCH DEPTH FIRST BY columns SET sequence`
+#[derive(Clone, Debug)]
+pub struct Search {
+    pub is_breadth_first: bool,
+    pub columns: Vec<Ident>,
+    pub sequence: Ident,
+}
+
+/// `CYCLE columns SET mark [TO value DEFAULT value] USING path`
+#[derive(Clone, Debug)]
+pub struct Cycle {
+    pub columns: Vec<Ident>,
+    pub mark: Ident,
+    /// The marks of a row that closes a cycle, and of any other. `None`: TRUE and FALSE.
+    pub values: Option<Box<[Expr; 2]>>,
+    pub path: Ident,
 }
 
 #[derive(Clone, Debug)]

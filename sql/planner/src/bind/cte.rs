@@ -24,12 +24,18 @@ pub(crate) struct CteBinding {
     pub id: CteId,
     /// `None` while a recursive query's first term is bound.
     pub fields: Option<Vec<Field>>,
+    /// How many of the last `fields` are no part of `*`: those of SEARCH and CYCLE, within the recursive term.
+    pub unexpanded: usize,
     pub references: usize,
     /// False before its turn in a WITH that is not recursive.
     pub defined: bool,
 }
 
 impl CteBinding {
+    fn new(name: String, id: CteId, fields: Option<Vec<Field>>) -> Self {
+        Self { name, id, fields, unexpanded: 0, references: 0, defined: true }
+    }
+
     pub(crate) fn is_visible(&self) -> bool {
         self.defined
     }
@@ -71,6 +77,9 @@ impl Binder<'_> {
     }
 
     fn define(&mut self, def: &CteDef, is_recursive: bool, open: &mut OpenWith) -> Result<()> {
+        if !is_recursive && (def.search.is_some() || def.cycle.is_some()) {
+            return Err(self.error("42601", "WITH query is not recursive", def.name.pos));
+        }
         let query = match &def.body {
             CteBody::Query(query) => query,
             _ if is_recursive => {
@@ -93,7 +102,7 @@ impl Binder<'_> {
         }
         let name = def.name.name.clone();
         let fields = Some(rel.fields.clone());
-        self.ctes.push(CteBinding { name: name.clone(), id, fields, references: 0, defined: true });
+        self.ctes.push(CteBinding::new(name.clone(), id, fields));
         let materialized = if is_recursive { Some(true) } else { def.materialized };
         let cte = Cte { id, name, rel, materialized: true, is_read_in_part: false };
         open.ctes.push(OpenCte {
@@ -130,7 +139,7 @@ impl Binder<'_> {
         self.rename(&mut fields, &def.columns, &def.name)?;
         self.writes.push((id, WithPart::Write(Box::new(write))));
         let name = def.name.name.clone();
-        self.ctes.push(CteBinding { name, id, fields: Some(fields), references: 0, defined: true });
+        self.ctes.push(CteBinding::new(name, id, Some(fields)));
         Ok(())
     }
 
@@ -199,21 +208,24 @@ impl Binder<'_> {
         let inner_with = query.with.as_ref().map(|with| self.open_with(with)).transpose()?;
         let id = self.fresh_cte();
         let at = self.ctes.len();
-        self.ctes.push(CteBinding {
-            name: name.clone(),
-            id,
-            fields: None,
-            references: 0,
-            defined: true,
-        });
-        let base = self.set_operand(left, false)?;
+        self.ctes.push(CteBinding::new(name.clone(), id, None));
+        let mut base = self.set_operand(left, false)?;
         let mut fields = base.fields.clone();
         self.rename(&mut fields, &def.columns, &def.name)?;
         for field in &mut fields {
             field.origin = None;
         }
+        let traversal = self.traversal(def, &fields)?;
+        if let Some(traversal) = &traversal {
+            base = self.begin_traversal(traversal, base)?;
+            self.ctes[at].unexpanded = base.width() - fields.len();
+            fields.extend_from_slice(&base.fields[fields.len()..]);
+        }
         self.ctes[at].fields = Some(fields.clone());
-        let mut step = self.set_operand(right, true)?;
+        let mut step = match &traversal {
+            Some(traversal) => self.set_operand(&traversal.reading_added(right)?, true)?,
+            None => self.set_operand(right, true)?,
+        };
         self.ctes.remove(at);
         if step.width() != base.width() {
             let message = "each UNION query must have the same number of columns";
@@ -240,6 +252,9 @@ impl Binder<'_> {
         for (at, (base, step)) in fields.iter().zip(&step.fields).enumerate() {
             self.check_recursive_collation(&name, at, base, step)?;
         }
+        if let Some(traversal) = &traversal {
+            step = self.continue_traversal(traversal, step)?;
+        }
         let node = RelNode::RecursiveUnion {
             id,
             name,
@@ -248,6 +263,9 @@ impl Binder<'_> {
             step: Box::new(step),
         };
         let mut rel = Rel::new(node, fields);
+        if let Some(traversal) = &traversal {
+            rel = traversal.without_depth(rel);
+        }
         if query.limit.is_some() || query.offset.is_some() {
             rel = self.limited(rel, query, None)?;
         }

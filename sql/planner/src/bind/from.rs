@@ -458,11 +458,15 @@ impl Binder<'_> {
             return Err(self.error("42P19", message, name.pos()));
         };
         cte.references += 1;
+        let shown = fields.len() - cte.unexpanded;
         let fields = fields.into_iter().map(|f| Field { qualifier: None, ..f }).collect();
         let rel = Rel::new(RelNode::CteRef { id: cte.id, name: cte.name.clone() }, fields);
         let own = TableAlias { name: name.parts[0].clone(), columns: Vec::new() };
         let mut source = self.aliased(rel, Some(alias.unwrap_or(&own)), name.pos())?;
-        source.scope.tables[0].rowless = Some("a WITH query");
+        source.scope.star.truncate(shown);
+        let table = &mut source.scope.tables[0];
+        table.unexpanded = table.columns.split_off(shown);
+        table.rowless = Some("a WITH query");
         Ok(Some(source))
     }
 }

@@ -34,6 +34,7 @@ mod conflict;
 mod copy;
 mod cte;
 mod cte_order;
+mod cte_traversal;
 mod database;
 mod ddl;
 mod defined_collations;

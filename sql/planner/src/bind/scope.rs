@@ -61,6 +61,8 @@ pub(crate) struct ScopeTable {
     pub relation: Option<Oid>,
     /// For a partitioned table, the position of `tableoid` in `Scope::columns`.
     pub tableoid: Option<usize>,
+    /// Positions in `Scope::columns` that a name finds, but that are no part of `t.*`.
+    pub unexpanded: Vec<usize>,
     /// A function of one scalar column: its name alone is the value.
     pub scalar: bool,
     /// Not visible to this side (RIGHT JOIN LATERAL and the like): a reference is an error.
@@ -106,6 +108,7 @@ impl ScopeTable {
             rowless: None,
             relation: None,
             tableoid: None,
+            unexpanded: Vec::new(),
             scalar: false,
             blocked: false,
             presence: Presence::Always,
@@ -122,7 +125,7 @@ impl Scope {
             self.columns.push(column);
         }
         for mut table in other.tables {
-            for column in &mut table.columns {
+            for column in table.columns.iter_mut().chain(&mut table.unexpanded) {
                 *column += shift;
             }
             table.tableoid = table.tableoid.map(|column| column + shift);
@@ -448,8 +451,8 @@ impl Binder<'_> {
             if table.blocked {
                 return Err(self.blocked(qualifier));
             }
-            let mut hits =
-                table.columns.iter().copied().filter(|c| scope.columns[*c].name == name.name);
+            let own = table.columns.iter().chain(&table.unexpanded).copied();
+            let mut hits = own.filter(|c| scope.columns[*c].name == name.name);
             let Some(first) = hits.next() else {
                 if let Some(system) = self.system_column(qualifier, name)? {
                     return Ok(Some(system));

@@ -86,6 +86,7 @@ impl Binder<'_> {
             let fields =
                 columns.into_iter().flatten().map(|own| Field::new(&own.name, own.ty.clone()));
             self.ctes.push(CteBinding {
+                unexpanded: 0,
                 name: name.clone(),
                 id: Variables::table_id(position),
                 fields: Some(fields.collect()),

@@ -3,9 +3,9 @@
 use super::cursor::Parser;
 use super::lexer::Tok;
 use crate::ast::{
-    ColumnDefItem, CteBody, CteDef, Distinct, Expr, ExprKind, FromItem, GroupItem, Ident,
-    IntoTable, JoinCondition, JoinType, Locking, ObjectName, Pos, Query, SampleClause, Select,
-    SelectItem, SetExpr, TableAlias, TableRef, With,
+    ColumnDefItem, CteBody, CteDef, Cycle, Distinct, Expr, ExprKind, FromItem, GroupItem, Ident,
+    IntoTable, JoinCondition, JoinType, Locking, ObjectName, Pos, Query, SampleClause, Search,
+    Select, SelectItem, SetExpr, TableAlias, TableRef, With,
 };
 use crate::error::Result;
 use crate::plan::{RowLockWait, SetOperator};
@@ -142,12 +142,34 @@ impl Parser<'_> {
             let body = p.parenthesised(|p| p.nested(|p| p.cte_body()))?;
             // Each may stand in the one after it.
             p.link()?;
-            if p.at_one_of(&["search", "cycle"]) {
-                return Err(crate::PlanError::unsupported("SEARCH and CYCLE in WITH"));
-            }
-            Ok(CteDef { name, columns, materialized, body })
+            let search = p.accept_word("search").then(|| p.search_clause()).transpose()?;
+            let cycle = p.accept_word("cycle").then(|| p.cycle_clause()).transpose()?;
+            Ok(CteDef { name, columns, materialized, body, search, cycle })
         })?;
         Ok(Some(With { recursive, ctes }))
+    }
+
+    fn search_clause(&mut self) -> Result<Search> {
+        let order = self.accept_one_of(&["depth", "breadth"]).ok_or_else(|| self.unexpected())?;
+        self.expect_word("first")?;
+        self.expect_word("by")?;
+        let columns = self.list(|p| p.name())?;
+        self.expect_word("set")?;
+        Ok(Search { is_breadth_first: order == 1, columns, sequence: self.name()? })
+    }
+
+    fn cycle_clause(&mut self) -> Result<Cycle> {
+        let columns = self.list(|p| p.name())?;
+        self.expect_word("set")?;
+        let mark = self.name()?;
+        let mut values = None;
+        if self.accept_word("to") {
+            let of_cycle = self.expr()?;
+            self.expect_word("default")?;
+            values = Some(Box::new([of_cycle, self.expr()?]));
+        }
+        self.expect_word("using")?;
+        Ok(Cycle { columns, mark, values, path: self.name()? })
     }
 
     fn cte_body(&mut self) -> Result<CteBody> {

@@ -305,7 +305,7 @@ impl Printer<'_> {
     }
 }
 
-fn quoted_names(names: &[Ident]) -> Vec<String> {
+pub(super) fn quoted_names(names: &[Ident]) -> Vec<String> {
     names.iter().map(|own| quote_identifier(&own.name).into_owned()).collect()
 }
 

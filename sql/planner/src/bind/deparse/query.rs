@@ -1,11 +1,13 @@
 //! Queries, in PostgreSQL's layout.
 
 use super::call::direction;
+use super::from::quoted_names;
 use super::notes::StarPart;
 use super::reference::is_star;
 use super::{BREAK, Printer, Style, Tree};
 use crate::ast::{
-    CteBody, Distinct, Expr as Ast, ExprKind, GroupItem, Query, Select, SelectItem, SetExpr, With,
+    CteBody, CteDef, Distinct, Expr as Ast, ExprKind, GroupItem, Query, Select, SelectItem,
+    SetExpr, With,
 };
 use crate::bind::call::column_name;
 use crate::bind::locking::words;
@@ -103,7 +105,8 @@ impl Printer<'_> {
                     .materialized
                     .map_or("", |is| if is { "MATERIALIZED " } else { "NOT MATERIALIZED " });
                 let name = p.query_name(&cte.name, &cte.columns);
-                Ok(format!("{name} AS {materialized}({0}{body}{0})", p.line(0)))
+                let traversal = p.traversal(cte)?;
+                Ok(format!("{name} AS {materialized}({0}{body}{0}){traversal}", p.line(0)))
             })
         })?;
         Ok(format!(
@@ -111,6 +114,31 @@ impl Printer<'_> {
             if with.recursive { "RECURSIVE " } else { "" },
             self.line(0)
         ))
+    }
+
+    /// SEARCH and CYCLE.
+    fn traversal(&mut self, cte: &CteDef) -> Result<String> {
+        let mut sql = String::new();
+        if let Some(search) = &cte.search {
+            let order = if search.is_breadth_first { "BREADTH" } else { "DEPTH" };
+            let (columns, sequence) =
+                (quoted_names(&search.columns).join(", "), quote_identifier(&search.sequence.name));
+            sql += &format!(" SEARCH {order} FIRST BY {columns} SET {sequence}");
+        }
+        if let Some(cycle) = &cte.cycle {
+            let (columns, mark) =
+                (quoted_names(&cycle.columns).join(", "), quote_identifier(&cycle.mark.name));
+            sql += &format!(" CYCLE {columns} SET {mark}");
+            if let Some(values) = &cycle.values {
+                sql += &format!(
+                    " TO {} DEFAULT {}",
+                    self.expr(&values[0])?.sql,
+                    self.expr(&values[1])?.sql
+                );
+            }
+            sql += &format!(" USING {}", quote_identifier(&cycle.path.name));
+        }
+        Ok(sql)
     }
 
     fn body(
