@@ -371,6 +371,9 @@ fn foreign_key_text(
             text.push_str(&format!(" ON {word} {}", action.sql()));
         }
     }
+    if !key.set_on_delete.is_empty() {
+        text.push_str(&format!(" ({})", column_list(table, &key.columns_set_on_delete())));
+    }
     Some(text)
 }
 

@@ -265,6 +265,16 @@ pub struct ForeignKey {
     pub on_delete: ForeignKeyAction,
     pub on_update: ForeignKeyAction,
     pub match_type: ForeignKeyMatch,
+    /// The list of ON DELETE SET NULL or SET DEFAULT, as positions in `columns`. Empty: all of them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub set_on_delete: Vec<usize>,
+}
+
+impl ForeignKey {
+    /// The columns in the list of ON DELETE SET NULL or SET DEFAULT.
+    pub fn columns_set_on_delete(&self) -> Vec<ColumnId> {
+        self.set_on_delete.iter().map(|at| self.columns[*at]).collect()
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -134,6 +134,8 @@ pub struct NewForeignKey {
     pub on_delete: ForeignKeyAction,
     pub on_update: ForeignKeyAction,
     pub match_type: ForeignKeyMatch,
+    /// The list of ON DELETE SET NULL or SET DEFAULT.
+    pub set_on_delete: Vec<String>,
     pub deferrable: bool,
     pub initially_deferred: bool,
     pub not_valid: bool,

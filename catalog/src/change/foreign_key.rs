@@ -55,6 +55,7 @@ impl CatalogChange {
             check_comparable(&name, &holder, *ours, &referenced, *theirs)?;
         }
         let key = ForeignKey {
+            set_on_delete: positions_in_key(&holder, &new.set_on_delete, &columns)?,
             columns,
             referenced_table: referenced.oid,
             referenced_columns,
@@ -77,6 +78,27 @@ impl CatalogChange {
         self.constrain_partitions(table, oid)?;
         Ok(oid)
     }
+}
+
+/// Where the columns of ON DELETE SET are in `key`, each once.
+fn positions_in_key(
+    table: &TableDescriptor,
+    names: &[String],
+    key: &[ColumnId],
+) -> Result<Vec<usize>> {
+    let mut positions = Vec::new();
+    for (name, column) in names.iter().zip(referencing_columns(table, names)?) {
+        let at = key.iter().position(|own| *own == column).ok_or_else(|| {
+            let what = format!(
+                "column \"{name}\" referenced in ON DELETE SET action must be part of foreign key"
+            );
+            CatalogError::new("42P10", what)
+        })?;
+        if !positions.contains(&at) {
+            positions.push(at);
+        }
+    }
+    Ok(positions)
 }
 
 fn referencing_columns(table: &TableDescriptor, names: &[String]) -> Result<Vec<ColumnId>> {

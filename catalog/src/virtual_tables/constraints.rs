@@ -100,6 +100,7 @@ fn constraint_row(
         ForeignKeyMatch::Simple => b's',
         ForeignKeyMatch::Full => b'f',
     });
+    let with_list = key.filter(|k| !k.set_on_delete.is_empty());
     let is_clone = constraint.parent.is_some();
     let is_inheritable = is_clone || check.is_some() || (key.is_some() && stored.is_partitioned());
     plain_row(table, constraint.oid, &constraint.name, stored.schema)
@@ -119,6 +120,7 @@ fn constraint_row(
         .put("connoinherit", !is_inheritable)
         .put("conkey", numbers(constrained(stored, constraint)))
         .put("confkey", key.map(|k| numbers(k.referenced_columns.iter().copied())))
+        .put("confdelsetcols", with_list.map(|k| numbers(k.columns_set_on_delete())))
         .put("conbin", check)
         .done()
 }

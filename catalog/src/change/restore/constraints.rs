@@ -80,6 +80,7 @@ impl Copier<'_> {
                     on_delete: key.on_delete,
                     on_update: key.on_update,
                     match_type: key.match_type,
+                    set_on_delete: self.column_names(old, holder.oid, &key.columns_set_on_delete()),
                     deferrable: constraint.deferrable,
                     initially_deferred: constraint.initially_deferred,
                     not_valid,

@@ -187,6 +187,7 @@ fn constraints() -> Vec<ConstraintDescriptor> {
             on_delete,
             on_update,
             match_type,
+            set_on_delete: Vec::new(),
         })
     };
     use ForeignKeyAction::{Cascade, NoAction, Restrict, SetDefault, SetNull};

@@ -113,13 +113,19 @@ fn a_node_that_is_down_holds_the_version_back_until_it_counts_as_dead() {
         ask(&server, &script).0.unwrap()
     };
     assert_eq!(routed("early"), "{2,4,7,10,11,12}");
-    let of_regions = [
+    let of_this_format = [
         "CREATE TABLE seldom (id int) WITH (read_mostly = on)",
         "ALTER TABLE early SET (replication_factor = 3)",
         "ALTER SYSTEM SET leader_localities = ''",
+        "CREATE TABLE drawn (at point)",
+        "CREATE VIEW distance AS SELECT '0,0'::point <-> '3,4'::point AS n",
+        "CREATE VIEW longer AS SELECT ARRAY[1] + 2 AS n",
+        "CREATE EXTENSION fuzzystrmatch",
+        "CREATE TYPE floatrange AS RANGE (subtype = float8)",
+        "CREATE TABLE tree (id int UNIQUE, up int REFERENCES tree (id) ON DELETE SET NULL (up))",
         "SET locking = optimistic\nBEGIN ISOLATION LEVEL SERIALIZABLE\nTABLE t",
     ];
-    for sql in of_regions {
+    for sql in of_this_format {
         assert!(ask(&server, sql).0.is_err_and(|error| error.contains("55000")), "{sql}");
     }
     ask(&server, "ALTER SYSTEM SET dead_node_timeout = '10s'").0.unwrap();
@@ -136,7 +142,7 @@ fn a_node_that_is_down_holds_the_version_back_until_it_counts_as_dead() {
     until("it serves", &nodes[2].server(), "TABLE t", |n| n == "7");
     assert_eq!(routed("late"), "{3,4,5,6,7,8,9,10,11}");
     ask(&nodes[2].server(), "INSERT INTO early0 TABLE early0").0.unwrap();
-    for sql in of_regions {
+    for sql in of_this_format {
         ask(&nodes[2].server(), sql).0.unwrap();
     }
 }

@@ -97,6 +97,7 @@ pub enum ConstraintClauseKind {
         on_delete: ForeignKeyAction,
         on_update: ForeignKeyAction,
         match_type: ForeignKeyMatch,
+        set_on_delete: Vec<Ident>,
     },
 }
 

@@ -460,7 +460,12 @@ impl Binder<'_> {
                 on_delete,
                 on_update,
                 match_type,
+                set_on_delete,
             } => NewConstraint::ForeignKey(NewForeignKey {
+                set_on_delete: {
+                    self.note_late(!set_on_delete.is_empty());
+                    names(set_on_delete)
+                },
                 name,
                 columns: names(columns),
                 referenced_table: self.referenced_table(referenced, table_name)?,

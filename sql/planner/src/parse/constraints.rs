@@ -153,6 +153,7 @@ impl Parser<'_> {
         let mut match_type = ForeignKeyMatch::Simple;
         let mut on_delete = ForeignKeyAction::NoAction;
         let mut on_update = ForeignKeyAction::NoAction;
+        let mut set_on_delete = Vec::new();
         if self.accept_word("match") {
             match_type = match self.accept_one_of(&["simple", "full"]) {
                 Some(0) => ForeignKeyMatch::Simple,
@@ -163,11 +164,24 @@ impl Parser<'_> {
         while self.at_word("on") {
             self.advance();
             match self.accept_one_of(&["delete", "update"]) {
-                Some(0) if self.at_word("set") && self.peek_at(2) == &Tok::LParen => {
-                    return Err(PlanError::unsupported("a column list in ON DELETE SET"));
+                Some(0) => {
+                    let sets = self.at_word("set");
+                    on_delete = self.foreign_key_action()?;
+                    if sets {
+                        set_on_delete = self.optional_name_list()?;
+                    }
                 }
-                Some(0) => on_delete = self.foreign_key_action()?,
-                Some(_) => on_update = self.foreign_key_action()?,
+                Some(_) => {
+                    let has_list = self.at_word("set") && self.peek_at(2) == &Tok::LParen;
+                    on_update = self.foreign_key_action()?;
+                    if has_list {
+                        let action = on_update.sql();
+                        let message = format!(
+                            "a column list with {action} is only supported for ON DELETE actions"
+                        );
+                        return Err(PlanError::new("0A000", message));
+                    }
+                }
                 None => return Err(self.unexpected()),
             }
         }
@@ -178,6 +192,7 @@ impl Parser<'_> {
             on_delete,
             on_update,
             match_type,
+            set_on_delete,
         })
     }
 

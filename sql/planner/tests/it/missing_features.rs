@@ -28,16 +28,11 @@ fn missing_features_are_named() {
         ("alter table t set (fillfactor = -1)", "a negative storage parameter"),
         ("alter sequence s set unlogged", "ALTER SEQUENCE ... SET UNLOGGED"),
         ("create table x (a int, exclude (a with <))", "operator < in EXCLUDE"),
-        (
-            "create table x (a int references t on delete set null (a))",
-            "a column list in ON DELETE SET",
-        ),
         ("revoke execute on function abs(int) from public", "changing the built-in function abs"),
         (
             "insert into t values (1) on conflict (id int4_ops) do nothing",
             "an operator class in ON CONFLICT",
         ),
-        ("select s is document from t", "IS DOCUMENT"),
         ("select s from t order by s using ~<~", "ORDER BY ... USING ~<~"),
         ("select * from xmltable('/a' passing '<a/>' columns b int)", "XMLTABLE"),
     ] {

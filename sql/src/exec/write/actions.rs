@@ -119,7 +119,12 @@ impl Effects {
                     }
                     _ => Ok(Datum::Null),
                 };
-                let some_stay = self.update_children(&root, &children, found, &value, ctx).await?;
+                let set = match changed.new {
+                    None if !key.set_on_delete.is_empty() => key.set_on_delete.clone(),
+                    _ => (0..columns.len()).collect(),
+                };
+                let some_stay =
+                    self.update_children(&root, &children, found, &set, &value, ctx).await?;
                 // A default that is the very key that goes changes nothing, so no other check would notice.
                 if action == ForeignKeyAction::SetDefault
                     && some_stay
@@ -174,12 +179,13 @@ impl Effects {
         modifier.end().await
     }
 
-    /// Gives each column of the foreign key the `value` of its position. Returns whether a child keeps its key.
+    /// Gives the foreign key's columns at the positions `set` the `value` of their position. Returns whether a child keeps its key.
     async fn update_children(
         &mut self,
         root: &Arc<TableCode>,
         children: &Children<'_>,
         found: Vec<Found>,
+        set: &[usize],
         value: &(dyn Fn(usize) -> SqlResult<Datum> + Sync),
         ctx: &Arc<ExecContext>,
     ) -> SqlResult<bool> {
@@ -187,10 +193,10 @@ impl Effects {
         let parts = root.parts(&ctx.catalog)?;
         let rules = Rules { checks: &parts.checks, generated: &parts.generated };
         let mut modifier = Modifier::new(ctx, root.clone(), rules, &[TriggerEvent::Update], self);
-        modifier.assigns(&leaf.table, columns.iter().copied());
+        modifier.assigns(&leaf.table, set.iter().map(|at| columns[*at]));
         modifier.begin().await?;
         let keys = leaf.table.key_ordinals();
-        let mode = match columns.iter().any(|column| keys.contains(column)) {
+        let mode = match set.iter().any(|at| keys.contains(&columns[*at])) {
             true => LockMode::Exclusive,
             false => LockMode::NoKeyExclusive,
         };
@@ -200,8 +206,8 @@ impl Effects {
             let mut changes = Vec::with_capacity(batch.len());
             for (found, lineage) in batch {
                 let mut new = found.row.clone();
-                for (at, column) in columns.iter().enumerate() {
-                    new[*column] = value(at)?;
+                for at in set {
+                    new[columns[*at]] = value(*at)?;
                 }
                 some_stay |= same(&leaf.table, columns, &found.row, &new);
                 let [old, new] = [found.row, new].map(|row| routing::convert(row, leaf, root));
