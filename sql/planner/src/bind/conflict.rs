@@ -10,7 +10,7 @@ use crate::ast::{
 };
 use crate::error::{PlanError, Result};
 use crate::optimize::barrier::only_if;
-use crate::plan::{ConflictAction, OnConflict};
+use crate::plan::{ConflictAction, OnConflict, UndecidedArbiters};
 use catalog::{IndexDescriptor, IndexId, Privileges, TableDescriptor};
 use datum::Category;
 use expr::Expr;
@@ -25,15 +25,20 @@ impl Binder<'_> {
         mut scope: Scope,
     ) -> Result<OnConflict> {
         let table = &*target.table;
+        let mut undecided = UndecidedArbiters::default();
         let arbiters = match &clause.target {
             Some(ConflictTarget::Constraint(name)) => Some(vec![self.named_arbiter(name, target)?]),
-            Some(ConflictTarget::Columns { columns, filter }) => {
-                Some(self.inferred_arbiters(columns, filter.as_ref(), table, scope.clone())?)
-            }
+            Some(ConflictTarget::Columns { columns, filter }) => Some(self.inferred_arbiters(
+                columns,
+                filter.as_ref(),
+                table,
+                scope.clone(),
+                &mut undecided,
+            )?),
             None => None,
         };
         let Some((set, filter)) = &clause.update else {
-            return Ok(OnConflict { arbiters, action: ConflictAction::Nothing });
+            return Ok(OnConflict { arbiters, undecided, action: ConflictAction::Nothing });
         };
         if arbiters.is_none() {
             let message =
@@ -78,7 +83,7 @@ impl Binder<'_> {
         touched.extend(self.generated(table, Some(&touched))?.iter().map(|(o, _)| *o));
         let checks = self.checks(table, Some(&touched))?;
         let action = ConflictAction::Update { set, filter, subqueries, changes_key, checks };
-        Ok(OnConflict { arbiters, action })
+        Ok(OnConflict { arbiters, undecided, action })
     }
 
     fn conflict_update(
@@ -117,6 +122,7 @@ impl Binder<'_> {
         filter: Option<&Ast>,
         table: &TableDescriptor,
         scope: Scope,
+        undecided: &mut UndecidedArbiters,
     ) -> Result<Vec<IndexId>> {
         self.push_level(scope, Clause::IndexPredicate);
         let wanted = self.exprs(columns);
@@ -130,6 +136,8 @@ impl Binder<'_> {
                 subquery.pos,
             ));
         }
+        let has_parameters =
+            known.iter().any(|term| term.any(&mut |part| matches!(part, Expr::Param { .. })));
         let mut found = Vec::new();
         for index in table.unique_indexes().filter(|index| !index.lacks_partitions) {
             let keys = self.index_keys(table, index)?;
@@ -148,15 +156,21 @@ impl Binder<'_> {
             if predicate.as_ref().is_some_and(|own| own.any(&mut |part| is_number(part))) {
                 self.depend_on_literals();
             }
-            if predicate.is_none_or(|predicate| implies(&known, &predicate)) {
-                found.push(index.id);
+            match predicate.filter(|predicate| !implies(&known, predicate)) {
+                None => found.push(index.id),
+                Some(predicate) if has_parameters => {
+                    undecided.predicates.push((index.id, predicate))
+                }
+                Some(_) => {}
             }
+        }
+        if !undecided.predicates.is_empty() {
+            undecided.known = known;
+            return Ok(found);
         }
         // The body of a routine may be older than the index, as it is in a dump.
         if found.is_empty() && self.notes.borrow().is_none() {
-            let message =
-                "there is no unique or exclusion constraint matching the ON CONFLICT specification";
-            return Err(PlanError::new("42P10", message));
+            return Err(OnConflict::no_arbiter());
         }
         Ok(found)
     }

@@ -187,7 +187,55 @@ pub enum InsertSource {
 pub struct OnConflict {
     /// Which unique indexes; `None`: any.
     pub arbiters: Option<Vec<IndexId>>,
+    pub undecided: UndecidedArbiters,
     pub action: ConflictAction,
+}
+
+/// Partial indexes that are arbiters if, with the statement's parameters, the clause's WHERE implies their predicates.
+#[derive(Clone, Debug, Default)]
+pub struct UndecidedArbiters {
+    /// The conjuncts of that WHERE.
+    pub known: Vec<Expr>,
+    pub predicates: Vec<(IndexId, Expr)>,
+}
+
+impl OnConflict {
+    /// The arbiters of one execution; `None`: any index.
+    ///
+    /// # Errors
+    /// 42P10 if there is none.
+    pub fn arbiters_for(
+        &self,
+        eval: &expr::EvalContext<'_>,
+    ) -> crate::error::Result<Option<Vec<IndexId>>> {
+        let mut known = self.undecided.known.clone();
+        for term in &mut known {
+            term.transform(&mut |part| {
+                if let Expr::Param { ty, .. } = part
+                    && let (ty, Ok(value)) = (ty.clone(), part.eval(&[], eval))
+                {
+                    *part = Expr::Const(value, ty);
+                }
+            });
+            term.fold(eval);
+        }
+        let implied =
+            self.undecided.predicates.iter().filter(|(_, own)| crate::access::implies(&known, own));
+        let all = self
+            .arbiters
+            .as_ref()
+            .map(|sure| Vec::from_iter(sure.iter().copied().chain(implied.map(|(id, _)| *id))));
+        match all.as_deref() {
+            Some([]) => Err(Self::no_arbiter()),
+            _ => Ok(all),
+        }
+    }
+
+    pub(crate) fn no_arbiter() -> crate::PlanError {
+        let message =
+            "there is no unique or exclusion constraint matching the ON CONFLICT specification";
+        crate::PlanError::new("42P10", message)
+    }
 }
 
 #[derive(Clone, Debug)]

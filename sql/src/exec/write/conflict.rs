@@ -63,7 +63,7 @@ async fn insert_group<'a>(
     // Rows in the way are read at their newest, whatever routines have done to them so far.
     modifier.read_at_mark = modifier.read_at_mark.map(|_| ReadMark::now(modifier.ctx));
     let (writer, rules) = (&modifier.writer(&leaf), modifier.rules_of(&leaf)?);
-    let mut ground = Ground::new(plan, writer, clause);
+    let mut ground = Ground::new(plan, writer, clause)?;
     let mut arbiters = writer.code.indexes.iter().filter(|index| ground.covers(index.index.id));
     if arbiters.any(|index| writer.deferred_constraint(index).is_some()) {
         return Err(super::violation::deferrable_arbiter());
@@ -143,7 +143,7 @@ struct Ground<'a> {
 }
 
 impl<'a> Ground<'a> {
-    fn new(plan: &'a WritePlan, writer: &'a Writer<'a>, clause: &'a OnConflict) -> Self {
+    fn new(plan: &'a WritePlan, writer: &'a Writer<'a>, clause: &'a OnConflict) -> SqlResult<Self> {
         let (occupied, met, kept, only_held) = Default::default();
         let in_leaf = |id: &IndexId| match plan.table.is_partitioned() {
             true => Some(
@@ -155,8 +155,9 @@ impl<'a> Ground<'a> {
             ),
             false => Some(*id),
         };
-        let indexes = clause.arbiters.as_ref().map(|ids| ids.iter().filter_map(in_leaf).collect());
-        Self { writer, plan, clause, indexes, occupied, met, kept, only_held }
+        let arbiters = clause.arbiters_for(&writer.ctx.eval())?;
+        let indexes = arbiters.map(|ids| ids.iter().filter_map(in_leaf).collect());
+        Ok(Self { writer, plan, clause, indexes, occupied, met, kept, only_held })
     }
 
     /// Finds what is in the way of `places`, and claims those where nothing is.
