@@ -9,3 +9,8 @@ COMMIT;
 SELECT relname, reloptions FROM pg_class WHERE relname IN ('country', 'visit') ORDER BY 1;
 INSERT INTO visit VALUES ('fr') RETURNING country;
 SELECT pg_get_statisticsobjdef(oid) FROM pg_statistic_ext;
+SELECT * FROM keyed WHERE free = '{[1,2),[5,)}' AND card = '08002b0102030405' AND path = 'a.b' AND span = '[1.5,2)';
+INSERT INTO keyed VALUES ('{}', '08002b010203', 'c', '[2,3)') ON CONFLICT DO NOTHING;
+TABLE drawn;
+DELETE FROM task;
+TABLE step;

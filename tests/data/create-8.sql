@@ -24,3 +24,15 @@ INSERT INTO country VALUES ('fr');
 INSERT INTO visit VALUES ('fr');
 CREATE STATISTICS job_owners (ndistinct, mcv) ON owner, who FROM job;
 ANALYZE job;
+CREATE EXTENSION earthdistance CASCADE;
+CREATE EXTENSION ltree;
+CREATE EXTENSION intarray;
+CREATE TYPE floatrange AS RANGE (subtype = float8);
+CREATE TABLE keyed (free int4multirange, card macaddr8, path ltree, span floatrange, PRIMARY KEY (free, card, path, span), EXCLUDE USING gist (span WITH -|-));
+INSERT INTO keyed VALUES ('{[1,2),[5,)}', '08002b0102030405', 'a.b', '[1.5,2)');
+CREATE TABLE drawn AS SELECT point '1,2', line '{1,2,3}', lseg '0,0,1,1', box '0,0,1,1', path '[(0,0),(1,1)]', polygon '0,0,1,1,2,0', circle '1,2,3',
+    xml '<a/>', cube '(1,2),(3,4)', lquery '*.a', ltxtquery 'a & b', query_int '1 | 2', floatmultirange '{[1,2]}';
+CREATE TABLE task (job int, owner text, UNIQUE (job, owner));
+CREATE TABLE step (job int, owner text, FOREIGN KEY (job, owner) REFERENCES task (job, owner) ON DELETE SET NULL (owner));
+INSERT INTO task VALUES (1, 'ann');
+INSERT INTO step TABLE task;
