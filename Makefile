@@ -21,7 +21,7 @@ OPTIMISED := $(foreach crate,$(CRATES),--config profile.dev.package.$(crate).opt
 # Planted bugs exist only where core_domain has debug assertions. The soak's tests need them.
 WITH_PLANTED_BUGS := --config profile.dev.package.core_domain.debug-assertions=true
 
-.PHONY: build release dist run demo demo-partition check test sim sim-coverage fuzz soak bench lint fmt bless setup setup-tests env
+.PHONY: build release dist run demo demo-partition check test sim sim-coverage fuzz soak suites bench lint fmt bless setup setup-tests env
 
 ## env: what to evaluate in a shell that calls cargo directly: eval $(make -s env)
 env:
@@ -81,7 +81,13 @@ fuzz:
 
 ## soak: the long versions of the process-level tests, optimised
 soak: setup-tests
+	@scripts/setup-tests postgresql-18
 	@SHANGHAI_SOAK=1 cargo nextest run $(OPTIMISED) $(WITH_PLANTED_BUGS) --workspace --tests --profile soak --run-ignored all --no-fail-fast
+
+## suites: other projects' own tests, on PostgreSQL and on Shanghai. ARGS=rails runs one; ARGS=--help lists the options
+suites: build
+	@scripts/setup-tests suites
+	@tests/suites/run --binary $(BINARY) $(ARGS)
 
 ## release: the binary to ship, its hot code laid out side by side; prints its path last
 # Optimised across more of the code; and as CI has compiled it.

@@ -1,0 +1,122 @@
+"""Runs other projects' test suites on PostgreSQL and on Shanghai, and counts the tests that only PostgreSQL passes.
+
+Each suite gets a new server of each kind, unless an option names a running one. There it needs a superuser, drops and
+creates databases whose names contain "suites_", and may leave roles behind. A running PostgreSQL needs
+max_prepared_transactions above 0. PostgreSQL's outcomes are cached until its version, a suite or its configuration changes.
+"""
+
+import argparse
+import hashlib
+import json
+import signal
+import subprocess
+import sys
+from contextlib import AbstractContextManager, nullcontext
+from pathlib import Path
+
+from execution import CONFIG_SOURCE, Run, Selection, run_suite
+from report import compare, losses, read_exclusions, table
+from servers import Server, ServerError, new_postgresql, new_shanghai
+
+from catalog import HOME, PYTHON, SOURCES, SUITES, Suite
+
+# Every name contains the empty string.
+ALL_TESTS = [""]
+
+
+def main() -> int:
+    options = parse_options()
+    # Stops the servers and the sandbox on the way out.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
+    options.output.mkdir(parents=True, exist_ok=True)
+    comparisons = []
+    for suite in options.suites:
+        exclusions = read_exclusions(suite.name)
+        try:
+            passed = passed_on_reference(suite, options)
+        except ServerError as error:
+            sys.exit(f"{suite.name} on PostgreSQL: {error}")
+        print(f"{suite.name}: PostgreSQL passes {len(passed)}", flush=True)
+        if passed and (options.shanghai or options.binary):
+            # Excluded tests do not run, since a failed test can leave state behind that fails later ones.
+            run = run_on_shanghai(suite, Selection(options.test, exclusions), options)
+            comparison = compare(suite.name, passed, run, exclusions)
+            comparisons.append(comparison)
+            path = options.output / f"{suite.name}.txt"
+            path.write_text(losses(comparison), errors="backslashreplace")
+            print(f"{suite.name}: Shanghai loses {len(comparison.lost)}, listed in {path}", flush=True)
+    if comparisons:
+        print(f"\n{table(comparisons)}")
+    return 0
+
+
+def parse_options() -> argparse.Namespace:
+    names = [suite.name for suite in SUITES]
+    parser = argparse.ArgumentParser(description=__doc__, fromfile_prefix_chars="@")
+    add = parser.add_argument
+    add("suites", nargs="*", metavar="SUITE", help=f"{', '.join(names)}, or the start of a name (default: all)")
+    add("--test", action="append", metavar="TEXT", help="only tests whose name contains this; may be repeated")
+    shanghai = parser.add_mutually_exclusive_group().add_argument
+    shanghai("--binary", type=Path, help="the Shanghai to start; without this or --shanghai, only PostgreSQL runs")
+    shanghai("--shanghai", metavar="URL|PORT", help="a running Shanghai")
+    reference = parser.add_mutually_exclusive_group().add_argument
+    bin_help = "the programs of the PostgreSQL to start (default: %(default)s)"
+    reference("--reference-bin", type=Path, metavar="DIRECTORY", default="/usr/lib/postgresql/15/bin", help=bin_help)
+    reference("--reference", metavar="URL|PORT", help="a running PostgreSQL")
+    add("--refresh", action="store_true", help="run on PostgreSQL even if its outcomes are cached")
+    add("--timeout", type=int, default=120, metavar="SECONDS", help="for one test (default: %(default)s)")
+    add("--first-port", type=int, metavar="PORT", help="new servers use this port and the next two (default: free ones)")
+    add("--output", type=Path, default=HOME / "reports", help="for lost tests and logs (default: %(default)s)")
+    options = parser.parse_args()
+    for start in options.suites:
+        if not any(name.startswith(start) for name in names):
+            parser.error(f"no suite is called {start}")
+    options.suites = [suite for suite in SUITES if suite.name.startswith(tuple(options.suites or [""]))]
+    options.test = options.test or ALL_TESTS
+    if not all(suite.directory.is_dir() for suite in options.suites):
+        parser.error("the suites are not installed: run `scripts/setup-tests suites`")
+    return options
+
+
+def passed_on_reference(suite: Suite, options: argparse.Namespace) -> list[str]:
+    cache = HOME / "reference" / f"{suite.name}-{reference_key(suite, options)}.json"
+    if cache.exists() and not options.refresh:
+        return [test for test in json.loads(cache.read_text()) if any(part in test for part in options.test)]
+    logs = options.output / f"{suite.name}.postgresql"
+    started: AbstractContextManager[Server]
+    if options.reference:
+        started = nullcontext(Server.parse(options.reference, "postgres"))
+    else:
+        started = new_postgresql(options.reference_bin, options.first_port, Path(f"{logs}-server.log"))
+    with started as server:
+        run = run_suite(suite, server, Selection(options.test), options.timeout, Path(f"{logs}.log"))
+    if run.interruption:
+        raise ServerError(f"{run.interruption} (see {logs}.log)")
+    passed = [test for test, outcome in run.outcomes.items() if outcome.outcome == "passed"]
+    if passed and options.test == ALL_TESTS:
+        cache.parent.mkdir(exist_ok=True)
+        cache.write_text(json.dumps(passed))
+    return passed
+
+
+def reference_key(suite: Suite, options: argparse.Namespace) -> str:
+    if options.reference:
+        version = Server.parse(options.reference, "postgres").execute("SELECT version()")[0]
+    else:
+        version = subprocess.check_output([options.reference_bin / "postgres", "--version"], text=True)
+    files = [PYTHON / "installed", *sorted(SOURCES.glob("*.installed")), *sorted(CONFIG_SOURCE.glob("*.*"))]
+    return hashlib.sha256(repr([version, suite, *(file.read_text() for file in files)]).encode()).hexdigest()[:16]
+
+
+def run_on_shanghai(suite: Suite, selection: Selection, options: argparse.Namespace) -> Run:
+    logs = options.output / f"{suite.name}.shanghai"
+    started: AbstractContextManager[Server]
+    if options.shanghai:
+        started = nullcontext(Server.parse(options.shanghai, "shanghai"))
+    else:
+        started = new_shanghai(options.binary, options.first_port, Path(f"{logs}-server.log"))
+    with started as server:
+        run = run_suite(suite, server, selection, options.timeout, Path(f"{logs}.log"))
+    if run.interruption:
+        print(f"{suite.name} on Shanghai: {run.interruption} (see {logs}.log)", flush=True)
+    return run
