@@ -202,3 +202,17 @@ CREATE TYPE floatrange AS RANGE (subtype = float8, multirange_type_name = floatr
 CREATE TABLE plots (sizes floatranges, size floatrange, outline polygon, corners box[], deed xml, EXCLUDE USING gist (size WITH -|-));
 INSERT INTO plots VALUES ('{[1,2],[3,4]}', '[1.5,2)', '(0,0),(1,1),(2,0)', '{(1,1),(0,0);(3,3),(2,2)}', '<deed/>');
 CREATE VIEW ring AS WITH RECURSIVE r (n) AS (SELECT 0 UNION ALL SELECT (n + 1) % 3 FROM r) CYCLE n SET is_cycle USING path SELECT n FROM r;
+
+CREATE COLLATION any_case (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
+CREATE TABLE handles (handle text COLLATE any_case PRIMARY KEY);
+INSERT INTO handles VALUES ('Ann');
+CREATE TYPE urgency AS ENUM ('low', 'high');
+CREATE CAST (varchar AS urgency) WITH INOUT AS IMPLICIT;
+CREATE FUNCTION urgency_level(urgency) RETURNS int LANGUAGE sql IMMUTABLE AS $$ SELECT CASE $1 WHEN 'low' THEN 1 ELSE 2 END $$;
+CREATE CAST (urgency AS int) WITH FUNCTION urgency_level(urgency);
+COMMENT ON CAST (urgency AS int) IS 'From one';
+CREATE FUNCTION is_near(int, int) RETURNS boolean LANGUAGE sql IMMUTABLE AS 'SELECT abs($1 - $2) <= 1';
+CREATE OPERATOR sales.~=~ (LEFTARG = int, RIGHTARG = int, FUNCTION = is_near, COMMUTATOR = OPERATOR(sales.~=~), RESTRICT = eqsel, JOIN = eqjoinsel);
+COMMENT ON OPERATOR sales.~=~ (int, int) IS 'At most one apart';
+CREATE TABLE chores (id int, priority urgency);
+CREATE VIEW near_chores AS SELECT id FROM chores WHERE priority::int OPERATOR(sales.~=~) id;

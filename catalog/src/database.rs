@@ -75,6 +75,40 @@ pub struct RoleMembership {
     pub role: Oid,
     pub admin_option: bool,
     pub grantor: Oid,
+    /// Whether the member has the role's privileges. `None` follows the member's INHERIT attribute.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inherit_option: Option<bool>,
+    /// WITH SET FALSE: this membership does not let the member become the role.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub forbids_set: bool,
+}
+
+impl RoleMembership {
+    /// What GRANT without options makes.
+    pub fn new(role: Oid, grantor: Oid) -> Self {
+        Self { role, admin_option: false, grantor, inherit_option: None, forbids_set: false }
+    }
+
+    pub(crate) fn apply(&mut self, options: MembershipOptions) {
+        self.admin_option = options.admin.unwrap_or(self.admin_option);
+        self.inherit_option = options.inherit.or(self.inherit_option);
+        self.forbids_set = options.set.map_or(self.forbids_set, |set| !set);
+    }
+}
+
+/// The options of a membership that a GRANT or REVOKE names. REVOKE sets its option to false.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct MembershipOptions {
+    pub admin: Option<bool>,
+    pub inherit: Option<bool>,
+    pub set: Option<bool>,
+}
+
+impl MembershipOptions {
+    /// Whether storing them needs [`core_domain::Feature::LateSql`].
+    pub fn is_late(self) -> bool {
+        self.inherit.is_some() || self.set == Some(false)
+    }
 }
 
 /// What a comment is attached to, addressed as in pg_description: the catalog that lists the

@@ -18,7 +18,7 @@ use crate::table::{
     ConstraintDescriptor, ConstraintKind, ForeignKey, ForeignKeyAction, ForeignKeyMatch,
     IndexColumn, IndexDescriptor, TableDescriptor,
 };
-use crate::virtual_tables::{class, class_schema, policies, types, view_of_rule};
+use crate::virtual_tables::{class, class_schema, not_null, policies, types, view_of_rule};
 use crate::{ColumnId, Relation};
 use datum::keywords::quote_identifier;
 use datum::{ColumnType, SqlType};
@@ -150,7 +150,7 @@ pub fn index_definition(
     } else {
         qualified(catalog, table.schema, &table.name)
     };
-    let unique = if index.unique { "UNIQUE " } else { "" };
+    let unique = if index.is_declared_unique() { "UNIQUE " } else { "" };
     let only = if table.is_partitioned() { "ONLY " } else { "" };
     let mut text = format!(
         "CREATE {unique}INDEX {} ON {only}{} USING {} ({})",
@@ -165,6 +165,7 @@ pub fn index_definition(
     if index.nulls_not_distinct {
         text.push_str(" NULLS NOT DISTINCT");
     }
+    text.push_str(&index_options(index));
     if let Some(predicate) = &index.predicate {
         text.push_str(&format!(
             " WHERE {}",
@@ -172,6 +173,18 @@ pub fn index_definition(
         ));
     }
     Some(text)
+}
+
+/// ` WITH (fillfactor='70')`, or nothing. A value has quotes unless it could be an identifier.
+fn index_options(index: &IndexDescriptor) -> String {
+    let option = |(name, value): &(String, String)| match quote_identifier(value) == *value {
+        true => format!("{}={value}", quote_identifier(name)),
+        false => format!("{}='{}'", quote_identifier(name), value.replace('\'', "''")),
+    };
+    match Vec::from_iter(index.options.iter().map(option)).join(", ") {
+        list if list.is_empty() => list,
+        list => format!(" WITH ({list})"),
+    }
 }
 
 /// pg_get_indexdef(oid, n, pretty): the n-th column, counted from one.
@@ -262,6 +275,9 @@ pub fn constraint_definition(
     oid: Oid,
     pretty: bool,
 ) -> Option<String> {
+    if let Some(text) = not_null::definition(catalog, names.database, oid) {
+        return Some(text);
+    }
     if let Some((ty, check)) = catalog.domain_check(oid) {
         let definition =
             Definition { sql: &check.sql, context: Context::Value(&ty.domain()?.base) };
@@ -295,15 +311,23 @@ pub(crate) fn constraint_text(
             key_text(word, table, index)
         }
         ConstraintKind::Check(check) => {
-            format!("CHECK ({})", names.over_row(catalog, Some(table), &check.sql, pretty))
+            let condition = names.over_row(catalog, Some(table), &check.sql, pretty);
+            format!("CHECK ({condition}){}", if check.no_inherit { " NO INHERIT" } else { "" })
         }
         ConstraintKind::ForeignKey(key) => foreign_key_text(catalog, names, table, key)?,
         ConstraintKind::Exclusion { index } => {
-            exclusion_text(catalog, names, table, table.index(*index)?, pretty)
+            let index = table.index(*index)?;
+            match index.temporal {
+                Some(crate::TemporalKey::Primary) => key_text("PRIMARY KEY", table, index),
+                Some(crate::TemporalKey::Unique) => key_text("UNIQUE", table, index),
+                None => exclusion_text(catalog, names, table, index, pretty),
+            }
         }
     };
     text.push_str(deferral(constraint.deferrable, constraint.initially_deferred));
-    if !constraint.validated {
+    if !constraint.kind.is_enforced() {
+        text.push_str(" NOT ENFORCED");
+    } else if !constraint.validated {
         text.push_str(" NOT VALID");
     }
     Some(text)
@@ -332,6 +356,7 @@ fn exclusion_text(
     if !index.include.is_empty() {
         text.push_str(&format!(" INCLUDE ({})", column_list(table, &index.include)));
     }
+    text.push_str(&index_options(index));
     if let Some(predicate) = &index.predicate {
         text.push_str(&format!(
             " WHERE ({})",
@@ -343,7 +368,8 @@ fn exclusion_text(
 
 fn key_text(word: &str, table: &TableDescriptor, index: &IndexDescriptor) -> String {
     let columns: Vec<_> = index.columns.iter().map(|c| c.column).collect();
-    let mut text = format!("{word} ({})", column_list(table, &columns));
+    let period = if index.temporal.is_some() { " WITHOUT OVERLAPS" } else { "" };
+    let mut text = format!("{word} ({}{period})", column_list(table, &columns));
     if !index.include.is_empty() {
         text.push_str(&format!(" INCLUDE ({})", column_list(table, &index.include)));
     }
@@ -481,6 +507,10 @@ pub fn describe_object(
             catalog.column_type(oid).map(|ty| format!("type {}", names.type_name(catalog, &ty)))
         }
         class::PROC => names.regproc(catalog, oid, true).map(|name| format!("function {name}")),
+        class::OPERATOR | class::CAST => catalog
+            .routine(oid)
+            .filter(|own| own.class() == class)
+            .map(|own| own.description(catalog, names)),
         class::TRIGGER => catalog
             .trigger(oid)
             .and_then(|(on, own)| within(format!("trigger {} on", own.name), on)),

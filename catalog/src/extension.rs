@@ -30,7 +30,7 @@ pub struct Extension {
     functions: &'static [&'static str],
 }
 
-pub static EXTENSIONS: [Extension; 16] = [
+pub static EXTENSIONS: [Extension; 17] = [
     Extension {
         name: "bloom",
         version: "1.0",
@@ -110,6 +110,8 @@ pub static EXTENSIONS: [Extension; 16] = [
         is_late: true,
         functions: &[
             "difference",
+            "dmetaphone",
+            "dmetaphone_alt",
             "levenshtein",
             "levenshtein_less_equal",
             "metaphone",
@@ -202,7 +204,30 @@ pub static EXTENSIONS: [Extension; 16] = [
         name: "pgcrypto",
         version: "1.3",
         comment: "cryptographic functions",
-        functions: &["crypt", "digest", "gen_random_bytes", "gen_random_uuid", "gen_salt", "hmac"],
+        functions: &[
+            "armor",
+            "crypt",
+            "dearmor",
+            "decrypt",
+            "decrypt_iv",
+            "digest",
+            "encrypt",
+            "encrypt_iv",
+            "gen_random_bytes",
+            "gen_random_uuid",
+            "gen_salt",
+            "hmac",
+            "pgp_armor_headers",
+            "pgp_key_id",
+            "pgp_pub_decrypt",
+            "pgp_pub_decrypt_bytea",
+            "pgp_pub_encrypt",
+            "pgp_pub_encrypt_bytea",
+            "pgp_sym_decrypt",
+            "pgp_sym_decrypt_bytea",
+            "pgp_sym_encrypt",
+            "pgp_sym_encrypt_bytea",
+        ],
         ..Extension::PLAIN
     },
     Extension {
@@ -210,6 +235,14 @@ pub static EXTENSIONS: [Extension; 16] = [
         version: "1.0",
         comment: "PL/pgSQL procedural language",
         preinstalled: Some(13_559),
+        ..Extension::PLAIN
+    },
+    Extension {
+        name: "tablefunc",
+        version: "1.0",
+        comment: "functions that manipulate whole tables, including crosstab",
+        is_late: true,
+        functions: &["connectby", "crosstab", "crosstab2", "crosstab3", "crosstab4", "normal_rand"],
         ..Extension::PLAIN
     },
     Extension {

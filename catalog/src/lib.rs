@@ -45,8 +45,10 @@ pub mod difference;
 pub mod error;
 pub mod extension;
 pub mod index_method;
+pub mod inheritance;
 pub mod keys;
 mod maps;
+pub mod operator;
 mod options;
 pub mod partition;
 pub mod persistence;
@@ -65,16 +67,18 @@ pub mod temporary;
 pub mod trigger;
 pub mod types;
 pub mod virtual_tables;
+pub mod xmin;
 
 pub use change::{
     AutoIncrement, CatalogChange, CatalogNotice, CatalogUpdate, DropBehavior, DropKind, Grant,
-    NewCheck, NewColumn, NewExclusion, NewForeignKey, NewIndex, NewIndexColumn, NewKeyConstraint,
-    NewPartitionKey, NewSequence, NewTable, NewView, PrimaryKeyPlacement, Rewrite, SequenceOptions,
-    Validation,
+    NewCheck, NewColumn, NewExclusion, NewForeignKey, NewIndex, NewIndexColumn, NewInheritance,
+    NewKeyConstraint, NewPartitionKey, NewSequence, NewTable, NewView, PrimaryKeyPlacement,
+    Rewrite, SequenceOptions, Validation,
 };
 pub use conflict::Resolution;
 pub use database::{
-    CommentKey, DatabaseDescriptor, RoleDescriptor, RoleMembership, SchemaDescriptor,
+    CommentKey, DatabaseDescriptor, MembershipOptions, RoleDescriptor, RoleMembership,
+    SchemaDescriptor,
 };
 pub use error::CatalogError;
 pub use index_method::IndexKind;
@@ -89,6 +93,7 @@ pub use table::{
     CheckConstraint, ColumnDescriptor, ColumnId, ConstraintDescriptor, ConstraintKind,
     ExclusionOperator, ForeignKey, ForeignKeyAction, ForeignKeyMatch, Generated, Identity,
     IndexColumn, IndexDescriptor, IndexExpression, IndexId, IndexState, RowKey, TableDescriptor,
+    TemporalKey,
 };
 pub use virtual_tables::{SystemSchema, VirtualColumn, VirtualContext, VirtualTable};
 

@@ -108,6 +108,9 @@ pub(crate) fn check_combinations(table: &TableDescriptor) -> Result<()> {
             format_args!("{READ_MOSTLY} on a partitioned or temporary table, or on a partition");
         return Err(CatalogError::unsupported(what));
     }
+    if table.is_read_mostly() && !table.inheritance.is_empty() {
+        return Err(CatalogError::unsupported(format_args!("{READ_MOSTLY} with inheritance")));
+    }
     // A provisional write is merged later, outside the statement that would have to enforce these.
     let feature = if table.options.iter().all(|(name, _)| name != RESOLUTION) {
         return Ok(());
@@ -119,6 +122,8 @@ pub(crate) fn check_combinations(table: &TableDescriptor) -> Result<()> {
         READ_MOSTLY
     } else if has_partitioning {
         "partitioning"
+    } else if !table.inheritance.is_empty() {
+        "inheritance"
     } else if table.indexes.iter().any(|index| !index.exclusion.is_empty()) {
         "exclusion constraints"
     } else {

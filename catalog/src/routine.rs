@@ -1,9 +1,10 @@
-//! Routines: the functions, procedures and aggregates that users define.
+//! Routines: the functions, procedures and aggregates that users define, and [operators and casts](crate::operator).
 //!
 //! A routine is identified by its schema, its name and the types of its input parameters. The catalog keeps its body as
 //! text and does not parse it.
 
 use crate::deparse::{Names, qualified};
+use crate::operator::{ALL_CASTS, Cast, Operator};
 use crate::table::column_type_serde;
 use crate::temporary::TEMPORARY_SCHEMA;
 use crate::types::contains_any_type;
@@ -53,13 +54,15 @@ pub enum RoutineKind {
     Function,
     Procedure,
     Aggregate(Box<Aggregate>),
+    Operator(Box<Operator>),
+    Cast(Cast),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Language {
     Sql,
     Plpgsql,
-    /// Of aggregates, which have no body.
+    /// Of aggregates, operators and casts, which have no body.
     Internal,
 }
 
@@ -150,7 +153,7 @@ pub struct Aggregate {
     pub initial: Option<String>,
 }
 
-/// The function of a trigger, or one of an aggregate's.
+/// The function of a trigger, an operator or a cast, or one of an aggregate's.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FunctionRef {
     Routine(Oid),
@@ -200,10 +203,7 @@ impl RoutineDescriptor {
     }
 
     pub fn aggregate(&self) -> Option<&Aggregate> {
-        match &self.kind {
-            RoutineKind::Aggregate(aggregate) => Some(aggregate),
-            RoutineKind::Function | RoutineKind::Procedure => None,
-        }
+        if let RoutineKind::Aggregate(aggregate) = &self.kind { Some(aggregate) } else { None }
     }
 
     pub fn is_procedure(&self) -> bool {
@@ -224,13 +224,13 @@ impl RoutineDescriptor {
         format!("{name}({})", types.join(","))
     }
 
-    /// The routines that an aggregate is made of, or that a standard body calls.
+    /// The routines that an aggregate, an operator or a cast is made of, or that a standard body calls.
     pub fn routines_used(&self) -> impl Iterator<Item = Oid> {
         let parts = self.aggregate().into_iter().flat_map(|own| {
             std::iter::once(&own.transition).chain(&own.final_function).chain(&own.combine)
         });
         let called = self.standard_body.iter().flat_map(|body| body.routines.iter().copied());
-        parts.filter_map(FunctionRef::routine).chain(called)
+        parts.chain(self.implementation()).filter_map(FunctionRef::routine).chain(called)
     }
 
     /// The concrete types of its parameters, result and state.
@@ -243,7 +243,10 @@ impl RoutineDescriptor {
     pub(crate) fn types_mut(&mut self) -> impl Iterator<Item = &mut ColumnType> {
         let state = match &mut self.kind {
             RoutineKind::Aggregate(own) => Some(&mut own.state_type),
-            RoutineKind::Function | RoutineKind::Procedure => None,
+            RoutineKind::Function
+            | RoutineKind::Procedure
+            | RoutineKind::Operator(_)
+            | RoutineKind::Cast(_) => None,
         };
         let parameters = self.parameters.iter_mut().map(|parameter| &mut parameter.ty);
         parameters.chain([&mut self.returns]).chain(state).filter_map(|ty| match ty {
@@ -260,6 +263,8 @@ impl RoutineKind {
             Self::Function => "function",
             Self::Procedure => "procedure",
             Self::Aggregate(_) => "aggregate",
+            Self::Operator(_) => "operator",
+            Self::Cast(_) => "cast",
         }
     }
 }
@@ -394,6 +399,8 @@ impl Catalog {
         let guard = crate::search_guard::SearchGuard::in_path(search_path, database, self);
         let guard = guard.filter(|_| schema.is_none());
         let named = schemas.into_iter().flat_map(|schema| self.routines_named(schema, name));
+        // The casts of all databases are in pg_catalog.
+        let named = named.filter(|own| own.cast().is_none() || own.database == database);
         for routine in named.filter(|routine| guard.is_none_or(|own| own.admits_routine(routine))) {
             let inputs = routine.input_oids();
             if !found.iter().any(|earlier| earlier.input_oids() == inputs) {
@@ -440,6 +447,9 @@ impl Catalog {
         let routine = routine.into();
         self.remove_routine(routine.oid);
         self.routine_names.entry(routine.name.clone()).or_default().insert(routine.oid);
+        if routine.cast().is_some() {
+            self.routine_names.entry(ALL_CASTS.to_owned()).or_default().insert(routine.oid);
+        }
         self.references.update(routine.oid, None, Some(&*routine));
         Arc::make_mut(&mut self.routines).insert(routine.oid, routine);
     }
@@ -448,8 +458,11 @@ impl Catalog {
         let Some(routine) = Arc::make_mut(&mut self.routines).remove(&oid) else { return };
         self.references.update(oid, Some(&*routine), None);
         let names = &mut self.routine_names;
-        if names.get_mut(&routine.name).is_some_and(|oids| oids.remove(&oid) && oids.is_empty()) {
-            names.remove(&routine.name);
+        for name in std::iter::once(routine.name.as_str()).chain(routine.cast().map(|_| ALL_CASTS))
+        {
+            if names.get_mut(name).is_some_and(|oids| oids.remove(&oid) && oids.is_empty()) {
+                names.remove(name);
+            }
         }
     }
 }

@@ -7,6 +7,7 @@
 //! n * width          end of each slot's payload, counted from the payloads' start, little-endian
 //! then               payloads, one after the other: `datum::codec`
 //! 0, 8 or 16 bytes   its [`Lineage`]: `origin`, then `rekeyed`, little-endian; zeros at the end are left out
+//! 0 or 4 bytes       its [`xmin`](crate::xmin), as a payload; from format 8 on
 //! ```
 //!
 //! Slot `i` belongs to column id `i + 1`: ids are never reused, so adding or dropping a column never
@@ -22,12 +23,14 @@
 
 use crate::Result;
 use crate::error::CatalogError;
-use crate::table::TableDescriptor;
+use crate::table::{ColumnId, TableDescriptor};
 use core_domain::{Key, TxnId, Value};
 use datum::{ColumnType, Datum, SqlType, codec};
 
 const FORMAT: u8 = 1;
 const HEADER_BYTES: usize = 3;
+const XMIN_BYTES: usize = 4;
+const XMIN_SLOT: usize = ColumnId::XMIN.0 as usize - 1;
 
 /// What the values of two versions under one key do not tell of each other. An update hands it on; most rows have none,
 /// which is zero.
@@ -39,6 +42,8 @@ pub struct Lineage {
     /// Who was the last to change what is unique about it, or anything while holding it FOR UPDATE: PostgreSQL's
     /// `HEAP_KEYS_UPDATED`.
     pub rekeyed: TxnId,
+    /// For a row that is being written. No version hands it on, so [`of`](Self::of) does not read it.
+    pub xmin: Option<u32>,
 }
 
 impl Lineage {
@@ -63,23 +68,24 @@ impl Lineage {
     /// # Errors
     /// XX001 for bytes that no [`RowEncoder`] wrote.
     pub fn of(value: &[u8]) -> Result<Self> {
-        let view = RowView::new(value)?;
-        let end = view.slots.checked_sub(1).map_or(0, |last| view.end(last));
-        let Some((words @ ([] | [_] | [_, _]), [])) =
-            view.payload.get(end..).map(<[u8]>::as_chunks)
+        let Some((words @ ([] | [_] | [_, _]), [] | [_, _, _, _])) =
+            RowView::new(value)?.trailer().map(<[u8]>::as_chunks)
         else {
             return Err(CatalogError::corrupt("row lineage"));
         };
         let word = |at: usize| words.get(at).copied().map_or(0, u64::from_le_bytes);
-        Ok(Self { origin: word(0), rekeyed: TxnId(word(1)) })
+        Ok(Self { origin: word(0), rekeyed: TxnId(word(1)), xmin: None })
     }
 
     fn write(self, out: &mut Vec<u8>) {
-        if self != Self::default() {
+        if self.origin != 0 || self.rekeyed != TxnId::default() {
             out.extend_from_slice(&self.origin.to_le_bytes());
         }
         if self.rekeyed != TxnId::default() {
             out.extend_from_slice(&self.rekeyed.0.to_le_bytes());
+        }
+        if let Some(xmin) = self.xmin {
+            codec::write_datum(&Datum::Oid(xmin), out);
         }
     }
 }
@@ -93,9 +99,10 @@ pub struct RowEncoder {
 
 impl RowEncoder {
     pub fn new(table: &TableDescriptor) -> Self {
-        let last = table.columns.last().map_or(0, |c| usize::from(c.id.0));
+        let columns = &table.columns[..table.columns.len() - usize::from(table.has_xmin())];
+        let last = columns.last().map_or(0, |c| usize::from(c.id.0));
         let mut slots = vec![None; last];
-        for (ordinal, column) in table.columns.iter().enumerate() {
+        for (ordinal, column) in columns.iter().enumerate() {
             slots[usize::from(column.id.0) - 1] = Some(ordinal);
         }
         Self { slots }
@@ -312,7 +319,7 @@ impl<'a> RowView<'a> {
     #[inline]
     pub fn slot(&self, slot: usize) -> Result<Slot<'a>> {
         if slot >= self.slots {
-            return Ok(Slot::Absent);
+            return Ok(if slot == XMIN_SLOT { self.xmin_slot() } else { Slot::Absent });
         }
         if self.mask[slot / 8] & (1 << (slot % 8)) != 0 {
             return Ok(Slot::Null);
@@ -320,6 +327,29 @@ impl<'a> RowView<'a> {
         let start = if slot == 0 { 0 } else { self.end(slot - 1) };
         let bytes = self.payload.get(start..self.end(slot));
         bytes.map(Slot::Payload).ok_or_else(|| CatalogError::corrupt("row offsets"))
+    }
+
+    /// # Errors
+    /// XX001 if it is damaged.
+    pub fn xmin(&self) -> Result<Datum> {
+        match self.xmin_slot() {
+            Slot::Payload(bytes) => codec::read_datum(&SqlType::Xid, bytes)
+                .map_err(|e| CatalogError::corrupt(format_args!("xmin: {e}"))),
+            Slot::Absent | Slot::Null => Ok(Datum::Oid(crate::xmin::FROZEN)),
+        }
+    }
+
+    #[cold]
+    fn xmin_slot(&self) -> Slot<'a> {
+        match self.trailer().map(<[u8]>::as_chunks::<8>) {
+            Some((_, rest)) if rest.len() == XMIN_BYTES => Slot::Payload(rest),
+            _ => Slot::Absent,
+        }
+    }
+
+    /// What follows the payloads. `None` if the offsets do not fit.
+    fn trailer(&self) -> Option<&'a [u8]> {
+        self.payload.get(self.slots.checked_sub(1).map_or(0, |last| self.end(last))..)
     }
 
     /// Appends the row with NULL in all but `slots`, which ascend, and without its lineage.

@@ -35,7 +35,7 @@ impl<'c> SearchGuard<'c> {
     pub fn trusts(self, other: Oid) -> bool {
         self.role == 0
             || other == self.role
-            || Rights::of(other, self.database, self.catalog).is_member(self.role, self.catalog)
+            || Rights::of(other, self.database, self.catalog).may_become(self.role, self.catalog)
     }
 
     pub(crate) fn admits_relation(self, schema: Oid, name: &str) -> bool {

@@ -7,6 +7,7 @@
 use crate::Oid;
 use crate::collation::KeyCollation;
 use crate::index_method::IndexKind;
+use crate::inheritance::Inheritance;
 use crate::partition::{PartitionKey, PartitionOf};
 use crate::policy::RowSecurity;
 use crate::statistics::StatisticsObject;
@@ -72,6 +73,8 @@ pub struct TableDescriptor {
     /// What CREATE STATISTICS has defined. It needs [`core_domain::Feature::StatisticsObjects`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub statistics: Vec<StatisticsObject>,
+    #[serde(default, skip_serializing_if = "Inheritance::is_empty")]
+    pub inheritance: Inheritance,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -104,13 +107,19 @@ pub struct ColumnDescriptor {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(with = "crate::collation::reference")]
     pub collation: Option<Oid>,
+    /// The name that a statement gave to its NOT NULL constraint.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub not_null_name: Option<String>,
 }
 
-/// GENERATED ALWAYS AS (sql) STORED.
+/// GENERATED ALWAYS AS (sql).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Generated {
     pub sql: String,
     pub uses: Vec<ColumnId>,
+    /// VIRTUAL. Its values are computed and stored like those of a STORED column.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_virtual: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -158,6 +167,20 @@ pub struct IndexDescriptor {
     /// It was created ON ONLY a partitioned table, and some partition has no index attached to it yet.
     #[serde(default, skip_serializing_if = "is_default")]
     pub lacks_partitions: bool,
+    /// `WITH (...)` as given. They change nothing, and are kept for dumps and schema tools.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub options: Vec<(String, String)>,
+    /// For the index of a key WITHOUT OVERLAPS.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub temporal: Option<TemporalKey>,
+}
+
+/// A key WITHOUT OVERLAPS. It is stored and enforced as an exclusion constraint, with `&&` on its last column and `=` on
+/// the others. Its index is neither `unique` nor `primary`, so only the system catalogs present it as a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TemporalKey {
+    Primary,
+    Unique,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -220,7 +243,7 @@ pub struct ConstraintDescriptor {
     pub oid: Oid,
     pub name: String,
     pub kind: ConstraintKind,
-    /// False after ADD CONSTRAINT ... NOT VALID.
+    /// False after ADD CONSTRAINT ... NOT VALID, and while it is not enforced.
     pub validated: bool,
     pub deferrable: bool,
     pub initially_deferred: bool,
@@ -251,6 +274,11 @@ pub struct CheckConstraint {
     /// SQL text over this table's columns, without the word CHECK.
     pub sql: String,
     pub columns: Vec<ColumnId>,
+    /// The table's children do not get it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub no_inherit: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub not_enforced: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -268,6 +296,9 @@ pub struct ForeignKey {
     /// The list of ON DELETE SET NULL or SET DEFAULT, as positions in `columns`. Empty: all of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub set_on_delete: Vec<usize>,
+    /// Writes neither check it nor run its actions.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub not_enforced: bool,
 }
 
 impl ForeignKey {
@@ -426,6 +457,7 @@ impl TableDescriptor {
                 identity: None,
                 default_sequences: Vec::new(),
                 collation: None,
+                not_null_name: None,
             },
         ));
         for own in table.indexes.iter_mut().filter(|own| own.id == index.id) {
@@ -502,9 +534,32 @@ impl TableDescriptor {
             | ConstraintKind::Check(_) => None,
         })
     }
+
+    /// The foreign keys that writes to this table must obey.
+    pub fn enforced_foreign_keys(
+        &self,
+    ) -> impl Iterator<Item = (&ConstraintDescriptor, &ForeignKey)> {
+        self.foreign_keys().filter(|(_, key)| !key.not_enforced)
+    }
+}
+
+impl ColumnDescriptor {
+    pub fn is_virtual(&self) -> bool {
+        self.generated.as_ref().is_some_and(|own| own.is_virtual)
+    }
 }
 
 impl IndexDescriptor {
+    /// `pg_index.indisprimary`. Unlike `primary`, it includes a key WITHOUT OVERLAPS.
+    pub fn is_declared_primary(&self) -> bool {
+        self.primary || self.temporal == Some(TemporalKey::Primary)
+    }
+
+    /// `pg_index.indisunique`. Unlike `unique`, it includes a key WITHOUT OVERLAPS.
+    pub fn is_declared_unique(&self) -> bool {
+        self.unique || self.temporal.is_some()
+    }
+
     pub(crate) fn key_collation(&self, at: usize) -> Option<&KeyCollation> {
         self.collations.iter().find(|own| own.at == at)
     }
@@ -529,6 +584,16 @@ impl IndexDescriptor {
         let plain =
             self.columns.iter().map(|key| key.column).filter(|id| *id != ColumnId::EXPRESSION);
         plain.chain(self.expressions.iter().flat_map(|key| key.columns.iter().copied()))
+    }
+}
+
+impl ConstraintKind {
+    pub fn is_enforced(&self) -> bool {
+        match self {
+            Self::Check(check) => !check.not_enforced,
+            Self::ForeignKey(key) => !key.not_enforced,
+            Self::PrimaryKey { .. } | Self::Unique { .. } | Self::Exclusion { .. } => true,
+        }
     }
 }
 

@@ -40,6 +40,17 @@ impl Connection {
                 Ok(Message::CopyData) => {
                     let data = self.channel.join_copy_data(frame.body);
                     self.session.copy_write(&mut copy, data).await?;
+                    // LOG_VERBOSITY verbose makes a notice for each skipped row.
+                    if core.has_notices() {
+                        self.send_notices();
+                        match self.flush_in_statement().await {
+                            Err(Failure::Statement(error)) => {
+                                self.session.copy_fail(copy, "interrupted").await;
+                                return Err(error.into());
+                            }
+                            flushed => flushed?,
+                        }
+                    }
                 }
                 Ok(Message::CopyDone) => {
                     let tag = self.session.copy_finish(copy).await?;

@@ -286,12 +286,13 @@ impl Connection {
         self.limits.statement_begins(&self.session);
         let start = match &portal.run {
             Run::Ready(values) => Start::With(values),
-            Run::Rows { .. } | Run::Done => Start::After(portal.spent),
+            Run::Rows { .. } | Run::Done | Run::Failed => Start::After(portal.spent),
         };
         let resumed = matches!(start, Start::After(_));
         let measurement = self.extended.measurement.take();
         let measurement =
             measurement.unwrap_or_else(|| self.session.start_statement(&portal.prepared, start));
+        let had_failed = self.session.status() == TransactionStatus::Failed;
         let running = self.run_portal(name, &mut portal, rows_max, resumed);
         let ended = trace::within(measurement.span(), running).await;
         let rows = |ended: &Option<Ended>| {
@@ -303,6 +304,13 @@ impl Connection {
             Ok(ended) => ended,
             Err(failure) => {
                 self.send_notices();
+                if self.session.status() == TransactionStatus::Failed {
+                    // A portal that was only refused can go on after ROLLBACK TO.
+                    if !had_failed {
+                        portal.run = Run::Failed;
+                    }
+                    self.put_portal(name, portal);
+                }
                 return Err(failure);
             }
         };
@@ -323,6 +331,7 @@ impl Connection {
         rows_max: Option<usize>,
         resumed: bool,
     ) -> Result<Option<Ended>, Failure> {
+        self.session.refuse_if_failed(&portal.prepared)?;
         let formats = Formats::from_bytes(&portal.formats);
         let (columns, mut rows) = match std::mem::replace(&mut portal.run, Run::Done) {
             Run::Ready(values) => {
@@ -345,7 +354,6 @@ impl Connection {
                 }
             }
             Run::Rows { columns, rows } => {
-                self.session.refuse_if_failed(&portal.prepared)?;
                 let rows = rows.into_inner();
                 self.session.refuse_if_changed(name, &rows)?;
                 (columns, rows)
@@ -353,7 +361,7 @@ impl Connection {
             Run::Done if portal.prepared.columns.is_some() => {
                 return Ok(Some(Ended::Complete("SELECT 0".into())));
             }
-            Run::Done => {
+            Run::Done | Run::Failed => {
                 self.session.fail();
                 let error = SqlError::new("55000", format!("portal \"{name}\" cannot be run"));
                 return Err(error.into());

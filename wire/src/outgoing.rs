@@ -11,6 +11,8 @@ use sql::{ColumnDesc, CopyFormat, Notification, SqlError, TransactionStatus};
 
 /// PostgreSQL's limit for one message; libpq refuses longer ones.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 0x3fff_ffff;
+/// A longer field of an error or a notice is cut, so that all fields together fit into one message.
+const FIELD_BYTES_MAX: usize = 16 << 20;
 
 #[derive(Default)]
 pub struct Outgoing {
@@ -247,8 +249,6 @@ impl Outgoing {
     }
 
     fn field(&mut self, code: u8, text: &str) {
-        /// Longer texts (a quoted 100 MB literal) are cut: some clients bound an error's length.
-        const FIELD_BYTES_MAX: usize = 8 * 1024;
         let mut end = text.len().min(FIELD_BYTES_MAX);
         while !text.is_char_boundary(end) {
             end -= 1;
@@ -324,12 +324,12 @@ mod tests {
     #[test]
     fn a_zero_byte_or_a_huge_text_cannot_break_the_framing() {
         let mut out = Outgoing::default();
-        out.error(&SqlError::new("XX000", format!("bad \0 byte{}", "é".repeat(100_000))));
+        out.error(&SqlError::new("XX000", "bad \0 byte"));
+        out.error(&SqlError::new("XX000", format!("a{}", "é".repeat(FIELD_BYTES_MAX))));
         out.command_complete("SELECT 1\0 junk");
         let all = messages(&out);
-        assert_eq!(all[1], ('C', b"SELECT 1\0".to_vec()));
-        assert!(all[0].1.len() < 20_000);
-        assert!(out.bytes().len() < 20_000);
+        assert_eq!(all[2], ('C', b"SELECT 1\0".to_vec()));
+        assert!((FIELD_BYTES_MAX..FIELD_BYTES_MAX + 100).contains(&all[1].1.len()));
     }
 
     #[test]

@@ -253,11 +253,14 @@ impl Door {
                 .with_hint("Connect with sslmode=require or sslmode=verify-full.")
                 .into());
         }
-        match self.config.authentication {
-            Authentication::Trust => {}
-            Authentication::Scram => self.authenticate(channel, &params.user, peer).await?,
-        }
-        Ok(self.sql.connect(params).await?)
+        let auth_method = match self.config.authentication {
+            Authentication::Trust => None,
+            Authentication::Scram => {
+                self.authenticate(channel, &params.user, peer).await?;
+                Some("scram-sha-256")
+            }
+        };
+        Ok(self.sql.connect(ConnectParams { auth_method, ..params }).await?)
     }
 
     async fn authenticate(

@@ -86,7 +86,7 @@ impl CatalogChange {
     /// For ALTER COLUMN TYPE, after the type is set. `None` is the type's own collation. The table is rewritten if
     /// entries of its indexes may change, and checks that read the column are tested again.
     pub fn set_collation(&mut self, table: Oid, column: &str, new: Option<Oid>) -> Result<()> {
-        self.in_partitions(table, |change, own| change.set_collation(own, column, new))?;
+        self.in_covered(table, |change, own| change.set_collation(own, column, new))?;
         let mut old = None;
         let id = self.edit_column(table, column, |column, _| {
             old = std::mem::replace(&mut column.collation, new);
@@ -129,7 +129,7 @@ impl CatalogChange {
         let checks = checks.map(|(own, _)| Validation::Constraint { table, constraint: own.oid });
         self.update.validations.extend(checks);
         self.put_table(edited);
-        Ok(())
+        self.check_table_equality(table)
     }
 
     /// Gives each key its column's collation, unless it has one, and the collator that goes with it.

@@ -6,7 +6,8 @@ use super::dependents::column_readers;
 use super::{CatalogChange, Validation};
 use crate::conflict::rename_merge;
 use crate::error::CatalogError;
-use crate::table::{ColumnDescriptor, ColumnId, Identity, TableDescriptor};
+use crate::inheritance::Member;
+use crate::table::{ColumnDescriptor, ColumnId, Generated, Identity, TableDescriptor};
 use crate::types::contains_any_type;
 use crate::{Oid, Result};
 use datum::{ColumnType, SqlType};
@@ -30,7 +31,7 @@ impl CatalogChange {
         let column = self.append_column(table, new.clone())?;
         let added = find(&*self.table(table)?, &new.name)?.clone();
         self.added_columns.push((table, added));
-        self.add_column_to_partitions(table, new)?;
+        self.add_column_to_covered(table, new)?;
         if computed {
             let mut edited = self.edit_table(table)?;
             self.rewrite(&mut edited)?;
@@ -41,19 +42,18 @@ impl CatalogChange {
         Ok(column)
     }
 
-    fn add_column_to_partitions(&mut self, table: Oid, mut new: NewColumn) -> Result<()> {
-        self.refuse_only(table, "column must be added to child tables too")?;
+    fn add_column_to_covered(&mut self, table: Oid, mut new: NewColumn) -> Result<()> {
+        self.refuse_only_parent(table, "column must be added to child tables too")?;
         let is_identity = matches!(new.auto.take(), Some(AutoIncrement::Identity { .. }));
         // Partitions share the sequence of a SERIAL column.
         let added = find(&*self.table(table)?, &new.name)?.clone();
         (new.default, new.not_null) = (added.default, added.not_null);
-        self.in_partitions(table, |change, own| match is_identity {
-            true => Err(CatalogError::new(
-                "42P16",
-                "cannot recursively add identity column to table that has child tables",
-            )),
-            false => change.add_column(own, new.clone()),
-        })
+        if is_identity && self.catalog.table_tree(table).len() > 1 {
+            let message = "cannot recursively add identity column to table that has child tables";
+            return Err(CatalogError::new("42P16", message));
+        }
+        self.in_partitions(table, |change, own| change.add_column(own, new.clone()))?;
+        self.add_column_to_children(table, &new)
     }
 
     /// Whether a domain forbids or replaces the NULL that old rows have in a new column, or must test its default.
@@ -81,11 +81,12 @@ impl CatalogChange {
             edited.parent(),
             format!("cannot rename inherited column \"{from}\""),
         )?;
-        self.refuse_only(
+        self.refuse_if_inherited(table, Member::Column(from), "rename")?;
+        self.refuse_only_parent(
             table,
             format!("inherited column \"{from}\" must be renamed in child tables too"),
         )?;
-        self.in_partitions(table, |change, own| change.rename_column(own, from, to))?;
+        self.in_covered(table, |change, own| change.rename_column(own, from, to))?;
         rename_merge(&mut edited, from, Some(to));
         for column in edited.columns.iter_mut().filter(|column| column.id == id) {
             column.name = to.to_owned();
@@ -121,7 +122,7 @@ impl CatalogChange {
             column.default_sequences = sequences;
             Ok(())
         })?;
-        self.in_partitions(table, |change, own| change.set_default(own, column, default))
+        self.in_covered(table, |change, own| change.set_default(own, column, default))
     }
 
     /// SET NOT NULL; existing rows are to be checked.
@@ -142,7 +143,7 @@ impl CatalogChange {
         {
             self.refuse_only(table, "constraint must be added to child tables too")?;
         }
-        self.in_partitions(table, |change, own| change.set_not_null(own, column))
+        self.in_covered(table, |change, own| change.set_not_null(own, column))
     }
 
     pub fn drop_not_null(&mut self, table: Oid, column: &str) -> Result<()> {
@@ -160,7 +161,7 @@ impl CatalogChange {
             requiring.map(|own| own.oid),
             format!("column \"{column}\" is marked NOT NULL in parent table"),
         )?;
-        let primary = edited.primary_index();
+        let primary = edited.indexes.iter().find(|index| index.is_declared_primary());
         if primary.is_some_and(|i| i.columns.iter().any(|c| c.column == id)) {
             let what = format!("column \"{column}\" is in a primary key");
             return Err(CatalogError::new("42P16", what));
@@ -173,10 +174,10 @@ impl CatalogChange {
                 );
                 return Err(CatalogError::new("42601", what));
             }
-            column.not_null = false;
+            (column.not_null, column.not_null_name) = (false, None);
             Ok(())
         })?;
-        self.in_partitions(table, |change, own| change.drop_not_null(own, column))
+        self.in_covered(table, |change, own| change.drop_not_null(own, column))
     }
 
     /// ALTER COLUMN TYPE. `default` is the default converted to the new type, if there is one; `computes`: USING gives
@@ -193,8 +194,12 @@ impl CatalogChange {
         let edited = self.edit_table(table)?;
         let found = find(&edited, column)?;
         let (id, old) = (found.id, found.ty.clone());
+        if found.is_virtual() {
+            super::table::check_virtual_type(column, &ty)?;
+        }
         self.refuse_partition_column(&edited, id, "alter")?;
-        self.refuse_only(
+        self.refuse_if_inherited(table, Member::Column(column), "alter")?;
+        self.refuse_only_parent(
             table,
             format!("type of inherited column \"{column}\" must be changed in child tables too"),
         )?;
@@ -208,7 +213,7 @@ impl CatalogChange {
         }
         self.refuse_if_stored(table)?;
         self.refuse_retyping_if_used(&edited, found)?;
-        self.in_partitions(table, |change, own| {
+        self.in_covered(table, |change, own| {
             change.set_type(own, column, ty.clone(), None, computes)
         })?;
         let convert = computes || !reads_as(&old, &ty);
@@ -224,21 +229,82 @@ impl CatalogChange {
         })?;
         self.settle_indexes_on(table, id)?;
         if convert {
-            let mut edited = self.edit_table(table)?;
-            self.rewrite(&mut edited)?;
-            let own = edited.foreign_keys().filter(|(_, key)| key.columns.contains(&id));
-            let own = own.map(|(constraint, _)| (table, constraint));
-            let others = self.catalog.referenced_by(table);
-            let others = others.filter(|(_, _, key)| key.referenced_columns.contains(&id));
-            let others = others.map(|(holder, constraint, _)| (holder.oid, constraint));
-            let held = own.chain(others).filter(|(_, constraint)| constraint.validated);
-            let held =
-                held.map(|(table, found)| Validation::Constraint { table, constraint: found.oid });
-            let held: Vec<_> = held.collect();
-            self.update.validations.extend(held);
-            self.put_table(edited);
+            self.rewrite_column(table, id)?;
         }
         Ok(convert)
+    }
+
+    /// Asks for a rewrite that gives a column new values, and for a check of the foreign keys over it.
+    fn rewrite_column(&mut self, table: Oid, id: ColumnId) -> Result<()> {
+        let mut edited = self.edit_table(table)?;
+        self.rewrite(&mut edited)?;
+        let own = edited.foreign_keys().filter(|(_, key)| key.columns.contains(&id));
+        let own = own.map(|(constraint, _)| (table, constraint));
+        let others = self.catalog.referenced_by(table);
+        let others = others.filter(|(_, _, key)| key.referenced_columns.contains(&id));
+        let others = others.map(|(holder, constraint, _)| (holder.oid, constraint));
+        let held = own.chain(others).filter(|(_, constraint)| constraint.validated);
+        let held =
+            held.map(|(table, found)| Validation::Constraint { table, constraint: found.oid });
+        let held: Vec<_> = held.collect();
+        self.update.validations.extend(held);
+        self.put_table(edited);
+        Ok(())
+    }
+
+    /// SET EXPRESSION. `uses` names the columns that `sql` reads.
+    ///
+    /// # Errors
+    /// 55000 if the column is not generated, 42P17 if it would read one that is, 0A000 if its expression would differ
+    /// from that of a parent or a child.
+    pub fn set_expression(
+        &mut self,
+        table: Oid,
+        column: &str,
+        sql: &str,
+        uses: &[String],
+    ) -> Result<()> {
+        let current = self.table(table)?;
+        let found = find(&current, column)?;
+        if found.generated.is_none() {
+            let what = format!(
+                "column \"{column}\" of relation \"{}\" is not a generated column",
+                current.name
+            );
+            return Err(CatalogError::new("55000", what));
+        }
+        for name in uses {
+            if find(&current, name)?.generated.is_some() {
+                let what = format!(
+                    "cannot use generated column \"{name}\" in column generation expression"
+                );
+                return Err(CatalogError::new("42P17", what));
+            }
+        }
+        if !self.is_recursing && self.shares_expression(&current, column) {
+            return Err(CatalogError::unsupported("SET EXPRESSION on a part of a table hierarchy"));
+        }
+        self.in_covered(table, |change, own| change.set_expression(own, column, sql, uses))?;
+        let (sql, uses) = (sql.to_owned(), super::table::column_ids(&current, uses)?);
+        let generated = Generated { sql, uses, is_virtual: found.is_virtual() };
+        let id = self.edit_column(table, column, |column, _| {
+            column.generated = Some(generated);
+            Ok(())
+        })?;
+        self.rewrite_column(table, id)
+    }
+
+    /// Whether a table that the statement does not reach must have the same expression for `column`.
+    fn shares_expression(&self, table: &TableDescriptor, column: &str) -> bool {
+        let tree = self.catalog.table_tree(table.oid);
+        let is_outside = |oid: &Oid| tree.iter().all(|own| own.oid != *oid);
+        let parents = tree.iter().flat_map(|own| own.inheritance.parents.iter().copied());
+        let mut outside = parents
+            .filter(is_outside)
+            .chain(table.parent())
+            .filter_map(|oid| self.catalog.table(oid));
+        (self.is_only && tree.len() > 1)
+            || outside.any(|own| find(own, column).is_ok_and(|own| own.generated.is_some()))
     }
 
     /// Views, policies, triggers and standard bodies were checked against the column's present type.
@@ -367,12 +433,18 @@ impl CatalogChange {
             self.table(table)?.parent(),
             "cannot drop generation expression from inherited column",
         )?;
-        self.refuse_only(
+        self.refuse_if_inherited(table, Member::Column(column), "drop generation expression from")?;
+        self.refuse_only_parent(
             table,
             "ALTER TABLE / DROP EXPRESSION must be applied to child tables too",
         )?;
-        self.in_partitions(table, |change, own| change.drop_expression(own, column))?;
+        self.in_covered(table, |change, own| change.drop_expression(own, column))?;
         self.edit_column(table, column, |column, relation| {
+            if column.is_virtual() {
+                let what =
+                    "ALTER TABLE / DROP EXPRESSION is not supported for virtual generated columns";
+                return Err(CatalogError::new("0A000", what));
+            }
             if column.generated.take().is_none() {
                 let what = format!(
                     "column \"{}\" of relation \"{relation}\" is not a stored generated column",

@@ -4,9 +4,10 @@ use super::definition::{NewCheck, NewExclusion, NewIndex, NewKeyConstraint};
 use super::name::{free_name, joined};
 use super::{CatalogChange, Validation};
 use crate::error::CatalogError;
+use crate::inheritance::Member;
 use crate::table::{
     CheckConstraint, ColumnId, ConstraintDescriptor, ConstraintKind, IndexColumn, IndexDescriptor,
-    IndexState, ROWS_INDEX, TableDescriptor,
+    IndexState, ROWS_INDEX, TableDescriptor, TemporalKey,
 };
 use crate::{Oid, Result};
 use std::collections::HashSet;
@@ -54,7 +55,8 @@ impl CatalogChange {
         self.put_table(edited);
         let in_place = placement != PrimaryKeyPlacement::Beside;
         let index = key_index(&name, &columns, include, true, false);
-        let index = IndexDescriptor { id: if in_place { ROWS_INDEX } else { 0 }, ..index };
+        let id = if in_place { ROWS_INDEX } else { 0 };
+        let index = IndexDescriptor { id, options: new.options, ..index };
         let (index, _) = self.attach_index(table, index)?;
         let oid = self.attach_constraint(
             table,
@@ -75,7 +77,8 @@ impl CatalogChange {
         let parts = joined(new.columns.iter().chain(&new.include).map(String::as_str));
         let name = self.key_name(&edited, &new, &parts)?;
         let index = key_index(&name, &columns, include, false, new.nulls_not_distinct);
-        let (index, _) = self.attach_index(table, index)?;
+        let (index, _) =
+            self.attach_index(table, IndexDescriptor { options: new.options, ..index })?;
         let oid = self.attach_constraint(
             table,
             name,
@@ -91,15 +94,30 @@ impl CatalogChange {
     /// Filling the constraint's index also checks the existing rows.
     pub fn add_exclusion(&mut self, table: Oid, new: NewExclusion) -> Result<Oid> {
         if self.table(table)?.is_partitioned() {
+            if new.temporal.is_some() {
+                return Err(CatalogError::unsupported("WITHOUT OVERLAPS on a partitioned table"));
+            }
             return Err(CatalogError::new(
                 "0A000",
                 "exclusion constraints are not supported on partitioned tables",
             ));
         }
-        let index = self.index_descriptor(NewIndex { table, ..new.index }, "excl")?;
+        let mut index = NewIndex { table, ..new.index };
+        if new.temporal == Some(TemporalKey::Primary) {
+            let own = self.table(table)?;
+            expect_no_primary_key(&own)?;
+            index.columns.iter().try_for_each(|key| self.set_not_null(table, &key.name))?;
+            index
+                .name
+                .get_or_insert_with(|| self.free_relation_name(own.schema, &own.name, "", "pkey"));
+        }
+        let label = if new.temporal.is_some() { "key" } else { "excl" };
+        let index = self.index_descriptor(index, label)?;
         let name = index.name.clone();
-        let (index, _) =
-            self.attach_index(table, IndexDescriptor { exclusion: new.operators, ..index })?;
+        let (index, _) = self.attach_index(
+            table,
+            IndexDescriptor { exclusion: new.operators, temporal: new.temporal, ..index },
+        )?;
         let kind = ConstraintKind::Exclusion { index };
         self.attach_constraint(table, name, kind, true, new.deferrable, new.initially_deferred)
     }
@@ -166,16 +184,25 @@ impl CatalogChange {
                 free_name(&edited.name, part, "check", |n| edited.constraint_named(n).is_some())
             }
         };
-        let kind = ConstraintKind::Check(CheckConstraint { sql: new.sql, columns });
+        let no_inherit = new.no_inherit && !self.has_older_nodes;
+        let check =
+            CheckConstraint { sql: new.sql, columns, no_inherit, not_enforced: new.not_enforced };
+        if let Some(inherited) = self.declare_inherited_check(table, &name, &check)? {
+            return Ok(inherited);
+        }
+        let kind = ConstraintKind::Check(check);
         if let Some(own) =
             edited.constraint_named(&name).filter(|own| own.parent.is_some() && own.kind == kind)
         {
             self.notice(format!("merging constraint \"{name}\" with inherited definition"));
             return Ok(own.oid);
         }
-        self.refuse_only(table, "constraint must be added to child tables too")?;
+        if !no_inherit {
+            self.refuse_only_parent(table, "constraint must be added to child tables too")?;
+        }
         let oid = self.attach_constraint(table, name, kind, !new.not_valid, false, false)?;
         self.constrain_partitions(table, oid)?;
+        self.constrain_children(table, oid)?;
         if !new.not_valid {
             self.update.validations.push(Validation::Constraint { table, constraint: oid });
         }
@@ -185,6 +212,13 @@ impl CatalogChange {
     /// VALIDATE CONSTRAINT: the constraint counts as valid and its rows are to be checked.
     pub fn validate_constraint(&mut self, table: Oid, name: &str) -> Result<()> {
         let mut edited = self.edit_table(table)?;
+        match edited.constraint_named(name) {
+            Some(found) if !found.kind.is_enforced() => {
+                return Err(CatalogError::new("55000", "cannot validate NOT ENFORCED constraint"));
+            }
+            None if edited.not_null_named(name).is_some() => return Ok(()),
+            _ => {}
+        }
         let relation = edited.name.clone();
         let constraint = edited.constraints.iter_mut().find(|c| c.name == name);
         let constraint = constraint.ok_or_else(|| CatalogError::no_constraint(name, &relation))?;
@@ -195,7 +229,27 @@ impl CatalogChange {
             self.update.validations.push(Validation::Constraint { table, constraint });
             self.refuse_only(table, "constraint must be validated on child tables too")?;
             self.in_constraint_clones(table, constraint, Self::validate_constraint)?;
+            if self.table(table)?.passes_on(Member::Check(name)) {
+                self.refuse_only_parent(table, "constraint must be validated on child tables too")?;
+                self.in_descendants(table, |change, own| change.validate_constraint(own, name))?;
+            }
         }
+        Ok(())
+    }
+
+    /// Marks a check or a foreign key as NOT VALID, so that VALIDATE CONSTRAINT tests the rows again.
+    ///
+    /// # Errors
+    /// 0A000 for any other constraint.
+    pub fn invalidate_constraint(&mut self, table: Oid, constraint: Oid) -> Result<()> {
+        let mut edited = self.edit_table(table)?;
+        for own in edited.constraints.iter_mut().filter(|own| own.oid == constraint) {
+            if own.index().is_some() {
+                return Err(CatalogError::unsupported("marking a key as not validated"));
+            }
+            own.validated = false;
+        }
+        self.put_table(edited);
         Ok(())
     }
 
@@ -234,6 +288,9 @@ impl CatalogChange {
     }
 
     pub fn rename_constraint(&mut self, table: Oid, from: &str, to: &str) -> Result<()> {
+        if self.rename_not_null(table, from, to)? {
+            return Ok(());
+        }
         let mut edited = self.edit_table(table)?;
         let found = edited.constraint_named(from);
         let found = found.ok_or_else(|| {
@@ -245,16 +302,17 @@ impl CatalogChange {
             return self.rename_relation(index, to);
         }
         expect_free_constraint(&edited, to)?;
-        if matches!(found.kind, ConstraintKind::Check(_)) {
+        if edited.passes_on(Member::Check(from)) {
+            self.refuse_if_inherited(table, Member::Check(from), "rename")?;
             self.refuse_inherited(
                 found.parent,
                 format!("cannot rename inherited constraint \"{from}\""),
             )?;
-            self.refuse_only(
+            self.refuse_only_parent(
                 table,
                 format!("inherited constraint \"{from}\" must be renamed in child tables too"),
             )?;
-            self.in_partitions(table, |change, own| change.rename_constraint(own, from, to))?;
+            self.in_covered(table, |change, own| change.rename_constraint(own, from, to))?;
         }
         if let Some(constraint) = edited.constraints.iter_mut().find(|c| c.name == from) {
             constraint.name = to.to_owned();
@@ -274,7 +332,10 @@ impl CatalogChange {
     ) -> Result<Oid> {
         let mut table = self.edit_table(table)?;
         expect_free_constraint(&table, &name)?;
-        let oid = self.allocate_oid();
+        if let ConstraintKind::ForeignKey(key) = &kind {
+            self.check_reference_equality(&table, key)?;
+        }
+        let (oid, validated) = (self.allocate_oid(), validated && kind.is_enforced());
         table.constraints.push(ConstraintDescriptor {
             oid,
             name,
@@ -310,7 +371,7 @@ impl CatalogChange {
 }
 
 pub(super) fn expect_no_primary_key(table: &TableDescriptor) -> Result<()> {
-    if table.primary_index().is_none() {
+    if !table.indexes.iter().any(IndexDescriptor::is_declared_primary) {
         return Ok(());
     }
     let what = format!("multiple primary keys for table \"{}\" are not allowed", table.name);
@@ -348,15 +409,13 @@ fn expect_fit_for_key(table: &TableDescriptor, index: &IndexDescriptor) -> Resul
     Err(CatalogError::new("42809", what).detail(detail))
 }
 
-fn expect_free_constraint(table: &TableDescriptor, name: &str) -> Result<()> {
-    match table.constraint_named(name) {
-        Some(_) => {
-            let what =
-                format!("constraint \"{name}\" for relation \"{}\" already exists", table.name);
-            Err(CatalogError::new("42710", what))
-        }
-        None => Ok(()),
-    }
+pub(super) fn expect_free_constraint(table: &TableDescriptor, name: &str) -> Result<()> {
+    table.constraint_named(name).map_or(Ok(()), |_| Err(constraint_exists(table, name)))
+}
+
+pub(super) fn constraint_exists(table: &TableDescriptor, name: &str) -> CatalogError {
+    let what = format!("constraint \"{name}\" for relation \"{}\" already exists", table.name);
+    CatalogError::new("42710", what)
 }
 
 fn key_columns(table: &TableDescriptor, names: &[String], kind: &str) -> Result<Vec<ColumnId>> {

@@ -4,7 +4,7 @@ use crate::Oid;
 use crate::partition::{HashVersion, PartitionBound, PartitionStrategy};
 use crate::relation::{Dependency, ViewColumn};
 use crate::table::{
-    ExclusionOperator, ForeignKeyAction, ForeignKeyMatch, IndexColumn, TableDescriptor,
+    ExclusionOperator, ForeignKeyAction, ForeignKeyMatch, IndexColumn, TableDescriptor, TemporalKey,
 };
 use datum::{ColumnType, Datum, SqlType};
 
@@ -18,6 +18,8 @@ pub struct NewTable {
     /// Besides those of keys; their `table` does not count.
     pub indexes: Vec<NewIndex>,
     pub checks: Vec<NewCheck>,
+    /// The table constraints NOT NULL: each column, and the constraint's name.
+    pub not_nulls: Vec<(String, Option<String>)>,
     /// `referenced_table` zero means the table being created.
     pub foreign_keys: Vec<NewForeignKey>,
     pub options: Vec<(String, String)>,
@@ -27,6 +29,15 @@ pub struct NewTable {
     pub partition_key: Option<NewPartitionKey>,
     /// The parent and the bound. `columns` are then [`NewColumn::inherited`], with the statement's options applied.
     pub partition_of: Option<(Oid, PartitionBound)>,
+    /// `columns` and `checks` are only those that the statement declares.
+    pub inherits: NewInheritance,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct NewInheritance {
+    pub parents: Vec<Oid>,
+    /// The columns with DEFAULT NULL, which overrides a parent's default.
+    pub null_defaults: Vec<String>,
 }
 
 #[derive(Clone, Debug)]
@@ -43,6 +54,7 @@ pub struct NewExclusion {
     pub index: NewIndex,
     /// One for each key of the index.
     pub operators: Vec<ExclusionOperator>,
+    pub temporal: Option<TemporalKey>,
     pub deferrable: bool,
     pub initially_deferred: bool,
 }
@@ -52,12 +64,14 @@ pub struct NewColumn {
     pub name: String,
     pub ty: ColumnType,
     pub not_null: bool,
+    pub not_null_name: Option<String>,
     /// SQL text. Sequences in `nextval('name')` are found and recorded here, not by the caller.
     pub default: Option<String>,
     /// For ADD COLUMN: what existing rows read as, if the default is a constant.
     pub missing: Option<Datum>,
-    /// GENERATED ALWAYS AS (sql) STORED, and the columns that it uses.
+    /// GENERATED ALWAYS AS (sql), and the columns that it uses.
     pub generated: Option<(String, Vec<String>)>,
+    pub is_virtual: bool,
     pub auto: Option<AutoIncrement>,
     pub collation: Option<Oid>,
 }
@@ -68,6 +82,8 @@ impl NewColumn {
             name: name.into(),
             ty,
             not_null: false,
+            not_null_name: None,
+            is_virtual: false,
             default: None,
             missing: None,
             generated: None,
@@ -76,10 +92,12 @@ impl NewColumn {
         }
     }
 
-    /// The columns that a partition gets from `parent`. As in PostgreSQL 15, it does not get their identity.
+    /// The columns that a partition or a child gets from `parent`. As in PostgreSQL 15, it does not get their identity.
     pub fn inherited(parent: &TableDescriptor) -> Vec<Self> {
         let inherit = |column: &crate::ColumnDescriptor| Self {
             not_null: column.not_null,
+            not_null_name: column.not_null_name.clone(),
+            is_virtual: column.is_virtual(),
             default: column.default.clone(),
             generated: column.generated.as_ref().map(|own| {
                 let uses = own.uses.iter().filter_map(|id| Some(parent.column(*id)?.name.clone()));
@@ -113,6 +131,8 @@ pub struct NewKeyConstraint {
     pub nulls_not_distinct: bool,
     pub deferrable: bool,
     pub initially_deferred: bool,
+    /// Of its index.
+    pub options: Vec<(String, String)>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -122,6 +142,8 @@ pub struct NewCheck {
     /// The columns that `sql` uses.
     pub columns: Vec<String>,
     pub not_valid: bool,
+    pub no_inherit: bool,
+    pub not_enforced: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -139,6 +161,7 @@ pub struct NewForeignKey {
     pub deferrable: bool,
     pub initially_deferred: bool,
     pub not_valid: bool,
+    pub not_enforced: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -152,6 +175,7 @@ pub struct NewIndex {
     pub predicate: Option<String>,
     /// Empty: btree.
     pub method: String,
+    pub options: Vec<(String, String)>,
 }
 
 #[derive(Clone, Debug, Default)]

@@ -11,6 +11,7 @@ use crate::conflict::rename_merge;
 use crate::database::CommentKey;
 use crate::deparse::Names;
 use crate::error::CatalogError;
+use crate::inheritance::Member;
 use crate::persistence::ObjectKey;
 use crate::snapshot::Catalog;
 use crate::table::{ColumnId, ROWS_INDEX, TableDescriptor};
@@ -246,7 +247,7 @@ impl CatalogChange {
                     table,
                     "cannot drop column from only the partitioned table when partitions exist",
                 )?;
-                self.drop_objects(&[Object::Column(table, found.id)], behavior)
+                self.drop_member(table, Member::Column(column), behavior)
             }
             None if if_exists => {
                 self.notice(format!(
@@ -267,6 +268,9 @@ impl CatalogChange {
         if_exists: bool,
         behavior: DropBehavior,
     ) -> Result<()> {
+        if self.drop_named_not_null(table, name, if_exists)? {
+            return Ok(());
+        }
         let edited = self.edit_table(table)?;
         match edited.constraint_named(name) {
             Some(found) => {
@@ -280,6 +284,7 @@ impl CatalogChange {
                 )?;
                 if matches!(found.kind, crate::ConstraintKind::Check(_)) {
                     self.refuse_only(table, "cannot remove constraint from only the partitioned table when partitions exist")?;
+                    return self.drop_member(table, Member::Check(name), behavior);
                 }
                 self.drop_objects(&[Object::Constraint(table, found.oid)], behavior)
             }
@@ -418,6 +423,7 @@ impl CatalogChange {
             }
             Object::Relation(oid) => {
                 self.touch_relatives(oid);
+                self.unlink_from_parents(oid)?;
                 self.remove_relation(oid);
             }
             Object::Routine(oid) => self.remove_routine(oid),

@@ -88,6 +88,9 @@ fn relation_dependents(catalog: &Catalog, oid: Oid, add: &mut impl FnMut(Object,
     for partition in catalog.partitions_of(oid) {
         add(Object::Relation(partition.oid), Edge::Auto);
     }
+    for child in catalog.table(oid).into_iter().flat_map(|own| &own.inheritance.children) {
+        add(Object::Relation(*child), Edge::Normal);
+    }
     let users = catalog.holders_of(Reference::Use(oid));
     for (relation, trigger) in users.triggers() {
         if trigger.constraint.is_some_and(|own| own.referenced_table == Some(oid)) {

@@ -28,7 +28,15 @@ impl CatalogChange {
             );
             return Err(CatalogError::new("42809", what));
         }
+        if columns.iter().any(|id| holder.column(*id).is_some_and(|own| own.is_virtual())) {
+            let what = "foreign key constraints on virtual generated columns are not supported";
+            return Err(CatalogError::new("0A000", what));
+        }
         let referenced_columns = if new.referenced_columns.is_empty() {
+            if referenced.indexes.iter().any(|own| own.is_declared_primary() && !own.primary) {
+                let what = "foreign key must use PERIOD when referencing a primary key using WITHOUT OVERLAPS";
+                return Err(CatalogError::new("42830", what));
+            }
             let primary = referenced.primary_index().ok_or_else(|| {
                 let what =
                     format!("there is no primary key for referenced table \"{}\"", referenced.name);
@@ -63,6 +71,7 @@ impl CatalogChange {
             on_delete: new.on_delete,
             on_update: new.on_update,
             match_type: new.match_type,
+            not_enforced: new.not_enforced,
         };
         let oid = self.attach_constraint(
             table,
@@ -77,6 +86,41 @@ impl CatalogChange {
         }
         self.constrain_partitions(table, oid)?;
         Ok(oid)
+    }
+
+    /// ALTER CONSTRAINT ... [NOT] ENFORCED. The rows are to be checked when a key becomes enforced.
+    ///
+    /// # Errors
+    /// 42704 if there is no such constraint, 42809 if it is no foreign key.
+    pub fn set_enforced(&mut self, table: Oid, name: &str, is_enforced: bool) -> Result<()> {
+        let mut edited = self.edit_table(table)?;
+        let relation = edited.name.clone();
+        let constraint = edited.constraints.iter_mut().find(|own| own.name == name);
+        let constraint = constraint.ok_or_else(|| CatalogError::no_constraint(name, &relation))?;
+        let (oid, parent) = (constraint.oid, constraint.parent);
+        let ConstraintKind::ForeignKey(key) = &mut constraint.kind else {
+            let what = format!(
+                "cannot alter enforceability of constraint \"{name}\" of relation \"{relation}\""
+            );
+            return Err(CatalogError::new("42809", what));
+        };
+        self.refuse_inherited(
+            parent,
+            format!("cannot alter constraint \"{name}\" on relation \"{relation}\""),
+        )?;
+        self.refuse_only(table, "constraint must be altered in child tables too")?;
+        if key.not_enforced != is_enforced {
+            return Ok(());
+        }
+        key.not_enforced = !is_enforced;
+        constraint.validated = is_enforced;
+        self.put_table(edited);
+        if is_enforced {
+            self.update.validations.push(Validation::Constraint { table, constraint: oid });
+        }
+        self.in_constraint_clones(table, oid, |change, own, name| {
+            change.set_enforced(own, name, is_enforced)
+        })
     }
 }
 

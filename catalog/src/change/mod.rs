@@ -28,8 +28,11 @@ mod extension;
 mod foreign_key;
 mod grant;
 mod index_state;
+mod inheritance;
+mod key_equality;
 pub(crate) mod name;
 mod namespace;
+mod not_null;
 mod owned;
 mod partition;
 mod policy;
@@ -40,6 +43,7 @@ mod routine;
 mod sequence;
 mod statistics;
 mod table;
+mod template;
 mod temporary;
 mod trigger;
 mod type_users;
@@ -50,12 +54,14 @@ pub use collation::CollationChange;
 pub use constraint::PrimaryKeyPlacement;
 pub use definition::{
     AutoIncrement, NewCheck, NewColumn, NewExclusion, NewForeignKey, NewIndex, NewIndexColumn,
-    NewKeyConstraint, NewPartitionKey, NewSequence, NewTable, NewView, SequenceOptions,
+    NewInheritance, NewKeyConstraint, NewPartitionKey, NewSequence, NewTable, NewView,
+    SequenceOptions,
 };
 pub use dependency::{DropBehavior, DropKind, relation_comment};
 pub use grant::Grant;
 pub use range_types::NewRange;
 pub use statistics::{AlterStatistics, NewStatistics, StatisticsChange};
+pub use template::DatabaseCopy;
 pub use trigger::TriggerSelector;
 pub use types::{NewType, NewTypeKind, TypeChange};
 
@@ -88,8 +94,10 @@ pub struct CatalogChange {
     is_only: bool,
     /// RESTRICT is ignored.
     always_cascades: bool,
-    /// A change of a partitioned table is being repeated on its partitions.
+    /// A change of a table is being repeated on its partitions or descendants.
     is_recursing: bool,
+    /// Nodes of the previous release may read the descriptors.
+    has_older_nodes: bool,
     call_finder: Option<crate::definitions::CallFinder>,
     /// For [`Rewrite::added`], with their tables.
     added_columns: Vec<(Oid, ColumnDescriptor)>,
@@ -179,6 +187,7 @@ impl Catalog {
             is_only: false,
             always_cascades: false,
             is_recursing: false,
+            has_older_nodes: false,
             call_finder: None,
             added_columns: Vec::new(),
             update: CatalogUpdate::default(),
@@ -190,6 +199,11 @@ impl CatalogChange {
     /// The catalog as changed so far.
     pub fn catalog(&self) -> &Catalog {
         &self.catalog
+    }
+
+    /// Leaves out what the previous release accepts and does not store: options of indexes, and NO INHERIT.
+    pub fn suit_older_nodes(&mut self) {
+        self.has_older_nodes = true;
     }
 
     /// Adds a notice of the caller's, in order with ours.

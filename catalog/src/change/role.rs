@@ -2,7 +2,7 @@
 
 use super::CatalogChange;
 use crate::bootstrap::BOOTSTRAP_ROLE;
-use crate::database::{RoleDescriptor, RoleMembership};
+use crate::database::{MembershipOptions, RoleDescriptor, RoleMembership};
 use crate::error::CatalogError;
 use crate::persistence::ObjectKey;
 use crate::privileges::predefined;
@@ -76,6 +76,19 @@ impl CatalogChange {
 
     /// GRANT role TO member.
     pub fn grant_role(&mut self, role: Oid, member: Oid, admin_option: bool) -> Result<()> {
+        let admin = admin_option.then_some(true);
+        let options = MembershipOptions { admin, ..MembershipOptions::default() };
+        self.grant_role_with(role, member, options, None)
+    }
+
+    /// The same with any options. An existing membership keeps its grantor, and the options that are not named.
+    pub fn grant_role_with(
+        &mut self,
+        role: Oid,
+        member: Oid,
+        options: MembershipOptions,
+        grantor: Option<Oid>,
+    ) -> Result<()> {
         if role == predefined::DATABASE_OWNER || member == predefined::DATABASE_OWNER {
             let what = "role \"pg_database_owner\" cannot have explicit members or be a member of any role";
             return Err(CatalogError::new("0LP01", what));
@@ -86,15 +99,20 @@ impl CatalogChange {
             let what = format!("role \"{role}\" is a member of role \"{member}\"");
             return Err(CatalogError::new("0LP01", what));
         }
-        let grantor = self.role;
+        let grantor = grantor.unwrap_or(self.role);
         let mut was_member = false;
         self.alter_role(member, |descriptor| {
             match descriptor.member_of.iter_mut().find(|m| m.role == role) {
                 Some(existing) => {
-                    was_member = !admin_option || existing.admin_option;
-                    existing.admin_option |= admin_option;
+                    let before = existing.clone();
+                    existing.apply(options);
+                    was_member = *existing == before;
                 }
-                None => descriptor.member_of.push(RoleMembership { role, admin_option, grantor }),
+                None => {
+                    let mut membership = RoleMembership::new(role, grantor);
+                    membership.apply(options);
+                    descriptor.member_of.push(membership);
+                }
             }
         })?;
         if was_member {
@@ -106,15 +124,18 @@ impl CatalogChange {
         Ok(())
     }
 
-    /// REVOKE [ADMIN OPTION FOR] role FROM member.
-    pub fn revoke_role(&mut self, role: Oid, member: Oid, admin_only: bool) -> Result<()> {
+    /// REVOKE role FROM member. If `options` names any, the membership stays and loses only those.
+    pub fn revoke_role(
+        &mut self,
+        role: Oid,
+        member: Oid,
+        options: MembershipOptions,
+    ) -> Result<()> {
         self.alter_role(member, |descriptor| {
-            if admin_only {
-                for m in descriptor.member_of.iter_mut().filter(|m| m.role == role) {
-                    m.admin_option = false;
-                }
-            } else {
+            if options == MembershipOptions::default() {
                 descriptor.member_of.retain(|m| m.role != role);
+            } else if let Some(m) = descriptor.member_of.iter_mut().find(|m| m.role == role) {
+                m.apply(options);
             }
         })
     }

@@ -1,14 +1,14 @@
-//! CREATE, ALTER and DROP of functions, procedures and aggregates. The binder has checked signatures and bodies.
+//! CREATE, ALTER and DROP of routines. The binder has checked signatures and bodies.
 
 use super::dependency::{Edge, Object};
 use super::name::mentions;
 use super::type_users::definition_owner;
 use super::{CatalogChange, DropBehavior};
+use crate::bootstrap::BOOTSTRAP_ROLE;
 use crate::definitions::CallFinder;
 use crate::deparse::Names;
 use crate::persistence::ObjectKey;
 use crate::routine::{Parameter, RoutineDescriptor, RoutineKind};
-use crate::virtual_tables::class;
 use crate::{Catalog, CatalogError, Oid, Result, Securable};
 
 impl CatalogChange {
@@ -20,14 +20,24 @@ impl CatalogChange {
     /// # Errors
     /// 42723 if the signature is taken; 42809 or 42P13 for a replacement that would break existing calls.
     pub fn create_routine(&mut self, mut new: RoutineDescriptor, or_replace: bool) -> Result<Oid> {
-        self.expect_schema(new.schema, &new.name)?;
+        if new.cast().is_none() {
+            self.expect_schema(new.schema, &new.name)?;
+        }
         new.database = self.database;
         let Some(old) = self.with_same_signature(&new) else {
             let (oid, schema) = (self.allocate_oid(), new.schema);
-            self.put_routine(RoutineDescriptor { oid, owner: self.role, ..new });
-            self.apply_default_acl(Securable::Routine(oid), schema);
+            let owner = if new.cast().is_some() { BOOTSTRAP_ROLE } else { self.role };
+            let has_acl = !new.is_syntax();
+            self.put_routine(RoutineDescriptor { oid, owner, ..new });
+            if has_acl {
+                self.apply_default_acl(Securable::Routine(oid), schema);
+            }
             return Ok(oid);
         };
+        if old.is_syntax() {
+            let message = format!("{} {} already exists", old.kind.word(), old.name);
+            return Err(CatalogError::new("42723", message));
+        }
         if !or_replace {
             let message =
                 format!("function \"{}\" already exists with same argument types", new.name);
@@ -90,23 +100,26 @@ impl CatalogChange {
     }
 
     pub(super) fn remove_routine(&mut self, oid: Oid) {
+        if let Some(class) = self.catalog.routine(oid).map(|own| own.class()) {
+            self.drop_comments(class, oid, None);
+        }
         self.catalog.remove_routine(oid);
         self.touched.insert(ObjectKey::Routine(oid));
-        self.drop_comments(class::PROC, oid, None);
         self.drop_acls(Securable::Routine(oid));
     }
 
     pub(super) fn shown_routine(&self, oid: Oid) -> String {
-        let signature =
-            self.catalog.routine(oid).map(|own| own.signature(&self.catalog, self.names()));
-        format!("function {}", signature.unwrap_or_default())
+        let routine = self.catalog.routine(oid);
+        routine.map(|own| own.description(&self.catalog, self.names())).unwrap_or_default()
     }
 
     pub(super) fn with_same_signature(
         &self,
         routine: &RoutineDescriptor,
     ) -> Option<&RoutineDescriptor> {
-        let mut overloads = self.catalog.routines_named(routine.schema, &routine.name);
+        let overloads = self.catalog.routines_named(routine.schema, &routine.name);
+        let mut overloads =
+            overloads.filter(|other| other.cast().is_none() || other.database == routine.database);
         overloads.find(|other| other.input_oids() == routine.input_oids()).map(|other| &**other)
     }
 
@@ -151,6 +164,8 @@ fn check_same_kind(old: &RoutineDescriptor, new: &RoutineDescriptor) -> Result<(
         RoutineKind::Function => "a function",
         RoutineKind::Procedure => "a procedure",
         RoutineKind::Aggregate(_) => "an aggregate function",
+        RoutineKind::Operator(_) => "an operator",
+        RoutineKind::Cast(_) => "a cast",
     };
     Err(CatalogError::new("42809", "cannot change routine kind")
         .detail(format!("\"{}\" is {kind}.", old.name)))

@@ -25,10 +25,11 @@ impl CatalogChange {
     ///
     /// # Errors
     /// 42P07, 42701, 42P16, 42830, ... as PostgreSQL.
-    pub fn create_table(&mut self, new: NewTable) -> Result<Oid> {
+    pub fn create_table(&mut self, mut new: NewTable) -> Result<Oid> {
         self.expect_schema(new.schema, &new.name)?;
         self.expect_free_name(new.schema, &new.name)?;
         self.expect_free_type_name(new.schema, &new.name)?;
+        let undeclared = self.merge_inherited_columns(&mut new)?;
         let before = (self.update.new_indexes.len(), self.update.validations.len());
         let oid = self.allocate_oid();
         let id = self.allocate_storage(self.database, oid)?;
@@ -55,6 +56,7 @@ impl CatalogChange {
             statistics: Vec::new(),
             partition_key: None,
             partition_of: None,
+            inheritance: Default::default(),
         });
         self.apply_default_acl(Securable::Relation(oid), new.schema);
         let mut names = std::collections::HashSet::new();
@@ -68,8 +70,12 @@ impl CatalogChange {
         if let Some(key) = &new.partition_key {
             self.set_partition_key(oid, key)?;
         }
+        self.link_new_child(oid, &new.inherits.parents, &undeclared)?;
         if let Some((parent, bound)) = new.partition_of {
             self.link_partition(parent, oid, bound, PrimaryKeyPlacement::Empty)?;
+        }
+        for (column, name) in &new.not_nulls {
+            self.add_not_null(oid, column, name.as_deref())?;
         }
         if let Some(key) = new.primary_key {
             self.attach_primary_key(oid, key, PrimaryKeyPlacement::Empty)?;
@@ -103,14 +109,14 @@ impl CatalogChange {
     fn append_columns(&mut self, table: Oid, columns: Vec<NewColumn>) -> Result<()> {
         let mut generated = Vec::new();
         for mut column in columns {
-            generated.push(column.generated.take());
+            generated.push((column.generated.take(), column.is_virtual));
             self.append_column(table, column)?;
         }
         let mut edited = self.edit_table(table)?;
-        for (at, own) in generated.into_iter().enumerate() {
+        for (at, (own, is_virtual)) in generated.into_iter().enumerate() {
             let Some((sql, names)) = own else { continue };
             let uses = column_ids(&edited, &names)?;
-            edited.columns[at].generated = Some(Generated { sql, uses });
+            edited.columns[at].generated = Some(Generated { sql, uses, is_virtual });
         }
         self.put_table(edited);
         Ok(())
@@ -136,10 +142,17 @@ impl CatalogChange {
             let what = format!("column \"{}\" has pseudo-type {}", new.name, new.ty.ty.name());
             return Err(CatalogError::new("42P16", what));
         }
+        if new.is_virtual {
+            check_virtual_type(&new.name, &new.ty)?;
+        }
         let id = edited.next_column;
         edited.next_column = ColumnId(id.0 + 1);
         let generated = match new.generated {
-            Some((sql, uses)) => Some(Generated { sql, uses: column_ids(&edited, &uses)? }),
+            Some((sql, uses)) => Some(Generated {
+                sql,
+                uses: column_ids(&edited, &uses)?,
+                is_virtual: new.is_virtual,
+            }),
             None => None,
         };
         let (default, default_sequences) = match new.default {
@@ -158,6 +171,7 @@ impl CatalogChange {
             identity: None,
             default_sequences,
             collation: new.collation,
+            not_null_name: new.not_null_name.filter(|_| !self.has_older_nodes),
             ty: new.ty,
         });
         self.put_table(edited);
@@ -293,6 +307,7 @@ impl CatalogChange {
             state: IndexState::Public,
             expressions,
             operator_classes,
+            options: new.options,
             ..IndexDescriptor::default()
         })
     }
@@ -308,9 +323,19 @@ impl CatalogChange {
             let what = format!("cannot use more than {INDEX_COLUMNS_MAX} columns in an index");
             return Err(CatalogError::new("54011", what));
         }
+        let is_virtual = |id: ColumnId| table.column(id).is_some_and(ColumnDescriptor::is_virtual);
+        if index.key_columns().chain(index.include.iter().copied()).any(is_virtual) {
+            let what = if index.primary { "primary keys" } else { "indexes" };
+            let what = format!("{what} on virtual generated columns are not supported");
+            return Err(CatalogError::new("0A000", what));
+        }
         self.settle_method(&table, &mut index)?;
         self.settle_collations(&table, &mut index);
+        self.check_key_equality(&table, &index)?;
         index.oid = self.allocate_oid();
+        if self.has_older_nodes {
+            index.options.clear();
+        }
         if index.id == 0 {
             index.id = table.next_index;
             table.next_index += 1;
@@ -360,6 +385,7 @@ impl CatalogChange {
             let referenced = self.catalog.ancestors(all[at]).map(|own| own.oid).chain([all[at]]);
             let holders = referenced
                 .flat_map(|oid| self.catalog.referenced_by(oid))
+                .filter(|(_, _, key)| cascade || !key.not_enforced)
                 .map(|(holder, ..)| holder.oid);
             let holders: Vec<Oid> = holders.filter(|h| !all.contains(h)).collect();
             for holder in holders {
@@ -521,13 +547,22 @@ impl CatalogChange {
     /// Sets (`Some`) or resets (`None`) `WITH (...)` options.
     pub fn set_options(&mut self, oid: Oid, options: &[(String, Option<String>)]) -> Result<()> {
         let mut table = self.edit_table(oid)?;
-        for (name, value) in options {
-            table.options.retain(|(existing, _)| existing != name);
-            if let Some(value) = value {
-                table.options.push((name.clone(), value.clone()));
-            }
-        }
+        change_options(&mut table.options, options);
         self.check_options(&table)?;
+        self.put_table(table);
+        Ok(())
+    }
+
+    /// The same for an index.
+    pub fn set_index_options(
+        &mut self,
+        oid: Oid,
+        options: &[(String, Option<String>)],
+    ) -> Result<()> {
+        let mut table = self.edit_table_of(oid)?;
+        for index in table.indexes.iter_mut().filter(|own| own.oid == oid) {
+            change_options(&mut index.options, options);
+        }
         self.put_table(table);
         Ok(())
     }
@@ -556,6 +591,13 @@ impl CatalogChange {
     }
 }
 
+fn change_options(options: &mut Vec<(String, String)>, changes: &[(String, Option<String>)]) {
+    for (name, value) in changes {
+        options.retain(|(existing, _)| existing != name);
+        options.extend(value.iter().map(|value| (name.clone(), value.clone())));
+    }
+}
+
 pub(super) fn unreachable_system() -> Result<()> {
     let what = "permission denied: system catalogs cannot be changed";
     Err(CatalogError::new("42501", what))
@@ -567,6 +609,16 @@ pub(super) fn column_ids(table: &TableDescriptor, names: &[String]) -> Result<Ve
         found.ok_or_else(|| CatalogError::no_column(name, &table.name))
     };
     names.iter().map(find).collect()
+}
+
+/// PostgreSQL refuses these types, so a dump with them would not restore there.
+pub(super) fn check_virtual_type(column: &str, ty: &ColumnType) -> Result<()> {
+    if ty.domain.is_none() && ty.oid() < crate::FIRST_NORMAL_OID {
+        return Ok(());
+    }
+    let kind = if ty.domain.is_some() { "domain" } else { "user-defined" };
+    let what = format!("virtual generated column \"{column}\" cannot have a {kind} type");
+    Err(CatalogError::new("0A000", what))
 }
 
 pub(super) fn check_indexable(ty: &ColumnType) -> Result<()> {

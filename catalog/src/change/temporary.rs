@@ -79,7 +79,9 @@ impl CatalogChange {
         for key in &self.touched {
             match *key {
                 ObjectKey::Table(oid) => {
-                    self.catalog.table(oid).map_or(Ok(()), |table| check_table(table))?
+                    let Some(table) = self.catalog.table(oid) else { continue };
+                    check_table(table)?;
+                    self.check_inherited_columns(table)?;
                 }
                 ObjectKey::View(oid) => {
                     let Some(view) = self.catalog.view(oid) else { continue };

@@ -8,9 +8,10 @@ use crate::types::{
 };
 use crate::virtual_tables::class;
 use crate::{CatalogError, ColumnDescriptor, Oid, Result, TableDescriptor, ViewColumn};
-use datum::ColumnType;
 use datum::defined::EnumLabel;
 use datum::text::NAME_BYTES_MAX;
+use datum::{ColumnType, SqlType};
+use std::collections::BTreeSet;
 
 const ATTRIBUTES_MAX: usize = 1600;
 /// Every statement that reads a label looks through them.
@@ -267,7 +268,11 @@ impl CatalogChange {
             }
             TypeChange::DropAttribute { name, if_exists } => match position(attributes, name) {
                 Err(error) if *if_exists => self.notice(format!("{}, skipping", error.message)),
-                at => self.remove_attribute(oid, attributes, at?)?,
+                at => {
+                    let at = at?;
+                    self.rewrite_tables_storing(oid)?;
+                    self.take_attribute(oid, attributes, at);
+                }
             },
             TypeChange::RetypeAttribute(new) => {
                 let at = position(attributes, &new.name)?;
@@ -284,7 +289,7 @@ impl CatalogChange {
         Ok(())
     }
 
-    /// Later attributes move up, and their comments with them.
+    /// For a drop that cascades to the attribute.
     pub(super) fn remove_attribute(
         &mut self,
         oid: Oid,
@@ -292,6 +297,12 @@ impl CatalogChange {
         at: usize,
     ) -> Result<()> {
         self.refuse_if_stored(oid)?;
+        self.take_attribute(oid, attributes, at);
+        Ok(())
+    }
+
+    /// Later attributes move up, and their comments with them.
+    fn take_attribute(&mut self, oid: Oid, attributes: &mut Vec<ViewColumn>, at: usize) {
         let key = |at: usize| crate::CommentKey {
             class: class::RELATION,
             object: oid,
@@ -301,7 +312,6 @@ impl CatalogChange {
             self.set_comment(key(at), self.catalog.comment(key(at + 1)).map(str::to_owned));
         }
         attributes.remove(at);
-        Ok(())
     }
 
     fn change_domain(
@@ -394,7 +404,38 @@ impl CatalogChange {
         columns.filter(move |(_, column)| contains_type(&column.ty, ty))
     }
 
-    /// Stored composite values have their fields by position, so a field can be added but not dropped or retyped.
+    /// Asks for a rewrite of each table that stores values of `ty`, which is about to lose a field.
+    ///
+    /// # Errors
+    /// 0A000 if such values are keys, or if a rewrite would not reach all of them.
+    fn rewrite_tables_storing(&mut self, ty: Oid) -> Result<()> {
+        self.refuse_if_indexed_whole(ty)?;
+        let mut tables = BTreeSet::new();
+        for (table, column) in self.columns_containing(ty) {
+            let mut keys = table.indexes.iter().flat_map(|index| &index.columns);
+            if keys.any(|key| key.column == column.id)
+                || table.is_partitioned()
+                || table.materialized.is_some()
+                || crate::temporary::is_temporary(table.oid)
+                || is_within_range(&column.ty.ty, ty)
+            {
+                return Err(self.used_by(ty, table, column));
+            }
+            tables.insert(table.oid);
+        }
+        for oid in tables {
+            let mut table = self.edit_table(oid)?;
+            for column in table.columns.iter_mut().filter(|own| contains_type(&own.ty, ty)) {
+                // The rewrite stores it in every row.
+                column.missing = None;
+            }
+            self.rewrite(&mut table)?;
+            self.put_table(table);
+        }
+        Ok(())
+    }
+
+    /// Stored composite values have their fields by position, so only a new field leaves them readable.
     pub(super) fn refuse_if_stored(&self, ty: Oid) -> Result<()> {
         match self.columns_containing(ty).next() {
             Some((table, column)) => Err(self.used_by(ty, table, column)),
@@ -528,4 +569,17 @@ fn check_new_label(labels: &[Label], name: &str) -> Result<()> {
         true => Err(CatalogError::new("42710", format!("enum label \"{name}\" already exists"))),
         false => Ok(()),
     }
+}
+
+/// Whether values of `ty` have ranges whose bounds contain the type `inner`.
+fn is_within_range(ty: &SqlType, inner: Oid) -> bool {
+    if let SqlType::Array(element) = ty {
+        return is_within_range(element, inner);
+    }
+    if let Some(range) = ty.defined_range() {
+        return contains_type(&ColumnType::plain(range.element.clone()), inner)
+            || is_within_range(&range.element, inner);
+    }
+    ty.composite()
+        .is_some_and(|own| own.fields.iter().any(|field| is_within_range(&field.ty, inner)))
 }

@@ -7,7 +7,7 @@ mod predefined;
 
 use crate::deparse::{Names, qualified};
 use crate::virtual_tables::SystemSchema;
-use crate::{Catalog, CatalogError, Oid, Result};
+use crate::{Catalog, CatalogError, ColumnDescriptor, Oid, Result, TableDescriptor};
 use datum::keywords::quote_identifier;
 use datum::{Collator, ColumnType, SqlType};
 use serde::{Deserialize, Serialize};
@@ -57,6 +57,24 @@ impl Locale {
     pub fn icu(name: &str) -> Result<Self> {
         let collator = Collator::new(name).map_err(|e| CatalogError::new(e.sqlstate, e.message))?;
         Ok(Self { icu: Some(name.to_owned()), collator: Some(collator), ..Self::default() })
+    }
+
+    /// The same locale, in which texts are equal if ICU cannot tell them apart.
+    ///
+    /// # Errors
+    /// 0A000 unless its provider is ICU.
+    pub fn nondeterministic(self) -> Result<Self> {
+        let Some(name) = &self.icu else {
+            let message = "nondeterministic collations not supported with this provider";
+            return Err(CatalogError::new("0A000", message));
+        };
+        let collator = Collator::nondeterministic(name)
+            .map_err(|e| CatalogError::new(e.sqlstate, e.message))?;
+        Ok(Self { collator: Some(collator), ..self })
+    }
+
+    pub fn is_deterministic(&self) -> bool {
+        self.collator.as_ref().is_none_or(Collator::is_deterministic)
     }
 
     /// The C library's names: `C`, `POSIX`, `C.UTF-8`, and those like `de_DE` and `de_DE.UTF-8`.
@@ -160,6 +178,22 @@ impl Catalog {
         self.locale(database, collation)?.collator.as_ref()
     }
 
+    /// `None` if only equal bytes are equal in the collation. No database has another one as its default.
+    pub fn nondeterministic_collator(&self, collation: Oid) -> Option<&Collator> {
+        let collator = self.collations.get(&collation)?.locale.collator.as_ref();
+        collator.filter(|own| !own.is_deterministic())
+    }
+
+    /// The same for the collation of a column.
+    pub fn column_equality(&self, column: &ColumnDescriptor) -> Option<&Collator> {
+        self.nondeterministic_collator(column_collation(&column.ty, column.collation)?)
+    }
+
+    /// In any database.
+    pub fn has_nondeterministic_collation(&self) -> bool {
+        self.collations.values().any(|own| !own.locale.is_deterministic())
+    }
+
     /// What a field of a composite type or of a row type has declared.
     pub fn field_collation(&self, ty: Oid, at: usize) -> Option<Oid> {
         if let Some(table) = self.table(ty) {
@@ -167,6 +201,18 @@ impl Catalog {
         }
         let of_view = self.view(ty).map(|view| view.columns.as_slice());
         of_view.or_else(|| Some(self.defined_type(ty)?.attributes()))?.get(at)?.collation
+    }
+}
+
+impl TableDescriptor {
+    /// Whether some index holds keys of this column that have lost the spelling of its texts.
+    pub fn has_nondeterministic_key(&self, column: &ColumnDescriptor) -> bool {
+        self.indexes.iter().any(|index| {
+            index.collations.iter().any(|key| {
+                key.collator.as_ref().is_some_and(|own| !own.is_deterministic())
+                    && index.columns.get(key.at).is_some_and(|own| own.column == column.id)
+            })
+        })
     }
 }
 

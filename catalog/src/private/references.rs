@@ -30,7 +30,7 @@ pub(super) fn new_references(
     let (old, new) = (Record::of(object, before), Record::of(object, after));
     let mut references = BTreeSet::new();
     let mut open: Vec<Oid> = new.oids.difference(&old.oids).copied().collect();
-    for (_, table) in new.foreign_keys.difference(&old.foreign_keys) {
+    for (_, table, _) in new.foreign_keys.difference(&old.foreign_keys) {
         references.insert(Reference::WholeTable(*table));
     }
     open.extend(
@@ -46,6 +46,11 @@ pub(super) fn new_references(
             open.extend(after.role_named(&name).map(|role| role.oid));
         }
         for QualifiedName { schema, name, is_certain } in qualified_names(text) {
+            if schema == "pg_catalog" {
+                open.extend(
+                    after.casts_of(new.database).filter(|own| own.name == name).map(|own| own.oid),
+                );
+            }
             let Some(schema) = after.schema_named(new.database, &schema) else { continue };
             open.push(schema.oid);
             let relation = after.relation(schema.oid, &name).map(|own| match own {
@@ -102,7 +107,7 @@ struct Record<'a> {
     database: Oid,
     oids: BTreeSet<Oid>,
     /// Each constraint with its referenced table.
-    foreign_keys: BTreeSet<(Oid, Oid)>,
+    foreign_keys: BTreeSet<(Oid, Oid, bool)>,
     /// Of a sequence.
     owning_column: Option<(Oid, crate::ColumnId)>,
     texts: BTreeSet<&'a str>,
@@ -188,8 +193,11 @@ impl<'a> Record<'a> {
             }
         }
         self.oids.extend(table.partition_key_parts().iter().filter_map(|part| part.collation));
-        self.foreign_keys
-            .extend(table.foreign_keys().map(|(own, key)| (own.oid, key.referenced_table)));
+        self.foreign_keys.extend(
+            table
+                .foreign_keys()
+                .map(|(own, key)| (own.oid, key.referenced_table, key.not_enforced)),
+        );
         self.oids.extend(table.statistics.iter().map(|own| own.schema));
         for policy in &table.row_security.policies {
             self.oids.extend(&policy.roles);

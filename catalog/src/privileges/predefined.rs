@@ -33,8 +33,7 @@ pub fn is_predefined(role: Oid) -> bool {
 
 /// Adds those that the catalog has not stored, as one of format 1 or 2 has not.
 pub(crate) fn add_missing(catalog: &mut Catalog) {
-    let membership =
-        |role: &Oid| RoleMembership { role: *role, admin_option: false, grantor: BOOTSTRAP_ROLE };
+    let membership = |role: &Oid| RoleMembership::new(*role, BOOTSTRAP_ROLE);
     for (oid, name, member_of) in ROLES {
         let member_of = member_of.iter().map(membership).collect();
         let role = RoleDescriptor { oid, member_of, ..RoleDescriptor::named(name) };

@@ -2,7 +2,7 @@
 
 use super::predefined::{DATABASE_OWNER, READ_ALL_DATA, READ_ALL_STATS, WRITE_ALL_DATA};
 use super::{Privileges, Securable, SecurableKind};
-use crate::{Catalog, CatalogError, ColumnId, Oid, Result, RoleDescriptor, keys};
+use crate::{Catalog, CatalogError, ColumnId, Oid, Result, RoleDescriptor, RoleMembership, keys};
 use core_domain::Key;
 use std::collections::HashSet;
 
@@ -12,6 +12,8 @@ pub struct Rights {
     role: Oid,
     /// The roles whose privileges it has, itself first. `None`: it may do everything.
     inherited: Option<Vec<Oid>>,
+    /// The implicit member of `pg_database_owner`. `None` if that does not matter.
+    database_owner: Option<Oid>,
     checks: Checks,
 }
 
@@ -26,20 +28,25 @@ enum Checks {
 /// A role of which nothing is known has no privileges of its own.
 impl Default for Rights {
     fn default() -> Self {
-        Self { role: 0, inherited: Some(Vec::new()), checks: Checks::Enforced }
+        Self {
+            role: 0,
+            inherited: Some(Vec::new()),
+            database_owner: None,
+            checks: Checks::Enforced,
+        }
     }
 }
 
 impl Rights {
     /// Those of every role while privileges are not enforced.
     pub const fn unrestricted(role: Oid) -> Self {
-        Self { role, inherited: None, checks: Checks::Off }
+        Self { role, inherited: None, database_owner: None, checks: Checks::Off }
     }
 
     /// For binding the expressions of an object of `owner` once for all roles. Nothing is refused, but a call that
     /// some role may not make stays a call, and is checked when it runs.
     pub const fn for_stored_text(owner: Oid) -> Self {
-        Self { role: owner, inherited: None, checks: Checks::WhenCalled }
+        Self { role: owner, inherited: None, database_owner: None, checks: Checks::WhenCalled }
     }
 
     pub fn is_for_stored_text(&self) -> bool {
@@ -49,13 +56,14 @@ impl Rights {
     /// A role that does not exist has what PUBLIC has.
     pub fn of(role: Oid, database: Oid, catalog: &Catalog) -> Self {
         if catalog.role(role).is_some_and(|role| role.superuser) {
-            return Self { role, inherited: None, checks: Checks::Enforced };
+            return Self { role, inherited: None, database_owner: None, checks: Checks::Enforced };
         }
         let mut inherited = catalog.inherited_roles(role);
-        if catalog.database(database).is_some_and(|database| inherited.contains(&database.owner)) {
+        let database_owner = catalog.database(database).map(|database| database.owner);
+        if database_owner.is_some_and(|owner| inherited.contains(&owner)) {
             inherited.push(DATABASE_OWNER);
         }
-        Self { role, inherited: Some(inherited), checks: Checks::Enforced }
+        Self { role, inherited: Some(inherited), database_owner, checks: Checks::Enforced }
     }
 
     pub fn role(&self) -> Oid {
@@ -80,12 +88,33 @@ impl Rights {
         self.inherited().is_none_or(|roles| roles.contains(&role))
     }
 
-    /// Whether it may SET ROLE to `role`.
+    /// Whether a chain of memberships leads to `role`, whatever their options. That alone gives it no rights.
     pub fn is_member(&self, role: Oid, catalog: &Catalog) -> bool {
-        self.inherits(role) || catalog.member_roles(self.role).contains(&role)
+        self.inherits(role) || self.is_among(role, &catalog.member_roles(self.role))
     }
 
-    /// Whether it holds `role` WITH ADMIN OPTION.
+    /// Whether it may SET ROLE to `role`, or give it an object.
+    pub fn may_become(&self, role: Oid, catalog: &Catalog) -> bool {
+        self.is_unrestricted()
+            || role == self.role
+            || self.is_among(role, &catalog.settable_roles(self.role))
+    }
+
+    fn is_among(&self, role: Oid, roles: &[Oid]) -> bool {
+        roles.contains(&role)
+            || role == DATABASE_OWNER && self.database_owner.is_some_and(|own| roles.contains(&own))
+    }
+
+    /// Whether it may grant `role`: the ADMIN OPTION belongs to a role whose privileges it has, now or after SET ROLE.
+    pub fn may_administer(&self, role: Oid, catalog: &Catalog) -> bool {
+        let settable = catalog.settable_roles(self.role).into_iter();
+        let mut grants = settable
+            .flat_map(|own| catalog.inherited_roles(own))
+            .flat_map(|own| catalog.memberships(own));
+        self.is_unrestricted() || grants.any(|grant| grant.role == role && grant.admin_option)
+    }
+
+    /// Whether it, or a role that it is a member of, holds `role` WITH ADMIN OPTION.
     pub fn is_admin(&self, role: Oid, catalog: &Catalog) -> bool {
         let mut grants =
             catalog.member_roles(self.role).into_iter().flat_map(|own| catalog.memberships(own));
@@ -236,22 +265,32 @@ impl Catalog {
         stored.is_none_or(|acl| acl.privileges_of(&[]).contains(Privileges::EXECUTE))
     }
 
-    /// `role` and the roles whose privileges it has. NOINHERIT ends a chain.
+    /// `role` and the roles whose privileges it has. A membership that is not inherited ends a chain.
     pub fn inherited_roles(&self, role: Oid) -> Vec<Oid> {
-        self.reachable_roles(role, |member| member.inherit)
+        self.reachable_roles(role, |member, grant| grant.inherit_option.unwrap_or(member.inherit))
+    }
+
+    /// `role` and the roles that it may SET ROLE to. SET FALSE ends a chain.
+    fn settable_roles(&self, role: Oid) -> Vec<Oid> {
+        self.reachable_roles(role, |_, grant| !grant.forbids_set)
     }
 
     /// `role` and the roles that it is a member of, directly or through others.
     pub fn member_roles(&self, role: Oid) -> Vec<Oid> {
-        self.reachable_roles(role, |_| true)
+        self.reachable_roles(role, |_, _| true)
     }
 
-    fn reachable_roles(&self, role: Oid, passes: fn(&RoleDescriptor) -> bool) -> Vec<Oid> {
+    fn reachable_roles(
+        &self,
+        role: Oid,
+        passes: fn(&RoleDescriptor, &RoleMembership) -> bool,
+    ) -> Vec<Oid> {
         let (mut roles, mut seen, mut next) = (vec![role], HashSet::from([role]), 0);
         while let Some(member) = roles.get(next) {
-            let member = self.role(*member).filter(|member| passes(member));
-            let grants = member.into_iter().flat_map(|member| &member.member_of);
-            roles.extend(grants.map(|grant| grant.role).filter(|role| seen.insert(*role)));
+            if let Some(member) = self.role(*member) {
+                let grants = member.member_of.iter().filter(|grant| passes(member, grant));
+                roles.extend(grants.map(|grant| grant.role).filter(|role| seen.insert(*role)));
+            }
             next += 1;
         }
         roles

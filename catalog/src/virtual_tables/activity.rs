@@ -1,5 +1,5 @@
 //! What the cluster has counted: pg_stat_statements, pg_stat_database, pg_stat_*_tables, pg_stat_*_indexes; and the
-//! session's last trace.
+//! session's last trace, and pg_prepared_xacts.
 //!
 //! A column is zero if its event cannot happen here, such as a HOT update. It is NULL if the event is not counted.
 
@@ -142,6 +142,17 @@ impl RelationUsage {
     }
 }
 
+/// A row of pg_prepared_xacts.
+#[derive(Clone, Debug, Default)]
+pub struct PreparedTransactionInfo {
+    pub transaction: u64,
+    pub name: String,
+    /// Microseconds since 1970.
+    pub prepared: i64,
+    pub owner: Oid,
+    pub database: Oid,
+}
+
 pub(super) fn rows_of(name: &str) -> Option<Rows> {
     Some(match name {
         "pg_stat_database" => databases,
@@ -155,6 +166,7 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
         | "pg_stat_user_indexes"
         | "pg_statio_all_indexes"
         | "pg_statio_user_indexes" => indexes,
+        "pg_prepared_xacts" => prepared_transactions,
         "pg_stat_statements" => statements,
         "pg_stat_statements_info" => statements_info,
         _ => return None,
@@ -321,6 +333,23 @@ pub(super) fn last_trace(
             .put("trace_id", &span.trace_id)
             .put("span_id", &span.span_id)
             .put("parent_id", span.parent_id.as_deref())
+            .done()
+    });
+    rows.collect()
+}
+
+fn prepared_transactions(
+    table: &VirtualTable,
+    catalog: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let rows = context.prepared_transactions.iter().map(|info| {
+        Row::new(table)
+            .put("transaction", info.transaction)
+            .put("gid", &info.name)
+            .put("prepared", time(Some(info.prepared)))
+            .put("owner", catalog.role(info.owner).map(|role| &role.name))
+            .put("database", catalog.database(info.database).map(|database| &database.name))
             .done()
     });
     rows.collect()

@@ -21,7 +21,7 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
         "pg_authid" | "pg_roles" => roles,
         "pg_user" | "pg_shadow" => users,
         "pg_group" => pg_group,
-        "pg_auth_members" => pg_auth_members,
+        "pg_auth_members" => super::memberships::pg_auth_members,
         "pg_db_role_setting" => pg_db_role_setting,
         "pg_tablespace" => pg_tablespace,
         "pg_settings" | "pg_show_all_settings" => pg_settings,
@@ -69,7 +69,9 @@ fn pg_database(
             .put("dattablespace", PG_DEFAULT)
             .put("datcollate", locale.lc_collate.as_deref().unwrap_or(LOCALE))
             .put("datctype", locale.lc_ctype.as_deref().unwrap_or(LOCALE))
-            .put("daticulocale", locale.icu.as_deref())
+            .put_at_15("daticulocale", locale.icu.as_deref())
+            .put_at_18("datlocale", locale.icu.as_deref())
+            .put_at_18("dathasloginevt", false)
             .put("datcollversion", locale.version())
             .put("datacl", acl_column(Securable::Database(d.oid), catalog))
             .done()
@@ -147,25 +149,6 @@ fn pg_group(table: &VirtualTable, catalog: &Catalog, _context: &VirtualContext) 
             .done()
     };
     catalog.roles().filter(|r| !r.login).map(row).collect()
-}
-
-fn pg_auth_members(
-    table: &VirtualTable,
-    catalog: &Catalog,
-    _context: &VirtualContext,
-) -> Vec<Vec<Datum>> {
-    let mut rows = Vec::new();
-    for member in catalog.roles() {
-        for membership in &member.member_of {
-            let row = Row::new(table)
-                .put("roleid", membership.role)
-                .put("member", member.oid)
-                .put("grantor", membership.grantor)
-                .put("admin_option", membership.admin_option);
-            rows.push(row.done());
-        }
-    }
-    rows
 }
 
 fn pg_db_role_setting(

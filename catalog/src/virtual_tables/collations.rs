@@ -22,11 +22,12 @@ pub(super) fn pg_collation(
                 "collprovider",
                 if own.oid == DEFAULT_COLLATION { b'd' } else { locale.provider() },
             )
-            .put("collisdeterministic", true)
+            .put("collisdeterministic", locale.is_deterministic())
             .put("collencoding", -1i32)
             .put("collcollate", locale.lc_collate.as_deref())
             .put("collctype", locale.lc_ctype.as_deref())
-            .put("colliculocale", locale.icu.as_deref())
+            .put_at_15("colliculocale", locale.icu.as_deref())
+            .put_at_18("colllocale", locale.icu.as_deref())
             .put("collversion", locale.version())
             .done()
     };

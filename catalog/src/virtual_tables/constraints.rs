@@ -1,11 +1,13 @@
 //! pg_constraint: the constraints of tables and domains, and constraint triggers.
 
 use super::row::Row;
-use super::{VirtualContext, VirtualTable, triggers};
+use super::{VirtualContext, VirtualTable, not_null, triggers};
+use crate::TemporalKey;
+use crate::inheritance::Member;
 use crate::{
     Catalog, ColumnId, ConstraintDescriptor, ConstraintKind, ForeignKeyMatch, Oid, TableDescriptor,
 };
-use datum::{Datum, SqlType};
+use datum::{Datum, PgVersion, SqlType};
 
 pub(super) fn pg_constraint(
     table: &VirtualTable,
@@ -15,7 +17,11 @@ pub(super) fn pg_constraint(
     let mut rows = Vec::new();
     for stored in context.tables(catalog) {
         for constraint in &stored.constraints {
-            rows.push(constraint_row(table, stored, constraint));
+            rows.push(constraint_row(table, catalog, stored, constraint));
+        }
+        if table.version == PgVersion::V18 {
+            let columns = stored.columns.iter();
+            rows.extend(columns.filter_map(|own| not_null::row(table, catalog, stored, own)));
         }
     }
     for ty in context.defined_types(catalog) {
@@ -42,7 +48,7 @@ pub(super) fn pg_constraint(
     rows
 }
 
-fn plain_row<'t>(table: &'t VirtualTable, oid: Oid, name: &str, schema: Oid) -> Row<'t> {
+pub(super) fn plain_row<'t>(table: &'t VirtualTable, oid: Oid, name: &str, schema: Oid) -> Row<'t> {
     Row::new(table)
         .put("oid", oid)
         .put("conname", name)
@@ -51,11 +57,13 @@ fn plain_row<'t>(table: &'t VirtualTable, oid: Oid, name: &str, schema: Oid) -> 
         .all(&["convalidated", "conislocal"], true)
         .all(&["conrelid", "contypid", "conindid", "conparentid", "confrelid"], 0u32)
         .all(&["confupdtype", "confdeltype", "confmatchtype"], b' ')
-        .put("coninhcount", 0i32)
+        .put_count("coninhcount", 0)
+        .put_at_18("conenforced", true)
+        .put_at_18("conperiod", false)
 }
 
 /// Column numbers as int2[].
-fn numbers(columns: impl IntoIterator<Item = ColumnId>) -> Datum {
+pub(super) fn numbers(columns: impl IntoIterator<Item = ColumnId>) -> Datum {
     let items = columns.into_iter().map(|c| Datum::Int2(c.0 as i16)).collect();
     Datum::array(SqlType::Int2, items)
 }
@@ -77,8 +85,18 @@ pub(super) fn constrained(
     }
 }
 
-fn constraint_row(
+/// Which kind of key WITHOUT OVERLAPS a constraint is, if any.
+pub(super) fn temporal_key(
+    table: &TableDescriptor,
+    constraint: &ConstraintDescriptor,
+) -> Option<TemporalKey> {
+    table.index(constraint.index()?)?.temporal
+}
+
+/// A row of `table`, which is pg_constraint.
+pub fn constraint_row(
     table: &VirtualTable,
+    catalog: &Catalog,
     stored: &TableDescriptor,
     constraint: &ConstraintDescriptor,
 ) -> Vec<Datum> {
@@ -92,7 +110,11 @@ fn constraint_row(
     let (letter, index, check) = match &constraint.kind {
         ConstraintKind::PrimaryKey { index } => (b'p', *index, None),
         ConstraintKind::Unique { index } => (b'u', *index, None),
-        ConstraintKind::Exclusion { index } => (b'x', *index, None),
+        ConstraintKind::Exclusion { index } => match temporal_key(stored, constraint) {
+            Some(TemporalKey::Primary) => (b'p', *index, None),
+            Some(TemporalKey::Unique) => (b'u', *index, None),
+            None => (b'x', *index, None),
+        },
         ConstraintKind::Check(check) => (b'c', 0, Some(check.sql.as_str())),
         ConstraintKind::ForeignKey(key) => (b'f', key.referenced_index, None),
     };
@@ -102,11 +124,15 @@ fn constraint_row(
     });
     let with_list = key.filter(|k| !k.set_on_delete.is_empty());
     let is_clone = constraint.parent.is_some();
-    let is_inheritable = is_clone || check.is_some() || (key.is_some() && stored.is_partitioned());
+    let member = Member::Check(&constraint.name);
+    let is_passed_on = stored.passes_on(member);
+    let is_inheritable = is_clone || is_passed_on || (key.is_some() && stored.is_partitioned());
+    let parents = if is_passed_on { catalog.parents_with(stored, member).count() } else { 0 };
     plain_row(table, constraint.oid, &constraint.name, stored.schema)
         .put("contype", letter)
         .put("condeferrable", constraint.deferrable)
         .put("condeferred", constraint.initially_deferred)
+        .put_at_18("conenforced", constraint.kind.is_enforced())
         .put("convalidated", constraint.validated)
         .put("conrelid", stored.oid)
         .put("conindid", index)
@@ -115,9 +141,10 @@ fn constraint_row(
         .put("confupdtype", key.map_or(b' ', |k| k.on_update.code()))
         .put("confdeltype", key.map_or(b' ', |k| k.on_delete.code()))
         .put("confmatchtype", matches)
-        .put("conislocal", !is_clone)
-        .put("coninhcount", i32::from(is_clone))
+        .put("conislocal", !is_clone && stored.declares(member))
+        .put_count("coninhcount", i32::from(is_clone) + parents as i32)
         .put("connoinherit", !is_inheritable)
+        .put_at_18("conperiod", temporal_key(stored, constraint).is_some())
         .put("conkey", numbers(constrained(stored, constraint)))
         .put("confkey", key.map(|k| numbers(k.referenced_columns.iter().copied())))
         .put("confdelsetcols", with_list.map(|k| numbers(k.columns_set_on_delete())))

@@ -1,8 +1,8 @@
 //! What system relations need to know beyond the catalog. The session fills it in.
 
 use super::{
-    CastInfo, JobInfo, OperatorInfo, RangeCheckInfo, Sought, SpanInfo, StatementsInfo, UsageInfo,
-    VersionInfo,
+    CastInfo, JobInfo, OperatorInfo, PreparedTransactionInfo, RangeCheckInfo, Sought, SpanInfo,
+    StatementsInfo, UsageInfo, VersionInfo,
 };
 use crate::deparse::Names;
 use crate::keys::SequenceState;
@@ -36,6 +36,7 @@ pub struct VirtualContext {
     pub sessions: Vec<SessionInfo>,
     pub locks: Vec<LockInfo>,
     pub prepared: Vec<PreparedInfo>,
+    pub prepared_transactions: Vec<PreparedTransactionInfo>,
     pub cursors: Vec<CursorInfo>,
     pub nodes: Vec<NodeInfo>,
     pub ranges: Vec<RangeInfo>,

@@ -72,12 +72,17 @@ pub(super) fn pg_depend(
     partition_edges(catalog, context, &mut edges);
     type_edges(catalog, context.database, &mut edges);
     collation_edges(catalog, context.database, &mut edges);
+    // Operators and casts are routines, but other catalogs list them.
+    let listed_in = |class: Oid, oid: Oid| match catalog.routine(oid) {
+        Some(routine) if class == class::PROC => routine.class(),
+        _ => class,
+    };
     let row = |((classid, objid, objsubid), (refclass, refobj, refsub), how): Depends| {
         Row::new(table)
-            .put("classid", classid)
+            .put("classid", listed_in(classid, objid))
             .put("objid", objid)
             .put("objsubid", objsubid)
-            .put("refclassid", refclass)
+            .put("refclassid", listed_in(refclass, refobj))
             .put("refobjid", refobj)
             .put("refobjsubid", refsub)
             .put("deptype", how)
@@ -98,6 +103,7 @@ fn routine_edges(catalog: &Catalog, database: Oid, edges: &mut Vec<Depends>) {
         let mut used = BTreeSet::from([(class::NAMESPACE, routine.schema, 0)]);
         let types = routine.types().filter(|ty| ty.defined_oid().is_some());
         used.extend(types.map(|ty| (class::TYPE, ty.oid(), 0)));
+        used.retain(|(class, ..)| *class != class::NAMESPACE || routine.cast().is_none());
         used.extend(routine.routines_used().map(|oid| (class::PROC, oid, 0)));
         used.extend(
             routine.standard_body.iter().flat_map(|body| &body.dependencies).flat_map(read_by),
@@ -185,6 +191,9 @@ fn trigger_and_policy_edges(catalog: &Catalog, context: &VirtualContext, edges: 
 fn partition_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<Depends>) {
     let whole = |oid| (class::RELATION, oid, 0);
     for relation in stored(catalog, context) {
+        let inherited = catalog.table(relation.oid()).map(|own| &own.inheritance.parents);
+        let inherited = inherited.into_iter().flatten();
+        edges.extend(inherited.map(|parent| (whole(relation.oid()), whole(*parent), b'n')));
         let Some(parent) = partitions::parent(&relation) else { continue };
         let this = whole(relation.oid());
         match relation {

@@ -5,7 +5,7 @@ mod routines;
 mod usage;
 
 use super::collations::with_collation;
-use super::constraints::constrained;
+use super::constraints::{constrained, temporal_key};
 use super::row::Row;
 use super::{Rows, SystemSchema, VirtualContext, VirtualTable};
 use crate::bootstrap::BOOTSTRAP_ROLE;
@@ -18,7 +18,7 @@ use crate::table::{
 };
 use crate::trigger::{TriggerEvent, TriggerTiming};
 use crate::{ColumnId, Oid, Securable};
-use datum::{ColumnType, Datum, SqlType};
+use datum::{ColumnType, Datum, PgVersion, SqlType};
 use std::sync::Arc;
 
 pub(super) fn rows_of(name: &str) -> Option<Rows> {
@@ -320,9 +320,25 @@ fn constraints<'a>(
     tables.flat_map(|t| t.constraints.iter().map(move |c| (t, c)))
 }
 
-/// The standard sees NOT NULL as a check; PostgreSQL 15 names it so.
-fn not_null_name(table: &TableDescriptor, column: &ColumnDescriptor) -> String {
-    format!("{}_{}_{}_not_null", table.schema, table.oid, column.id.0)
+/// The standard sees NOT NULL as a check; PostgreSQL 15 names it by numbers.
+fn not_null_name(
+    table: &TableDescriptor,
+    column: &ColumnDescriptor,
+    context: &VirtualContext,
+) -> String {
+    let name = match context.types.version {
+        PgVersion::V15 => None,
+        PgVersion::V18 => table.not_null_name(column),
+    };
+    name.unwrap_or_else(|| format!("{}_{}_{}_not_null", table.schema, table.oid, column.id.0))
+}
+
+/// PostgreSQL 15 adds a pair of parentheses.
+fn check_clause(condition: String, context: &VirtualContext) -> String {
+    match context.types.version {
+        PgVersion::V15 => format!("({condition})"),
+        PgVersion::V18 => condition,
+    }
 }
 
 fn table_constraints(
@@ -351,18 +367,22 @@ fn table_constraints(
             }
             ConstraintKind::Check(_) => ("CHECK", None),
             ConstraintKind::ForeignKey(_) => ("FOREIGN KEY", None),
-            ConstraintKind::Exclusion { .. } => continue,
+            ConstraintKind::Exclusion { .. } => match temporal_key(of, c) {
+                Some(crate::TemporalKey::Primary) => ("PRIMARY KEY", None),
+                Some(crate::TemporalKey::Unique) => ("UNIQUE", Some(yes_no(true))),
+                None => continue,
+            },
         };
         let row = row(of, &c.name, word)
             .put("is_deferrable", yes_no(c.deferrable))
             .put("initially_deferred", yes_no(c.initially_deferred))
-            .put("enforced", "YES")
+            .put("enforced", yes_no(c.kind.is_enforced()))
             .put("nulls_distinct", distinct);
         rows.push(row.done());
     }
     for of in context.tables(catalog) {
         for column in of.columns.iter().filter(|c| c.not_null) {
-            let row = row(of, &not_null_name(of, column), "CHECK")
+            let row = row(of, &not_null_name(of, column, context), "CHECK")
                 .put("is_deferrable", "NO")
                 .put("initially_deferred", "NO")
                 .put("enforced", "YES");
@@ -392,12 +412,15 @@ fn check_constraints(
             rows.push(row(
                 of.schema,
                 &constraint.name,
-                format!("({})", context.names().over_row(catalog, Some(of), &check.sql, false)),
+                check_clause(
+                    context.names().over_row(catalog, Some(of), &check.sql, false),
+                    context,
+                ),
             ));
         }
         for column in of.columns.iter().filter(|c| c.not_null) {
             let clause = format!("{} IS NOT NULL", column.name);
-            rows.push(row(of.schema, &not_null_name(of, column), clause));
+            rows.push(row(of.schema, &not_null_name(of, column, context), clause));
         }
     }
     for ty in context.defined_types(catalog) {
@@ -406,7 +429,7 @@ fn check_constraints(
         };
         for check in &domain.checks {
             let definition = Definition { sql: &check.sql, context: Context::Value(&domain.base) };
-            let clause = format!("({})", context.names().print(catalog, definition, false));
+            let clause = check_clause(context.names().print(catalog, definition, false), context);
             rows.push(row(ty.schema, &check.name, clause));
         }
     }
@@ -422,6 +445,7 @@ fn key_column_usage(
     let mut rows = Vec::new();
     for (of, constraint) in constraints(catalog, context) {
         let key = match &constraint.kind {
+            ConstraintKind::Exclusion { .. } if temporal_key(of, constraint).is_some() => None,
             ConstraintKind::Check(_) | ConstraintKind::Exclusion { .. } => continue,
             ConstraintKind::ForeignKey(key) => Some(key),
             ConstraintKind::PrimaryKey { .. } | ConstraintKind::Unique { .. } => None,
@@ -495,7 +519,9 @@ fn used<'a>(
         ConstraintKind::PrimaryKey { .. }
         | ConstraintKind::Unique { .. }
         | ConstraintKind::Check(_) => Some((of, constrained(of, constraint))),
-        ConstraintKind::Exclusion { .. } => None,
+        ConstraintKind::Exclusion { .. } => {
+            temporal_key(of, constraint).map(|_| (of, constrained(of, constraint)))
+        }
     }
 }
 

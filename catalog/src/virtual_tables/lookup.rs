@@ -157,7 +157,9 @@ impl VirtualContext {
     }
 
     pub(super) fn system_relations(&self) -> impl Iterator<Item = &'static VirtualTable> {
-        super::listed().filter(|own| self.seeks(own.oid, own.name))
+        super::listed()
+            .filter(|own| self.seeks(own.oid, own.name))
+            .map(|own| own.at(self.types.version))
     }
 
     fn narrowed<T>(

@@ -6,6 +6,9 @@
 //! for its rows is empty. That is the truth for most, since there are no foreign tables,
 //! publications, ...; the others are listed in `UNFILLED`, and reading one warns the client.
 //!
+//! Those definitions follow PostgreSQL 15. `definitions_18.txt` repeats the relations that have other columns in 18. Names and
+//! OIDs resolve to the former, and [`VirtualTable::at`] gives the latter.
+//!
 //! ```text
 //! context.rs              what rows need to know beyond the catalog: sessions, settings, functions
 //! row.rs                  builds a row by column names              lookup.rs  reads by a key
@@ -21,7 +24,8 @@
 //! routines.rs             pg_proc, pg_aggregate, pg_language
 //! triggers.rs             pg_trigger                                policies.rs  pg_policy
 //! partitions.rs           pg_partitioned_table, pg_inherits         constraints.rs  pg_constraint
-//! collations.rs           pg_collation
+//! collations.rs           pg_collation                              not_null.rs  NOT NULL in pg_constraint
+//! memberships.rs          pg_auth_members
 //! listings.rs             pg_tables, pg_views, pg_indexes, pg_sequences, pg_timezone_*
 //! statistics.rs           pg_stats, pg_statistic_ext
 //! privileges.rs           ACL columns, pg_default_acl, the standard's views of grants
@@ -39,6 +43,8 @@ mod extensions;
 mod information_schema;
 mod listings;
 mod lookup;
+mod memberships;
+pub(crate) mod not_null;
 mod operations;
 mod operators;
 pub mod partitions;
@@ -51,11 +57,14 @@ mod row;
 mod statistics;
 mod text_search;
 mod triggers;
+pub mod type_comments;
 pub mod types;
 
 pub use activity::{
-    DatabaseUsage, RelationUsage, SpanInfo, StatementInfo, StatementsInfo, TimesInfo, UsageInfo,
+    DatabaseUsage, PreparedTransactionInfo, RelationUsage, SpanInfo, StatementInfo, StatementsInfo,
+    TimesInfo, UsageInfo,
 };
+pub use constraints::constraint_row;
 pub use context::{
     ConflictInfo, CursorInfo, EventInfo, FunctionInfo, LockInfo, NodeInfo, PreparedInfo,
     ProvisionalInfo, RangeInfo, SessionInfo, SettingInfo, VirtualContext,
@@ -70,7 +79,7 @@ pub use routines::LANGUAGES;
 
 use crate::Oid;
 use crate::snapshot::Catalog;
-use datum::{Datum, SqlType};
+use datum::{Datum, PgVersion, SqlType};
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
@@ -88,9 +97,11 @@ pub mod class {
     pub const AUTHID: Oid = 1260;
     pub const DATABASE: Oid = 1262;
     pub const ATTRDEF: Oid = 2604;
+    pub const CAST: Oid = 2605;
     pub const CONSTRAINT: Oid = 2606;
     pub const NAMESPACE: Oid = 2615;
     pub const OPCLASS: Oid = 2616;
+    pub const OPERATOR: Oid = 2617;
     pub const REWRITE: Oid = 2618;
     pub const TRIGGER: Oid = 2620;
     pub const EXTENSION: Oid = 3079;
@@ -183,6 +194,8 @@ pub struct VirtualTable {
     pub schema: SystemSchema,
     pub name: &'static str,
     pub is_view: bool,
+    /// The first version that has these columns.
+    pub version: PgVersion,
     pub columns: Vec<VirtualColumn>,
     rows: fn(&VirtualTable, &Catalog, &VirtualContext) -> Vec<Vec<Datum>>,
 }
@@ -194,6 +207,15 @@ pub struct VirtualColumn {
 }
 
 impl VirtualTable {
+    /// The same relation with the columns of `version`.
+    pub fn at(&'static self, version: PgVersion) -> &'static VirtualTable {
+        match version {
+            PgVersion::V15 => by_oid(self.oid),
+            PgVersion::V18 => TABLES.changed_in_18.get(&self.oid),
+        }
+        .unwrap_or(self)
+    }
+
     pub fn columns(&self) -> &[VirtualColumn] {
         &self.columns
     }
@@ -267,6 +289,7 @@ struct Tables {
     functions: Vec<VirtualTable>,
     by_name: HashMap<(SystemSchema, &'static str), usize>,
     by_oid: HashMap<Oid, usize>,
+    changed_in_18: HashMap<Oid, VirtualTable>,
 }
 
 static TABLES: LazyLock<Tables> = LazyLock::new(|| {
@@ -276,7 +299,10 @@ static TABLES: LazyLock<Tables> = LazyLock::new(|| {
     let all: Vec<VirtualTable> = lines.filter(|line| !is_function(line)).map(define).collect();
     let by_name = all.iter().enumerate().map(|(at, t)| ((t.schema, t.name), at)).collect();
     let by_oid = all.iter().enumerate().map(|(at, t)| (t.oid, at)).collect();
-    Tables { all, functions, by_name, by_oid }
+    let changed = include_str!("definitions_18.txt").lines().map(define);
+    let changed_in_18 =
+        changed.map(|t| (t.oid, VirtualTable { version: PgVersion::V18, ..t })).collect();
+    Tables { all, functions, by_name, by_oid, changed_in_18 }
 });
 
 fn define(line: &'static str) -> VirtualTable {
@@ -292,7 +318,8 @@ fn define(line: &'static str) -> VirtualTable {
         VirtualColumn { name, ty }
     });
     let columns = columns.collect();
-    VirtualTable { oid, schema, name, is_view, columns, rows: rows_of(schema, name) }
+    let rows = rows_of(schema, name);
+    VirtualTable { oid, schema, name, is_view, version: PgVersion::V15, columns, rows }
 }
 
 type Rows = fn(&VirtualTable, &Catalog, &VirtualContext) -> Vec<Vec<Datum>>;

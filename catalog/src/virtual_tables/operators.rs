@@ -1,8 +1,11 @@
 //! pg_operator and pg_cast. Those of an extension's types are listed once the extension is created.
 
+use super::routines::function_oid;
 use super::row::Row;
 use super::{Rows, SystemSchema, VirtualContext, VirtualTable};
 use crate::bootstrap::BOOTSTRAP_ROLE;
+use crate::operator::{CastContext, Operator};
+use crate::routine::{FunctionRef, RoutineDescriptor};
 use crate::{Catalog, Oid};
 use datum::{Datum, SqlType};
 
@@ -73,7 +76,65 @@ fn pg_operator(
         .iter()
         .filter(|own| are_available(&own.operands, catalog, context))
         .map(row)
+        .chain(defined_operators(table, catalog, context))
         .collect()
+}
+
+fn defined_operators(
+    table: &VirtualTable,
+    catalog: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let all = catalog.routines_of(context.database);
+    let all: Vec<(&RoutineDescriptor, &Operator)> =
+        all.filter_map(|own| Some((&**own, own.operator()?))).collect();
+    let row = |&(routine, own): &(&RoutineDescriptor, &Operator)| {
+        let [left, right] = operands(routine);
+        // Either operator of a pair may name the other.
+        let partner = |wanted: [Oid; 2], named: fn(&Operator) -> Option<&str>| {
+            let defined = all.iter().filter(|(other, hints)| {
+                operands(other) == wanted
+                    && named(own).map_or(named(hints) == Some(routine.name.as_str()), |name| {
+                        name == other.name
+                    })
+            });
+            let nearest = defined.max_by_key(|(other, _)| other.schema == routine.schema);
+            let mut built_ins = context.operators.iter();
+            let built_in =
+                built_ins.find(|other| other.operands == wanted && Some(other.name) == named(own));
+            nearest.map(|(other, _)| other.oid).or(built_in.map(|other| other.oid)).unwrap_or(0)
+        };
+        let estimator = |name: Option<&String>| {
+            name.map_or(0, |name| function_oid(&FunctionRef::BuiltIn(name.clone()), &[], context))
+        };
+        Row::new(table)
+            .put("oid", routine.oid)
+            .put("oprname", &routine.name)
+            .put("oprnamespace", routine.schema)
+            .put("oprowner", routine.owner)
+            .put("oprkind", if left == 0 { b'l' } else { b'b' })
+            .put("oprcanmerge", own.merges)
+            .put("oprcanhash", own.hashes)
+            .put("oprleft", left)
+            .put("oprright", right)
+            .put("oprresult", routine.returns.oid())
+            .put("oprcom", partner([right, left], |hints| hints.commutator.as_deref()))
+            .put("oprnegate", partner([left, right], |hints| hints.negator.as_deref()))
+            .put("oprcode", function_oid(&own.function, &routine.input_oids(), context))
+            .put("oprrest", estimator(own.restrict.as_ref()))
+            .put("oprjoin", estimator(own.join.as_ref()))
+            .done()
+    };
+    all.iter().map(row).collect()
+}
+
+/// As [`OperatorInfo::operands`].
+fn operands(operator: &RoutineDescriptor) -> [Oid; 2] {
+    match operator.input_oids()[..] {
+        [left, right] => [left, right],
+        [right] => [0, right],
+        _ => [0, 0],
+    }
 }
 
 fn pg_cast(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
@@ -87,9 +148,30 @@ fn pg_cast(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) ->
             .put("castmethod", if own.is_relabel { b'b' } else { b'f' })
             .done()
     };
+    let defined = catalog.casts_of(context.database).filter_map(|routine| {
+        let (own, source) = (routine.cast()?, routine.inputs().next()?.ty.oid());
+        let letter = match own.context {
+            CastContext::Implicit => b'i',
+            CastContext::Assignment => b'a',
+            CastContext::Explicit => b'e',
+        };
+        let taken = if source == SqlType::Varchar.oid() { SqlType::Text.oid() } else { source };
+        let row = Row::new(table)
+            .put("oid", routine.oid)
+            .put("castsource", source)
+            .put("casttarget", routine.returns.oid())
+            .put(
+                "castfunc",
+                own.function.as_ref().map_or(0, |own| function_oid(own, &[taken], context)),
+            )
+            .put("castcontext", letter)
+            .put("castmethod", if own.function.is_some() { b'f' } else { b'i' });
+        Some(row.done())
+    });
     let casts = context.casts.iter().zip(FIRST_CAST_OID..);
     casts
         .filter(|(own, _)| are_available(&[own.source, own.target], catalog, context))
         .map(row)
+        .chain(defined)
         .collect()
 }

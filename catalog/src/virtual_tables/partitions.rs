@@ -53,12 +53,16 @@ fn pg_inherits(
     catalog: &Catalog,
     context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
-    let rows = stored(catalog, context).filter_map(|relation| {
-        let parent = parent(&relation)?;
-        let row = Row::new(table).put("inhrelid", relation.oid()).put("inhparent", parent);
-        Some(row.put("inhseqno", 1i32).put("inhdetachpending", false).done())
-    });
-    rows.collect()
+    let mut rows = Vec::new();
+    for relation in stored(catalog, context) {
+        let inherited = catalog.table(relation.oid()).map(|own| own.inheritance.parents.clone());
+        let parents = parent(&relation).into_iter().chain(inherited.into_iter().flatten());
+        rows.extend(parents.zip(1i32..).map(|(parent, number)| {
+            let row = Row::new(table).put("inhrelid", relation.oid()).put("inhparent", parent);
+            row.put("inhseqno", number).put("inhdetachpending", false).done()
+        }));
+    }
+    rows
 }
 
 fn pg_partitioned_table(

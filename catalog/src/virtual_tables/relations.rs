@@ -11,6 +11,7 @@ use crate::collation::column_collation;
 use crate::definitions::{Context, Definition};
 use crate::deparse;
 use crate::index_method::{class_of_key, method_oid};
+use crate::inheritance::Member;
 use crate::snapshot::Catalog;
 use crate::table::{ColumnId, IndexDescriptor, IndexState, TableDescriptor};
 use crate::types::TypeKind;
@@ -105,6 +106,7 @@ fn pg_class(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -
         };
         let options: Vec<String> = match &relation {
             Relation::Table(t) => t.options.iter().map(|(k, v)| format!("{k}={v}")).collect(),
+            Relation::Index(_, i) => i.options.iter().map(|(k, v)| format!("{k}={v}")).collect(),
             Relation::View(v) => v.options.texts(),
             _ => Vec::new(),
         };
@@ -125,7 +127,8 @@ fn pg_class(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -
             .put("relhastriggers", triggers::has_triggers(catalog, oid))
             .put(
                 "relhassubclass",
-                partitions::children(catalog, oid).is_some_and(|all| !all.is_empty()),
+                partitions::children(catalog, oid).is_some_and(|all| !all.is_empty())
+                    || stored.is_some_and(|t| t.has_children()),
             )
             .put("relrowsecurity", stored.is_some_and(|t| t.row_security.enabled))
             .put("relforcerowsecurity", stored.is_some_and(|t| t.row_security.forced))
@@ -163,6 +166,7 @@ fn class_row(table: &VirtualTable, oid: Oid, kind: u8) -> Row<'_> {
         .put("relpages", i32::from(kind == b'S'))
         .put("reltuples", -1f32)
         .put("relallvisible", 0i32)
+        .put_at_18("relallfrozen", 0i32)
         .put("reltoastrelid", 0u32)
         .all(&["relhasindex", "relisshared"], false)
         .put("relpersistence", if crate::temporary::is_temporary(oid) { b't' } else { b'p' })
@@ -213,16 +217,22 @@ impl<'a> Attribute<'a> {
 
     fn fields<'t>(self, table: &'t VirtualTable, catalog: &Catalog) -> Row<'t> {
         let (by_value, align, storage) = super::defined_types::layout(self.ty);
-        let is_inherited = catalog.table(self.relation).is_some_and(|t| t.parent().is_some());
+        let (stored, member) = (catalog.table(self.relation), Member::Column(self.name));
+        let is_partition = stored.is_some_and(|t| t.parent().is_some());
+        let parents = stored.map_or(0, |t| catalog.parents_with(t, member).count());
+        let is_declared = parents == 0 || stored.is_some_and(|t| t.declares(member));
         Row::new(table)
             .put("attrelid", self.relation)
             .put("attname", self.name)
             .put("atttypid", self.ty.oid())
-            .put("attstattarget", -1i32)
+            .put_at_15("attstattarget", -1i32)
             .put("attlen", self.ty.ty.typlen())
             .put("attnum", self.number)
-            .put("attndims", i32::from(self.ty.ty.is_array() && self.ty.own_domain().is_none()))
-            .put("attcacheoff", -1i32)
+            .put_count(
+                "attndims",
+                i32::from(self.ty.ty.is_array() && self.ty.own_domain().is_none()),
+            )
+            .put_at_15("attcacheoff", -1i32)
             .put("atttypmod", self.ty.declared_typmod())
             .put("attbyval", by_value)
             .put("attalign", align)
@@ -234,8 +244,8 @@ impl<'a> Attribute<'a> {
             .put("attidentity", self.identity)
             .put("attgenerated", self.generated)
             .put("attisdropped", false)
-            .put("attislocal", !is_inherited)
-            .put("attinhcount", i32::from(is_inherited))
+            .put("attislocal", !is_partition && is_declared)
+            .put_count("attinhcount", i32::from(is_partition) + parents as i32)
             .put("attcollation", column_collation(self.ty, self.collation).unwrap_or(0))
             .put(
                 "attacl",
@@ -255,7 +265,7 @@ fn dropped_columns(
     let rows = dropped.map(|id| {
         let name = format!("........pg.dropped.{id}........");
         let row = Attribute::plain(of.oid, &name, usize::from(id), &ty).fields(table, catalog);
-        row.put("atttypid", 0u32).put("attstattarget", 0i32).put("attisdropped", true).done()
+        row.put("atttypid", 0u32).put_at_15("attstattarget", 0i32).put("attisdropped", true).done()
     });
     rows.collect()
 }
@@ -279,7 +289,10 @@ fn pg_attribute(
                         Some(_) => b'd',
                         None => 0,
                     },
-                    generated: if c.generated.is_some() { b's' } else { 0 },
+                    generated: c
+                        .generated
+                        .as_ref()
+                        .map_or(0, |own| if own.is_virtual { b'v' } else { b's' }),
                     collation: c.collation,
                     ..Attribute::plain(oid, &c.name, usize::from(c.id.0), &c.ty)
                 };
@@ -409,9 +422,9 @@ fn index_row(
         .put("indrelid", stored.oid)
         .put("indnatts", keys.len() as i16)
         .put("indnkeyatts", index.columns.len() as i16)
-        .put("indisunique", index.unique)
+        .put("indisunique", index.is_declared_unique())
         .put("indnullsnotdistinct", index.nulls_not_distinct)
-        .put("indisprimary", index.primary)
+        .put("indisprimary", index.is_declared_primary())
         .put("indisexclusion", !index.exclusion.is_empty())
         .put("indimmediate", constraint.is_none_or(|c| !c.deferrable))
         .put("indisclustered", false)
@@ -527,7 +540,9 @@ fn pg_description(
     let functions = context.functions.iter();
     let functions =
         functions.filter_map(|f| Some(row(class::PROC, f.oid, 0, f.description.as_ref()?)));
-    comments.chain(functions).collect()
+    let types =
+        super::type_comments::type_comments().map(|(oid, text)| row(class::TYPE, oid, 0, text));
+    comments.chain(functions).chain(types).collect()
 }
 
 fn pg_shdescription(

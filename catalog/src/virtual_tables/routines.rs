@@ -66,7 +66,7 @@ pub(super) fn source(routine: &RoutineDescriptor) -> &str {
 fn pg_proc(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
     let defined = catalog
         .routines_of(context.database)
-        .filter(|own| context.seeks(own.oid, &own.name))
+        .filter(|own| !own.is_syntax() && context.seeks(own.oid, &own.name))
         .map(|routine| {
             let defaults = routine.inputs().filter_map(|own| {
                 deparse::routine::parameter_default(catalog, context.names(), own)
@@ -122,7 +122,7 @@ fn routine_row<'t>(table: &'t VirtualTable, routine: &RoutineDescriptor) -> Row<
         Language::Internal => INTERNAL,
     };
     let kind = match routine.kind {
-        RoutineKind::Function => b'f',
+        RoutineKind::Function | RoutineKind::Operator(_) | RoutineKind::Cast(_) => b'f',
         RoutineKind::Procedure => b'p',
         RoutineKind::Aggregate(_) => b'a',
     };

@@ -1,7 +1,7 @@
 //! Builds a system relation's row by column names, so that definitions may grow columns.
 
 use super::VirtualTable;
-use datum::{Datum, Numeric, SqlType};
+use datum::{Datum, Numeric, PgVersion, SqlType};
 use std::sync::Arc;
 
 pub(super) struct Row<'a> {
@@ -30,6 +30,21 @@ impl<'a> Row<'a> {
     /// For a column that only some of the relations with these rows have.
     pub(super) fn put_if_present(self, name: &str, value: impl IntoValue) -> Self {
         if self.table.column_index(name).is_some() { self.put(name, value) } else { self }
+    }
+
+    /// For a column that PostgreSQL 18 lacks.
+    pub(super) fn put_at_15(self, name: &str, value: impl IntoValue) -> Self {
+        if self.table.version == PgVersion::V15 { self.put(name, value) } else { self }
+    }
+
+    /// For a column that PostgreSQL 15 lacks.
+    pub(super) fn put_at_18(self, name: &str, value: impl IntoValue) -> Self {
+        if self.table.version == PgVersion::V18 { self.put(name, value) } else { self }
+    }
+
+    /// For a column that is an integer in PostgreSQL 15 and a smallint in 18.
+    pub(super) fn put_count(self, name: &str, count: i32) -> Self {
+        self.put_at_15(name, count).put_at_18(name, i16::try_from(count).unwrap_or(i16::MAX))
     }
 
     /// Several columns that have one value.

@@ -74,7 +74,7 @@ pub(super) fn objects(
                 .put("stxname", &object.name)
                 .put("stxnamespace", object.schema)
                 .put("stxowner", on.owner)
-                .put("stxstattarget", -1_i32)
+                .put_at_15("stxstattarget", -1_i32)
                 .put("stxkeys", vector(SqlType::Int2, keys.collect()))
                 .put("stxkind", Datum::array(SqlType::Char, kinds.collect()));
             rows.push(row.done());

@@ -42,12 +42,24 @@ fn a_lineage_follows_the_payloads_and_is_no_column() {
     for (lineage, bytes) in [
         (Lineage::default(), &[][..]),
         (Lineage::born_in(born), &[7, 0, 0, 0, 0, 0, 0, 0]),
-        (Lineage { origin: 7, rekeyed }, &[7, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0]),
+        (
+            Lineage { origin: 7, rekeyed, xmin: None },
+            &[7, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0],
+        ),
     ] {
         let stored = RowEncoder::new(table).encode_with(&row, lineage);
         assert_eq!(stored, [&plain[..], bytes].concat());
         assert_eq!(Lineage::of(&stored).unwrap(), lineage);
         assert_eq!(RowDecoder::all(table).decode(&stored).unwrap(), row);
+        let xmin_of =
+            |stored: &[u8]| RowDecoder::all(&table.with_xmin()).decode(stored).unwrap().pop();
+        assert_eq!(xmin_of(&stored), Some(Datum::Oid(catalog::xmin::FROZEN)));
+        let xmin = catalog::xmin::of(rekeyed);
+        let stamped =
+            RowEncoder::new(table).encode_with(&row, Lineage { xmin: Some(xmin), ..lineage });
+        assert_eq!(stamped, [&stored[..], &xmin.to_le_bytes()].concat());
+        assert_eq!(Lineage::of(&stamped).unwrap(), lineage);
+        assert_eq!(xmin_of(&stamped), Some(Datum::Oid(xmin)));
     }
     assert!(Lineage::of(&[&plain[..], &[1]].concat()).is_err());
 }
@@ -124,6 +136,7 @@ impl Table {
             statistics: Vec::new(),
             partition_key: None,
             partition_of: None,
+            inheritance: Default::default(),
             oid: 16384,
             database: 6,
             schema: 2200,
@@ -168,6 +181,7 @@ impl Table {
             generated: None,
             identity: None,
             default_sequences: Vec::new(),
+            not_null_name: None,
             collation: None,
         });
         Ok(String::new())

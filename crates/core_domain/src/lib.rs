@@ -16,6 +16,7 @@
 //! dropped.rs      spans that a transaction drops, until they are erased
 //! history.rs      Export: committed versions, for backups; holds on garbage collection
 //! handoff.rs      Hint: provisional writes
+//! prepared.rs     the keys of prepared transactions
 //! write_buffer.rs WriteBuffer: a running transaction's own writes, pure
 //! read_set.rs     ReadSet: what a serializable transaction has read, pure
 //! record.rs       the encoding of records that gain fields; the data format's number
@@ -54,6 +55,7 @@ pub mod node;
 pub mod packed_writes;
 pub mod placement;
 pub mod planted;
+pub mod prepared;
 pub mod probes;
 pub mod read_set;
 pub mod record;

@@ -51,6 +51,8 @@ pub enum Feature {
     DistributedQueries,
     /// Types, functions, extensions and clauses that older nodes do not know, in what the catalog stores.
     LateSql,
+    /// The records of prepared transactions, and lock intents that stay after their commit.
+    PreparedTransactions,
 }
 
 impl Feature {
@@ -70,6 +72,7 @@ impl Feature {
             | Self::StatisticsObjects
             | Self::ChangeLists
             | Self::DistributedQueries
+            | Self::PreparedTransactions
             | Self::LateSql => 8,
         }
     }
@@ -91,6 +94,7 @@ impl fmt::Display for Feature {
             Self::StatisticsObjects => "statistics objects",
             Self::ChangeLists => "scans of the column cache",
             Self::DistributedQueries => "distributed queries",
+            Self::PreparedTransactions => "prepared transactions",
             Self::LateSql => "definitions with the types, functions and clauses of this release",
         })
     }

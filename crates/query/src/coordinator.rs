@@ -206,7 +206,17 @@ impl KvStore for TxnCoordinator {
 
     /// Slow when the transaction is not of this node and now.
     async fn txn_status(&self, txn: TxnId) -> KvResult<TxnStatus> {
-        self.outcomes.outcome_of(txn).await
+        let status = self.outcomes.outcome_of(txn).await?;
+        if matches!(status, TxnStatus::InProgress | TxnStatus::RolledBack) {
+            return Ok(status);
+        }
+        // Its commit may only have prepared it.
+        let key = core_domain::prepared::record_key(txn);
+        Ok(match self.context.leader_reads.read_point(&key).await?.value {
+            Some(record) if record.is_empty() => TxnStatus::RolledBack,
+            Some(_) => TxnStatus::InProgress,
+            None => status,
+        })
     }
 
     async fn cut_off(&self, cutoff: &core_domain::Cutoff) -> KvResult<()> {

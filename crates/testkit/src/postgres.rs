@@ -10,6 +10,9 @@ use tempfile::TempDir;
 
 pub(crate) const BIN_DIR: &str = "/usr/lib/postgresql/15/bin";
 
+/// Where `scripts/setup-tests postgresql-18` installs it.
+const BIN_DIR_18: &str = "/usr/local/lib/shanghai/postgresql-18/bin";
+
 /// A running server that never syncs, because only its answers matter. Stopped when dropped.
 pub struct Postgres {
     child: Child,
@@ -21,7 +24,15 @@ impl Postgres {
     /// # Panics
     /// If PostgreSQL is not installed (`make setup` does) or does not start.
     pub fn start() -> Self {
-        let bin = bin_dir();
+        Self::start_from(bin_dir(BIN_DIR, "make setup"))
+    }
+
+    /// The same for version 18.
+    pub fn start_18() -> Self {
+        Self::start_from(bin_dir(BIN_DIR_18, "scripts/setup-tests postgresql-18"))
+    }
+
+    fn start_from(bin: PathBuf) -> Self {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let data = dir.path().join("data");
         // PostgreSQL refuses to run as root: its own user must reach the directory.
@@ -40,6 +51,7 @@ impl Postgres {
             .arg(&data)
             .args(["-p", &port.to_string(), "-c", "listen_addresses=127.0.0.1"])
             .args(["-c", "timezone=UTC", "-c", "log_timezone=UTC", "-c", "fsync=off"])
+            .args(["-c", "max_prepared_transactions=1000"])
             .arg("-k")
             .arg(dir.path())
             .stdout(Stdio::null())
@@ -87,9 +99,9 @@ impl Drop for Postgres {
     }
 }
 
-fn bin_dir() -> PathBuf {
-    let dir = PathBuf::from(BIN_DIR);
-    assert!(dir.join("postgres").exists(), "PostgreSQL 15 is missing: run make setup");
+fn bin_dir(path: &str, installer: &str) -> PathBuf {
+    let dir = PathBuf::from(path);
+    assert!(dir.join("postgres").exists(), "PostgreSQL is missing in {path}: run {installer}");
     dir
 }
 

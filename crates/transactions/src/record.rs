@@ -19,6 +19,7 @@
 //! anywhere (garbage.rs). What such a transaction would still ask is refused. A transaction that began
 //! before, but commits after the search for leftovers, keeps its record until the next search.
 
+use core_domain::prepared::recorded_at;
 use core_domain::{Key, KvError, LockMode, Timestamp, TxnId, TxnStatus, Value};
 use replication::EngineOp;
 use serde::{Deserialize, Serialize};
@@ -115,7 +116,29 @@ pub struct LockIntent {
     pub txn: TxnId,
     pub primary: Key,
     pub mode: LockMode,
+    /// [`Timestamp::MAX`] once it is the lock of a prepared transaction.
     pub min_commit: Timestamp,
+}
+
+impl LockIntent {
+    /// Whether it stays until its prepared transaction is finished. No timer and no status record ends it.
+    pub(crate) fn is_prepared(&self) -> bool {
+        self.min_commit == Timestamp::MAX
+    }
+}
+
+/// What [`Intents::resolve`] has done.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Resolved {
+    Unchanged,
+    Changed,
+    /// It has also removed the lock of this prepared transaction.
+    Finished(TxnId),
+}
+
+/// The prepared transaction that `txn` finishes, if it commits with this primary key.
+pub(crate) fn finished_by(txn: TxnId, primary: &Key) -> Option<TxnId> {
+    recorded_at(primary).filter(|prepared| *prepared != txn)
 }
 
 impl Intents {
@@ -160,6 +183,48 @@ impl Intents {
         before != (self.write.is_some(), self.locks.len())
     }
 
+    /// Takes out what the decided `txn` left here. If its commit has prepared it, its lock stays. If its commit has finished a
+    /// prepared transaction, that one's lock goes too.
+    pub(crate) fn resolve(&mut self, txn: TxnId, outcome: Outcome) -> Resolved {
+        let is_committed = matches!(outcome, Outcome::Committed(_));
+        if let Some(lock) = self.locks.iter_mut().find(|lock| lock.txn == txn) {
+            if lock.is_prepared() {
+                return Resolved::Unchanged;
+            }
+            if is_committed && recorded_at(&lock.primary) == Some(txn) {
+                lock.min_commit = Timestamp::MAX;
+                return Resolved::Changed;
+            }
+        }
+        let own = self.primaries().find(|(owner, _)| *owner == txn);
+        let finished = own.and_then(|(_, primary)| finished_by(txn, primary));
+        if !self.remove(txn) {
+            return Resolved::Unchanged;
+        }
+        if let Some(prepared) = finished.filter(|_| is_committed)
+            && self.remove(prepared)
+        {
+            return Resolved::Finished(prepared);
+        }
+        Resolved::Changed
+    }
+
+    /// Whether a prepared transaction holds the key against `mode`, and no commit that would finish it has an intent here.
+    pub(crate) fn is_prepared_against(&self, mode: LockMode) -> bool {
+        let is_finishing = |lock: &LockIntent| {
+            self.primaries().any(|(txn, primary)| txn != lock.txn && *primary == lock.primary)
+        };
+        self.locks
+            .iter()
+            .any(|lock| lock.is_prepared() && lock.mode.conflicts_with(mode) && !is_finishing(lock))
+    }
+
+    /// The transaction and the primary key of each intent.
+    fn primaries(&self) -> impl Iterator<Item = (TxnId, &Key)> {
+        let write = self.write.iter().map(|write| (write.txn, &write.primary));
+        write.chain(self.locks.iter().map(|lock| (lock.txn, &lock.primary)))
+    }
+
     /// The effect that stores this under `key`.
     pub(crate) fn op(&self, key: &Key) -> EngineOp {
         let key = keyspace::encode_key(key.as_ref());
@@ -192,6 +257,29 @@ mod tests {
             assert_eq!(Outcome::decode(&outcome.encode()).unwrap(), outcome);
         }
         assert!(Outcome::decode(&[2, 1]).is_err());
+    }
+
+    #[test]
+    fn a_prepared_lock_goes_only_with_the_commit_that_finishes_it() {
+        let (prepared, committed) = (TxnId(5), Outcome::Committed(Timestamp(20)));
+        let lock = |txn| LockIntent {
+            txn,
+            primary: core_domain::prepared::record_key(prepared),
+            mode: LockMode::Share,
+            min_commit: Timestamp(9),
+        };
+        let mut intents = Intents { write: None, locks: vec![lock(prepared)] };
+        assert!(!intents.is_prepared_against(LockMode::Exclusive));
+        assert_eq!(intents.resolve(prepared, committed), Resolved::Changed);
+        assert_eq!(intents.resolve(prepared, Outcome::RolledBack), Resolved::Unchanged);
+        assert!(!intents.is_prepared_against(LockMode::Share));
+        intents.locks.push(lock(TxnId(6)));
+        assert!(!intents.is_prepared_against(LockMode::Exclusive));
+        assert_eq!(intents.resolve(TxnId(6), Outcome::RolledBack), Resolved::Changed);
+        assert!(intents.is_prepared_against(LockMode::Exclusive));
+        intents.locks.push(lock(TxnId(7)));
+        assert_eq!(intents.resolve(TxnId(7), committed), Resolved::Finished(prepared));
+        assert!(intents.is_empty());
     }
 
     #[test]

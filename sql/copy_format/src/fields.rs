@@ -11,11 +11,14 @@ pub(crate) struct Line<'a> {
 }
 
 impl Line<'_> {
+    /// `defaults` receives the positions of the fields that are the DEFAULT marker.
     pub fn split_text(
         &self,
         scratch: &mut Vec<u8>,
         fields: &mut Vec<Option<Range<usize>>>,
+        defaults: &mut Vec<usize>,
     ) -> Result<()> {
+        let default = self.options.default.as_deref().map(str::as_bytes);
         let null = self.options.null.as_bytes();
         let delimiter = self.options.delimiter;
         let text = self.text;
@@ -76,6 +79,9 @@ impl Line<'_> {
                     other => scratch.push(other),
                 }
             }
+            if default == Some(&text[raw_from..i]) {
+                defaults.push(fields.len());
+            }
             let is_null = &text[raw_from..i] == null;
             fields.push((!is_null).then_some(from..scratch.len()));
             if i >= text.len() {
@@ -86,7 +92,13 @@ impl Line<'_> {
     }
 
     /// The line's quotes are balanced.
-    pub fn split_csv(&self, scratch: &mut Vec<u8>, fields: &mut Vec<Option<Range<usize>>>) {
+    pub fn split_csv(
+        &self,
+        scratch: &mut Vec<u8>,
+        fields: &mut Vec<Option<Range<usize>>>,
+        defaults: &mut Vec<usize>,
+    ) {
+        let default = self.options.default.as_deref().map(str::as_bytes);
         let CopyOptions { delimiter, quote, escape, .. } = *self.options;
         let null = self.options.null.as_bytes();
         let text = self.text;
@@ -122,6 +134,9 @@ impl Line<'_> {
                 }
             }
             let position = fields.len();
+            if default == Some(&scratch[from..]) && !was_quoted {
+                defaults.push(position);
+            }
             let forced_text = self.options.force_not_null.contains(&position);
             let forced_null = self.options.force_null.contains(&position);
             let matches_null = &scratch[from..] == null;

@@ -1,4 +1,4 @@
-//! The text, CSV and binary formats of COPY, as PostgreSQL 15 reads and writes them.
+//! The text, CSV and binary formats of COPY, as PostgreSQL reads and writes them.
 //!
 //! ```text
 //! options.rs   format, delimiter, quote, header, ...
@@ -21,7 +21,7 @@ mod options;
 mod record;
 
 pub use encode::Encoder;
-pub use options::{CopyFormat, CopyHeader, CopyOptions};
+pub use options::{CopyFormat, CopyHeader, CopyOptions, LogVerbosity, OnError};
 pub use record::{Records, excerpt};
 
 use datum::DatumError;

@@ -13,7 +13,7 @@
 
 use crate::fields::Line;
 use crate::lines::Lines;
-use crate::{CopyFormat, CopyHeader, CopyOptions, RECORD_BYTES_MAX, bad, binary};
+use crate::{CopyFormat, CopyHeader, CopyOptions, OnError, RECORD_BYTES_MAX, bad, binary};
 use datum::{DatumError, Encoding, Result};
 use std::ops::Range;
 
@@ -47,6 +47,8 @@ pub struct Records {
     scratch: Vec<u8>,
     /// Positions in `scratch`, or in the binary tuple.
     fields: Vec<Option<Range<usize>>>,
+    /// Which of `fields` are the DEFAULT marker, in ascending order.
+    defaults: Vec<usize>,
 }
 
 impl Records {
@@ -70,6 +72,7 @@ impl Records {
             lines: Lines::default(),
             scratch: Vec::new(),
             fields: Vec::new(),
+            defaults: Vec::new(),
         }
     }
 
@@ -133,6 +136,20 @@ impl Records {
         let is_text = self.options.format != CopyFormat::Binary;
         let all = datum::binary::text_of(&self.scratch).ok().filter(|_| is_text)?;
         Some(self.fields.iter().map(|range| all.get(range.clone()?)))
+    }
+
+    /// The positions of the current record's fields that are the DEFAULT marker, in ascending order.
+    pub fn defaults(&self) -> &[usize] {
+        &self.defaults
+    }
+
+    /// With [`OnError::Ignore`], call this before reading field `i`. `advance` then accepts a short line, because a bad
+    /// value before the gap makes COPY skip it.
+    ///
+    /// # Errors
+    /// 22P04 if the current record ends before that field.
+    pub fn expect_field(&self, i: usize) -> Result<()> {
+        if i < self.fields.len() { Ok(()) } else { Err(self.explain(self.missing(i))) }
     }
 
     /// The name of column `i`.
@@ -217,13 +234,16 @@ impl Records {
 
     fn split(&mut self) -> Result<()> {
         self.fields.clear();
+        self.defaults.clear();
         self.scratch.clear();
         let line = Line { text: &self.buffer[self.raw.clone()], options: &self.options };
         match self.options.format {
             _ if self.names.is_empty() && line.text.is_empty() => {}
-            CopyFormat::Csv => line.split_csv(&mut self.scratch, &mut self.fields),
+            CopyFormat::Csv => {
+                line.split_csv(&mut self.scratch, &mut self.fields, &mut self.defaults);
+            }
             CopyFormat::Text | CopyFormat::Binary => {
-                line.split_text(&mut self.scratch, &mut self.fields)?;
+                line.split_text(&mut self.scratch, &mut self.fields, &mut self.defaults)?;
             }
         }
         Ok(())
@@ -233,10 +253,16 @@ impl Records {
         if self.fields.len() > self.names.len() {
             return Err(bad("extra data after last expected column"));
         }
-        let Some(name) = self.names.get(self.fields.len()) else { return Ok(()) };
-        let mut error = bad(format!("missing data for column \"{name}\""));
+        if self.fields.len() < self.names.len() && self.options.on_error == OnError::Stop {
+            return Err(self.missing(self.fields.len()));
+        }
+        Ok(())
+    }
+
+    fn missing(&self, i: usize) -> DatumError {
+        let mut error = bad(format!("missing data for column \"{}\"", self.names[i]));
         error.hint = self.why_too_few_fields();
-        Err(error)
+        error
     }
 
     fn why_too_few_fields(&self) -> Option<String> {

@@ -316,7 +316,8 @@ fn read(ty: &SqlType, r: &mut Reader<'_>) -> Result<Datum> {
         | SqlType::Refcursor => Datum::text(r.text()?),
         SqlType::Name => Datum::text(crate::text::cut_name(r.text()?)),
         SqlType::Void => Datum::void(),
-        SqlType::Bytea => Datum::bytea(std::mem::take(&mut r.rest)),
+        SqlType::Tid if !crate::tid::is_valid(r.rest) => return Err(bad_format()),
+        SqlType::Bytea | SqlType::Tid => Datum::bytea(std::mem::take(&mut r.rest)),
         SqlType::Date => Datum::Date(match r.i32()? {
             special @ (i32::MAX | i32::MIN) => special,
             days => crate::datetime::checked_date(i64::from(days) + i64::from(EPOCH_DAYS))?,

@@ -258,7 +258,7 @@ pub fn read_datum(ty: &SqlType, input: &[u8]) -> Result<Datum> {
         | SqlType::QueryInt
         | SqlType::Void => Datum::text(text()?),
         SqlType::Json => Datum::Json(Arc::from(text()?)),
-        SqlType::Bytea => Datum::bytea(input),
+        SqlType::Bytea | SqlType::Tid => Datum::bytea(input),
         SqlType::Date => Datum::Date(small()?),
         SqlType::Time => Datum::Time(int()?),
         SqlType::Timestamp => Datum::Timestamp(int()?),

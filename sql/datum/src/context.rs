@@ -39,6 +39,14 @@ pub enum ByteaOutput {
     Escape,
 }
 
+/// The setting `postgresql_version`: the PostgreSQL that a session is told of, and that it gets where the two conflict.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum PgVersion {
+    #[default]
+    V15,
+    V18,
+}
+
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct TypeContext {
     pub timezone: TimeZone,
@@ -49,6 +57,8 @@ pub struct TypeContext {
     pub bytea_output: ByteaOutput,
     /// The setting `xmloption` is `document`.
     pub is_xml_document: bool,
+    #[serde(default)]
+    pub version: PgVersion,
     /// Transaction start in microseconds since 1970 UTC: what `'now'`, `'today'` and friends read.
     pub now: i64,
 }
@@ -62,6 +72,7 @@ impl Default for TypeContext {
             extra_float_digits: 1,
             bytea_output: ByteaOutput::Hex,
             is_xml_document: false,
+            version: PgVersion::V15,
             now: 0,
         }
     }

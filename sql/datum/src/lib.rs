@@ -53,6 +53,7 @@ mod portable;
 mod range;
 pub mod search;
 pub mod text;
+pub mod tid;
 mod types;
 pub mod typmod;
 mod value;
@@ -62,7 +63,9 @@ mod zone;
 pub use bit_string::BitString;
 pub use collation::{COLLATION_VERSION, Collator, TextOrder, compare_in};
 pub use compare::{compare_as, eq_as, hash_as, key};
-pub use context::{ByteaOutput, DateOrder, DateStyle, DateStyleFormat, IntervalStyle, TypeContext};
+pub use context::{
+    ByteaOutput, DateOrder, DateStyle, DateStyleFormat, IntervalStyle, PgVersion, TypeContext,
+};
 pub use cube::Cube;
 pub use defined::{DefinedType, Domain};
 pub use encoding::Encoding;

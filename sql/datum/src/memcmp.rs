@@ -390,7 +390,7 @@ fn decode_value(ty: &SqlType, r: &mut Reader<'_>) -> Option<Datum> {
         SqlType::Text | SqlType::Varchar | SqlType::Bpchar | SqlType::Name | SqlType::Refcursor => {
             r.text()?
         }
-        SqlType::Bytea => Datum::Bytea(r.bytes()?.into()),
+        SqlType::Bytea | SqlType::Tid => Datum::Bytea(r.bytes()?.into()),
         SqlType::Date => Datum::Date(r.i32()?),
         SqlType::Time => Datum::Time(r.i64()?),
         SqlType::Timestamp => Datum::Timestamp(r.i64()?),

@@ -11,12 +11,13 @@ use crate::ltree::{self, LabelPattern, PathPattern};
 use crate::search::{Config, Dictionary};
 use crate::{
     BitString, ByteaOutput, ColumnType, Cube, Datum, DatumError, Figure, Hstore, Inet, Interval,
-    JsonPath, Multirange, Numeric, Range, Result, SqlType, TsQuery, TsVector, TypeContext, float,
-    json, macaddr, money, sqlstate, typmod, xml,
+    JsonPath, Multirange, Range, Result, SqlType, TsQuery, TsVector, TypeContext, float, json,
+    macaddr, money, sqlstate, typmod, xml,
 };
 
 mod array;
 mod containers;
+mod numbers;
 
 pub use containers::Progress;
 
@@ -46,12 +47,12 @@ pub fn parse(ty: &ColumnType, input: &str, ctx: &TypeContext) -> Result<Datum> {
 fn parse_plain(ty: &SqlType, input: &str, ctx: &TypeContext) -> Result<Datum> {
     Ok(match ty {
         SqlType::Bool => Datum::Bool(parse_bool(input)?),
-        SqlType::Int2 => Datum::Int2(parse_int(input, "smallint")?),
-        SqlType::Int4 => Datum::Int4(parse_int(input, "integer")?),
-        SqlType::Int8 => Datum::Int8(parse_int(input, "bigint")?),
+        SqlType::Int2 => Datum::Int2(numbers::integer(input, "smallint", ctx)?),
+        SqlType::Int4 => Datum::Int4(numbers::integer(input, "integer", ctx)?),
+        SqlType::Int8 => Datum::Int8(numbers::integer(input, "bigint", ctx)?),
         SqlType::Float4 => Datum::Float4(float::parse_f32(input)?),
         SqlType::Float8 => Datum::Float8(float::parse_f64(input)?),
-        SqlType::Numeric => Datum::Numeric(input.parse::<Numeric>()?),
+        SqlType::Numeric => Datum::Numeric(numbers::numeric(input, ctx)?),
         SqlType::Text
         | SqlType::Varchar
         | SqlType::Bpchar
@@ -60,6 +61,7 @@ fn parse_plain(ty: &SqlType, input: &str, ctx: &TypeContext) -> Result<Datum> {
         SqlType::Void => Datum::void(),
         SqlType::Name => Datum::text(cut_name(input)),
         SqlType::Char => Datum::Char(input.bytes().next().unwrap_or(0)),
+        SqlType::Tid => crate::tid::parse(input)?,
         SqlType::Bytea => Datum::Bytea(parse_bytea(input)?.into()),
         SqlType::Date => Datum::Date(datetime::parse_date(input, ctx)?),
         SqlType::Time => Datum::Time(datetime::parse_time(input, ctx)?),
@@ -158,6 +160,7 @@ pub fn format(datum: &Datum, ty: &SqlType, ctx: &TypeContext, out: &mut String) 
         }
         Datum::Text(v) if matches!(ty, SqlType::Xml) => xml::format(v, out),
         Datum::Text(v) | Datum::Json(v) | Datum::Citext(v) | Datum::Ltree(v) => out.push_str(v),
+        Datum::Bytea(v) if matches!(ty, SqlType::Tid) => crate::tid::format(v, out),
         Datum::Bytea(v) => format_bytea(v, ctx.bytea_output, out),
         Datum::Date(v) => datetime::format_date(*v, ctx, out),
         Datum::Time(v) => datetime::format_time(*v, out),

@@ -42,6 +42,8 @@ pub enum SqlType {
     Range(RangeType),
     Multirange(RangeType),
     Macaddr8,
+    /// Its values are `Datum::Bytea`.
+    Tid,
     Figure(FigureType),
     Xml,
     Ltree,
@@ -135,7 +137,7 @@ impl Category {
 
 impl SqlType {
     /// Every built-in type that is not an array.
-    pub const SCALARS: [SqlType; 76] = [
+    pub const SCALARS: [SqlType; 77] = [
         SqlType::Bool,
         SqlType::Int2,
         SqlType::Int4,
@@ -205,6 +207,7 @@ impl SqlType {
         SqlType::Figure(FigureType::Polygon),
         SqlType::Figure(FigureType::Circle),
         SqlType::Macaddr8,
+        SqlType::Tid,
         SqlType::Xml,
         SqlType::Ltree,
         SqlType::Lquery,
@@ -285,13 +288,13 @@ impl SqlType {
             SqlType::Range(range) => matches!(range, RangeType::Defined(_)),
             SqlType::Multirange(_) | SqlType::Macaddr8 | SqlType::Figure(_) | SqlType::Xml => true,
             SqlType::Ltree | SqlType::Lquery | SqlType::Ltxtquery | SqlType::QueryInt => true,
-            other => matches!(other, SqlType::Cube | SqlType::Earth),
+            other => matches!(other, SqlType::Cube | SqlType::Earth | SqlType::Tid),
         }
     }
 
     /// Whether it, or its element type, is visible only after CREATE EXTENSION.
     pub fn is_of_extension(&self) -> bool {
-        (8900..9000).contains(&self.oid())
+        matches!(self.oid(), 8900..9000 | 16_300..16_384)
     }
 
     /// What separates the elements in the text of an array of it.
@@ -365,17 +368,19 @@ impl SqlType {
             SqlType::Regconfig => (3734, 3735),
             SqlType::Regdictionary => (3769, 3770),
             SqlType::Macaddr8 => (774, 775),
+            SqlType::Tid => (27, 1010),
             SqlType::Xml => (142, 143),
             SqlType::Figure(figure) => figure.oids(),
             // An extension has no fixed oids. PostgreSQL leaves these unused.
             SqlType::Citext => (8900, 8901),
             SqlType::Hstore => (8910, 8911),
-            SqlType::Ltree => (8920, 8921),
-            SqlType::Lquery => (8922, 8923),
-            SqlType::Ltxtquery => (8924, 8925),
-            SqlType::Cube => (8930, 8931),
-            SqlType::Earth => (8932, 8933),
-            SqlType::QueryInt => (8940, 8941),
+            // asyncpg refuses unknown types below 10000. The two above keep their released numbers, which clients cache.
+            SqlType::Ltree => (16_320, 16_321),
+            SqlType::Lquery => (16_322, 16_323),
+            SqlType::Ltxtquery => (16_324, 16_325),
+            SqlType::Cube => (16_330, 16_331),
+            SqlType::Earth => (16_332, 16_333),
+            SqlType::QueryInt => (16_340, 16_341),
             SqlType::Range(range) => range.oids(),
             SqlType::Multirange(range) => range.multirange_oids(),
             SqlType::Defined(defined) => (defined.oid, defined.oid + ARRAY_OID_OFFSET),
@@ -387,6 +392,8 @@ impl SqlType {
         if oid == 0 {
             return None;
         }
+        // Data of format 8 may have the types from `ltree` to `query_int` under their first numbers.
+        let oid = if (8920..=8941).contains(&oid) { oid + 7400 } else { oid };
         Self::SCALARS.iter().find_map(|ty| {
             let (scalar, array) = ty.oids();
             if scalar == oid {
@@ -490,6 +497,7 @@ impl SqlType {
             SqlType::Regdictionary => "regdictionary",
             SqlType::Hstore => "hstore",
             SqlType::Macaddr8 => "macaddr8",
+            SqlType::Tid => "tid",
             SqlType::Xml => "xml",
             SqlType::Ltree => "ltree",
             SqlType::Lquery => "lquery",
@@ -539,7 +547,7 @@ impl SqlType {
             | SqlType::Time
             | SqlType::Timestamp
             | SqlType::Timestamptz => 8,
-            SqlType::Macaddr => 6,
+            SqlType::Macaddr | SqlType::Tid => 6,
             SqlType::Money | SqlType::Macaddr8 => 8,
             SqlType::Figure(figure) => figure.typlen(),
             SqlType::Timetz => 12,
@@ -593,6 +601,7 @@ impl SqlType {
             | SqlType::Jsonpath
             | SqlType::Macaddr
             | SqlType::Macaddr8
+            | SqlType::Tid
             | SqlType::Xml
             | SqlType::Ltree
             | SqlType::Lquery

@@ -58,6 +58,17 @@ pub fn concat(parts: &[&str]) -> String {
     all
 }
 
+/// XMLROOT. A `standalone` of `None` keeps what the declaration of `text` says.
+pub fn with_declaration(text: &str, version: &str, standalone: Option<Option<bool>>) -> String {
+    let standalone = standalone.unwrap_or_else(|| match Tokenizer::from(text).next() {
+        Some(Ok(Token::Declaration { standalone, .. })) => standalone,
+        _ => None,
+    });
+    let mut all = String::new();
+    push_declaration(version, standalone, &mut all);
+    all + &text[declaration_length(text).unwrap_or(0)..]
+}
+
 /// Returns false, and writes nothing, for one that says only what holds anyway.
 fn push_declaration(version: &str, standalone: Option<bool>, out: &mut String) -> bool {
     let standalone = match standalone {

@@ -65,6 +65,7 @@ pub fn declared(from: &SqlType, to: &SqlType) -> Option<CoercionContext> {
         (Regproc, Regprocedure) | (Regprocedure, Regproc) => Some(Implicit),
         (Cidr, Inet) | (Bit, Varbit) | (Varbit, Bit) | (Citext, Text | Varchar) => Some(Implicit),
         (Inet, Cidr) | (Int4 | Int8 | Numeric, Money) | (Money, Numeric) => Some(Assignment),
+        (Int2 | Int4 | Int8, Bytea) | (Bytea, Int2 | Int4 | Int8) => Some(Explicit),
         (Int4 | Int8, Bit) | (Bit, Int4 | Int8) => Some(Explicit),
         (Text, Bpchar | Varchar | Name) | (Varchar, Text | Bpchar | Name) => Some(Implicit),
         (Bpchar, Text | Varchar | Name) | (Name, Text) | (Char, Text) => Some(Implicit),
@@ -91,6 +92,15 @@ pub fn declared(from: &SqlType, to: &SqlType) -> Option<CoercionContext> {
         (Record, other) | (other, Record) if other.is_record() => Some(Implicit),
         (Array(from), Array(to)) => allowed(from, to),
         _ => None,
+    }
+}
+
+/// Whether the cast came with format 8, although older nodes know both of its types.
+pub fn is_late(from: &SqlType, to: &SqlType) -> bool {
+    match (from, to) {
+        (SqlType::Array(from), SqlType::Array(to)) => is_late(from, to),
+        (SqlType::Bytea, other) | (other, SqlType::Bytea) => other.is_integer(),
+        _ => false,
     }
 }
 
@@ -456,6 +466,12 @@ fn convert(value: Datum, from: &SqlType, target: &ColumnType, ctx: &EvalContext<
             },
             value => read_text(&value, from, to, ctx),
         },
+        SqlType::Bytea => match value {
+            Datum::Int2(v) => Ok(Datum::bytea(v.to_be_bytes())),
+            Datum::Int4(v) => Ok(Datum::bytea(v.to_be_bytes())),
+            Datum::Int8(v) => Ok(Datum::bytea(v.to_be_bytes())),
+            value => read_text(&value, from, to, ctx),
+        },
         SqlType::Figure(to) if let Datum::Figure(from) = &value => {
             Ok(geometry::convert(from, *to)?.into())
         }
@@ -559,6 +575,7 @@ fn to_integer(value: &Datum, from: &SqlType, to: &SqlType, ctx: &EvalContext<'_>
         // oid to int4 keeps the bits.
         Datum::Oid(v) if *to == SqlType::Int4 => i64::from(*v as i32),
         Datum::Bits(bits) => return bits_to_integer(bits, to),
+        Datum::Bytea(bytes) => return bytes_to_integer(bytes, to),
         Datum::Float4(v) => return round_float(f64::from(*v), to),
         Datum::Float8(v) => return round_float(*v, to),
         Datum::Numeric(v) => return numeric_to_integer(v, to),
@@ -580,6 +597,17 @@ fn bits_to_integer(bits: &BitString, to: &SqlType) -> EvalResult {
     match (to, bits.len()) {
         (SqlType::Int4, ..=32) => Ok(Datum::Int4(number() as i32)),
         (SqlType::Int8, ..=64) => Ok(Datum::Int8(number())),
+        _ => Err(ExprError::out_of_range(&to.name())),
+    }
+}
+
+/// Most significant byte first. A string as wide as the integer gives its sign bit too.
+fn bytes_to_integer(bytes: &[u8], to: &SqlType) -> EvalResult {
+    let number = || bytes.iter().fold(0_i64, |number, byte| (number << 8) | i64::from(*byte));
+    match (to, bytes.len()) {
+        (SqlType::Int2, ..=2) => Ok(Datum::Int2(number() as i16)),
+        (SqlType::Int4, ..=4) => Ok(Datum::Int4(number() as i32)),
+        (SqlType::Int8, ..=8) => Ok(Datum::Int8(number())),
         _ => Err(ExprError::out_of_range(&to.name())),
     }
 }

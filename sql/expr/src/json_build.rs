@@ -88,7 +88,7 @@ pub(crate) fn push_string(text: &str, out: &mut String) -> Result<()> {
 }
 
 /// Dates and times in ISO 8601 with a `T`, whatever the session's style.
-fn json_text_of(value: &Datum, ty: &SqlType, ctx: &EvalContext<'_>) -> Result<String> {
+pub(crate) fn json_text_of(value: &Datum, ty: &SqlType, ctx: &EvalContext<'_>) -> Result<String> {
     let text = match value {
         Datum::Date(_) | Datum::Timestamp(_) | Datum::Timestamptz(_) => {
             let mut iso = ctx.types.clone();

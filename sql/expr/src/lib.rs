@@ -20,6 +20,7 @@
 //! aggregates/     accumulators                     window.rs      window functions over one partition
 //! work.rs         cancellation of long loops       same.rs        when two expressions are the same
 //! routine_call.rs calls of user-defined functions and aggregates
+//! sql_json/       the functions behind SQL/JSON syntax
 //! portable.rs     expressions in the plans that nodes send each other
 //! defined/        enums, composite types and domains
 //! value_set.rs    long IN lists as hash sets       print.rs       Expr as SQL text
@@ -54,6 +55,7 @@ pub mod routines;
 mod same;
 pub mod session_facts;
 mod sort_key;
+pub mod sql_json;
 pub mod tree;
 mod value_set;
 pub mod window;

@@ -55,6 +55,7 @@ impl<'de> Deserialize<'de> for FuncRef {
         let overloads = registry::functions(name).iter().chain(registry::operators(name));
         let found = overloads
             .chain([&*SORT_KEY])
+            .chain(crate::sql_json::definitions())
             .find(|def| def.oid == oid && def.signature() == signature);
         found.map(FuncRef).ok_or_else(|| de::Error::custom(format_args!("no function {signature}")))
     }

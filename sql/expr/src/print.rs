@@ -118,7 +118,7 @@ impl Printer<'_> {
                 out.list(list, ", ").text("))")
             }
             Expr::AnyAll { op, left, array, all } => {
-                out.text("(").expr(left).text(" ").text(op.def.name);
+                out.text("(").expr(left).text(" ").text(op.name().to_owned());
                 out.text(if *all { " ALL (" } else { " ANY (" }).expr(array).text("))")
             }
             Expr::Array { elements, ty } if elements.is_empty() => {

@@ -110,7 +110,7 @@ impl BoundFunction {
 impl Expr {
     /// Whether it calls a function that a user has defined.
     pub fn calls_routine(&self) -> bool {
-        self.any(&mut |expr| matches!(expr, Self::Call { func, .. } if func.routine.is_some()))
+        self.any(&mut |expr| matches!(expr, Self::Call { func, .. } | Self::AnyAll { op: func, .. } if func.routine.is_some()))
     }
 }
 

@@ -18,6 +18,10 @@ pub trait SessionFacts: Send + Sync {
     fn session_user(&self) -> String {
         self.current_user()
     }
+    /// `method:name` of the login. `None` if the client was not authenticated.
+    fn system_user(&self) -> Option<String> {
+        None
+    }
     fn current_database(&self) -> String {
         "shanghai".to_owned()
     }
@@ -96,6 +100,11 @@ pub trait SessionFacts: Send + Sync {
     fn call_routine(&self, routine: &Arc<BoundRoutine>, _args: &[Datum]) -> Result<Vec<Datum>> {
         Err(ExprError::unsupported(format!("calling function {} here", routine.name)))
     }
+    /// Fails with 55000 while the cluster may have nodes that cannot read the values that came with format 8.
+    fn require_late_values(&self) -> Result<()> {
+        Err(ExprError::unsupported("storing this jsonpath outside a session"))
+    }
+
     /// How many triggers are running inside each other.
     fn trigger_depth(&self) -> u32 {
         0

@@ -51,6 +51,15 @@ impl Expr {
         }
     }
 
+    /// For a sort key: the expression whose values are equal if the keys are. It is the key itself where the collation
+    /// is nondeterministic.
+    pub fn grouped_value(&self) -> &Self {
+        match self.sorted_value() {
+            (value, Some(order)) if order.is_deterministic() => value,
+            _ => self,
+        }
+    }
+
     /// As [`as_comparison`](Self::as_comparison), but also in a language's order.
     pub fn as_collated_comparison(&self) -> Option<(Comparison, &Self, &Self, Option<&TextOrder>)> {
         let Self::Call { func, args, .. } = self else { return None };

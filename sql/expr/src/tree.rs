@@ -575,7 +575,7 @@ impl Expr {
     }
 
     pub fn reads_session(&self) -> bool {
-        self.any(&mut |expr| matches!(expr, Self::Call { func, .. } if func.def.reads_session))
+        self.any(&mut |expr| matches!(expr, Self::Call { func, .. } | Self::AnyAll { op: func, .. } if func.def.reads_session))
     }
 
     /// Depends on no row, parameter or subquery: may be folded if its volatility allows.

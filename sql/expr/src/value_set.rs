@@ -26,7 +26,9 @@ impl ValueSet {
         }
         let mut values = HashSet::with_capacity(list.len());
         for item in list {
-            let is_literal = |e: &Expr| matches!(e, Expr::Const(..) | Expr::Cast { .. });
+            let is_literal = |e: &Expr| {
+                matches!(e, Expr::Const(..) | Expr::Cast { .. }) || e.sorted_value().1.is_some()
+            };
             if item.any(&mut |e| !is_literal(e)) || item.volatility() != Volatility::Immutable {
                 return None;
             }

@@ -73,7 +73,10 @@ impl Statement {
         let ends = |txn: &TxnPlan| {
             matches!(
                 txn,
-                TxnPlan::Commit { .. } | TxnPlan::Rollback { .. } | TxnPlan::RollbackTo(_)
+                TxnPlan::Commit { .. }
+                    | TxnPlan::Rollback { .. }
+                    | TxnPlan::RollbackTo(_)
+                    | TxnPlan::Prepare(_)
             )
         };
         matches!(&*self.ast, ast::Stmt::Txn(txn) if ends(txn))

@@ -30,6 +30,8 @@ pub struct VariableType {
     pub ty: ColumnType,
     /// Of a `record` that has been assigned.
     pub fields: Option<Arc<expr::RecordShape>>,
+    /// Of each of `fields`, or of a variable that is declared with `%TYPE`. The binder uses only nondeterministic ones.
+    pub collations: Vec<Option<Oid>>,
 }
 
 #[derive(Clone, Debug)]
@@ -131,6 +133,6 @@ impl Variables {
 
 impl From<ColumnType> for VariableType {
     fn from(ty: ColumnType) -> Self {
-        Self { ty, fields: None }
+        Self { ty, fields: None, collations: Vec::new() }
     }
 }

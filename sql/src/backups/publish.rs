@@ -17,7 +17,7 @@ use catalog::change::restore::{Reservation, Restored, Source};
 use catalog::keys::sequence_key;
 use catalog::private::SchemaLocks;
 use catalog::{Catalog, CatalogUpdate, Oid, Validation};
-use core_domain::{Key, KvTransaction, WaitPolicy};
+use core_domain::{Key, KvTransaction, ReadAt, WaitPolicy};
 use std::sync::Arc;
 
 /// Whatever the role and the database were given.
@@ -115,7 +115,8 @@ impl Publication<'_> {
         update.dropped_spans.iter().try_for_each(|span| txn.drop_span(span))?;
         let ctx = session.begin_in(restored.database).await?;
         for conversion in &restored.conversions {
-            let converting = ddl::convert_rows(conversion, &mut restored.identifiers, &ctx);
+            let converting =
+                ddl::convert_rows(conversion, &mut restored.identifiers, ReadAt::Latest, &ctx);
             session.lending(converting).await?;
         }
         warnings.extend(restored.identifiers.warning());

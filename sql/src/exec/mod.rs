@@ -42,6 +42,7 @@
 //! crate. A test checks that.
 
 pub(crate) mod access;
+pub(crate) mod built_in_routines;
 pub(crate) mod calls;
 pub(crate) mod columns;
 pub(crate) mod context;

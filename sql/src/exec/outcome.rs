@@ -21,6 +21,8 @@ pub struct ColumnDesc {
     /// The table and column it comes from, zero for expressions.
     pub table_oid: u32,
     pub attnum: i16,
+    /// `None` for the default one.
+    pub collation: Option<u32>,
 }
 
 pub enum Outcome {

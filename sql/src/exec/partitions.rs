@@ -4,16 +4,17 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::outcome::Row;
 use crate::exec::table_code::TableCode;
-use catalog::TableDescriptor;
+use crate::exec::write::targets::row_key;
+use catalog::{RowKey, TableDescriptor};
 use core_domain::key::TABLE_KEY_HEADER;
 use core_domain::{Key, LockMode, LockedValue};
-use datum::Datum;
+use datum::{Datum, SqlType, tid};
 use std::sync::Arc;
 
 /// An index number that no index has.
 const MOVE_MARKS: u32 = u32::MAX;
 
-/// The partition and key of a [located row](planner::PartitionTree) of `parent`. Other columns may follow it.
+/// The table and key of a [located row](planner::PartitionTree) of `parent`. Other columns may follow it.
 pub(crate) fn locate(
     parent: &TableDescriptor,
     row: &[Datum],
@@ -27,12 +28,21 @@ pub(crate) fn locate(
     let code = ctx.code(leaf)?;
     let key = match id {
         Datum::Int8(id) => code.row_keys.hidden(*id),
+        Datum::Bytea(ctid) => {
+            let types = match leaf.row_key() {
+                RowKey::Hidden => vec![SqlType::Int8],
+                RowKey::PrimaryKey(index) => {
+                    leaf.index_keys(index).into_iter().map(|(_, ty)| ty.ty.clone()).collect()
+                }
+            };
+            row_key(&code, &tid::key(ctid, &types).ok_or_else(unlocated)?)?
+        }
         _ => code.row_keys.of_row(&reordered(row, parent, leaf))?,
     };
     Ok((code, key))
 }
 
-/// A row of `from` in the column order of `to`, which is in the same partition tree.
+/// A row of `from` in the column order of `to`, all of whose columns it has.
 pub(crate) fn reordered(row: &[Datum], from: &TableDescriptor, to: &TableDescriptor) -> Row {
     to.ordinals_in(from).into_iter().map(|ordinal| row[ordinal].clone()).collect()
 }

@@ -79,7 +79,7 @@ impl ExecContext {
         let may_become = |from: Oid, to: Oid| {
             from == to
                 || !is_enforced
-                || Rights::of(from, self.database, &self.catalog).is_member(to, &self.catalog)
+                || Rights::of(from, self.database, &self.catalog).may_become(to, &self.catalog)
         };
         let is_weakest = |role: &Oid| distinct.iter().all(|other| may_become(*other, *role));
         distinct.iter().copied().find(is_weakest).unwrap_or(0)

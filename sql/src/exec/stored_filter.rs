@@ -109,7 +109,8 @@ impl StoredFilter {
                 }
             }
         }
-        let slots = ordinals.map(|ordinals| {
+        // A part of a row has no `xmin`.
+        let slots = ordinals.filter(|_| !code.table.has_xmin()).map(|ordinals| {
             let all = ordinals.iter().copied().chain(filter.into_iter().flat_map(Expr::columns));
             let stored = all.filter(|ordinal| *ordinal < code.width());
             let mut slots: Vec<usize> = stored.map(|ordinal| code.slot(ordinal)).collect();

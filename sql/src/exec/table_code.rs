@@ -360,7 +360,7 @@ pub(crate) fn bind_over_row(
     catalog: &Catalog,
     text: &str,
 ) -> SqlResult<Expr> {
-    let sql = format!("SELECT ({text}) FROM {}", quoted_name(schema, &table.name));
+    let sql = format!("SELECT ({text}) FROM ONLY {}", quoted_name(schema, &table.name));
     match plan_text(&sql, catalog, table)?.plan {
         Plan::Oltp(plan) => {
             let OltpPlan { mut project, .. } = *plan;
@@ -385,7 +385,8 @@ pub(crate) fn with_bind_context<T>(
     bind: impl FnOnce(&planner::BindContext<'_>) -> SqlResult<T>,
 ) -> SqlResult<T> {
     let search_path = ["public".to_owned(), catalog::temporary::TEMPORARY_ALIAS.to_owned()];
-    let types = TypeContext::default();
+    // The later version reads the constants of both.
+    let types = TypeContext { version: datum::PgVersion::V18, ..TypeContext::default() };
     let context = planner::BindContext {
         catalog,
         database: table.database,
@@ -405,6 +406,8 @@ pub(crate) fn with_bind_context<T>(
 #[derive(Default)]
 pub(crate) struct TableCodes {
     codes: RwLock<HashMap<u32, Arc<TableCode>>>,
+    /// For [`TableDescriptor::with_xmin`], of which each plan has its own copy.
+    with_xmin: RwLock<HashMap<u32, Arc<TableCode>>>,
     pub usage: Usage,
 }
 
@@ -412,6 +415,7 @@ impl TableCodes {
     /// Call it for a table or index that is gone.
     pub fn forget(&self, relation: u32) {
         self.codes.write().remove(&relation);
+        self.with_xmin.write().remove(&relation);
         self.usage.forget(relation);
     }
 
@@ -422,8 +426,10 @@ impl TableCodes {
         table: &Arc<TableDescriptor>,
         catalog: &Catalog,
     ) -> SqlResult<Arc<TableCode>> {
-        if let Some(code) = self.codes.read().get(&table.oid)
-            && Arc::ptr_eq(&code.table, table)
+        let has_xmin = table.has_xmin();
+        let codes = if has_xmin { &self.with_xmin } else { &self.codes };
+        if let Some(code) = codes.read().get(&table.oid)
+            && (Arc::ptr_eq(&code.table, table) || has_xmin && code.table == *table)
             && Arc::ptr_eq(&code.routines, catalog.all_routines())
             && code.types.are_those_of(catalog)
             // Its stored texts are read by that name.
@@ -441,7 +447,7 @@ impl TableCodes {
             .chain(&mut code.inverted)
             .for_each(|index| index.usage = self.usage.of(index.index.oid));
         let code = Arc::new(code);
-        self.codes.write().insert(table.oid, code.clone());
+        codes.write().insert(table.oid, code.clone());
         Ok(code)
     }
 }

@@ -9,14 +9,16 @@
 //! table_records.rs    strong table locks in replicated state
 //! table_proofs.rs     how a commit proves that its table locks have held
 //! table_deadlocks.rs  cycles of waits through tables
+//! prepared.rs         the table locks of prepared transactions
 //! advisory.rs         one session's advisory locks
 //! lock_view.rs        holders and waiters in the cluster, for `pg_locks`
 //! ```
 //!
-//! May import `server` and `session`, to find the sessions that hold and wait, and `exec` for time limits.
+//! May import `server` and `session`, to find the sessions that hold and wait, `exec` for time limits, and `jobs` to scan records.
 
 pub(crate) mod advisory;
 pub(crate) mod lock_view;
+pub(crate) mod prepared;
 mod table_claims;
 mod table_deadlocks;
 mod table_list;

@@ -310,6 +310,11 @@ impl TableGuards {
         self.proofs.check(&self.server, txn, &self.held)
     }
 
+    /// In the order of acquisition.
+    pub fn locks(&self) -> &[(u32, TableLockMode)] {
+        &self.held
+    }
+
     /// Whether the transaction has done more than read its tables.
     pub fn holds_more_than_reads(&self) -> bool {
         self.held.iter().any(|(_, mode)| *mode != TableLockMode::AccessShare)

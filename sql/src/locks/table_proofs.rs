@@ -7,6 +7,7 @@
 //!
 //! Both only matter if a node has missed a message. Otherwise the waits in `table_queue.rs` have kept the two apart.
 
+use super::prepared;
 use super::table_records::{self, Grant, GrantId, Grants, TableLock};
 use crate::error::SqlResult;
 use crate::exec::limits::Limits;
@@ -125,7 +126,7 @@ pub(crate) struct Requester<'a> {
 }
 
 impl Requester<'_> {
-    /// Returns false if it may not wait for a grant that is in the way.
+    /// Returns false if it may not wait for a grant or a prepared transaction that is in the way.
     pub(super) async fn record(self, grant: &Grant) -> SqlResult<bool> {
         let (keys, kv) = ([grant.id.key()], &*self.server.kv);
         let claimed = self.txn.claim(&keys, LockMode::Exclusive, WaitPolicy::Wait(None));
@@ -135,7 +136,7 @@ impl Requester<'_> {
                 return Ok(false);
             }
         }
-        Ok(true)
+        Box::pin(prepared::outwait(kv, &grant.locks, self.core, self.limits, self.may_wait)).await
     }
 
     /// Waits for the holder of `grant` as for a row, so that deadlocks are found, and removes the grant. Returns false if

@@ -6,12 +6,14 @@
 //! holds the table to write or lock rows   the job waits for its end
 //! does not                                exempt: it will take the table's lock before it checks its plan
 //! its node does not answer                after a few seconds, a cutoff makes its commit fail
+//! is prepared                             the job waits for its end, after the cutoff
 //! ```
 //!
-//! Only the cutoff is needed for correctness. Waiting and exempting spare transactions its 40001.
+//! Only the last two are needed for correctness. Waiting and exempting spare transactions its 40001.
 
 use super::{Goal, IndexTask};
 use crate::error::{SqlError, SqlResult};
+use crate::locks::prepared;
 use crate::server::Server;
 use crate::server::peers::Question;
 use catalog::{Catalog, Oid};
@@ -130,7 +132,9 @@ pub(super) async fn end(task: &IndexTask, catalog: &Catalog, server: &Server) ->
     let exempt = wait.exempt.into_iter().map(TxnId).collect();
     let abandoned =
         (task.goal == Goal::Drop).then(|| Span::prefix(Key::index_prefix(table.id, index.id)));
-    Ok(server.kv.cut_off(&Cutoff { before, exempt, spans, abandoned }).await?)
+    server.kv.cut_off(&Cutoff { before, exempt, spans, abandoned }).await?;
+    // The cutoff has ended the older transactions that were not prepared by then.
+    prepared::outwait_writers(&*server.kv, table.oid, before, task.lock_timeout).await
 }
 
 impl Wait {

@@ -13,6 +13,8 @@ pub(super) struct Variable {
     pub name: String,
     /// `unknown` for the hidden variable of a CASE, which takes the type of its value.
     pub ty: ColumnType,
+    /// From `%TYPE`.
+    pub collation: Option<u32>,
     pub is_constant: bool,
     pub is_not_null: bool,
     pub cursor: Option<Arc<BoundCursor>>,

@@ -32,6 +32,10 @@ impl Server {
         if name == Some(LEADER_LOCALITIES) && value.is_some() {
             self.require_feature(Feature::Regions)?;
         }
+        if let Some((name, value)) = name.zip(value.as_deref()) {
+            let cluster = self.config.cluster_view.cluster_version();
+            crate::settings::version::require_known(name, value, &cluster)?;
+        }
         let changed = self.settings.change(|values| match (name, &value) {
             (Some(name), Some(value)) => drop(values.insert(name.to_owned(), value.clone())),
             (Some(name), None) => drop(values.remove(name)),

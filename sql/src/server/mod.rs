@@ -236,6 +236,8 @@ pub struct ConnectParams {
     /// `None`: the server itself, or a client on the Unix socket.
     pub peer: Option<SocketAddr>,
     pub is_on_unix_socket: bool,
+    /// How the client has proved its identity, as `pg_hba.conf` names it. `None` under trust.
+    pub auth_method: Option<&'static str>,
 }
 
 impl ConnectParams {
@@ -451,6 +453,13 @@ impl Server {
             core.authorize_setting(name, Some(value), &catalog)
                 .and_then(|()| start_with(name, value))
                 .map_err(fatal)?;
+        }
+        if is_system {
+            // Shanghai's own statements are written for one version.
+            core.settings.lock().pin_version(datum::PgVersion::V15);
+        } else {
+            let cluster = self.config.cluster_view.cluster_version();
+            core.settings.lock().choose_version(cluster).map_err(fatal)?;
         }
         if params.is_client() {
             self.logins.enter(core.pid, role, &database, &self.settings.current())?;

@@ -4,7 +4,7 @@
 //! notices by itself that the catalog has moved (`prepared.rs`). When the cache is full, it is
 //! emptied half way: statements in use are back after one planning each.
 
-use datum::SqlType;
+use datum::{PgVersion, SqlType};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
@@ -26,6 +26,7 @@ pub(crate) struct CacheKey {
     pub database: u32,
     pub search_path: Arc<str>,
     pub user: Arc<str>,
+    pub version: PgVersion,
     /// Types given by the client; `Unknown` where they are to be inferred.
     pub param_types: Vec<SqlType>,
 }

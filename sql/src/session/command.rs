@@ -345,5 +345,11 @@ pub(super) fn setting_text(name: &str, values: &[String]) -> SqlResult<String> {
 }
 
 fn text_column(name: &str) -> ColumnDesc {
-    ColumnDesc { name: name.into(), ty: SqlType::Text.into(), table_oid: 0, attnum: 0 }
+    ColumnDesc {
+        name: name.into(),
+        ty: SqlType::Text.into(),
+        table_oid: 0,
+        attnum: 0,
+        collation: None,
+    }
 }

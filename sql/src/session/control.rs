@@ -3,6 +3,7 @@
 use super::schema;
 use super::statement::failed_block;
 use super::transaction::{Block, Savepoint, Transaction};
+use super::two_phase::name_in_use;
 use super::{Session, now_micros};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::ddl::AtCommit;
@@ -13,7 +14,8 @@ use crate::locks::table_locks::TableGuards;
 use crate::locks::table_proofs::explain_lost_grant;
 use crate::settings::isolation_level;
 use crate::settings::registry::at;
-use core_domain::{KvError, SavepointKind, Timestamp, TxnId, TxnSettings};
+use core_domain::prepared::{Verdict, name_key};
+use core_domain::{KvError, SavepointKind, Timestamp, TxnId, TxnSettings, record};
 use planner::{TxnModes, TxnPlan};
 use std::sync::atomic::Ordering;
 use tokio::time::Instant;
@@ -25,6 +27,13 @@ impl Session {
             TxnPlan::BeginPast { modes, as_of } => self.begin_past(modes, as_of).await?,
             TxnPlan::Commit { chain } => self.commit_command(*chain).await?,
             TxnPlan::Rollback { chain } => self.rollback_command(*chain).await?,
+            TxnPlan::Prepare(name) => Box::pin(self.prepare_transaction(name)).await?,
+            TxnPlan::CommitPrepared(name) => {
+                Box::pin(self.finish_prepared(name, Verdict::Commit)).await?
+            }
+            TxnPlan::RollbackPrepared(name) => {
+                Box::pin(self.finish_prepared(name, Verdict::Rollback)).await?
+            }
             TxnPlan::Savepoint(name) => self.savepoint(name)?,
             TxnPlan::Release(name) => self.release_savepoint(name)?,
             TxnPlan::RollbackTo(name) => self.rollback_to(name).await?,
@@ -97,6 +106,7 @@ impl Session {
         // After COMMIT AND CHAIN nobody speaks to the client in between.
         self.publish_token();
         *self.core.sequence_use.lock() = Default::default();
+        self.core.has_exported_snapshot.store(false, Ordering::Relaxed);
         self.txn = Transaction {
             isolation: self.effective.default_isolation,
             read_only: self.effective.default_read_only,
@@ -228,6 +238,22 @@ impl Session {
             "COMMIT"
         };
         self.chain(chain, block, &modes)?;
+        Ok(tag)
+    }
+
+    async fn prepare_transaction(&mut self, name: &str) -> SqlResult<&'static str> {
+        let (block, modes) = (self.txn.block, self.modes());
+        if block != Block::Explicit {
+            self.warn_no_transaction("PREPARE TRANSACTION", false)?;
+        }
+        let tag = if block == Block::None || self.has_failed() {
+            self.abort().await;
+            "ROLLBACK"
+        } else {
+            self.commit_or_prepare(Some(name)).await?;
+            "PREPARE TRANSACTION"
+        };
+        self.chain(false, block, &modes)?;
         Ok(tag)
     }
 
@@ -391,6 +417,11 @@ impl Session {
     /// # Errors
     /// Everything was rolled back, except for 40003.
     pub(crate) async fn commit(&mut self) -> SqlResult<()> {
+        self.commit_or_prepare(None).await
+    }
+
+    /// With a `name`, the transaction is prepared. The session ends it in the same way.
+    async fn commit_or_prepare(&mut self, name: Option<&str>) -> SqlResult<()> {
         if self.has_failed() {
             self.abort().await;
             return Err(failed_block());
@@ -398,6 +429,17 @@ impl Session {
         if let Err(error) = self.run_deferred().await.and_then(|()| self.run_on_commit()) {
             self.abort().await;
             return Err(self.explain_conflict(error));
+        }
+        let mut prepared = None;
+        if let Some(name) = name {
+            let described = Box::pin(self.describe_prepared(name)).await.map(Box::new);
+            match described {
+                Ok(described) => prepared = Some(described),
+                Err(error) => {
+                    self.abort().await;
+                    return Err(error);
+                }
+            }
         }
         let catalog = match self.prepare_commit().await {
             Ok(catalog) => catalog,
@@ -420,7 +462,13 @@ impl Session {
                 fence_wait_limit: Some(self.core.clone()),
                 ..TxnSettings::default()
             });
-            let committed = telemetry::trace::span("commit").around(kv.commit()).await;
+            let ending = match &prepared {
+                Some(prepared) => {
+                    kv.prepare(name_key(&prepared.name), record::encode(prepared).into())
+                }
+                None => kv.commit(),
+            };
+            let committed = telemetry::trace::span("commit").around(ending).await;
             if let Some(began) = began {
                 self.server.monitor.metrics.commit_seconds.observe(began.elapsed().as_secs_f64());
             }
@@ -445,6 +493,11 @@ impl Session {
                         self.give_up_temporary();
                     }
                     let error = match error {
+                        KvError::Conflict { key, .. }
+                            if name.is_some_and(|name| key == name_key(name)) =>
+                        {
+                            name_in_use(name.unwrap_or_default())
+                        }
                         KvError::LockTimeout { .. } => self.core.fence_wait_ended(),
                         KvError::Aborted { .. } => lost_lock.unwrap_or_else(|| error.into()),
                         error => explain_lost_grant(error).into(),

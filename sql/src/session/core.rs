@@ -30,6 +30,8 @@ pub struct SessionCore {
     pub user: Arc<str>,
     /// Zero if the catalog has no role of that name.
     pub(crate) login_role: u32,
+    /// See [`ConnectParams::auth_method`].
+    pub(crate) auth_method: Option<&'static str>,
     pub database: String,
     pub(crate) database_oid: u32,
     pub peer: Option<SocketAddr>,
@@ -83,6 +85,8 @@ pub struct SessionCore {
     pub(crate) last_trace: Mutex<Option<Arc<Trace>>>,
     /// The running statement has read that.
     pub(crate) has_read_trace: AtomicBool,
+    /// The running transaction has called `pg_export_snapshot()`.
+    pub(super) has_exported_snapshot: AtomicBool,
     /// What the running transaction goes by at the moment, zero if there is none.
     pub(crate) txn_id: AtomicU64,
     /// The id that `txid_current()` has given the running transaction, which `txn_id` shows only from the next statement on.
@@ -152,6 +156,7 @@ impl SessionCore {
             login_role,
             database: database.name.clone(),
             database_oid: database.oid,
+            auth_method: params.auth_method,
             peer: params.peer,
             is_client: params.is_client(),
             connected_at: now,
@@ -189,6 +194,7 @@ impl SessionCore {
             uncommitted: Mutex::default(),
             mailbox: Mailbox::default(),
             last_trace: Mutex::default(),
+            has_exported_snapshot: AtomicBool::new(false),
             has_read_trace: AtomicBool::new(false),
             txn_id: AtomicU64::new(0),
             assigned_id: AtomicU64::new(0),

@@ -107,6 +107,7 @@ impl Session {
             ty: c.ty.clone(),
             table_oid: c.table_oid,
             attnum: c.attnum,
+            collation: c.collation,
         });
         let info = CursorInfo {
             name: name.to_owned(),

@@ -52,7 +52,12 @@ impl Facts {
         let found = all.find(|(key, _)| {
             key.object == object && key.sub == 0 && class.is_none_or(|class| class == key.class)
         });
-        found.map(|(_, text)| text.to_owned())
+        let of_type = || {
+            use catalog::virtual_tables::{class::TYPE, type_comments::type_comments};
+            type_comments()
+                .find(|(oid, _)| *oid == object && class.is_none_or(|class| class == TYPE))
+        };
+        found.map(|(_, text)| text).or_else(|| Some(of_type()?.1)).map(str::to_owned)
     }
 
     /// `None` if there is no such object.
@@ -66,7 +71,9 @@ impl Facts {
                 Some(self.catalog.is_visible(self.database, &self.authority.schemas, oid))
             }
             ObjectKind::Type => self.spelling().finds_type(&self.catalog, oid),
-            ObjectKind::Function if let Some(routine) = self.catalog.routine(oid) => {
+            ObjectKind::Function | ObjectKind::Operator
+                if let Some(routine) = self.catalog.routine(oid) =>
+            {
                 Some(self.catalog.is_routine_visible(&self.authority.schemas, routine))
             }
             // What is built in lies in pg_catalog, which is always searched.

@@ -134,6 +134,10 @@ impl SessionFacts for Facts {
         role_name(identity.session_actor, &identity.session_user, &self.catalog).to_owned()
     }
 
+    fn system_user(&self) -> Option<String> {
+        self.core.auth_method.map(|method| format!("{method}:{}", self.core.user))
+    }
+
     fn current_database(&self) -> String {
         self.core.database.clone()
     }
@@ -154,7 +158,7 @@ impl SessionFacts for Facts {
     }
 
     fn version(&self) -> String {
-        crate::settings::registry::VERSION_TEXT.to_owned()
+        crate::settings::version::text(self.core.effective().types.version)
     }
 
     fn backend_pid(&self) -> i32 {
@@ -233,6 +237,10 @@ impl SessionFacts for Facts {
         args: &[Datum],
     ) -> expr::Result<Vec<Datum>> {
         self.call_blocking(routine, args)
+    }
+
+    fn require_late_values(&self) -> expr::Result<()> {
+        Ok(self.server.require_feature(core_domain::Feature::LateSql)?)
     }
 
     fn trigger_depth(&self) -> u32 {
@@ -331,6 +339,7 @@ impl SessionFacts for Facts {
         let snapshot = self
             .snapshot
             .ok_or_else(|| ExprError::unsupported("pg_export_snapshot() in this statement"))?;
+        self.core.has_exported_snapshot.store(true, std::sync::atomic::Ordering::Relaxed);
         Ok(snapshot.0.to_string())
     }
 

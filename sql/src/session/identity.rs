@@ -67,6 +67,7 @@ impl Authority {
         // CREATE TRIGGER and CREATE AGGREGATE check the functions that they name.
         if self.rights.is_unrestricted()
             || matches!(routine.returns, RoutineType::Pseudo(PseudoType::Trigger))
+            || routine.oid < catalog::FIRST_NORMAL_OID
             || catalog.is_public_routine(routine.oid)
             || may_execute(routine.oid)
             || catalog.routines_of(routine.database).any(|own| {
@@ -134,7 +135,7 @@ impl SessionCore {
     pub(super) fn path_for(&self, delegate: Delegate, catalog: &Catalog) -> Option<Vec<String>> {
         let settings = self.settings.lock();
         let current = settings.effective().identity.actor.rights(self.database_oid, catalog);
-        (!current.is_member(delegate.role, catalog))
+        (!current.may_become(delegate.role, catalog))
             .then(|| settings.guarded_path(delegate, &current, self.database_oid, catalog))
     }
 
@@ -161,7 +162,7 @@ impl SessionCore {
                 if !identity
                     .session_actor
                     .rights(self.database_oid, catalog)
-                    .is_member(role.oid, catalog)
+                    .may_become(role.oid, catalog)
                 {
                     return Err(SqlError::new(
                         "42501",

@@ -27,7 +27,7 @@ impl Session {
         code: &TableCode,
     ) -> SqlResult<Arc<ExecContext>> {
         let name = code.quoted_name();
-        let ctx = self.begin_as_owner(code, &format!("DELETE FROM {name}")).await?;
+        let ctx = self.begin_as_owner(code, &format!("DELETE FROM ONLY {name}")).await?;
         let table = ctx.catalog.table(code.table.oid);
         match table.is_some_and(|table| table.foreign_keys().next().is_some()) {
             true => self.begin_as_owner(code, &format!("INSERT INTO {name} DEFAULT VALUES")).await,

@@ -9,6 +9,7 @@ use super::transaction::Block;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::outcome::Outcome;
+use crate::locks::prepared;
 use crate::locks::table_proofs::Requester;
 use crate::session::prepared::{Prepared, VersionedPlan};
 use catalog::persistence;
@@ -130,7 +131,7 @@ impl Session {
         if is_recorded && self.server.shares_table_locks() {
             self.txn.guards(&self.server, ctx.txn.id().0).hold_free(&locks).await;
         }
-        for (table, mode) in locks {
+        for &(table, mode) in &locks {
             // A fence also refuses transactions that only lock rows, as foreign-key checks do. Wait for them.
             let is_fenced = !is_alone && !is_recorded && mode.keeps_writers_out();
             let mode = if is_fenced { mode.max(TableLockMode::Exclusive) } else { mode };
@@ -143,6 +144,10 @@ impl Session {
         }
         if is_recorded && !is_alone {
             self.record_locks(&*ctx.txn, true).await?;
+        } else {
+            // Recording does this too.
+            let kv = &*self.server.kv;
+            Box::pin(prepared::outwait(kv, &locks, &self.core, ctx.limits, true)).await?;
         }
         Ok(())
     }

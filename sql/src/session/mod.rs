@@ -18,6 +18,7 @@
 //! unavailable.rs  58030: what is out of reach
 //! past.rs         AS OF SYSTEM TIME
 //! control.rs      BEGIN, COMMIT, SAVEPOINT, ...
+//! two_phase.rs    PREPARE TRANSACTION, COMMIT PREPARED, ROLLBACK PREPARED
 //! command.rs      SET, SHOW, PREPARE, DISCARD, ...
 //! alter_system.rs ALTER SYSTEM
 //! jobs.rs         BACKUP, RESTORE, SHOW BACKUPS, CANCEL JOB
@@ -99,6 +100,7 @@ mod tables;
 mod templates;
 mod temporary;
 pub(crate) mod transaction;
+mod two_phase;
 mod unavailable;
 mod used_definitions;
 mod virtual_context;

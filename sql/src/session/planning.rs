@@ -392,6 +392,7 @@ impl Session {
                 search_path: self.effective.search_path.clone(),
                 actor: self.effective.identity.actor,
                 row_security: self.effective.row_security,
+                version: self.effective.types.version,
             },
             catalog: catalog.clone(),
         }
@@ -408,6 +409,7 @@ impl Session {
             database: self.database.oid,
             search_path: self.effective.search_path.clone(),
             user: self.effective.identity.user.clone(),
+            version: self.effective.types.version,
             param_types: types.to_vec(),
         }
     }
@@ -419,6 +421,7 @@ pub(super) fn describe(columns: &[planner::OutColumn]) -> Arc<[ColumnDesc]> {
         ty: column.ty.clone(),
         table_oid: column.table_oid,
         attnum: column.attnum,
+        collation: column.collation,
     });
     columns.collect()
 }

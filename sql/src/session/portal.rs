@@ -44,6 +44,8 @@ pub enum Run {
     },
     /// Ran to its end; of a query nothing is left, anything else cannot be repeated.
     Done,
+    /// Its execution has failed. It keeps its name until it is closed or its transaction ends.
+    Failed,
 }
 
 impl Run {
@@ -69,7 +71,7 @@ impl Session {
         self.portals.get(name)
     }
 
-    /// Out of the session while it runs: what fails stays out.
+    /// Takes it out of the session while it runs.
     pub fn take_portal(&mut self, name: &str) -> Option<Portal> {
         self.portals.remove(name)
     }
@@ -132,7 +134,7 @@ impl Session {
             }
             _ => return Err(SqlError::new("55000", "cursor can only scan forward")),
         };
-        if portal.prepared.columns.is_none() {
+        if portal.prepared.columns.is_none() || matches!(portal.run, Run::Failed) {
             return Err(SqlError::new("55000", format!("portal \"{name}\" cannot be run")));
         }
         if let Run::Ready(values) = &mut portal.run {
@@ -150,7 +152,7 @@ impl Session {
                 rows.tables.refuse_changed(name, self.changed_catalog().as_deref())?;
                 self.read(rows, wanted).await?
             }
-            Run::Ready(_) | Run::Done => (Vec::new(), Kept::new()),
+            Run::Ready(_) | Run::Done | Run::Failed => (Vec::new(), Kept::new()),
         };
         let outcome = match (plan.is_move, &portal.run) {
             (true, _) => Outcome::Complete { tag: format!("MOVE {}", fetched.len()) },
@@ -158,7 +160,7 @@ impl Session {
                 let rows = RowStream::ready(fetched).counted("FETCH ").keeping(kept);
                 Outcome::Rows { columns: columns.clone(), rows }
             }
-            (false, Run::Ready(_) | Run::Done) => {
+            (false, Run::Ready(_) | Run::Done | Run::Failed) => {
                 let columns = portal.prepared.columns.clone().unwrap_or_default();
                 Outcome::Rows { columns, rows: RowStream::ready(fetched).counted("FETCH ") }
             }

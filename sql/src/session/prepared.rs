@@ -89,6 +89,7 @@ impl VersionedPlan {
         let (made, search_path) = (&self.made_for, &effective.search_path);
         made.actor == effective.identity.actor
             && made.row_security == effective.row_security
+            && made.version == effective.types.version
             && (Arc::ptr_eq(&made.search_path, search_path) || made.search_path == *search_path)
     }
 }
@@ -102,6 +103,7 @@ pub(crate) struct PlanKey {
     /// Its privileges were checked when the plan was made.
     pub actor: Actor,
     pub row_security: bool,
+    pub version: datum::PgVersion,
 }
 
 impl Prepared {
@@ -145,6 +147,7 @@ impl Prepared {
             plan: Plan::Empty,
             params: Vec::new(),
             param_modifiers: Vec::new(),
+            failure: None,
             columns: None,
             depends_on_literals: false,
             cacheable: false,
@@ -168,6 +171,7 @@ impl Prepared {
             search_path: "".into(),
             actor: Actor::default(),
             row_security: true,
+            version: datum::PgVersion::V15,
         };
         let plan = RwLock::new(Arc::new(VersionedPlan {
             planned,

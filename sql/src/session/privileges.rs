@@ -116,7 +116,7 @@ impl Facts {
             ObjectName::Oid(oid) => Some(*oid),
             ObjectName::Column { .. } => None,
         };
-        let wanted = parse_privileges(privileges, &["member", "usage"])?;
+        let wanted = parse_privileges(privileges, &["member", "usage", "set"])?;
         // A session that trust admitted without a role is a superuser's.
         let Some(user) = user else { return Ok(true) };
         let (rights, Some(role)) = (Rights::of(user, self.database, &self.catalog), role) else {
@@ -125,6 +125,7 @@ impl Facts {
         Ok(wanted.iter().any(|(privilege, with_option)| match (privilege.as_str(), with_option) {
             (_, true) => rights.is_admin(role, &self.catalog),
             ("usage", false) => rights.inherits(role),
+            ("set", false) => rights.may_become(role, &self.catalog),
             _ => rights.is_member(role, &self.catalog),
         }))
     }

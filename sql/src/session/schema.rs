@@ -49,6 +49,7 @@ pub(super) async fn execute(
     }
     refuse_pending_events(planned.tag.0, &changed, ctx)?;
     let truncated = truncated_tables(plan, &named, &changed, ctx);
+    let updated_rows = change.updated_rows();
     let (created_routine, job_index) = (change.created_routine(), change.job_index());
     if session.txn.locks_catalog_first && !keys.is_empty() {
         // Its fences stand only while this key is written, also if a routine rolls back to a savepoint. The commit raises the value.
@@ -92,6 +93,7 @@ pub(super) async fn execute(
                 format!("SELECT {rows}")
             })
         }
+        DdlPlan::InvalidateConstraints { .. } => Ok(format!("UPDATE {updated_rows}")),
         DdlPlan::Refresh { table, query: Some(_) } => {
             session.refresh_as_owner(*table, &changed, ctx).await?;
             Ok(planned.tag.0.to_owned())

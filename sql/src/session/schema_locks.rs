@@ -242,6 +242,7 @@ impl Session {
             false => self.server.expected_oid(base.committed()),
         };
         let to_terminate = self.await_sessions_of_dropped(statement, ctx).await?;
+        super::two_phase::refuse_drop_of_database(&*self.server.kv, statement, ctx).await?;
         let mut change = match work_out(first_oid) {
             Ok(change) => change,
             Err(error) => {
@@ -281,7 +282,23 @@ impl Session {
                 change = work_out(first)?;
             }
         }
+        if let Some(template) = statement.template() {
+            let Some(at) = self.unchanged_until(template, base).await? else { return Ok(None) };
+            change.copy_as_of(at);
+        }
         Ok(Some(LockedChange { change, named, keys }))
+    }
+
+    /// A new timestamp, if the tables of `database` are then still as `base` has them.
+    async fn unchanged_until(
+        &mut self,
+        database: u32,
+        base: &PrivateCatalog,
+    ) -> SqlResult<Option<Timestamp>> {
+        let now = self.server.kv.now().await?;
+        let newest = self.newest_catalog(Some(now)).await?;
+        let mut changed = base.committed().changed_tables(&newest).filter_map(|(a, b)| a.or(b));
+        Ok(changed.all(|table| table.database != database).then_some(now))
     }
 
     /// Takes the weak locks on the tables that the statement reads. False if one is new, and so later than the snapshot.

@@ -209,6 +209,9 @@ impl Session {
         prepared: &Arc<Prepared>,
         params: Vec<Datum>,
     ) -> SqlResult<Outcome> {
+        if let Some(error) = &plan.planned.failure {
+            return Err(error.clone().into());
+        }
         self.read_before_writes(plan).await?;
         let columns = &prepared.columns;
         match &plan.planned.plan {

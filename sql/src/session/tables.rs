@@ -101,7 +101,7 @@ pub(super) fn read_tables(planned: &Planned, shared: &[Shared], catalog: &Catalo
     if matches!(&planned.plan, Plan::Ddl(ddl) if !ddl.is_local() && ddl.query().is_none()) {
         return Box::default();
     }
-    let used = planned.uses.iter().flat_map(|used| catalog.partition_tree(used.relation));
+    let used = planned.uses.iter().flat_map(|used| catalog.table_tree(used.relation));
     let mut seen: HashSet<u32> = shared.iter().map(|(table, _)| *table).collect();
     let views = planned.uses.iter().filter_map(|used| Some(catalog.view(used.relation)?.oid));
     views.chain(used.map(|table| table.oid)).filter(|oid| seen.insert(*oid)).collect()
@@ -135,9 +135,14 @@ fn add_written(write: &WritePlan, catalog: &Catalog, shared: &mut Vec<Shared>) {
         }),
     };
     let mut followed = HashSet::new();
-    for table in catalog.partition_tree(write.table.oid) {
+    // An INSERT does not reach the children of its table.
+    let tables = match write.op {
+        WriteOp::Insert(_) => catalog.partition_tree(write.table.oid),
+        _ => catalog.table_tree(write.table.oid),
+    };
+    for table in tables {
         // A row that moves to another partition, or passes a BEFORE trigger, may change in any column.
-        let is_open = write.table.is_partitioned()
+        let is_open = write.table.covers_others()
             || table.triggers.iter().any(|trigger| trigger.timing == TriggerTiming::Before);
         let mut all = 0..table.columns.len();
         let (gets_any, loses_any) =

@@ -101,7 +101,7 @@ fn has_changed(then: &Catalog, now: &Catalog, oid: Oid) -> bool {
     let [old, new] = [then, now].map(|catalog| {
         let routine = catalog.routine(oid).map(|routine| (&routine.body, &routine.kind));
         let name = catalog.relation_by_oid(oid).map(|own| (own.schema(), own.name().to_owned()));
-        let storage: Vec<_> = catalog.partition_tree(oid).iter().map(|table| table.id).collect();
+        let storage: Vec<_> = catalog.table_tree(oid).iter().map(|table| table.id).collect();
         (name, storage, catalog.view(oid).map(|view| &view.definition), routine)
     });
     old != new

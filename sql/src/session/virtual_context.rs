@@ -6,13 +6,14 @@ use crate::error::SqlResult;
 use crate::exec::context::ExecContext;
 use crate::handoff::record::conflicts;
 use crate::locks::lock_view::Locks;
+use crate::locks::prepared;
 use crate::monitor::span_infos;
 use crate::server::peers::Unheard;
 use catalog::VirtualContext;
 use catalog::keys::SequenceState;
 use catalog::statistics::Analysis;
 use catalog::virtual_tables::{
-    SessionInfo, Sought, SpanInfo, StatementsInfo, UsageInfo, VirtualTable,
+    PreparedTransactionInfo, SessionInfo, Sought, SpanInfo, StatementsInfo, UsageInfo, VirtualTable,
 };
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -58,6 +59,10 @@ impl Facts {
             }
             _ => Vec::new(),
         };
+        let prepared_transactions = match table.name {
+            "pg_prepared_xacts" => self.prepared_transactions().await?,
+            _ => Vec::new(),
+        };
         let range_checks = match table.name {
             "check_ranges" => {
                 self.authority.rights.require_superuser("check ranges")?;
@@ -91,6 +96,18 @@ impl Facts {
             }
             _ => StatementsInfo::default(),
         };
+        if table.name == "pg_auth_members"
+            && table.version == datum::PgVersion::V15
+            && self.catalog.roles().any(|role| {
+                role.member_of.iter().any(|own| {
+                    own.forbids_set || own.inherit_option.is_some_and(|it| it != role.inherit)
+                })
+            })
+        {
+            self.core.warn_once(
+                "pg_auth_members does not show the INHERIT and SET options that some memberships have: a dump loses them",
+            );
+        }
         if table.is_unfilled() {
             self.core.warn_once(&format!("{} is not filled in: it shows no rows", table.name));
         }
@@ -100,6 +117,7 @@ impl Facts {
             call_finder: Some(planner::objects_used),
             prepared: named("pg_prepared_statements").map_or_else(Vec::new, |n| n.prepared.clone()),
             cursors: named("pg_cursors").map_or_else(Vec::new, |n| n.cursors.clone()),
+            prepared_transactions,
             events,
             jobs,
             range_checks,
@@ -135,6 +153,18 @@ impl Facts {
             context.analyses = self.analyses(&context);
         }
         Ok(context)
+    }
+
+    async fn prepared_transactions(&self) -> SqlResult<Vec<PreparedTransactionInfo>> {
+        let listed = prepared::list(&*self.server.kv).await?;
+        let infos = listed.into_iter().map(|own| PreparedTransactionInfo {
+            transaction: own.txn.0,
+            name: own.name,
+            prepared: own.prepared_at,
+            owner: own.owner,
+            database: own.database,
+        });
+        Ok(infos.collect())
     }
 
     /// By table OID.

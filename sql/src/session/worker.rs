@@ -26,6 +26,7 @@ pub(crate) fn stand_in(
     let database = catalog.database(start.database).ok_or_else(unknown)?;
     let mut settings = Settings::new("", server.settings.current());
     start.settings.iter().try_for_each(|(name, value)| settings.set_reset_value(name, value))?;
+    settings.pin_version(start.types.version);
     let core = Arc::new(SessionCore::new(0, 0, &ConnectParams::default(), 0, database, settings));
     let (txn, deadline) = (server.kv.join_snapshot(start.snapshot), Arc::new(Deadline::at(None)));
     let facts = Facts {

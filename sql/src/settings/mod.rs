@@ -22,6 +22,7 @@ mod identity;
 pub mod registry;
 mod routine;
 pub mod system;
+pub(crate) mod version;
 mod view;
 
 pub use delegate::Restriction;
@@ -30,9 +31,9 @@ pub use identity::{Actor, Identity};
 pub(crate) use routine::RoutineSettings;
 
 use crate::error::{SqlError, SqlResult};
-use core_domain::{ConsistencyLevel, IsolationLevel};
+use core_domain::{ClusterVersion, ConsistencyLevel, IsolationLevel};
 use datum::keywords::quote_identifier;
-use datum::{ByteaOutput, Encoding, IntervalStyle, TypeContext};
+use datum::{ByteaOutput, Encoding, IntervalStyle, PgVersion, TypeContext};
 use planner::optimize::{Executor, Options};
 use registry::{Domain, SPECS, Scope, Spec, at, position};
 use std::collections::{BTreeMap, HashMap};
@@ -109,6 +110,8 @@ pub struct Settings {
     /// The strictest among the running routines.
     restriction: Restriction,
     system: Arc<SystemSettings>,
+    version: PgVersion,
+    cluster_version: ClusterVersion,
     slots: Vec<Slot>,
     /// `SET myapp.tenant = ...`: names with a dot that nobody knows.
     custom: BTreeMap<String, Slot>,
@@ -157,6 +160,8 @@ impl Settings {
             acting: None,
             restriction: Restriction::None,
             system,
+            version: PgVersion::V15,
+            cluster_version: ClusterVersion::default(),
             slots: vec![Slot::default(); SPECS.len()],
             custom: BTreeMap::new(),
             undo: Vec::new(),
@@ -291,7 +296,7 @@ impl Settings {
         let value: Arc<str> = match &name {
             Name::Known(at) => {
                 let spec = &SPECS[*at];
-                if spec.scope != Scope::Session {
+                if spec.scope != Scope::Session || version::is_pinned(*at) {
                     return Err(not_changeable(spec.name));
                 }
                 domain::normalise(spec, value, self.effective.types.date_style)?.into()
@@ -309,7 +314,7 @@ impl Settings {
     pub fn reset(&mut self, name: &str, local: bool, in_transaction: bool) -> SqlResult<()> {
         let name = self.resolve(name)?;
         if let Name::Known(at) = name
-            && SPECS[at].scope != Scope::Session
+            && (SPECS[at].scope != Scope::Session || version::is_pinned(at))
         {
             return Err(not_changeable(SPECS[at].name));
         }
@@ -374,10 +379,11 @@ impl Settings {
             Name::Known(at) if SPECS[at].scope != Scope::Session => {
                 Err(not_changeable(SPECS[at].name))
             }
-            Name::Known(at) => Ok((
-                SPECS[at].name.to_owned(),
-                domain::normalise(&SPECS[at], value, self.effective.types.date_style)?,
-            )),
+            Name::Known(at) => {
+                let value = domain::normalise(&SPECS[at], value, self.effective.types.date_style)?;
+                version::require_known(SPECS[at].name, &value, &self.cluster_version)?;
+                Ok((SPECS[at].name.to_owned(), value))
+            }
             Name::Custom(name) => Ok((name, value.to_owned())),
         }
     }
@@ -519,6 +525,7 @@ impl Settings {
                 _ => ByteaOutput::Hex,
             },
             is_xml_document: position("xmloption").is_some_and(|at| text(at) == "document"),
+            version: self.version,
             now: 0,
         };
         let timeout =
@@ -629,6 +636,9 @@ fn not_changeable(name: &str) -> SqlError {
     let error = SqlError::new("55P02", format!("parameter \"{name}\" cannot be changed"));
     match position(name).map(|at| SPECS[at].scope) {
         Some(Scope::Node) => error.with_hint("It holds for whole nodes: use ALTER SYSTEM SET."),
+        _ if name == version::NAME => error.with_hint(
+            "A session keeps its version. Set it for the cluster, a database, a role or a connection.",
+        ),
         _ => error,
     }
 }

@@ -25,11 +25,9 @@ const LEVELS: Domain = Domain::Enum(&[
 const ISOLATION: Domain =
     Domain::Enum(&["serializable", "repeatable read", "read committed", "read uncommitted"]);
 
-/// The version that clients see: they parse the leading number.
+/// The version that clients see where `postgresql_version` is 15: they parse the leading number.
 pub const SERVER_VERSION: &str = "15.8 (Shanghai 0.1.0)";
 pub const SERVER_VERSION_NUM: &str = "150008";
-/// What `version()` answers.
-pub const VERSION_TEXT: &str = "PostgreSQL 15.8 (Shanghai 0.1.0), a distributed SQL database";
 
 /// Whether only superusers may change it for a session, because it decides what is logged, traced, checked or queued.
 pub fn is_for_superusers(setting: usize) -> bool {
@@ -182,6 +180,12 @@ pub static SPECS: &[Spec] = &[
         Domain::ClientEncoding,
         "Sets the client's character set encoding.",
     )),
+    user(
+        "postgresql_version",
+        "15",
+        Domain::Enum(&["15", "18"]),
+        "Sets which PostgreSQL a new session is told of, and follows where the two conflict.",
+    ),
     reported(fixed("server_version", SERVER_VERSION, "Shows the server version.")),
     fixed("server_version_num", SERVER_VERSION_NUM, "Shows the server version as an integer."),
     reported(fixed(
@@ -223,6 +227,11 @@ pub static SPECS: &[Spec] = &[
     fixed("block_size", "8192", "Shows the size of a disk block."),
     fixed("max_identifier_length", "63", "Shows the maximum identifier length."),
     fixed("max_index_keys", "32", "Shows the maximum number of index keys."),
+    fixed(
+        "max_prepared_transactions",
+        "1000",
+        "Shows the maximum number of prepared transactions in the cluster.",
+    ),
     fixed("max_function_args", "100", "Shows the maximum number of function arguments."),
     fixed("data_checksums", "on", "Shows whether data checksums are turned on."),
     fixed("wal_level", "replica", "Sets the level of information written to the log."),

@@ -131,9 +131,19 @@ async fn options_add_and_remove_figures() {
         assert_eq!(figures.map(|figure| got.contains(figure)), shown, "{options}\n{got}");
         assert!(!got.contains("WARNING"), "{got}");
     }
-    for format in ["yaml", "xml"] {
-        let got = c.run(&format!("explain (format {format}) select 1")).await;
-        assert!(got.starts_with("ERROR 0A000"), "{got}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn yaml_and_xml_have_the_layout_of_postgresql() {
+    let mut c = with_tables().await;
+    let sql = "select v from t where s < 'a&b' order by v";
+    let yaml = c.run(&format!("explain (format yaml, costs off) {sql}")).await;
+    for part in ["- Plan: \n    Node Type: \"", "\n    Plans: \n      - Node Type: \""] {
+        assert!(yaml.contains(part), "{yaml}");
+    }
+    let xml = c.run(&format!("explain (format xml, costs off) {sql}")).await;
+    for part in ["\n  <Query>\n    <Plan>\n      <Node-Type>", "a&amp;b", "</Query>\n</explain>"] {
+        assert!(xml.contains(part), "{xml}");
     }
 }
 

@@ -15,7 +15,6 @@ async fn an_option_without_effect_is_named_in_one_warning() {
         ("create table u3 (id int) with (fillfactor = 70)", "storage parameter \"fillfactor\""),
         ("create table u4 (id int) tablespace fast", "TABLESPACE \"fast\""),
         ("create table u5 (s text compression lz4)", "COMPRESSION"),
-        ("create table u6 (id int check (id > 0) no inherit)", "NO INHERIT"),
         ("create table u7 (like t including all)", "INCLUDING COMMENTS"),
         ("create table u8 (id int unique using index tablespace fast)", "TABLESPACE \"fast\""),
         ("create schema s create unlogged table u (id int)", "UNLOGGED"),
@@ -102,7 +101,6 @@ async fn what_cannot_be_answered_is_refused() {
     let mut c = Database::new().connect().await;
     c.run("create table t (id int)").await;
     for sql in [
-        "create database copy template shanghai",
         "select pg_stat_get_dead_tuples('t'::regclass)",
         "select pg_get_functiondef(oid) from pg_proc where proname = 'lower'",
         "select current_setting('last_guarantee')",
@@ -149,4 +147,14 @@ async fn what_a_merge_cannot_enforce_is_refused_with_conflict_resolution() {
         let error = answer.split_once("ERROR 0A000");
         assert!(error.is_some_and(|(_, message)| message.contains(feature)), "{sql}: {answer}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn memberships_warn_of_what_they_do_not_record_or_show() {
+    let mut c = Database::new().connect().await;
+    c.run("create role team; create role ann").await;
+    let granted = c.run("grant team to ann with set false granted by absent").await;
+    assert!(granted.starts_with("GRANT ROLE") && granted.contains("GRANTED BY"), "{granted}");
+    let listed = c.run("select count(*) from pg_auth_members").await;
+    assert!(listed.contains("a dump loses them"), "{listed}");
 }

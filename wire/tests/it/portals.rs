@@ -227,3 +227,22 @@ async fn volatile_functions_are_called_for_the_rows_that_are_fetched() {
         assert_eq!(a.run("select currval('s')").await, "7", "{sql}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn portals_stay_in_a_failed_transaction() {
+    let (_server, mut a, _) = two_clients().await;
+    a.run("begin").await;
+    assert_eq!(a.open("select 1 / (n - 1) from t order by id", 1).await, "22012");
+    assert_eq!(a.fetch(1).await, "25P02");
+    assert_eq!(a.fetch(1).await, "25P02");
+    a.run("rollback").await;
+    assert_eq!(a.fetch(1).await, "34000");
+
+    a.run("begin").await;
+    assert_eq!(a.open("select generate_series(1, 3)", 1).await, "1");
+    a.run("savepoint s").await;
+    assert_eq!(a.run("select 1 / 0").await, "22012");
+    assert_eq!(a.fetch(1).await, "25P02");
+    a.run("rollback to s").await;
+    assert_eq!(a.fetch(1).await, "2");
+}

@@ -30,6 +30,10 @@ pub(super) fn check_table(
     if table.parent().is_some() {
         return refuse("42809", format!("\"{name}\" is already a partition"));
     }
+    if !table.inheritance.is_empty() {
+        let role = if table.has_children() { "parent" } else { "child" };
+        return refuse("42809", format!("cannot attach inheritance {role} as partition"));
+    }
     let tree = catalog.partition_tree(table.oid);
     if tree.iter().any(|own| own.oid == parent.oid) {
         let detail = format!("\"{above}\" is already a child of \"{name}\".");
@@ -72,7 +76,10 @@ pub(super) fn check_table(
     parent.columns.iter().try_for_each(|column| check_column(column, table))
 }
 
-fn check_column(wanted: &ColumnDescriptor, table: &TableDescriptor) -> Result<()> {
+pub(in crate::change) fn check_column(
+    wanted: &ColumnDescriptor,
+    table: &TableDescriptor,
+) -> Result<()> {
     let name = &wanted.name;
     let differs =
         |what| format!("child table \"{}\" has different {what} for column \"{name}\"", table.name);
@@ -87,6 +94,9 @@ fn check_column(wanted: &ColumnDescriptor, table: &TableDescriptor) -> Result<()
         Some(own) if wanted.not_null && !own.not_null => must("be marked NOT NULL"),
         Some(own) => match (&wanted.generated, &own.generated) {
             (Some(_), None) => must("be a generated column"),
+            (Some(a), Some(b)) if a.is_virtual != b.is_virtual => {
+                format!("column \"{name}\" inherits from generated column of different kind")
+            }
             (Some(a), Some(b)) if a.sql != b.sql => {
                 format!("column \"{name}\" in child table has a conflicting generation expression")
             }
@@ -97,10 +107,25 @@ fn check_column(wanted: &ColumnDescriptor, table: &TableDescriptor) -> Result<()
 }
 
 /// An existing table must already have its parent's checks.
-pub(super) fn check_constraints(parent: &TableDescriptor, table: &TableDescriptor) -> Result<()> {
-    for (constraint, wanted) in parent.checks() {
+pub(in crate::change) fn check_constraints(
+    parent: &TableDescriptor,
+    table: &TableDescriptor,
+) -> Result<()> {
+    for (constraint, wanted) in parent.checks().filter(|(_, own)| !own.no_inherit) {
         let (name, child) = (&constraint.name, &table.name);
         let message = match table.checks().find(|(own, _)| own.name == *name) {
+            Some((_, own)) if own.sql == wanted.sql && own.no_inherit => {
+                let message = format!(
+                    "constraint \"{name}\" conflicts with non-inherited constraint on child table \"{child}\""
+                );
+                return Err(CatalogError::new("42P17", message));
+            }
+            Some((_, own)) if own.sql == wanted.sql && own.not_enforced && !wanted.not_enforced => {
+                let message = format!(
+                    "constraint \"{name}\" conflicts with NOT ENFORCED constraint on child table \"{child}\""
+                );
+                return Err(CatalogError::new("42P17", message));
+            }
             Some((_, own)) if own.sql == wanted.sql => continue,
             Some(_) => format!(
                 "child table \"{child}\" has different definition for check constraint \"{name}\""

@@ -159,9 +159,17 @@ impl CatalogChange {
             }
             _ => return Ok(()),
         }
+        // A partition may enforce a check that its parent does not.
+        let is_alike = |own: &ConstraintKind| match (own, &kind) {
+            (ConstraintKind::Check(own), ConstraintKind::Check(check)) if check.not_enforced => {
+                own.sql == check.sql
+            }
+            _ => *own == kind,
+        };
         let existing = table.constraints.iter().find(|own| {
-            (own.parent, &own.kind, own.deferrable, own.initially_deferred)
-                == (None, &kind, deferrable, initially_deferred)
+            (own.parent, own.deferrable, own.initially_deferred)
+                == (None, deferrable, initially_deferred)
+                && is_alike(&own.kind)
                 && (own.validated || !validated)
                 && (own.name == name || !is_check)
         });

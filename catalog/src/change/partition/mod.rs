@@ -5,7 +5,7 @@
 //! clones.rs  the indexes and constraints that partitions get from their parent
 //! ```
 
-mod checks;
+pub(super) mod checks;
 mod clones;
 
 use super::table::{check_indexable, column_ids};
@@ -130,6 +130,7 @@ impl CatalogChange {
         let in_force =
             column_collation(part.ty(table), new.collation.map(|(oid, _)| oid).or(of_column));
         let collator = in_force.and_then(|oid| self.catalog.collator(table.database, oid)).cloned();
+        self.check_partition_equality(&part.ty(table).ty, collator.as_ref())?;
         Ok(KeyPart { collator, ..part })
     }
 
@@ -214,6 +215,16 @@ impl CatalogChange {
             self.partition_oids(table).into_iter().try_for_each(|own| repeat(self, own).map(drop));
         self.is_recursing = was_recursing;
         result
+    }
+
+    /// The same for its partitions or its descendants.
+    pub(super) fn in_covered<T>(
+        &mut self,
+        table: Oid,
+        mut repeat: impl FnMut(&mut Self, Oid) -> Result<T>,
+    ) -> Result<()> {
+        self.in_partitions(table, &mut repeat)?;
+        self.in_descendants(table, repeat)
     }
 
     /// For a change that must also reach the partitions of `table`.

@@ -84,6 +84,7 @@ impl Copier<'_> {
                     deferrable: constraint.deferrable,
                     initially_deferred: constraint.initially_deferred,
                     not_valid,
+                    not_enforced: key.not_enforced,
                 };
                 self.change.add_foreign_key(holder.oid, new)?
             }
@@ -91,7 +92,15 @@ impl Copier<'_> {
                 let text = Definition { sql: &check.sql, context: Context::Row(Some(old)) };
                 self.provide_for(old.database, &[text], Vec::new())?;
                 let columns = self.column_names(old, holder.oid, &check.columns);
-                let new = NewCheck { name, sql: check.sql.clone(), columns, not_valid };
+                let (sql, no_inherit) = (check.sql.clone(), check.no_inherit);
+                let new = NewCheck {
+                    name,
+                    sql,
+                    columns,
+                    not_valid,
+                    no_inherit,
+                    not_enforced: check.not_enforced,
+                };
                 let new = self.change.add_check(holder.oid, new)?;
                 self.check_definitions(holder.oid)?;
                 new

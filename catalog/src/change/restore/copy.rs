@@ -4,6 +4,7 @@ use super::counterparts::Counterparts;
 use super::{Identifiers, NumberedColumn, Object, Restored, Selection, Source, TableName};
 use crate::change::CatalogChange;
 use crate::change::name::{free_name, rename_table, requalified};
+use crate::inheritance::Inheritance;
 use crate::privileges::predefined::DATABASE_OWNER;
 use crate::privileges::{DefaultAcl, PUBLIC, is_initial_schema};
 use crate::virtual_tables::class;
@@ -104,7 +105,7 @@ impl<'a> Copier<'a> {
         for sequence in source.sequences_of(old) {
             self.sequence(sequence, self.copies[&sequence.schema], sequence.name.clone());
         }
-        self.all_routines(old)?;
+        self.all_routines(old, oid)?;
         for table in tables {
             let schema = self.copies[&table.schema];
             self.table(TableDescriptor { database: oid, schema, ..table })?;
@@ -357,6 +358,7 @@ impl<'a> Copier<'a> {
     /// `table` has its new place and names. Its sequences exist.
     fn table(&mut self, mut table: TableDescriptor) -> Result<()> {
         self.partition_links(&mut table);
+        self.inheritance_links(&mut table);
         self.triggers(&mut table.triggers, table.partition_of.is_some());
         self.policies(&mut table.row_security.policies)?;
         self.statistics_objects(&mut table);
@@ -421,6 +423,18 @@ impl<'a> Copier<'a> {
         }
         for part in table.partition_key.iter_mut().flat_map(|key| &mut key.parts) {
             self.recollate(&mut part.collation);
+        }
+    }
+
+    /// Only the links between tables that are restored together remain.
+    fn inheritance_links(&mut self, table: &mut TableDescriptor) {
+        let source = self.source;
+        table.inheritance.parents.retain(|parent| self.copies.contains_key(parent));
+        source.forget_stale_members(table);
+        let Inheritance { parents, children, checks, .. } = &mut table.inheritance;
+        children.retain(|child| self.copies.contains_key(child));
+        for oid in parents.iter_mut().chain(children).chain(checks) {
+            *oid = self.allocate(*oid);
         }
     }
 

@@ -9,12 +9,14 @@ use crate::{CatalogError, Dependency, FIRST_NORMAL_OID, Oid, Result, TableDescri
 
 impl Copier<'_> {
     /// For a whole database, whose schemas, relations and types have their new OIDs.
-    pub(super) fn all_routines(&mut self, database: Oid) -> Result<()> {
+    pub(super) fn all_routines(&mut self, database: Oid, copy: Oid) -> Result<()> {
         let source = self.source;
         source.routines_of(database).for_each(|old| _ = self.allocate(old.oid));
-        source
-            .routines_of(database)
-            .try_for_each(|old| self.copy_routine(self.moved(old, self.current(old.schema))))
+        source.routines_of(database).try_for_each(|old| {
+            // The schema of a cast does not tell its database.
+            let moved = self.moved(old, self.current(old.schema));
+            self.copy_routine(RoutineDescriptor { database: copy, ..moved })
+        })
     }
 
     /// For a single table, after its types: the routines of its triggers and of its and its domains' definitions.
@@ -46,7 +48,8 @@ impl Copier<'_> {
             let texts: Vec<_> = old.definitions().into_iter().map(|(_, text)| text.sql).collect();
             self.provide(old.database, &old.types().collect::<Vec<_>>(), &texts)?;
             self.want_sequences_of(old.database, &old.body);
-            let schema = self.schema_like(old.schema)?;
+            let schema =
+                if old.cast().is_some() { old.schema } else { self.schema_like(old.schema)? };
             let routine = self.moved(old, schema);
             if let Some(existing) = self.change.with_same_signature(&routine) {
                 check_substitute(existing, &routine)?;
@@ -152,6 +155,9 @@ impl Copier<'_> {
                 .iter_mut()
                 .chain(&mut own.combine)
                 .for_each(|part| self.redirect(part));
+        }
+        if let Some(function) = routine.implementation_mut() {
+            self.redirect(function);
         }
         if let Some(body) = &mut routine.standard_body {
             body.routines.iter_mut().for_each(|oid| *oid = self.current(*oid));

@@ -23,10 +23,12 @@ fn accessible<'c>(
     catalog: &'c Catalog,
     context: &'c VirtualContext,
 ) -> impl Iterator<Item = &'c RoutineDescriptor> {
-    catalog.routines_of(context.database).map(|own| &**own).filter(|own| {
-        context.rights.inherits(own.owner)
-            || context.rights.has(Privileges::EXECUTE, Securable::Routine(own.oid), catalog)
-    })
+    catalog.routines_of(context.database).filter(|own| !own.is_syntax()).map(|own| &**own).filter(
+        |own| {
+            context.rights.inherits(own.owner)
+                || context.rights.has(Privileges::EXECUTE, Securable::Routine(own.oid), catalog)
+        },
+    )
 }
 
 /// How the views name a routine.
@@ -173,7 +175,7 @@ fn routine_privileges(
     context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
     let (database, mut rows) = (database(catalog, context), Vec::new());
-    for routine in catalog.routines_of(context.database) {
+    for routine in catalog.routines_of(context.database).filter(|own| !own.is_syntax()) {
         let acl = catalog.acl(Securable::Routine(routine.oid));
         for (_, row) in grants(table, (&acl, routine.owner, Privileges::EXECUTE), catalog, context)
         {

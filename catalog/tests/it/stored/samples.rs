@@ -44,7 +44,10 @@ pub fn roles() -> [RoleDescriptor; 3] {
             connection_limit: 30,
             password: flag(1).then(|| "verifier".into()),
             valid_until: flag(2).then_some(-1_700_000_000_000_000),
-            member_of: vec![RoleMembership { role: 11, admin_option: flag(1), grantor: 10 }],
+            member_of: vec![RoleMembership {
+                admin_option: flag(1),
+                ..RoleMembership::new(11, 10)
+            }],
         }
     })
 }
@@ -95,6 +98,7 @@ pub fn table() -> TableDescriptor {
         statistics: Vec::new(),
         partition_key: None,
         partition_of: None,
+        inheritance: Default::default(),
         oid: 20_005,
         database: 20_001,
         schema: 20_002,
@@ -135,6 +139,7 @@ pub fn plain_column(id: u16) -> ColumnDescriptor {
         generated: None,
         identity: None,
         default_sequences: Vec::new(),
+        not_null_name: None,
         collation: None,
     }
 }
@@ -145,7 +150,11 @@ fn full_column() -> ColumnDescriptor {
         not_null: true,
         default: Some("nextval('tickets')".into()),
         missing: Some(vec![0, 1, 128, 255]),
-        generated: Some(Generated { sql: "c1 + 1".into(), uses: vec![ColumnId(1)] }),
+        generated: Some(Generated {
+            sql: "c1 + 1".into(),
+            uses: vec![ColumnId(1)],
+            is_virtual: false,
+        }),
         identity: Some(Identity { always: true, sequence: 20_003 }),
         default_sequences: vec![20_003],
         collation: Some(catalog::collation::C_COLLATION),
@@ -188,13 +197,19 @@ fn constraints() -> Vec<ConstraintDescriptor> {
             on_update,
             match_type,
             set_on_delete: Vec::new(),
+            not_enforced: false,
         })
     };
     use ForeignKeyAction::{Cascade, NoAction, Restrict, SetDefault, SetNull};
     let kinds = [
         ConstraintKind::PrimaryKey { index: 20_021 },
         ConstraintKind::Unique { index: 20_022 },
-        ConstraintKind::Check(CheckConstraint { sql: "c1 < 9".into(), columns: vec![ColumnId(1)] }),
+        ConstraintKind::Check(CheckConstraint {
+            sql: "c1 < 9".into(),
+            columns: vec![ColumnId(1)],
+            no_inherit: false,
+            not_enforced: false,
+        }),
         foreign_key(NoAction, Restrict, ForeignKeyMatch::Simple),
         foreign_key(Cascade, SetNull, ForeignKeyMatch::Full),
         foreign_key(SetDefault, NoAction, ForeignKeyMatch::Simple),

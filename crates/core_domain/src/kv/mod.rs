@@ -47,6 +47,8 @@ use crate::consistency::IsolationLevel;
 use crate::error::KvResult;
 use crate::handoff::LeftHint;
 use crate::id::TxnId;
+use crate::key::{Key, Value};
+use crate::prepared::Verdict;
 use crate::time::Timestamp;
 use async_trait::async_trait;
 use std::sync::Arc;
@@ -75,6 +77,27 @@ pub trait KvTransaction:
 
     async fn commit(&self) -> KvResult<CommitReceipt>;
     async fn rollback(&self);
+
+    /// Ends the transaction in place of `commit`, with the same checks. Its writes are stored but stay invisible, and its row
+    /// locks stay until it is [finished](Self::finish_prepared). `description` is committed under `name`, a
+    /// [`name_key`](crate::prepared::name_key).
+    ///
+    /// It must not be SERIALIZABLE or provisional, have spilled, or have written system keys.
+    ///
+    /// # Errors
+    /// `Conflict` on `name` if that is taken. `TooLarge`, and those of `commit`.
+    async fn prepare(&self, name: Key, description: Value) -> KvResult<CommitReceipt>;
+
+    /// Ends this transaction, which must have no writes, by finishing the one that was prepared under `name`.
+    ///
+    /// # Errors
+    /// Those of `commit`. After a retryable one, a new transaction reads `name` and tries again.
+    async fn finish_prepared(
+        &self,
+        prepared: TxnId,
+        name: Key,
+        verdict: Verdict,
+    ) -> KvResult<CommitReceipt>;
 }
 
 /// What is fixed when a transaction begins.

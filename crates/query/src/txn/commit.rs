@@ -115,7 +115,7 @@ impl Transaction {
         Ok(receipt)
     }
 
-    async fn commit_by_parts(&self, commit: &mut Commit) -> KvResult<CommitReceipt> {
+    pub(super) async fn commit_by_parts(&self, commit: &mut Commit) -> KvResult<CommitReceipt> {
         let started = Instant::now();
         loop {
             let mut parts = commit.parts().await;

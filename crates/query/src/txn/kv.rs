@@ -4,6 +4,7 @@ use crate::txn::held_locks::HeldLock;
 use crate::txn::state::Locking;
 use crate::txn::transaction::Transaction;
 use async_trait::async_trait;
+use core_domain::prepared::Verdict;
 use core_domain::{
     CommitReceipt, Key, KvCommitConditions, KvCommitted, KvLocks, KvNoWait, KvReads, KvResult,
     KvSavepoints, KvStatements, KvTransaction, KvWrites, LockMode, LockedValue, PointRead,
@@ -71,6 +72,19 @@ impl KvTransaction for Transaction {
 
     async fn rollback(&self) {
         self.roll_back().await
+    }
+
+    async fn prepare(&self, name: Key, description: Value) -> KvResult<CommitReceipt> {
+        self.commit_as_prepared(name, description).await
+    }
+
+    async fn finish_prepared(
+        &self,
+        prepared: TxnId,
+        name: Key,
+        verdict: Verdict,
+    ) -> KvResult<CommitReceipt> {
+        self.commit_as_finisher(prepared, name, verdict).await
     }
 }
 

@@ -24,6 +24,7 @@
 //! schema_change.rs    fences that keep writers out during a schema change
 //! large.rs            spills writes ahead of the commit
 //! provisional.rs      takes no locks, and commits a hint
+//! prepared.rs         prepares it, or finishes a prepared one
 //! commit.rs           chooses the commit protocol
 //! ```
 
@@ -40,6 +41,7 @@ mod held_locks;
 mod kv;
 mod large;
 mod parallel_locks;
+mod prepared;
 mod provisional;
 mod reads;
 mod recent;

@@ -17,6 +17,7 @@ mod near;
 mod nearest;
 mod one_log;
 mod planted;
+mod prepared;
 mod quiescence;
 mod round_trips;
 mod serializable;

@@ -113,6 +113,7 @@ fn a_node_that_is_down_holds_the_version_back_until_it_counts_as_dead() {
         ask(&server, &script).0.unwrap()
     };
     assert_eq!(routed("early"), "{2,4,7,10,11,12}");
+    ask(&server, "CREATE TABLE paths (path jsonpath)").0.unwrap();
     let of_this_format = [
         "CREATE TABLE seldom (id int) WITH (read_mostly = on)",
         "ALTER TABLE early SET (replication_factor = 3)",
@@ -121,6 +122,10 @@ fn a_node_that_is_down_holds_the_version_back_until_it_counts_as_dead() {
         "CREATE VIEW distance AS SELECT '0,0'::point <-> '3,4'::point AS n",
         "CREATE VIEW longer AS SELECT ARRAY[1] + 2 AS n",
         "CREATE EXTENSION fuzzystrmatch",
+        "CREATE TABLE keyed (id uuid DEFAULT uuidv7())",
+        "CREATE VIEW packed AS SELECT 1::bytea AS n",
+        "CREATE VIEW converted AS SELECT '$.integer()'::jsonpath AS n",
+        "INSERT INTO paths VALUES ('$.integer()')",
         "CREATE TYPE floatrange AS RANGE (subtype = float8)",
         "CREATE TABLE tree (id int UNIQUE, up int REFERENCES tree (id) ON DELETE SET NULL (up))",
         "SET locking = optimistic\nBEGIN ISOLATION LEVEL SERIALIZABLE\nTABLE t",

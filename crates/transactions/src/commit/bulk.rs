@@ -77,6 +77,16 @@ impl Committer<'_> {
             let admission = self.admit_effects().await?;
             check_span(&admission.descriptor, &span)?;
             self.node.disk.refuse_growth(self.group.range(), part.writes.iter())?;
+            let prepared = {
+                let state = self.gate.state.lock();
+                let is_written = |key: &&Key| part.writes.find(key.as_slice()).is_some();
+                let keys = state.intents.keys_in(&span).filter(is_written);
+                state.intents.prepared_among(keys, part.mode)
+            };
+            if let Some(key) = prepared.first() {
+                self.locker().pause_for_prepared(key, part.wait, deadline).await?;
+                continue;
+            }
             {
                 let mut locks = self.node.locks.lock();
                 let expires = self.node.expiry();

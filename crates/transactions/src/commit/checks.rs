@@ -28,7 +28,7 @@ use crate::state::hidden::{self, Met, Stage, fates, in_the_way};
 use crate::state::intents;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::probes::CodeProbe;
-use core_domain::{Key, KvError, KvResult, LockMode, Timestamp, TxnId};
+use core_domain::{Key, KvError, KvResult, LockMode, Timestamp, TxnId, WriteRef};
 use storage::mvcc::{PointReader, Version};
 
 /// The result of [`Committer::check_commit`].
@@ -94,6 +94,56 @@ impl Committer<'_> {
                 None
             }
         };
+        let newest = self.check_versions(state, txn, floor, writes, locked, concluded)?;
+        // Last, because a newer version names the other transaction.
+        match lost_lock {
+            Some(key) => Err(KvError::LockLost { key: key.clone() }.into()),
+            None => Ok(newest),
+        }
+    }
+
+    /// For the commit that prepares a transaction. The one that finishes it is not refused on a nearly full disk, so this one
+    /// is. Its locks do not tell deletions from other changes.
+    pub(super) fn check_room_to_prepare(&self, locked: &[LockedKey]) -> KvResult<()> {
+        let changed = locked.iter().filter(|held| held.mode.conflicts_with(LockMode::Unchanged));
+        let writes =
+            changed.map(|held| WriteRef { key: held.key.as_slice(), value: Some(&[]), seen: None });
+        self.node.disk.refuse_growth(self.group.range(), writes)
+    }
+
+    /// Replaces [`check_writes`](Self::check_writes) for the commit that finishes the transaction `prepared`. Only its locks
+    /// on that one's records are its own. The prepared locks guard its other keys, so the lock table and a nearly full disk cannot
+    /// refuse those.
+    pub(super) fn check_finisher(
+        &self,
+        state: &GateState,
+        txn: TxnId,
+        prepared: TxnId,
+        writes: &[Write],
+    ) -> Result<Timestamp, Obstacle> {
+        self.refuse_forgotten(txn)?;
+        let records: Vec<Write> =
+            writes.iter().filter(|write| write.seen.is_some()).cloned().collect();
+        if let Some(key) = self.locker().find_lost(state, txn, &records, &[])? {
+            return Err(KvError::LockLost { key: key.clone() }.into());
+        }
+        let written = writes.iter().map(|write| (&write.key, LockMode::NoKeyExclusive));
+        let mut foreign = state.intents.foreign(txn, written);
+        foreign.retain(|intent| intent.txn != prepared || intent.key.is_system());
+        intents::refuse(foreign)?;
+        self.check_versions(state, txn, Timestamp::ZERO, writes, &[], &Concluded::default())
+    }
+
+    /// The part of [`check_writes`](Self::check_writes) that reads the keys.
+    fn check_versions(
+        &self,
+        state: &GateState,
+        txn: TxnId,
+        floor: Timestamp,
+        writes: &[Write],
+        locked: &[LockedKey],
+        concluded: &Concluded,
+    ) -> Result<Timestamp, Obstacle> {
         let view = state.view(None);
         let reading = view.reading(Timestamp::MAX);
         let mut reader = PointReader::for_reread(self.engine()).with(fates(&reading));
@@ -134,11 +184,7 @@ impl Committer<'_> {
             }
             newest_of_all = newest_of_all.max(commit);
         }
-        // Last, because a newer version names the other transaction.
-        match lost_lock {
-            Some(key) => Err(KvError::LockLost { key: key.clone() }.into()),
-            None => Ok(newest_of_all),
-        }
+        Ok(newest_of_all)
     }
 
     /// Returns a key whose lock is lost.

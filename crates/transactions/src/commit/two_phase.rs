@@ -21,7 +21,8 @@ use crate::lock_table::TXN_EXPIRY;
 use crate::propose::flight::Flight;
 use crate::propose::pipeline::Leaves;
 use crate::record::{
-    Intents, LockIntent, Outcome, Outcomes, WriteIntent, outcome_beside, outcome_op,
+    Intents, LockIntent, Outcome, Outcomes, Resolved, WriteIntent, finished_by, outcome_beside,
+    outcome_op,
 };
 use crate::request::{LockedKey, RangeError, RangeResponse, Write};
 use crate::state::concluded::Concluded;
@@ -29,6 +30,7 @@ use crate::state::gate::Admission;
 use crate::state::hidden::Hidden;
 use core_domain::fail_points::FailPoint;
 use core_domain::planted::{PlantedBug, is_planted};
+use core_domain::prepared::recorded_at;
 use core_domain::{Key, KvError, Timestamp, TxnId, TxnStatus};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -107,7 +109,13 @@ impl Committer<'_> {
         // Not waited for: whoever changes the schema may wait for what is prewritten elsewhere.
         state.fences.admit_or_refuse(txn, keys.iter())?;
         let floor = of_async.map_or(Timestamp::ZERO, |part| part.floor);
-        let newest = self.check_writes(&state, txn, floor, writes, locked, &concluded)?;
+        if recorded_at(primary) == Some(txn) {
+            self.check_room_to_prepare(locked)?;
+        }
+        let newest = match finished_by(txn, primary) {
+            Some(prepared) => self.check_finisher(&state, txn, prepared, writes)?,
+            None => self.check_writes(&state, txn, floor, writes, locked, &concluded)?,
+        };
         let mut min_commit = match of_async {
             Some(part) => self.lowest_commit(&state, newest, part.floor)?,
             None => state.min_commit(newest),
@@ -277,7 +285,12 @@ impl Committer<'_> {
             }
             taken += 1;
             let write = intents.write.clone().filter(|intent| intent.txn == txn);
-            if intents.remove(txn) {
+            let resolved = intents.resolve(txn, outcome);
+            if let Resolved::Finished(prepared) = resolved {
+                // Rule 4: a late copy of its prewrite would bring back a lock that nothing removes.
+                ops.push(outcome_op(key, prepared, outcome));
+            }
+            if resolved != Resolved::Unchanged {
                 intents_after.push((key.clone(), intents));
             }
             match (outcome, write) {

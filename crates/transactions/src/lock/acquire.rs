@@ -66,6 +66,11 @@ impl Locker<'_> {
             {
                 return Err(KvError::LockTimeout { key: key.clone() }.into());
             }
+            let prepared = self.gate.state.lock().intents.prepared_among(keys.iter(), mode);
+            if let Some(key) = prepared.first().filter(|_| wait != WaitPolicy::SkipLocked) {
+                Box::pin(self.pause_for_prepared(key, wait, deadline)).await?;
+                continue;
+            }
             let mut held_ahead = held_before.iter().peekable();
             let mut held: Vec<bool> = Vec::with_capacity(keys.len());
             let mut judged = 0;
@@ -79,6 +84,10 @@ impl Locker<'_> {
                 }
                 let asked = deadline.map(|_| self.now());
                 let is_held = held_ahead.next_if_eq(&key).is_some();
+                if prepared.contains(key) {
+                    held.push(false);
+                    continue;
+                }
                 let acquired = self.request(txn, key, mode, wait, is_held)?;
                 match self.await_grant(acquired, txn, key, mode, (snapshot, wait), deadline).await?
                 {
@@ -95,6 +104,13 @@ impl Locker<'_> {
             let taken = || keys.iter().zip(&held).filter(|(_, held)| **held).map(|(key, _)| key);
             let looked = {
                 let mut state = self.gate.state.lock();
+                // The holder that this request queued behind may have been prepared meanwhile.
+                let prepared = state.intents.prepared_among(taken(), mode);
+                if !prepared.is_empty() {
+                    let new = prepared.iter().filter(|key| !held_before.contains(key));
+                    self.node.locks.lock().release_keys(txn, new);
+                    continue;
+                }
                 let concluded = state.concluded(taken());
                 // It waits at a fence without the rows, because the schema change may need them.
                 let release = || self.node.locks.lock().release_keys(txn, taken());

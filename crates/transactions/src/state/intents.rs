@@ -9,7 +9,7 @@
 use crate::record::{Intents, LockIntent, WriteIntent};
 use crate::request::{ForeignIntent, RangeError};
 use core_domain::{Key, KvError, LockMode, Span, Timestamp, TxnId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use storage::{Cf, EngineReader, IterOptions, keyspace};
 
@@ -91,10 +91,26 @@ impl IntentTable {
         self.all(span).find(|intent| intent.txn == txn)
     }
 
+    /// Those of `keys` for which a request in `mode` must wait until a prepared transaction is finished.
+    pub fn prepared_among<'k>(
+        &self,
+        keys: impl Iterator<Item = &'k Key>,
+        mode: LockMode,
+    ) -> BTreeSet<Key> {
+        if self.0.is_empty() {
+            return BTreeSet::new();
+        }
+        keys.filter(|key| self.on(key).is_some_and(|on| on.is_prepared_against(mode)))
+            .cloned()
+            .collect()
+    }
+
+    /// Without the locks of prepared transactions, which need no resolution.
     fn all(&self, span: &Span) -> impl Iterator<Item = ForeignIntent> {
         self.within(span).flat_map(|(key, intents)| {
             let write = intents.write.iter().map(|write| foreign_write(key, write));
-            write.chain(intents.locks.iter().map(|lock| foreign_lock(key, lock)))
+            let locks = intents.locks.iter().filter(|lock| !lock.is_prepared());
+            write.chain(locks.map(|lock| foreign_lock(key, lock)))
         })
     }
 
@@ -154,8 +170,13 @@ pub(crate) fn on_disk(reader: &dyn EngineReader, key: &Key) -> Result<Intents, K
     stored.map_or_else(|| Ok(Intents::default()), |stored| Intents::decode(&stored))
 }
 
-/// Lets whoever met `foreign` find out what became of them.
+/// Lets the sender resolve `foreign`, by finding out what became of them. If there are only locks of prepared transactions, that is a conflict.
 pub(crate) fn refuse(mut foreign: Vec<ForeignIntent>) -> Result<(), RangeError> {
+    let is_prepared = |intent: &ForeignIntent| intent.min_commit == Timestamp::MAX;
+    if let Some(first) = foreign.first().filter(|_| foreign.iter().all(is_prepared)) {
+        return Err(KvError::Conflict { key: first.key.clone(), other: first.txn }.into());
+    }
+    foreign.retain(|intent| !is_prepared(intent));
     foreign.truncate(REPORTED_MAX);
     if foreign.is_empty() { Ok(()) } else { Err(RangeError::Intents(foreign)) }
 }

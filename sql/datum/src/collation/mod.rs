@@ -1,13 +1,14 @@
 //! The order of text in a language, by ICU.
 //!
-//! Collations are deterministic: texts that ICU cannot tell apart are ordered by their bytes. So only equal bytes are
-//! equal, and hashing, grouping and equality never need to know a collation.
+//! A deterministic collation orders texts that ICU cannot tell apart by their bytes, so only equal bytes are equal. In
+//! a nondeterministic one such texts are equal, and they have the same sort key.
 //!
 //! Where values are ordered by their bytes, in sorts and in index keys, a text is replaced by its *sort key*. That is a
 //! text too, so the value keeps its type:
 //!
 //! ```text
 //! sort key ::= for each byte b of ICU's key the character b + 1 | U+0001 | the text itself
+//! nondeterministic ::= the same, with "?" in place of the text
 //! of citext ::= ICU's key in hexadecimal digits | U+0001 | the text, both of its lower case
 //! ```
 
@@ -30,15 +31,22 @@ pub const COLLATION_VERSION: &str = "49.0";
 /// Ends ICU's part of a sort key, which has no zero byte.
 const SEPARATOR: char = '\u{1}';
 
+/// Follows the version in the stored form, so that a release without such collators refuses it.
+const NONDETERMINISTIC: &str = " nondeterministic";
+
+/// Stands for the text in the key of a nondeterministic collator. Messages that quote a key show it.
+const ANY_SPELLING: &str = "?";
+
 /// ICU's comparison walks back through a common prefix of digits or possible contractions, in quadratic time.
 const COMMON_PREFIX_BYTES_MAX: usize = 1024;
 
-/// Orders texts by the rules of one locale. Equal if their language tags are.
+/// Orders texts by the rules of one locale. Equal if their language tags and their determinism are.
 #[derive(Clone)]
 pub struct Collator(Arc<Rules>);
 
 struct Rules {
     tag: String,
+    is_deterministic: bool,
     icu: CollatorBorrowed<'static>,
 }
 
@@ -67,8 +75,25 @@ impl Collator {
     /// # Errors
     /// 22023 if it is neither, 0A000 for a keyword that the library lacks.
     pub fn new(locale: &str) -> Result<Self> {
+        Self::open(locale, true)
+    }
+
+    /// One for which texts are equal if ICU cannot tell them apart.
+    ///
+    /// # Errors
+    /// As [`new`](Self::new).
+    pub fn nondeterministic(locale: &str) -> Result<Self> {
+        Self::open(locale, false)
+    }
+
+    fn open(locale: &str, is_deterministic: bool) -> Result<Self> {
         let (tag, icu) = locale::open(locale)?;
-        Ok(Self(Arc::new(Rules { tag, icu })))
+        Ok(Self(Arc::new(Rules { tag, is_deterministic, icu })))
+    }
+
+    /// Whether only equal bytes are equal.
+    pub fn is_deterministic(&self) -> bool {
+        self.0.is_deterministic
     }
 
     pub fn tag(&self) -> &str {
@@ -85,7 +110,7 @@ impl Collator {
             true => self.weights(a).cmp(&self.weights(b)),
             false => self.0.icu.compare(a, b),
         };
-        order.then_with(|| a.cmp(b))
+        if self.is_deterministic() { order.then_with(|| a.cmp(b)) } else { order }
     }
 
     /// `value` with each text in it replaced by its sort key.
@@ -95,13 +120,18 @@ impl Collator {
                 Datum::text(self.text_key(significant(ty, text)))
             }
             Datum::Citext(text) => Datum::Citext(self.citext_key(&citext::fold(text)).into()),
-            Datum::Array(array) => map_items(array, |item| self.key(&array.element, item)),
+            Datum::Array(array) => {
+                // An array that is cast to `char[]` keeps the element type in its value.
+                let element = ty.element_type().filter(|own| *own == SqlType::Bpchar);
+                map_items(array, |item| self.key(element.as_ref().unwrap_or(&array.element), item))
+            }
             Datum::Record(record) => map_fields(record, |_, ty, field| self.key(ty, field)),
             other => other.clone(),
         }
     }
 
     /// The text, or array of texts, whose [`key`](Self::key) this is. `char(n)` has lost its trailing blanks.
+    /// The key of a nondeterministic collator does not hold the text.
     pub fn value_of(key: &Datum) -> Datum {
         let text = |key: &str| Arc::from(key.split_once(SEPARATOR).map_or("", |(_, text)| text));
         match key {
@@ -120,7 +150,7 @@ impl Collator {
     fn citext_key(&self, folded: &str) -> String {
         let digits = self.weights(folded).into_iter().flat_map(|byte| [byte >> 4, byte & 15]);
         let digits = digits.filter_map(|digit| char::from_digit(digit.into(), 16));
-        digits.chain([SEPARATOR]).chain(folded.chars()).collect()
+        digits.chain([SEPARATOR]).chain(self.spelling(folded).chars()).collect()
     }
 
     fn text_key(&self, text: &str) -> String {
@@ -128,12 +158,24 @@ impl Collator {
         let mut key = String::with_capacity(2 * weights.len() + text.len());
         key.extend(weights.into_iter().filter_map(|byte| char::from_u32(u32::from(byte) + 1)));
         key.push(SEPARATOR);
-        key.push_str(text);
+        key.push_str(self.spelling(text));
         key
+    }
+
+    fn spelling<'t>(&self, text: &'t str) -> &'t str {
+        if self.is_deterministic() { text } else { ANY_SPELLING }
     }
 }
 
 impl TextOrder {
+    /// Whether only values with equal bytes have equal keys.
+    pub fn is_deterministic(&self) -> bool {
+        match self {
+            Self::All(collator) => collator.is_deterministic(),
+            Self::Fields(orders) => orders.iter().flatten().all(Self::is_deterministic),
+        }
+    }
+
     /// The collator, if it is the same for the whole value.
     pub fn collator(&self) -> Option<&Collator> {
         match self {
@@ -200,7 +242,7 @@ fn map_fields(record: &RecordValue, map: impl Fn(usize, &SqlType, &Datum) -> Dat
 
 impl PartialEq for Collator {
     fn eq(&self, other: &Self) -> bool {
-        self.tag() == other.tag()
+        self.tag() == other.tag() && self.is_deterministic() == other.is_deterministic()
     }
 }
 
@@ -215,7 +257,8 @@ impl fmt::Debug for Collator {
 /// Stored as its tag and [`COLLATION_VERSION`].
 impl Serialize for Collator {
     fn serialize<S: Serializer>(&self, to: S) -> std::result::Result<S::Ok, S::Error> {
-        (self.tag(), COLLATION_VERSION).serialize(to)
+        let mark = if self.is_deterministic() { "" } else { NONDETERMINISTIC };
+        (self.tag(), format!("{COLLATION_VERSION}{mark}")).serialize(to)
     }
 }
 
@@ -224,11 +267,12 @@ impl<'de> Deserialize<'de> for Collator {
     fn deserialize<D: Deserializer<'de>>(from: D) -> std::result::Result<Self, D::Error> {
         use serde::de::Error;
         let (tag, version) = <(String, String)>::deserialize(from)?;
-        if version != COLLATION_VERSION {
+        let unmarked = version.strip_suffix(NONDETERMINISTIC);
+        if unmarked.unwrap_or(&version) != COLLATION_VERSION {
             return Err(D::Error::custom(format_args!(
                 "collation \"{tag}\" has version {version}, but this program has {COLLATION_VERSION}"
             )));
         }
-        Self::new(&tag).map_err(D::Error::custom)
+        Self::open(&tag, unmarked.is_none()).map_err(D::Error::custom)
     }
 }

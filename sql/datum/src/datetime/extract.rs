@@ -220,6 +220,7 @@ pub fn extract_interval(name: &str, interval: Interval) -> Result<Option<Numeric
         Field::Minute => whole(interval.micros / (60 * MICROS_PER_SECOND) % 60),
         Field::Hour => whole(interval.micros / (3600 * MICROS_PER_SECOND)),
         Field::Day => whole(interval.days),
+        Field::Week => whole(interval.days / 7),
         Field::Month => whole(months),
         Field::Quarter => whole(months / 3 + 1),
         Field::Year => whole(years),
@@ -234,8 +235,7 @@ pub fn extract_interval(name: &str, interval: Interval) -> Result<Option<Numeric
                 quarter_days * i128::from(MICROS_PER_DAY / 4) + i128::from(interval.micros);
             Some(Numeric::new(micros, 6))
         }
-        Field::Week
-        | Field::IsoYear
+        Field::IsoYear
         | Field::DayOfWeek
         | Field::IsoDayOfWeek
         | Field::DayOfYear

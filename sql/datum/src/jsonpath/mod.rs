@@ -10,7 +10,7 @@ mod lexer;
 mod parser;
 mod print;
 
-use crate::Jsonb;
+use crate::{Datum, Jsonb, SqlType};
 
 #[derive(Debug)]
 pub struct JsonPath {
@@ -19,6 +19,8 @@ pub struct JsonPath {
     pub root: Node,
     /// The pattern and the flags of each `like_regex`, which the parser cannot check.
     pub patterns: Vec<(Box<str>, Box<str>)>,
+    /// It has a [`Step::Convert`], which came with format 8. Older nodes cannot read it.
+    is_late: bool,
     /// The text that was parsed, which is what rows store.
     source: Box<str>,
 }
@@ -26,6 +28,25 @@ pub struct JsonPath {
 impl JsonPath {
     pub fn source(&self) -> &str {
         &self.source
+    }
+
+    /// Whether `text` is a path that nodes from before format 8 cannot read.
+    pub fn is_late_text(text: &str) -> bool {
+        text.contains('$') && text.contains('(') && Self::parse(text).is_ok_and(|own| own.is_late)
+    }
+
+    /// Whether `value` is or contains such a path.
+    pub fn is_late_in(value: &Datum) -> bool {
+        match value {
+            Datum::Jsonpath(path) => path.is_late,
+            Datum::Array(array)
+                if array.element == SqlType::Jsonpath || array.element.is_record() =>
+            {
+                array.items.iter().any(Self::is_late_in)
+            }
+            Datum::Record(record) => record.fields.iter().any(Self::is_late_in),
+            _ => false,
+        }
     }
 }
 
@@ -84,6 +105,8 @@ pub enum Step {
     Method(Method),
     /// `.datetime()`, with or without a template.
     Datetime(Option<Box<str>>),
+    /// A method with its precision and scale, as far as they are given.
+    Convert(Conversion, Vec<i32>),
 }
 
 pub const LEVEL_LAST: u32 = u32::MAX;
@@ -129,6 +152,20 @@ spelled!(Method {
     Ceiling = "ceiling",
     Double = "double",
     KeyValue = "keyvalue",
+});
+
+spelled!(Conversion {
+    Bigint = "bigint",
+    Boolean = "boolean",
+    Date = "date",
+    Decimal = "decimal",
+    Integer = "integer",
+    Number = "number",
+    String = "string",
+    Time = "time",
+    TimeTz = "time_tz",
+    Timestamp = "timestamp",
+    TimestampTz = "timestamp_tz",
 });
 
 /// How tightly operators bind, loosest first.

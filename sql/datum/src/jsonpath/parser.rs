@@ -5,7 +5,8 @@
 
 use super::lexer::{Lexer, Token};
 use super::{
-    Arithmetic, Comparison, JsonPath, LEVEL_LAST, Method, Node, Precedence, Predicate, Step,
+    Arithmetic, Comparison, Conversion, JsonPath, LEVEL_LAST, Method, Node, Precedence, Predicate,
+    Step,
 };
 use crate::{DatumError, Jsonb, Result, sqlstate};
 
@@ -35,13 +36,20 @@ impl JsonPath {
             filters: 0,
             subscripts: 0,
             patterns: Vec::new(),
+            is_late: false,
         };
         let is_strict = !parser.accept_word("lax")? && parser.accept_word("strict")?;
         let root = parser.node(Precedence::Or)?;
         if parser.token != Token::End {
             return Err(parser.unexpected());
         }
-        Ok(Self { is_strict, root, patterns: parser.patterns, source: input.into() })
+        Ok(Self {
+            is_strict,
+            root,
+            patterns: parser.patterns,
+            is_late: parser.is_late,
+            source: input.into(),
+        })
     }
 }
 
@@ -56,6 +64,7 @@ struct Parser<'a> {
     filters: usize,
     subscripts: usize,
     patterns: Vec<(Box<str>, Box<str>)>,
+    is_late: bool,
 }
 
 impl Parser<'_> {
@@ -244,6 +253,11 @@ impl Parser<'_> {
         let Token::Word(word) = &self.token else { return self.string().map(Step::Key) };
         let word: Box<str> = word.as_str().into();
         self.advance()?;
+        if let Some(conversion) = Conversion::from_text(&word)
+            && self.accept("(")?
+        {
+            return self.conversion(conversion);
+        }
         let method = Method::from_text(&word);
         if !(method.is_some() || word.eq_ignore_ascii_case("datetime")) || !self.accept("(")? {
             return Ok(Step::Key(word));
@@ -255,6 +269,29 @@ impl Parser<'_> {
         };
         self.expect(")")?;
         Ok(step)
+    }
+
+    /// After the opening parenthesis.
+    fn conversion(&mut self, method: Conversion) -> Result<Step> {
+        use Conversion::{Decimal, Time, TimeTz, Timestamp, TimestampTz};
+        self.is_late = true;
+        let arguments_max = match method {
+            Decimal => 2,
+            Time | TimeTz | Timestamp | TimestampTz => 1,
+            _ => 0,
+        };
+        let mut arguments = Vec::new();
+        while arguments.len() < arguments_max && self.token != Token::Symbol(")") {
+            if !arguments.is_empty() {
+                self.expect(",")?;
+            }
+            let is_negative = method == Decimal && !self.accept("+")? && self.accept("-")?;
+            let value: i32 = self.lexer.token_text().parse().map_err(|_| self.unexpected())?;
+            self.advance()?;
+            arguments.push(if is_negative { -value } else { value });
+        }
+        self.expect(")")?;
+        Ok(Step::Convert(method, arguments))
     }
 
     fn descendants(&mut self) -> Result<Step> {

@@ -127,6 +127,10 @@ impl Display for Step {
             }
             Self::Filter(predicate) => write!(f, "?({predicate})"),
             Self::Method(method) => write!(f, ".{}()", method.text()),
+            Self::Convert(method, arguments) => {
+                let arguments: Vec<String> = arguments.iter().map(i32::to_string).collect();
+                write!(f, ".{}({})", method.text(), arguments.join(","))
+            }
             Self::Datetime(template) => {
                 write!(f, ".datetime({})", template.as_deref().map(quoted).unwrap_or_default())
             }

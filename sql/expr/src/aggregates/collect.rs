@@ -7,6 +7,7 @@ use crate::evaluate::stack_arrays;
 use crate::json_build;
 use crate::registry::Registry;
 use datum::{ColumnType, Datum, Jsonb, SqlType};
+use std::collections::HashSet;
 use std::sync::Arc;
 
 pub(super) fn register(r: &mut Registry) {
@@ -32,6 +33,19 @@ pub(super) fn register(r: &mut Registry) {
     }
     r.aggregate("json_object_agg(any, any) json", |bound| Box::new(JsonMap::of(bound, false)));
     r.aggregate("jsonb_object_agg(any, any) jsonb", |bound| Box::new(JsonMap::of(bound, true)));
+}
+
+/// The `_strict` forms omit NULL values, and the `_unique` forms refuse a repeated key.
+pub(super) fn register_late(r: &mut Registry) {
+    r.aggregate("json_agg_strict(anyelement) json", |bound| Box::new(JsonList::of(bound, false)));
+    r.aggregate("jsonb_agg_strict(anyelement) jsonb", |bound| Box::new(JsonList::of(bound, true)));
+    for suffix in ["strict", "unique", "unique_strict"] {
+        let signature = |ty: &str| -> &'static str {
+            format!("{ty}_object_agg_{suffix}(any, any) {ty}").leak()
+        };
+        r.aggregate(signature("json"), |bound| Box::new(JsonMap::of(bound, false)));
+        r.aggregate(signature("jsonb"), |bound| Box::new(JsonMap::of(bound, true)));
+    }
 }
 
 /// Bytes of the values that a state keeps.
@@ -162,6 +176,7 @@ impl Accumulator for Joined {
 struct JsonList {
     ty: ColumnType,
     binary: bool,
+    omits_nulls: bool,
     values: Vec<Datum>,
     bytes: Bytes,
 }
@@ -171,6 +186,7 @@ impl JsonList {
         Self {
             ty: bound.arg_types.first().cloned().unwrap_or_else(|| SqlType::Text.into()),
             binary,
+            omits_nulls: bound.def.name.ends_with("_strict"),
             values: Vec::new(),
             bytes: Bytes::default(),
         }
@@ -198,10 +214,9 @@ impl Accumulator for JsonList {
         if self.values.is_empty() {
             return Ok(Datum::Null);
         }
+        let values = self.values.iter().filter(|value| !(self.omits_nulls && value.is_null()));
         if self.binary {
-            let items = self
-                .values
-                .iter()
+            let items = values
                 .map(|value| json_build::to_jsonb(value, &self.ty.ty, ctx))
                 .collect::<Result<_>>()?;
             return Ok(Datum::Jsonb(Arc::new(Jsonb::Array(items))));
@@ -211,7 +226,7 @@ impl Accumulator for JsonList {
             _ => ", ",
         };
         let mut out = String::from("[");
-        for (index, value) in self.values.iter().enumerate() {
+        for (index, value) in values.enumerate() {
             if index > 0 {
                 out.push_str(between);
             }
@@ -229,6 +244,8 @@ impl Accumulator for JsonList {
 struct JsonMap {
     types: [SqlType; 2],
     binary: bool,
+    omits_nulls: bool,
+    has_unique_keys: bool,
     pairs: Vec<(String, Datum)>,
     bytes: Bytes,
 }
@@ -237,7 +254,27 @@ impl JsonMap {
     fn of(bound: &crate::BoundFunction, binary: bool) -> Self {
         let ty =
             |index: usize| bound.arg_types.get(index).map_or(SqlType::Text, |ty| ty.ty.clone());
-        Self { types: [ty(0), ty(1)], binary, pairs: Vec::new(), bytes: Bytes::default() }
+        Self {
+            types: [ty(0), ty(1)],
+            binary,
+            omits_nulls: bound.def.name.ends_with("_strict"),
+            has_unique_keys: bound.def.name.contains("_unique"),
+            pairs: Vec::new(),
+            bytes: Bytes::default(),
+        }
+    }
+
+    /// The keys of omitted values count too.
+    fn check_keys(&self, ctx: &EvalContext<'_>) -> Result<()> {
+        let mut seen = HashSet::new();
+        for (key, _) in &self.pairs {
+            ctx.charge(key.len())?;
+            if !seen.insert(key) {
+                let message = format!("duplicate JSON object key value: \"{key}\"");
+                return Err(ExprError::new("22030", message));
+            }
+        }
+        Ok(())
     }
 }
 
@@ -275,19 +312,23 @@ impl Accumulator for JsonMap {
         if self.pairs.is_empty() {
             return Ok(Datum::Null);
         }
+        if self.has_unique_keys {
+            self.check_keys(ctx)?;
+        }
+        let pairs = self.pairs.iter().filter(|(_, value)| !(self.omits_nulls && value.is_null()));
         if self.binary {
-            let entries = self
-                .pairs
-                .iter()
+            let mut entries: Vec<(Box<str>, Jsonb)> = pairs
                 .map(|(key, value)| {
                     let value = json_build::to_jsonb(value, &self.types[1], ctx)?;
                     Ok((key.as_str().into(), value))
                 })
                 .collect::<Result<_>>()?;
+            // As in PostgreSQL, jsonb omits JSON's null too.
+            entries.retain(|(_, value)| !(self.omits_nulls && matches!(value, Jsonb::Null)));
             return Ok(Datum::Jsonb(Arc::new(Jsonb::object(entries))));
         }
         let mut out = String::from("{ ");
-        for (index, (key, value)) in self.pairs.iter().enumerate() {
+        for (index, (key, value)) in pairs.enumerate() {
             if index > 0 {
                 out.push_str(", ");
             }

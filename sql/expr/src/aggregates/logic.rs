@@ -4,7 +4,7 @@ use super::sum::unordered;
 use super::{Accumulator, New, first};
 use crate::args::{boolean, mismatch};
 use crate::context::EvalContext;
-use crate::error::{EvalResult, Result};
+use crate::error::{EvalResult, ExprError, Result};
 use crate::functions::{bit_strings, money, multiranges, ranges};
 use crate::registry::Registry;
 use datum::{Datum, SqlType};
@@ -39,8 +39,12 @@ pub(super) fn register(r: &mut Registry) {
 pub(super) fn register_late(r: &mut Registry) {
     let signature = "range_intersect_agg(anymultirange) anymultirange";
     unordered(r.aggregate(signature, |_| fold(multiranges::intersection)));
+    unordered(r.aggregate("min(tid) tid", MIN));
+    unordered(r.aggregate("max(tid) tid", MAX));
     unordered(r.aggregate("min(bytea) bytea", MIN));
     unordered(r.aggregate("max(bytea) bytea", MAX));
+    unordered(r.aggregate("min(record) record", MIN));
+    unordered(r.aggregate("max(record) record", MAX));
 }
 
 const MIN: New = |bound| Box::new(Extreme::new(bound, false));
@@ -121,6 +125,13 @@ impl Extreme {
 
 impl Accumulator for Extreme {
     fn update(&mut self, args: &[Datum], _: &EvalContext<'_>) -> Result<()> {
+        if let Datum::Record(record) = first(args)
+            && let Some(ty) = record.types.iter().find(|ty| !ty.has_equality())
+        {
+            let message =
+                format!("could not identify a comparison function for type {}", ty.name());
+            return Err(ExprError::new("42883", message));
+        }
         self.add(first(args));
         Ok(())
     }

@@ -55,6 +55,7 @@ pub(crate) fn register(r: &mut Registry) {
 pub(crate) fn register_late(r: &mut Registry) {
     range_union::register(r);
     logic::register_late(r);
+    collect::register_late(r);
 }
 
 type New = fn(&BoundFunction) -> Box<dyn Accumulator>;

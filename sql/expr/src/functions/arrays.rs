@@ -73,17 +73,6 @@ fn register_shape(r: &mut Registry) {
         }
         Ok(Datum::Array(Arc::new(ArrayValue { element: value.element.clone(), dims, items })))
     });
-    r.volatility(Volatility::Volatile);
-    r.strict("array_shuffle(anyarray) anyarray", |args, _| {
-        let value = array(args, 0)?;
-        let mut items = value.items.clone();
-        for at in (1..items.len()).rev() {
-            items.swap(at, rand::random_range(0..=at));
-        }
-        let value = ArrayValue { element: value.element.clone(), dims: value.dims.clone(), items };
-        Ok(Datum::Array(Arc::new(value)))
-    });
-    r.volatility(Volatility::Immutable);
 }
 
 fn fill(args: &[Datum], call: &Invocation<'_>) -> EvalResult {

@@ -1,8 +1,9 @@
-//! pgcrypto's password hashes: `crypt` and `gen_salt`, for bcrypt (`bf`) and MD5-crypt (`md5`).
+//! pgcrypto's password hashes: `crypt` and `gen_salt`, with bcrypt (`bf`) and MD5-crypt (`md5`) themselves.
 //!
 //! A hash begins with its algorithm and salt, so `crypt(password, hash) = hash` verifies a password.
 //! The rounds of bcrypt run here and not in a library, so that a high cost can be cancelled.
 
+use super::{des_crypt, sha_crypt};
 use crate::args::{int4_or, text};
 use crate::context::EvalContext;
 use crate::error::{EvalResult, ExprError, Result};
@@ -24,9 +25,12 @@ const BCRYPT_KEY_BYTES_MAX: usize = 72;
 /// One round, in the units of `work`.
 const BCRYPT_ROUND_UNITS: usize = 64 << 10;
 
-const MD5_DIGITS: &[u8; 64] = b"./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+pub(super) const DIGITS: &[u8; 64] =
+    b"./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 const MD5_ROUNDS: i32 = 1000;
 const MD5_SALT_BYTES_MAX: usize = 8;
+
+const XDES_ROUNDS_DEFAULT: i32 = 725;
 
 pub(super) fn register(r: &mut Registry) {
     r.strict("crypt(text, text) text", |args, call| {
@@ -38,7 +42,14 @@ pub(super) fn register(r: &mut Registry) {
             Some("$2a$") => Ok(bcrypt(password, setting, call.ctx)?.into()),
             Some("$2x$") => Err(ExprError::unsupported("crypt with a $2x$ salt")),
             _ if setting.len() < 2 => Err(invalid_salt()),
-            _ => Err(without_des("crypt")),
+            _ if setting.starts_with("$5$") || setting.starts_with("$6$") => {
+                Ok(sha_crypt::hash(password, setting, call.ctx)?.into())
+            }
+            // PostgreSQL takes the mark of an unknown algorithm for a salt of DES, and hashes weakly without notice.
+            _ if setting.starts_with('$') => {
+                Err(ExprError::unsupported("crypt with this algorithm"))
+            }
+            _ => Ok(des_crypt::hash(password, setting, call.ctx)?.into()),
         }
     });
     r.volatility(Volatility::Volatile);
@@ -53,15 +64,32 @@ fn gen_salt(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
         let salt = BCRYPT_BASE64.encode(rand::random::<[u8; 16]>());
         Ok(format!("$2a${cost:02}${salt}").into())
     };
+    let salt = |length: usize| -> String {
+        (0..length).map(|_| digit(rand::random::<u8>().into())).collect()
+    };
+    let xdes_salt = |rounds: i32| -> EvalResult {
+        let count: String = (0..4).map(|at| digit(rounds as usize >> (6 * at))).collect();
+        Ok(format!("_{count}{}", salt(4)).into())
+    };
+    let sha_salt = |algorithm: &str, rounds: i32| -> EvalResult {
+        let mark = if algorithm == "sha256crypt" { 5 } else { 6 };
+        Ok(format!("${mark}$rounds={rounds}${}", salt(sha_crypt::SALT_BYTES_MAX)).into())
+    };
     match (text(args, 0)?.to_ascii_lowercase().as_str(), int4_or(args, 1, 0)?) {
         ("bf", 0) => bcrypt_salt(BCRYPT_COST_DEFAULT),
         ("bf", cost) if BCRYPT_COSTS.contains(&cost) => bcrypt_salt(cost),
-        ("md5", 0 | MD5_ROUNDS) => {
-            let salt = rand::random::<[u8; MD5_SALT_BYTES_MAX]>().map(|n| md5_digit(n.into()));
-            Ok(format!("$1${}", String::from_iter(salt)).into())
+        ("md5", 0 | MD5_ROUNDS) => Ok(format!("$1${}", salt(MD5_SALT_BYTES_MAX)).into()),
+        ("des", 0 | 25) => Ok(salt(2).into()),
+        ("xdes", 0) => xdes_salt(XDES_ROUNDS_DEFAULT),
+        // An even count would reveal weak keys.
+        ("xdes", rounds @ 1..=0xff_ffff) if rounds % 2 == 1 => xdes_salt(rounds),
+        (sha @ ("sha256crypt" | "sha512crypt"), 0) => sha_salt(sha, sha_crypt::ROUNDS_DEFAULT),
+        (sha @ ("sha256crypt" | "sha512crypt"), rounds) if sha_crypt::ROUNDS.contains(&rounds) => {
+            sha_salt(sha, rounds)
         }
-        ("bf" | "md5", _) => failed("Incorrect number of rounds"),
-        ("des" | "xdes", _) => Err(without_des("gen_salt")),
+        ("bf" | "md5" | "des" | "xdes" | "sha256crypt" | "sha512crypt", _) => {
+            failed("Incorrect number of rounds")
+        }
         _ => failed("Unknown salt algorithm"),
     }
 }
@@ -120,20 +148,16 @@ fn md5_crypt(password: &[u8], salt: &str, ctx: &EvalContext<'_>) -> Result<Strin
     let mut out = format!("$1${salt}$");
     for group in [&[0, 6, 12][..], &[1, 7, 13], &[2, 8, 14], &[3, 9, 15], &[4, 10, 5], &[11]] {
         let bits = group.iter().fold(0, |bits, at: &usize| bits << 8 | usize::from(hash[*at]));
-        out.extend((0..=group.len()).map(|digit| md5_digit(bits >> (6 * digit))));
+        out.extend((0..=group.len()).map(|at| digit(bits >> (6 * at))));
     }
     Ok(out)
 }
 
 /// Of the lowest six bits.
-fn md5_digit(bits: usize) -> char {
-    char::from(MD5_DIGITS[bits % 64])
+pub(super) fn digit(bits: usize) -> char {
+    char::from(DIGITS[bits % 64])
 }
 
-fn invalid_salt() -> ExprError {
+pub(super) fn invalid_salt() -> ExprError {
     ExprError::invalid_parameter("invalid salt")
-}
-
-fn without_des(function: &str) -> ExprError {
-    ExprError::unsupported(format!("{function} with DES")).with_hint("Use gen_salt('bf').")
 }

@@ -1,4 +1,5 @@
-//! The functions of the extensions `pgcrypto` and `uuid-ossp`. Password hashes are in `crypt.rs`.
+//! The functions of the extensions `pgcrypto` and `uuid-ossp`. Password hashes are in `crypt.rs`, and
+//! encryption is in `pgcrypto/`.
 //! <https://www.postgresql.org/docs/15/pgcrypto.html>
 
 use crate::args::{bytes, int4, mismatch, text};
@@ -16,7 +17,7 @@ use uuid::{Builder, Uuid};
 
 const RANDOM_BYTES_MAX: usize = 1024;
 /// From 1582-10-15 to 1970-01-01, in the 100 ns ticks of a version 1 UUID.
-const TICKS_BEFORE_1970: u64 = 0x01b2_1dd2_1381_4000;
+pub(super) const TICKS_BEFORE_1970: u64 = 0x01b2_1dd2_1381_4000;
 
 pub(super) fn register(r: &mut Registry) {
     r.strict("digest(text, text) bytea", hash);

@@ -186,9 +186,20 @@ fn register_looks(r: &mut Registry) {
         Ok(out.into())
     });
     r.strict("json_strip_nulls(json) json", |args, _| {
-        Ok(Datum::Json(strip_json(text(args, 0)?)?.into()))
+        Ok(Datum::Json(strip_json(text(args, 0)?, false)?.into()))
     });
-    r.strict("jsonb_strip_nulls(jsonb) jsonb", |args, _| Ok(own(strip_jsonb(jsonb(args, 0)?))));
+    r.strict("jsonb_strip_nulls(jsonb) jsonb", |args, _| {
+        Ok(own(strip_jsonb(jsonb(args, 0)?, false)))
+    });
+}
+
+pub(super) fn register_late(r: &mut Registry) {
+    r.strict("json_strip_nulls(target json, strip_in_arrays bool) json", |args, _| {
+        Ok(Datum::Json(strip_json(text(args, 0)?, crate::args::boolean(args, 1)?)?.into()))
+    });
+    r.strict("jsonb_strip_nulls(target jsonb, strip_in_arrays bool) jsonb", |args, _| {
+        Ok(own(strip_jsonb(jsonb(args, 0)?, crate::args::boolean(args, 1)?)))
+    });
 }
 
 /// What `jsonb_pretty` adds to a value whose parts are indented `depth` times.
@@ -211,7 +222,7 @@ fn not_an_array(kind: &str) -> ExprError {
     })
 }
 
-fn strip_json(json: &str) -> Result<String> {
+fn strip_json(json: &str, in_arrays: bool) -> Result<String> {
     let mut out = String::new();
     if let Some(members) = json_text::members(json)? {
         out.push('{');
@@ -221,11 +232,13 @@ fn strip_json(json: &str) -> Result<String> {
             }
             datum::json::escape(&key, &mut out);
             out.push(':');
-            out.push_str(&strip_json(value)?);
+            out.push_str(&strip_json(value, in_arrays)?);
         }
         out.push('}');
     } else if let Some(elements) = json_text::elements(json)? {
-        let parts = elements.into_iter().map(strip_json).collect::<Result<Vec<_>>>()?;
+        let kept = elements.into_iter().filter(|element| !in_arrays || *element != "null");
+        let parts =
+            kept.map(|element| strip_json(element, in_arrays)).collect::<Result<Vec<_>>>()?;
         out = format!("[{}]", parts.join(","));
     } else {
         out.push_str(json.trim());
@@ -233,17 +246,20 @@ fn strip_json(json: &str) -> Result<String> {
     Ok(out)
 }
 
-fn strip_jsonb(value: &Jsonb) -> Jsonb {
+fn strip_jsonb(value: &Jsonb, in_arrays: bool) -> Jsonb {
     match value {
         Jsonb::Object(object) => Jsonb::object(
             object
                 .entries()
                 .iter()
                 .filter(|(_, value)| !matches!(value, Jsonb::Null))
-                .map(|(key, value)| (key.clone(), strip_jsonb(value)))
+                .map(|(key, value)| (key.clone(), strip_jsonb(value, in_arrays)))
                 .collect(),
         ),
-        Jsonb::Array(items) => Jsonb::Array(items.iter().map(strip_jsonb).collect()),
+        Jsonb::Array(items) => {
+            let kept = items.iter().filter(|item| !in_arrays || !matches!(item, Jsonb::Null));
+            Jsonb::Array(kept.map(|item| strip_jsonb(item, in_arrays)).collect())
+        }
         other => other.clone(),
     }
 }

@@ -9,7 +9,7 @@ use crate::cast::parse_input;
 use crate::error::{EvalResult, ExprError, Result};
 use crate::json_text;
 use crate::operators::{as_text, own};
-use crate::registry::{Invocation, Registry, Volatility, field_name};
+use crate::registry::{BoundFunction, Invocation, Registry, Volatility, field_name};
 use datum::{ArrayDim, ArrayValue, ColumnType, Datum, Jsonb, SqlType};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -51,6 +51,34 @@ pub(super) fn register(r: &mut Registry) {
     r.volatility(Volatility::Immutable);
 }
 
+pub(super) fn register_late(r: &mut Registry) {
+    r.lenient("jsonb_populate_record_valid(anyelement, jsonb) bool", is_valid).volatility =
+        Volatility::Stable;
+}
+
+fn is_valid(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
+    fn has_domain(ty: &ColumnType) -> bool {
+        let own = ty.ty.element_type().unwrap_or_else(|| ty.ty.clone());
+        ty.domain.is_some() || own.composite().is_some_and(|row| row.fields.iter().any(has_domain))
+    }
+    let Some(row) = call.bound.arg_types.first() else { return mismatch(args) };
+    // Only the planner knows the constraints of domains.
+    if has_domain(row) {
+        return Err(ExprError::unsupported("jsonb_populate_record_valid for a type with domains"));
+    }
+    let populating = BoundFunction { ty: row.clone(), ..call.bound.clone() };
+    let call = Invocation { ctx: call.ctx, bound: &populating };
+    let shape = Shape::of_call(&args[0], &call)?;
+    if args[1].is_null() {
+        return Ok(true.into());
+    }
+    match shape.fill(Json::of(args, 1)?, &args[0], &call) {
+        Ok(_) => Ok(true.into()),
+        Err(error) if error.sqlstate.starts_with("22") => Ok(false.into()),
+        Err(error) => Err(error),
+    }
+}
+
 fn populate_recordset(args: &[Datum], call: &Invocation<'_>) -> Result<Vec<Vec<Datum>>> {
     let shape = Shape::of_call(&args[0], call)?;
     if args[1].is_null() {
@@ -61,6 +89,11 @@ fn populate_recordset(args: &[Datum], call: &Invocation<'_>) -> Result<Vec<Vec<D
         Ok(if has_column_list(call) { fields } else { vec![shape.record(fields)] })
     };
     objects(Json::of(args, 1)?, call)?.into_iter().map(row).collect()
+}
+
+/// A JSON array or object as a SQL array or row, for JSON_QUERY.
+pub(crate) fn jsonb_as(json: &Jsonb, ty: &ColumnType, call: &Invocation<'_>) -> EvalResult {
+    Field { name: "", call }.convert(Json::Binary(json), ty, &Datum::Null)
 }
 
 fn has_column_list(call: &Invocation<'_>) -> bool {

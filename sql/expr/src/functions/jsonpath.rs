@@ -50,6 +50,7 @@ fn query<'a>(args: &'a [Datum], call: &Invocation<'a>) -> Result<Query<'a>> {
         variables,
         is_silent: args.get(3).and_then(Datum::as_bool).unwrap_or(true),
         may_use_time_zone: call.bound.def.name.ends_with("_tz"),
+        datetime_variables: &[],
         call: *call,
     })
 }

@@ -265,10 +265,7 @@ fn periodic(v: f64, f: fn(f64) -> f64) -> EvalResult {
 
 fn register_random(r: &mut Registry) {
     r.volatility(Volatility::Volatile);
-    r.strict("random() float8", |_, call| {
-        let state = call.ctx.facts.advance_random_state(0x9e37_79b9_7f4a_7c15);
-        Ok(Datum::Float8(state.map_or_else(rand::random, seeded_random)))
-    });
+    r.strict("random() float8", |_, call| Ok(super::random::fraction(call.ctx).into()));
     r.strict("setseed(float8) void", |args, call| {
         let seed = float8(args, 0)?;
         if !(-1.0..=1.0).contains(&seed) {
@@ -282,10 +279,25 @@ fn register_random(r: &mut Registry) {
     r.volatility(Volatility::Immutable);
 }
 
-/// In [0, 1): the output function of splitmix64.
-fn seeded_random(state: u64) -> f64 {
-    let mut z = state;
-    z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    ((z ^ (z >> 31)) >> 11) as f64 / (1u64 << 53) as f64
+pub(super) fn register_late(r: &mut Registry) {
+    r.strict("erf(float8) float8", |args, _| Ok(libm::erf(float8(args, 0)?).into()));
+    r.strict("erfc(float8) float8", |args, _| Ok(libm::erfc(float8(args, 0)?).into()));
+    r.strict("gamma(float8) float8", |args, _| {
+        let x = float8(args, 0)?;
+        match libm::tgamma(x) {
+            _ if x.is_nan() || x == f64::INFINITY => Ok(x.into()),
+            y if !y.is_finite() => Err(overflow()),
+            0.0 => Err(underflow()),
+            y => Ok(y.into()),
+        }
+    });
+    r.strict("lgamma(float8) float8", |args, _| {
+        let x = float8(args, 0)?;
+        let y = libm::lgamma(x);
+        if y.is_infinite() && x.is_finite() { Err(overflow()) } else { Ok(y.into()) }
+    });
+    r.strict("to_bin(int4) text", |args, _| Ok(format!("{:b}", int4(args, 0)?).into()));
+    r.strict("to_bin(int8) text", |args, _| Ok(format!("{:b}", int8(args, 0)?).into()));
+    r.strict("to_oct(int4) text", |args, _| Ok(format!("{:o}", int4(args, 0)?).into()));
+    r.strict("to_oct(int8) text", |args, _| Ok(format!("{:o}", int8(args, 0)?).into()));
 }

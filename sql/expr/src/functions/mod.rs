@@ -1,8 +1,10 @@
 //! Kernels behind names, by noun.
 
+mod array_order;
 mod arrays;
 mod assignment;
 pub(crate) mod bit_strings;
+mod built_in_routines;
 mod bytes;
 mod catalog;
 mod citext;
@@ -10,6 +12,8 @@ mod crypt;
 mod crypto;
 mod cube;
 mod degrees;
+mod des_crypt;
+mod double_metaphone;
 mod encodings;
 mod format;
 mod fuzzy;
@@ -27,13 +31,16 @@ mod monitoring;
 pub(crate) mod multiranges;
 pub(crate) mod network;
 mod operator_names;
+mod pgcrypto;
 mod privileges;
+mod random;
 pub(crate) mod ranges;
 mod regex;
 pub mod search;
 mod sequences;
 mod session;
 pub(crate) mod sets;
+mod sha_crypt;
 mod template;
 mod text;
 mod times;
@@ -43,7 +50,11 @@ pub(crate) mod to_timestamp;
 pub mod trigram;
 mod unaccent;
 mod unicode;
+mod uuids;
 mod xml;
+mod xml_build;
+
+pub(crate) use json_records::jsonb_as;
 
 use crate::context::EvalContext;
 use crate::error::{ExprError, Result};
@@ -92,6 +103,8 @@ pub(crate) fn register(r: &mut Registry) {
 /// Those that came with format 8.
 pub(crate) fn register_late(r: &mut Registry) {
     multiranges::register(r);
+    // `ctid`, from the values of a row's key.
+    r.strict("tid_of_key(any...) tid", |args, _| Ok(datum::tid::of_key(args)));
     geometry::register(r);
     network::register_macaddr8(r);
     xml::register(r);
@@ -101,6 +114,23 @@ pub(crate) fn register_late(r: &mut Registry) {
     fuzzy::register(r);
     catalog::register_measures(r);
     privileges::register_parameters(r);
+    session::register_system_user(r);
+    r.volatility(Volatility::Immutable);
+    math::register_late(r);
+    random::register(r);
+    uuids::register(r);
+    array_order::register(r);
+    bytes::register_late(r);
+    unicode::register_late(r);
+    times::register_late(r);
+    sets::register_late(r);
+    json::register_late(r);
+    json_records::register_late(r);
+    operator_names::register_late(r);
+    xml_build::register(r);
+    pgcrypto::register(r);
+    double_metaphone::register(r);
+    built_in_routines::register(r);
 }
 
 /// Marks an overload whose kernel calls [`setting`].

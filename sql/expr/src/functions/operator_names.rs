@@ -42,3 +42,32 @@ pub(super) fn register(r: &mut Registry) {
         r.strict(smaller, |args, _| Ok(args.iter().min().cloned().into()));
     }
 }
+
+/// The functions behind the operators of multiranges, and the remaining ones of ranges.
+pub(super) fn register_late(r: &mut Registry) {
+    let mut define = |name: String, left: &str, symbol: &str, right: &str, result: &str| {
+        let ty =
+            |noun: &str| if noun == "elem" { "anyelement".into() } else { format!("any{noun}") };
+        let signature = format!("{name}({}, {}) {result}", ty(left), ty(right));
+        r.operator_function(signature.leak(), symbol);
+    };
+    let (range, multi) = ("range", "multirange");
+    let positions = [("before", "<<"), ("after", ">>"), ("overleft", "&<"), ("overright", "&>")];
+    let others =
+        [("overlaps", "&&"), ("adjacent", "-|-"), ("contains", "@>"), ("contained_by", "<@")];
+    for (left, right) in [(multi, multi), (multi, range), (range, multi)] {
+        for (verb, symbol) in positions.into_iter().chain(others) {
+            define(format!("{left}_{verb}_{right}"), left, symbol, right, "bool");
+        }
+    }
+    for (verb, symbol) in positions {
+        define(format!("range_{verb}"), range, symbol, range, "bool");
+    }
+    define("multirange_contains_elem".into(), multi, "@>", "elem", "bool");
+    for set in [range, multi] {
+        define(format!("elem_contained_by_{set}"), "elem", "<@", set, "bool");
+    }
+    for (verb, symbol) in [("union", "+"), ("intersect", "*"), ("minus", "-")] {
+        define(format!("multirange_{verb}"), multi, symbol, multi, "anymultirange");
+    }
+}

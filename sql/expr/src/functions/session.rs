@@ -22,6 +22,13 @@ pub(super) fn register(r: &mut Registry) {
     .volatility = Volatility::Stable;
 }
 
+pub(super) fn register_system_user(r: &mut Registry) {
+    let def = r.strict("system_user() text", |_, call| {
+        Ok(call.ctx.facts.system_user().map_or(Datum::Null, Datum::from))
+    });
+    (def.volatility, def.reads_session) = (Volatility::Stable, true);
+}
+
 fn register_names(r: &mut Registry) {
     for signature in ["current_user() name", "user() name", "current_role() name"] {
         r.strict(signature, |_, call| Ok(call.ctx.facts.current_user().into()));

@@ -1,11 +1,11 @@
 //! Functions that yield rows: generate_series, generate_subscripts, unnest, string_to_table.
 
 use super::arrays::string_parts;
-use crate::args::{array, int4, interval, mismatch, numeric, timestamp, timestamptz};
+use crate::args::{array, int4, interval, mismatch, numeric, text, timestamp, timestamptz};
 use crate::error::{ExprError, Result, check_bytes};
 use crate::registry::{Invocation, Registry, Volatility};
 use crate::work::STEP;
-use datum::{Datum, Interval, Numeric, SqlType};
+use datum::{Datum, Interval, Numeric, SqlType, TimeZone};
 use datum::{datetime, keywords};
 
 type Rows = Result<Vec<Vec<Datum>>>;
@@ -88,6 +88,17 @@ pub(super) fn register(r: &mut Registry) {
     );
 }
 
+pub(super) fn register_late(r: &mut Registry) {
+    r.set("generate_series(timestamptz, timestamptz, interval, text) timestamptz", |args, call| {
+        let (step, zone) =
+            (interval(args, 2)?, TimeZone::parse_abbreviation_first(text(args, 3)?)?);
+        series(timestamptz(args, 0)?, timestamptz(args, 1)?, step, Datum::Timestamptz, |t| {
+            call.ctx.charge(STEP)?;
+            Ok(datetime::timestamptz_add(t, step, &zone)?)
+        })
+    });
+}
+
 fn keyword_row(word: &str) -> Vec<Datum> {
     let (code, category) = match (keywords::may_be_name(word), keywords::may_be_function(word)) {
         (true, true) => (b'U', "unreserved"),
@@ -117,7 +128,7 @@ pub(super) fn one_column(items: impl ExactSizeIterator<Item = Datum>) -> Rows {
 
 /// # Errors
 /// 54000 beyond [`ROWS_MAX`].
-pub(super) fn check_rows(count: usize) -> Result<()> {
+pub(crate) fn check_rows(count: usize) -> Result<()> {
     if count > ROWS_MAX { Err(too_many()) } else { Ok(()) }
 }
 

@@ -18,6 +18,34 @@ pub(super) fn register(r: &mut Registry) {
     r.volatility(Volatility::Immutable);
 }
 
+pub(super) fn register_late(r: &mut Registry) {
+    fn shift(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
+        let zone = match args.get(2) {
+            Some(_) => TimeZone::parse_abbreviation_first(text(args, 2)?)?,
+            None => call.ctx.types.timezone.clone(),
+        };
+        let (from, by) = (timestamptz(args, 0)?, interval(args, 1)?);
+        Ok(Datum::Timestamptz(match call.bound.def.name {
+            "date_add" => datetime::timestamptz_add(from, by, &zone)?,
+            _ => datetime::timestamptz_sub(from, by, &zone)?,
+        }))
+    }
+    r.volatility(Volatility::Stable);
+    // `x AT LOCAL`.
+    for signature in [
+        "timezone(timestamptz) timestamp",
+        "timezone(timestamp) timestamptz",
+        "timezone(timetz) timetz",
+    ] {
+        r.strict(signature, |args, call| at_zone(args, &call.ctx.types.timezone, call));
+    }
+    r.strict("date_add(timestamptz, interval) timestamptz", shift);
+    r.strict("date_subtract(timestamptz, interval) timestamptz", shift);
+    r.volatility(Volatility::Immutable);
+    r.strict("date_add(timestamptz, interval, text) timestamptz", shift);
+    r.strict("date_subtract(timestamptz, interval, text) timestamptz", shift);
+}
+
 fn register_fields(r: &mut Registry) {
     for (signature, volatility) in [
         ("extract(text, timestamp) numeric", Volatility::Immutable),
@@ -103,23 +131,7 @@ fn register_zones(r: &mut Registry) {
         "timezone(text, timetz) timetz",
         "timezone(interval, timetz) timetz",
     ] {
-        r.strict(signature, |args, call| {
-            let zone = zone_of(args)?;
-            Ok(match &args[1] {
-                Datum::Timestamp(t) => {
-                    Datum::Timestamptz(datetime::timestamp_to_timestamptz(*t, &zone)?)
-                }
-                Datum::Timestamptz(t) => {
-                    Datum::Timestamp(datetime::timestamptz_to_timestamp(*t, &zone)?)
-                }
-                Datum::Timetz { micros, offset } => {
-                    let to = zone.offset_at_utc(call.ctx.transaction_timestamp());
-                    let shifted = micros + i64::from(to - offset) * MICROS_PER_SECOND;
-                    Datum::Timetz { micros: shifted.rem_euclid(MICROS_PER_DAY), offset: to }
-                }
-                _ => return mismatch(args),
-            })
-        });
+        r.strict(signature, |args, call| at_zone(&args[1..], &zone_of(args)?, call));
     }
     for signature in [
         "isfinite(timestamp) bool",
@@ -135,6 +147,19 @@ fn register_zones(r: &mut Registry) {
             }))
         });
     }
+}
+
+fn at_zone(args: &[Datum], zone: &TimeZone, call: &Invocation<'_>) -> EvalResult {
+    Ok(match &args[0] {
+        Datum::Timestamp(t) => Datum::Timestamptz(datetime::timestamp_to_timestamptz(*t, zone)?),
+        Datum::Timestamptz(t) => Datum::Timestamp(datetime::timestamptz_to_timestamp(*t, zone)?),
+        Datum::Timetz { micros, offset } => {
+            let to = zone.offset_at_utc(call.ctx.transaction_timestamp());
+            let shifted = micros + i64::from(to - offset) * MICROS_PER_SECOND;
+            Datum::Timetz { micros: shifted.rem_euclid(MICROS_PER_DAY), offset: to }
+        }
+        _ => return mismatch(args),
+    })
 }
 
 fn zone_of(args: &[Datum]) -> Result<TimeZone> {

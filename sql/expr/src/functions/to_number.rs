@@ -369,6 +369,9 @@ fn roman(value: &Numeric, fill: bool) -> String {
 /// Takes the digits, the point and the sign out of the text; the template only says where the point may be.
 fn read(input: &str, template: &str) -> EvalResult {
     let template = parse(template)?;
+    if template.roman.is_some() {
+        return read_roman(input, &template);
+    }
     let mut digits = String::new();
     let mut negative = false;
     let (mut integer, mut point) = (0, false);
@@ -403,4 +406,26 @@ fn read(input: &str, template: &str) -> EvalResult {
         value = value.div(&factor)?;
     }
     Ok(Datum::Numeric(if negative { value.neg() } else { value }))
+}
+
+/// Accepts only the standard form of a numeral, and ignores the text after it.
+fn read_roman(input: &str, template: &Template) -> EvalResult {
+    if template.marks.iter().any(|mark| !matches!(mark, Mark::Literal(_))) {
+        return Err(ExprError::new("42601", "\"RN\" is incompatible with other formats"));
+    }
+    let worth = |c: char| {
+        let at = "IVXLCDM".find(c.to_ascii_uppercase())?;
+        Some([1_i64, 5, 10, 50, 100, 500, 1000][at])
+    };
+    let input = input.trim_start();
+    let letters: Vec<i64> = input.chars().map_while(worth).take(15).collect();
+    let signed = |(at, own): (usize, &i64)| match letters.get(at + 1) {
+        Some(next) if next > own => -*own,
+        _ => *own,
+    };
+    let value = Numeric::from(letters.iter().enumerate().map(signed).sum::<i64>());
+    if !roman(&value, false).eq_ignore_ascii_case(&input[..letters.len()]) {
+        return Err(ExprError::new("22P02", "invalid Roman numeral"));
+    }
+    Ok(value.into())
 }

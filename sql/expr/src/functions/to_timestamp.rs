@@ -9,9 +9,11 @@ use crate::args::text;
 use crate::cast::local_to_utc;
 use crate::error::{ExprError, Result};
 use crate::registry::{Registry, Volatility};
-use datum::Datum;
 use datum::blanks::{TrimBlanks, is_blank};
 use datum::datetime::{self, MICROS_PER_SECOND};
+use datum::{Datum, TimeZone};
+
+const ABBREVIATION_BYTES_MAX: usize = 10;
 
 pub(super) fn register(r: &mut Registry) {
     r.volatility(Volatility::Stable);
@@ -19,9 +21,10 @@ pub(super) fn register(r: &mut Registry) {
         let read = read(text(args, 0)?, text(args, 1)?)?;
         let (date, time) = (read.date(text(args, 0)?)?, read.time(text(args, 0)?)?);
         let local = datetime::date_to_timestamp(date)?.saturating_add(time);
-        Ok(Datum::Timestamptz(match read.offset() {
-            Some(offset) => local - offset * MICROS_PER_SECOND,
-            None => local_to_utc(local, call.ctx),
+        Ok(Datum::Timestamptz(match (&read.zone, read.offset()) {
+            (Some(zone), _) => datetime::timestamp_to_timestamptz(local, zone)?,
+            (None, Some(offset)) => local - offset * MICROS_PER_SECOND,
+            (None, None) => local_to_utc(local, call.ctx),
         }))
     });
     r.volatility(Volatility::Immutable);
@@ -55,6 +58,7 @@ struct Found {
     bc: bool,
     zone_hours: Option<i64>,
     zone_minutes: i64,
+    zone: Option<TimeZone>,
 }
 
 fn read(input: &str, template: &str) -> Result<Found> {
@@ -283,25 +287,33 @@ fn field<'a>(found: &mut Found, key: &str, rest: &'a str, bounded: bool) -> Resu
             found.zone_minutes = value;
             after
         }
-        "OF" => {
-            let (value, after) = narrow(2)?;
-            found.zone_hours = Some(value);
-            match after.strip_prefix(':') {
-                Some(minutes) => {
-                    let (value, after) = number(minutes, key, 2, true)?;
-                    found.zone_minutes = value;
-                    after
-                }
-                None => after,
-            }
-        }
-        "TZ" | "tz" => {
-            let end = rest.find(is_blank).unwrap_or(rest.len());
-            let zone = datum::TimeZone::parse_abbreviation_first(&rest[..end])?;
+        "TZ" | "tz" if rest.starts_with(|c: char| c.is_ascii_alphabetic()) => {
+            let word = rest.find(is_blank).unwrap_or(rest.len());
+            let letters = rest.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(rest.len());
+            let zone = |end: usize| Some((TimeZone::lookup_abbreviation_first(&rest[..end])?, end));
+            // The next field may follow an abbreviation without a separator.
+            let prefix = || (1..=letters.min(ABBREVIATION_BYTES_MAX)).rev().find_map(zone);
+            let whole = zone(word).filter(|_| rest[..word].contains(['/', '+', '-']));
+            let (zone, end) = whole.or_else(prefix).ok_or_else(|| {
+                invalid(key, rest).with_detail("Time zone abbreviation is not recognized.")
+            })?;
+            // For `.datetime()`, whose input may have no date.
             let minutes = i64::from(zone.offset_at_utc(0)) / 60;
-            found.zone_hours = Some(minutes / 60);
-            found.zone_minutes = (minutes % 60).abs();
+            (found.zone_hours, found.zone_minutes) = (Some(minutes / 60), (minutes % 60).abs());
+            found.zone = Some(zone);
             &rest[end..]
+        }
+        "OF" | "TZ" | "tz" => {
+            let (hours, mut after) = narrow(2)?;
+            found.zone_hours = Some(hours);
+            if let Some(minutes) = after.strip_prefix(':') {
+                (found.zone_minutes, after) = number(minutes, key, 2, true)?;
+                // Zero hours cannot carry the sign.
+                if hours == 0 && rest.starts_with('-') {
+                    found.zone_minutes = -found.zone_minutes;
+                }
+            }
+            after
         }
         _ => rest,
     })

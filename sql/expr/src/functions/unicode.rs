@@ -1,17 +1,54 @@
-//! Unicode normalization: `normalize(text, NFC)` and `text IS NFC NORMALIZED`.
+//! Unicode: normalization, case folding, and which characters are assigned.
 
 use crate::args::text;
+use crate::ctype::Ctype;
 use crate::error::{ExprError, Result, check_bytes};
 use crate::registry::{Invocation, Registry};
 use crate::work::STEP;
 use datum::Datum;
 use unicode_normalization::UnicodeNormalization as _;
+use unicode_properties::{GeneralCategory, UNICODE_VERSION, UnicodeGeneralCategory as _};
 
 pub(super) fn register(r: &mut Registry) {
     r.strict("normalize(text, text=NFC) text", |args, call| Ok(normalized(args, call)?.into()));
     r.strict("is_normalized(text, text=NFC) bool", |args, call| {
         Ok(Datum::Bool(normalized(args, call)? == text(args, 0)?))
     });
+}
+
+pub(super) fn register_late(r: &mut Registry) {
+    r.strict("unicode_version() text", |_, _| {
+        Ok(format!("{}.{}", UNICODE_VERSION.0, UNICODE_VERSION.1).into())
+    });
+    r.strict("unicode_assigned(text) bool", |args, _| {
+        let is_assigned = |c: char| c.general_category() != GeneralCategory::Unassigned;
+        Ok(text(args, 0)?.chars().all(is_assigned).into())
+    });
+    r.strict("casefold(text) text", |args, call| {
+        let (value, ctype) = (text(args, 0)?, call.bound.ctype);
+        // The C library has no case folding, so its collations use lower case.
+        let lower = ctype.to_lower(value);
+        if matches!(ctype, Ctype::Ascii | Ctype::Unicode) {
+            return Ok(lower.into());
+        }
+        let mut out = String::with_capacity(lower.len());
+        for c in lower.chars() {
+            call.ctx.charge(STEP)?;
+            push_folded(c, &mut out);
+            check_bytes(out.len())?;
+        }
+        Ok(out.into())
+    });
+}
+
+/// The full case folding of a character in lower case: `ß` becomes `ss`.
+fn push_folded(c: char, out: &mut String) {
+    match c {
+        'ı' => out.push(c),
+        // Cherokee folds to upper case.
+        '\u{13f8}'..='\u{13fd}' | '\u{ab70}'..='\u{abbf}' => out.extend(c.to_uppercase()),
+        _ => out.extend(c.to_uppercase().flat_map(char::to_lowercase)),
+    }
 }
 
 fn normalized(args: &[Datum], call: &Invocation<'_>) -> Result<String> {

@@ -1,4 +1,4 @@
-//! The functions of the type `xml`. Those that build elements or evaluate XPath are absent.
+//! The functions of the type `xml`. Those that build elements are in `xml_build.rs`; those that evaluate XPath are absent.
 
 use crate::args::{boolean, text};
 use crate::error::{EvalResult, ExprError, check_bytes};

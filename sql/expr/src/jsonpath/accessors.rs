@@ -61,6 +61,7 @@ impl<'a> Evaluator<'_, 'a> {
                 return results.try_for_each(|result| self.steps(result, rest, scope, found));
             }
             Step::Datetime(template) => Some(self.datetime(&item, template.as_deref())?),
+            Step::Convert(method, arguments) => Some(self.convert(*method, arguments, &item)?),
         };
         match next {
             Some(next) => self.steps(next, rest, scope, found),
@@ -147,7 +148,8 @@ impl<'a> Evaluator<'_, 'a> {
 /// Whether lax mode applies the step to the elements of an array instead of to the array.
 fn unwraps_arrays(step: &Step) -> bool {
     match step {
-        Step::Key(_) | Step::AnyKey | Step::Filter(_) | Step::Datetime(_) => true,
+        Step::Key(_) | Step::AnyKey | Step::Filter(_) => true,
+        Step::Datetime(_) | Step::Convert(..) => true,
         Step::Method(method) => !matches!(method, Method::Type | Method::Size),
         Step::AnyElement | Step::Subscripts(_) | Step::Descendants { .. } => false,
     }

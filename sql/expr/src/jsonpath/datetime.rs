@@ -7,7 +7,7 @@ use crate::error::{ExprError, Result};
 use crate::functions::to_timestamp::StandardTemplate;
 use crate::json_build::to_jsonb;
 use datum::datetime::{self, MICROS_PER_SECOND};
-use datum::{Datum, Jsonb};
+use datum::{Datum, Jsonb, SqlType};
 use std::cmp::Ordering;
 use std::sync::LazyLock;
 
@@ -31,7 +31,7 @@ impl<'a> Evaluator<'_, 'a> {
         self.query.call.ctx.charge(text.len() + template.map_or(0, str::len))?;
         let read = match template {
             Some(template) => StandardTemplate::new(template)?.read(text),
-            None => ISO_TEMPLATES.iter().find_map(|iso| iso.read(text).ok()).ok_or_else(|| {
+            None => read_with_templates(text).ok_or_else(|| {
                 ExprError::new("22031", format!("datetime format is not recognized: \"{text}\""))
                     .with_hint("Use a datetime template argument to specify the input data format.")
             }),
@@ -70,11 +70,24 @@ impl<'a> Evaluator<'_, 'a> {
         if self.query.may_use_time_zone {
             return Ok(zoned);
         }
-        let [from, to] = [value, other].map(|side| side.natural_type().catalog_name());
-        let message = format!("cannot convert value from {from} to {to} without time zone usage");
-        Err(ExprError::unsupported_text(message)
-            .with_hint("Use *_tz() function for time zone support."))
+        Err(needs_time_zone(&value.natural_type(), &other.natural_type()))
     }
+}
+
+/// The value, and the offset in seconds east that it is written with. Unlike `.datetime()`, it takes `Z` for UTC.
+pub(super) fn read_iso(text: &str) -> Option<(Datum, i32)> {
+    read_with_templates(text)
+        .or_else(|| read_with_templates(&format!("{}+00", text.strip_suffix('Z')?)))
+}
+
+fn read_with_templates(text: &str) -> Option<(Datum, i32)> {
+    ISO_TEMPLATES.iter().find_map(|iso| iso.read(text).ok())
+}
+
+pub(super) fn needs_time_zone(from: &SqlType, to: &SqlType) -> ExprError {
+    let [from, to] = [from, to].map(SqlType::catalog_name);
+    let message = format!("cannot convert value from {from} to {to} without time zone usage");
+    ExprError::unsupported_text(message).with_hint("Use *_tz() function for time zone support.")
 }
 
 /// As `to_jsonb` has it, but with the offset that the value was written with instead of the session's.

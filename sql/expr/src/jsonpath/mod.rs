@@ -8,6 +8,8 @@
 //! <https://www.postgresql.org/docs/15/functions-json.html#FUNCTIONS-SQLJSON-PATH>
 
 mod accessors;
+mod attempts;
+mod conversions;
 mod datetime;
 mod methods;
 mod predicates;
@@ -31,6 +33,8 @@ pub(crate) struct Query<'a> {
     pub path: &'a JsonPath,
     /// `None`: every variable is null.
     pub variables: Option<&'a JsonbObject>,
+    /// Variables that are SQL dates and times. They hide those of `variables`.
+    pub datetime_variables: &'a [(&'a str, &'a Datum)],
     /// Errors in the data end the evaluation without being reported.
     pub is_silent: bool,
     /// Times with and without a zone may be compared, in the session's zone.
@@ -275,6 +279,10 @@ impl<'q, 'a> Evaluator<'q, 'a> {
     }
 
     fn variable(&self, name: &str) -> Result<Item<'a>> {
+        if let Some((_, value)) = self.query.datetime_variables.iter().find(|own| own.0 == name) {
+            let offset = if let Datum::Timetz { offset, .. } = value { *offset } else { 0 };
+            return Ok(Item::Datetime(Datum::clone(value), offset));
+        }
         let Some(variables) = self.query.variables else { return Ok(Item::owned(Jsonb::Null)) };
         variables.get(name).map(Item::borrowed).ok_or_else(|| {
             ExprError::new("42704", format!("could not find jsonpath variable \"{name}\""))

@@ -68,7 +68,7 @@ pub(super) fn register(r: &mut Registry) {
 
 pub(crate) fn register_late(r: &mut Registry) {
     let plain: Six = six!(plain_order);
-    for ty in ["anymultirange", "macaddr8", "ltree", "cube"] {
+    for ty in ["anymultirange", "macaddr8", "ltree", "cube", "tid"] {
         six_operators(r, ty, ty, &plain);
     }
 }

@@ -1,7 +1,7 @@
 //! Choosing between overloads: the steps of PostgreSQL's sections 10.2 and 10.3, in their order.
 
-use super::CoercionContext;
 use super::polymorphic;
+use super::{CoercionContext, ImplicitCast};
 use crate::cast;
 use crate::registry::{ArgPattern, FunctionDef};
 use datum::{Category, SqlType};
@@ -25,10 +25,13 @@ impl<D> Candidate<D> {
         is_exact(&self.args, types)
     }
 
-    fn accepts(&self, types: &[SqlType]) -> bool {
+    fn accepts(&self, types: &[SqlType], casts: &[ImplicitCast]) -> bool {
         self.args.len() == types.len()
             && self.args.iter().zip(types).all(|(arg, ty)| match arg {
-                ArgPattern::Exact(exact) => can_coerce(ty, exact),
+                ArgPattern::Exact(exact) => {
+                    can_coerce(ty, exact)
+                        || casts.iter().any(|cast| *cast == (ty.oid(), exact.oid()))
+                }
                 _ => true,
             })
             && polymorphic::consistent(&self.args, types)
@@ -52,6 +55,16 @@ pub(super) fn choose<D: Clone>(
     types: &[SqlType],
     assume_same: bool,
 ) -> Choice<D> {
+    choose_with_casts(candidates, types, assume_same, &[])
+}
+
+/// The same with more implicit casts than the built-in ones.
+pub(super) fn choose_with_casts<D: Clone>(
+    candidates: Vec<Candidate<D>>,
+    types: &[SqlType],
+    assume_same: bool,
+    casts: &[ImplicitCast],
+) -> Choice<D> {
     if let Some(exact) = candidates.iter().find(|candidate| candidate.is_exact(types)) {
         return Choice::One(exact.clone());
     }
@@ -65,7 +78,7 @@ pub(super) fn choose<D: Clone>(
         }
     }
     let mut left: Vec<Candidate<D>> =
-        candidates.into_iter().filter(|candidate| candidate.accepts(types)).collect();
+        candidates.into_iter().filter(|candidate| candidate.accepts(types, casts)).collect();
     if left.is_empty() {
         return Choice::None;
     }
@@ -90,7 +103,7 @@ pub(super) fn choose<D: Clone>(
         });
     }
     if left.len() > 1 && types.contains(&SqlType::Unknown) {
-        narrow_by_unknowns(&mut left, types);
+        narrow_by_unknowns(&mut left, types, casts);
     }
     match left.len() {
         1 => Choice::One(left.remove(0)),
@@ -100,7 +113,11 @@ pub(super) fn choose<D: Clone>(
 
 /// Unknown literals look like strings if any candidate takes one there; else they must agree on a category. Failing
 /// that, they are taken to be of the type that all known arguments have.
-fn narrow_by_unknowns<D: Clone>(left: &mut Vec<Candidate<D>>, types: &[SqlType]) {
+fn narrow_by_unknowns<D: Clone>(
+    left: &mut Vec<Candidate<D>>,
+    types: &[SqlType],
+    casts: &[ImplicitCast],
+) {
     let mut slots: Vec<(usize, Category, bool)> = Vec::new();
     let mut conflict = false;
     for (index, _) in types.iter().enumerate().filter(|(_, ty)| **ty == SqlType::Unknown) {
@@ -154,7 +171,7 @@ fn narrow_by_unknowns<D: Clone>(left: &mut Vec<Candidate<D>>, types: &[SqlType])
     {
         let assumed: Vec<SqlType> = vec![first.clone(); types.len()];
         let fitting: Vec<Candidate<D>> =
-            left.iter().filter(|candidate| candidate.accepts(&assumed)).cloned().collect();
+            left.iter().filter(|candidate| candidate.accepts(&assumed, casts)).cloned().collect();
         if fitting.len() == 1 {
             *left = fitting;
         }

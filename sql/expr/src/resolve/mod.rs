@@ -17,11 +17,13 @@ mod coerce;
 mod common_type;
 mod construct;
 mod constructors;
+mod defined;
 mod function;
 mod operator;
 mod overload;
 mod polymorphic;
 
+pub use defined::{ChosenOperator, ImplicitCast};
 pub use overload::{Overload, OverloadParameter, Placement};
 
 use crate::context::EvalContext;

@@ -105,7 +105,7 @@ impl ArgPattern {
     }
 }
 
-fn place(
+pub(super) fn place(
     at: usize,
     overload: &Overload<'_>,
     count: usize,

@@ -16,6 +16,7 @@
 mod expressions;
 mod implication;
 pub mod inverted;
+mod keyed;
 mod oltp;
 pub(crate) mod path;
 mod simplify;

@@ -175,7 +175,9 @@ fn table_plan(rel: &Rel, parts: &Parts<'_>, table: &Arc<TableDescriptor>) -> Opt
         return None;
     }
     let mut columns: Vec<usize> = own.flat_map(Expr::columns).collect();
-    if columns.iter().any(|column| *column >= width) {
+    // These plans do not read the hidden row id, from which `ctid` is computed.
+    let tested = parts.filter.map(Expr::columns).unwrap_or_default();
+    if columns.iter().chain(&tested).any(|column| *column >= width) {
         return None;
     }
     let conjuncts = parts.filter.cloned().map(Expr::into_conjuncts).unwrap_or_default();

@@ -278,7 +278,9 @@ impl Request<'_> {
         tested.chain(columns.iter().copied()).filter(|column| *column < FOREIGN).all(|ordinal| {
             // The hidden row id is in every entry. Some types lose detail in keys: 1.0 and 1.00.
             let Some(column) = self.table.columns.get(ordinal) else { return true };
-            held.contains(&ordinal) && memcmp::is_lossless(&column.ty)
+            held.contains(&ordinal)
+                && memcmp::is_lossless(&column.ty)
+                && !self.table.has_nondeterministic_key(column)
         })
     }
 }

@@ -58,6 +58,9 @@ struct Finder<'a> {
 
 impl Finder<'_> {
     fn add(&mut self, condition: &Expr, at: usize, is_exact: bool) {
+        let collator = self.collators.first().copied().flatten();
+        let Some(condition) = super::keyed::for_key(condition, collator) else { return };
+        let condition: &Expr = &condition;
         match condition {
             Expr::And(all) => all.iter().for_each(|term| self.add(term, at, false)),
             Expr::Or(branches) => self.add_or(branches, at, is_exact),

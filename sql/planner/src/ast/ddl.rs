@@ -17,6 +17,7 @@ pub struct CreateTableStmt {
     pub options: Vec<(String, String)>,
     pub partition_by: Option<(PartitionStrategy, Vec<IndexElement>)>,
     pub partition_of: Option<(ObjectName, PartitionBound<Expr>)>,
+    pub inherits: Vec<ObjectName>,
 }
 
 #[derive(Clone, Debug)]
@@ -42,14 +43,18 @@ pub struct ColumnClause {
 
 #[derive(Clone, Debug)]
 pub enum ColumnConstraint {
-    NotNull,
+    /// With the constraint's name.
+    NotNull(Option<Ident>),
     Null,
     Default(StoredText),
     Identity {
         always: bool,
         options: Vec<SequenceOption>,
     },
-    Generated(StoredText),
+    Generated {
+        text: StoredText,
+        is_virtual: bool,
+    },
     /// PRIMARY KEY, UNIQUE, CHECK, REFERENCES.
     Table(ConstraintClause),
 }
@@ -71,6 +76,12 @@ pub struct ConstraintClause {
     pub no_inherit: bool,
     pub deferrable: bool,
     pub initially_deferred: bool,
+    /// It has a DEFERRABLE or an INITIALLY clause.
+    pub states_deferral: bool,
+    /// `None` without an ENFORCED clause.
+    pub enforced: Option<bool>,
+    /// `WITH (...)` of its index.
+    pub index_options: Vec<(String, String)>,
 }
 
 #[derive(Clone, Debug)]
@@ -84,6 +95,13 @@ pub enum ConstraintClauseKind {
         include: Vec<Ident>,
         nulls_not_distinct: bool,
     },
+    /// A key whose last column is WITHOUT OVERLAPS.
+    TemporalKey {
+        columns: Vec<Ident>,
+        include: Vec<Ident>,
+        primary: bool,
+    },
+    NotNull(Ident),
     UsingIndex {
         index: Ident,
         primary: bool,
@@ -156,8 +174,9 @@ pub enum AlterTableAction {
     ValidateConstraint(Ident),
     AlterConstraint {
         name: Ident,
-        deferrable: bool,
-        initially_deferred: bool,
+        /// DEFERRABLE and INITIALLY DEFERRED.
+        deferral: Option<(bool, bool)>,
+        enforced: Option<bool>,
     },
     RenameConstraint {
         from: Ident,
@@ -194,6 +213,10 @@ pub enum AlterTableAction {
         column: Ident,
         if_exists: bool,
     },
+    SetExpression {
+        column: Ident,
+        text: StoredText,
+    },
     DropExpression {
         column: Ident,
         if_exists: bool,
@@ -213,6 +236,8 @@ pub enum AlterTableAction {
         partition: ObjectName,
         concurrently: bool,
     },
+    Inherit(ObjectName),
+    NoInherit(ObjectName),
     /// Accepted without effect: SET STATISTICS, CLUSTER ON, REPLICA IDENTITY, SET LOGGED, ...
     Nothing,
     Unsupported(&'static str),
@@ -230,6 +255,7 @@ pub struct CreateIndexStmt {
     pub columns: Vec<IndexElement>,
     pub include: Vec<Ident>,
     pub nulls_not_distinct: bool,
+    pub options: Vec<(String, String)>,
     pub filter: Option<StoredText>,
 }
 

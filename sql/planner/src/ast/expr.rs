@@ -1,6 +1,6 @@
 //! Expressions as written.
 
-use super::{Ident, ObjectName, OrderItem, Pos, Query, TypeName};
+use super::{Ident, JsonCall, ObjectName, OrderItem, Pos, Query, TypeName};
 
 #[derive(Clone, Debug)]
 pub struct Expr {
@@ -91,6 +91,8 @@ pub enum ExprKind {
 /// An operator; `pos` is its own.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Operator {
+    /// From `OPERATOR(schema.name)`.
+    pub schema: Option<String>,
     pub name: String,
     pub pos: Pos,
 }
@@ -131,6 +133,8 @@ pub struct Call {
     pub special: bool,
     /// In stored text, which overload is meant if a later one would take its place: `f(/*04718327590021348865*/1)`.
     pub overload: Option<u64>,
+    /// The call as SQL/JSON syntax. Unless it is `special`, a routine of the same name comes first.
+    pub json: Option<Box<JsonCall>>,
 }
 
 #[derive(Clone, Debug)]

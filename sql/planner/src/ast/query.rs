@@ -70,6 +70,7 @@ pub enum CteBody {
     Insert(Box<Insert>),
     Update(Box<Update>),
     Delete(Box<Delete>),
+    Merge(Box<Merge>),
 }
 
 #[derive(Clone, Debug)]
@@ -214,7 +215,7 @@ pub struct Insert {
     pub overriding: Option<Overriding>,
     pub source: InsertFrom,
     pub on_conflict: Option<OnConflictClause>,
-    pub returning: Vec<SelectItem>,
+    pub returning: ReturningClause,
     pub pos: Pos,
 }
 
@@ -275,7 +276,7 @@ pub struct Update {
     pub from: Vec<FromItem>,
     pub filter: Option<Expr>,
     pub current_of: Option<Ident>,
-    pub returning: Vec<SelectItem>,
+    pub returning: ReturningClause,
 }
 
 #[derive(Clone, Debug)]
@@ -287,7 +288,7 @@ pub struct Delete {
     pub using: Vec<FromItem>,
     pub filter: Option<Expr>,
     pub current_of: Option<Ident>,
-    pub returning: Vec<SelectItem>,
+    pub returning: ReturningClause,
 }
 
 #[derive(Clone, Debug)]
@@ -299,12 +300,30 @@ pub struct Merge {
     pub source: FromItem,
     pub on: Expr,
     pub clauses: Vec<MergeClause>,
+    pub returning: ReturningClause,
 }
 
-/// `WHEN [NOT] MATCHED [AND condition] THEN action`
+/// `RETURNING [WITH (OLD AS name, NEW AS name)] items`. It has no items if the clause is absent.
+#[derive(Clone, Debug, Default)]
+pub struct ReturningClause {
+    pub items: Vec<SelectItem>,
+    /// For the old and for the new row.
+    pub aliases: [Option<Ident>; 2],
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MergeMatch {
+    Matched,
+    /// A source row without a target row.
+    NotByTarget,
+    /// A target row without a source row.
+    NotBySource,
+}
+
+/// `WHEN [NOT] MATCHED [BY SOURCE | BY TARGET] [AND condition] THEN action`
 #[derive(Clone, Debug)]
 pub struct MergeClause {
-    pub is_matched: bool,
+    pub when: MergeMatch,
     pub condition: Option<Expr>,
     pub action: MergeAction,
     pub pos: Pos,

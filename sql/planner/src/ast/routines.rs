@@ -1,13 +1,16 @@
-//! Statements about functions, procedures and aggregates, as written.
+//! Statements about functions, procedures, aggregates, operators and casts, as written.
 
 use super::{Ident, ObjectName, Pos, RoleSpec, Stmt, StoredText, TypeName};
 use crate::plan::RoutineOption;
+use catalog::operator::CastContext;
 use catalog::routine::ParameterMode;
 
 #[derive(Clone, Debug)]
 pub enum RoutineStmt {
     Create(Box<CreateRoutineStmt>),
     CreateAggregate(CreateAggregateStmt),
+    CreateOperator(CreateOperatorStmt),
+    CreateCast(Box<CreateCastStmt>),
     Alter { routine: RoutineRef, action: AlterRoutineAction },
     Drop { class: RoutineClass, routines: Vec<RoutineRef>, if_exists: bool, cascade: bool },
 }
@@ -19,6 +22,10 @@ pub enum RoutineClass {
     Procedure,
     Aggregate,
     Routine,
+    /// Its name ends with the symbol.
+    Operator,
+    /// It has no name, and its parameters are the source and the target type.
+    Cast,
 }
 
 /// An existing routine: `FUNCTION name [(parameters)]`.
@@ -76,6 +83,21 @@ pub struct CreateAggregateStmt {
     /// `None` in the old syntax, which has the attribute BASETYPE instead.
     pub parameters: Option<Vec<ParameterClause>>,
     pub attributes: Vec<(Ident, AttributeValue)>,
+}
+
+#[derive(Clone, Debug)]
+pub struct CreateOperatorStmt {
+    pub name: ObjectName,
+    pub attributes: Vec<(Ident, AttributeValue)>,
+}
+
+#[derive(Clone, Debug)]
+pub struct CreateCastStmt {
+    pub source: TypeName,
+    pub target: TypeName,
+    /// `None`: WITH INOUT.
+    pub function: Option<RoutineRef>,
+    pub context: CastContext,
 }
 
 #[derive(Clone, Debug)]

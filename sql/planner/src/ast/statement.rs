@@ -225,7 +225,8 @@ pub enum Stmt {
     GrantRole {
         roles: Vec<Ident>,
         to: Vec<RoleSpec>,
-        admin_option: bool,
+        options: catalog::MembershipOptions,
+        grantor: Option<RoleSpec>,
         revoke: bool,
     },
     Grant(Box<GrantStmt>),
@@ -293,7 +294,7 @@ pub enum AlterObjectAction {
     Rename(Ident),
     RenameColumn { from: Ident, to: Ident },
     SetSchema(Ident),
-    ViewOptions(Vec<(String, Option<String>)>),
+    Options(Vec<(String, Option<String>)>),
     Owner(RoleSpec),
 }
 

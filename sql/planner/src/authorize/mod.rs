@@ -126,9 +126,16 @@ impl Authorizer<'_> {
                     TableLockMode::RowExclusive => Privileges::INSERT | changes,
                     _ => changes,
                 };
-                // The privilege on a partitioned table covers its partitions.
-                let is_covered =
-                    |oid: Oid| self.catalog.ancestors(oid).any(|own| tables.contains(&own.oid));
+                // The privilege on a table covers its partitions and descendants.
+                let is_covered = |oid: Oid| {
+                    let mut parents = self
+                        .catalog
+                        .table(oid)
+                        .into_iter()
+                        .flat_map(|own| &own.inheritance.parents);
+                    parents.any(|own| tables.contains(own))
+                        || self.catalog.ancestors(oid).any(|own| tables.contains(&own.oid))
+                };
                 tables
                     .iter()
                     .filter(|table| !is_covered(**table))
@@ -157,9 +164,14 @@ impl Authorizer<'_> {
         Ok(self.rights.require_owner(object, self.catalog)?)
     }
 
+    /// It must be able to SET ROLE to `role`.
     fn require_member(&self, role: Oid) -> Result<()> {
-        match self.rights.is_member(role, self.catalog) {
+        match self.rights.may_become(role, self.catalog) {
             true => Ok(()),
+            false if self.rights.is_member(role, self.catalog) => {
+                let name = self.catalog.role_name(role);
+                Err(denied(format!("must be able to SET ROLE \"{name}\"")))
+            }
             false => {
                 Err(denied(format!("must be member of role \"{}\"", self.catalog.role_name(role))))
             }

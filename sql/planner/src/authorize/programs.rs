@@ -16,7 +16,7 @@ impl Authorizer<'_> {
             }
             RoutineChange::Alter(oid, action) => {
                 let routine = Securable::Routine(*oid);
-                self.require_owner(routine)?;
+                self.require_routine_owner(*oid)?;
                 match action {
                     AlterRoutine::Rename(_) => self.create_in(schema_of(*oid)),
                     AlterRoutine::SetSchema(schema) => self.create_in(*schema),
@@ -31,9 +31,43 @@ impl Authorizer<'_> {
             }
             RoutineChange::Drop { routines, .. } => routines
                 .iter()
-                .filter(|oid| !self.rights.owns(Securable::Schema(schema_of(**oid)), self.catalog))
-                .try_for_each(|oid| self.require_owner(Securable::Routine(*oid))),
+                .filter(|oid| {
+                    let is_cast =
+                        self.catalog.routine(**oid).is_some_and(|own| own.cast().is_some());
+                    is_cast || !self.rights.owns(Securable::Schema(schema_of(**oid)), self.catalog)
+                })
+                .try_for_each(|oid| self.require_routine_owner(*oid)),
         }
+    }
+
+    /// A cast belongs to the owners of its two types.
+    pub(super) fn require_routine_owner(&self, oid: Oid) -> Result<()> {
+        match self.catalog.routine(oid) {
+            Some(own) if own.cast().is_some() => self.require_cast_owner(own),
+            Some(own)
+                if own.operator().is_some()
+                    && !self.rights.owns(Securable::Routine(oid), self.catalog) =>
+            {
+                Err(denied(format!("must be owner of operator {}", own.name)))
+            }
+            _ => self.require_owner(Securable::Routine(oid)),
+        }
+    }
+
+    fn require_cast_owner(&self, cast: &RoutineDescriptor) -> Result<()> {
+        let owns = |oid: Oid| match self.catalog.defined_type(oid) {
+            Some(ty) => self.rights.inherits(ty.owner),
+            None => self
+                .catalog
+                .relation_by_oid(oid)
+                .is_some_and(|own| self.rights.inherits(own.owner())),
+        };
+        if self.rights.is_unrestricted() || cast.types().filter_map(|ty| ty.defined_oid()).any(owns)
+        {
+            return Ok(());
+        }
+        let names = Vec::from_iter(cast.types().map(|ty| ty.ty.name()));
+        Err(denied(format!("must be owner of type {}", names.join(" or type "))))
     }
 
     pub(super) fn change_trigger(&self, relation: Oid, change: &TriggerChange) -> Result<()> {
@@ -74,7 +108,10 @@ impl Authorizer<'_> {
     }
 
     fn create_routine(&self, routine: &RoutineDescriptor, or_replace: bool) -> Result<()> {
-        self.create_in(routine.schema)?;
+        match routine.cast() {
+            Some(_) => self.require_cast_owner(routine)?,
+            None => self.create_in(routine.schema)?,
+        }
         for oid in routine.routines_used() {
             self.require(Privileges::EXECUTE, Securable::Routine(oid))?;
         }

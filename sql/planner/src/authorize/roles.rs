@@ -52,13 +52,18 @@ impl Authorizer<'_> {
         if self.is_superuser(role) {
             self.rights.require_superuser("alter superusers")?;
         }
-        match self.has_create_role() || self.rights.is_admin(role, self.catalog) {
+        match self.has_create_role() || self.rights.may_administer(role, self.catalog) {
             true => Ok(()),
             false => Err(denied(format!(
                 "must have admin option on role \"{}\"",
                 self.catalog.role_name(role)
             ))),
         }
+    }
+
+    /// For GRANTED BY and ALTER DEFAULT PRIVILEGES FOR ROLE: it has the privileges of `role`, now or after SET ROLE.
+    pub(super) fn require_privileges_of(&self, role: Oid) -> Result<()> {
+        if self.rights.inherits(role) { Ok(()) } else { self.require_member(role) }
     }
 
     /// Zero stands for all roles, or all databases.

@@ -11,12 +11,14 @@ use catalog::change::{NewRange, NewTypeKind};
 use catalog::{
     CatalogError, NewColumn, NewForeignKey, NewTable, Oid, Privileges, Rights, Securable,
 };
+use std::collections::HashSet;
 
 impl Authorizer<'_> {
     pub(super) fn schema_change(&self, plan: &DdlPlan) -> Result<()> {
         match plan {
-            DdlPlan::CreateDatabase { owner, .. } => {
+            DdlPlan::CreateDatabase { owner, template, .. } => {
                 self.require_create_db("create")?;
+                template.map_or(Ok(()), |template| self.copy_database(template))?;
                 owner.map_or(Ok(()), |owner| self.require_member(owner))
             }
             DdlPlan::DropDatabase { name, .. } => match self.catalog.database_named(name) {
@@ -31,9 +33,9 @@ impl Authorizer<'_> {
             DdlPlan::AlterSchema { schema, action } => self.alter_schema(*schema, action),
             DdlPlan::CreateTable { table, partition_of, .. } => {
                 self.create_table(table)?;
-                partition_of
-                    .iter()
-                    .try_for_each(|(parent, _)| self.require_owner(Securable::Relation(*parent)))
+                let parents = partition_of.iter().map(|(parent, _)| parent);
+                let mut parents = parents.chain(&table.inherits.parents);
+                parents.try_for_each(|parent| self.require_owner(Securable::Relation(*parent)))
             }
             DdlPlan::Routine(change) => self.change_routine(change),
             DdlPlan::Trigger(relation, change) => self.change_trigger(*relation, change),
@@ -46,8 +48,11 @@ impl Authorizer<'_> {
                 self.create_table(table)?;
                 if *with_data { self.rows() } else { Ok(()) }
             }
-            DdlPlan::AlterTable { table, actions, .. } => {
+            DdlPlan::AlterTable { table, actions, only } => {
                 self.require_owner(Securable::Relation(*table))?;
+                if !only && actions.iter().any(AlterTable::reaches_descendants) {
+                    self.own_descendants(*table)?;
+                }
                 actions.iter().try_for_each(|action| self.alter_table(*table, action))
             }
             DdlPlan::CreateIndex { index, .. } => {
@@ -104,9 +109,13 @@ impl Authorizer<'_> {
                 }
                 _ => self.require_owner(Securable::Relation(*oid)),
             }),
-            DdlPlan::Truncate { tables, restart_identity, cascade } => {
-                self.truncate(tables, *restart_identity, *cascade)
+            DdlPlan::Truncate { tables, descendants, restart_identity, cascade } => {
+                self.truncate(tables, descendants, *restart_identity, *cascade)
             }
+            DdlPlan::InvalidateConstraints { .. } => match self.rights.is_unrestricted() {
+                true => Ok(()),
+                false => Err(denied("permission denied for table pg_constraint")),
+            },
             DdlPlan::Comment { target, .. } => self.comment(target),
             DdlPlan::CreateRole { options, member_of, .. } => self.create_role(options, member_of),
             DdlPlan::AlterRole { role, options } => self.alter_role(*role, options),
@@ -115,15 +124,17 @@ impl Authorizer<'_> {
                 self.require_create_role("drop")?;
                 roles.iter().try_for_each(|role| self.manage_role(*role, "drop"))
             }
-            DdlPlan::GrantRole { roles, .. } => {
+            DdlPlan::GrantRole { roles, grantor, .. } => {
+                grantor.map_or(Ok(()), |grantor| self.require_privileges_of(grantor))?;
                 roles.iter().try_for_each(|role| self.grant_role(*role))
             }
             DdlPlan::AlterSettings { role, database, .. } => self.alter_settings(*role, *database),
             DdlPlan::DefaultPrivileges { roles, .. } => {
-                roles.iter().try_for_each(|role| self.require_member(*role))
+                roles.iter().try_for_each(|role| self.require_privileges_of(*role))
             }
             DdlPlan::ReassignOwned { roles, to } => {
-                self.act_for(roles.iter().chain([to]), "reassign")
+                self.act_for(roles.iter().chain([to]), "reassign")?;
+                self.require_member(*to)
             }
             DdlPlan::DropOwned { roles, .. } => self.act_for(roles.iter(), "drop"),
             DdlPlan::Grant { .. } | DdlPlan::Skip { .. } => Ok(()),
@@ -135,6 +146,22 @@ impl Authorizer<'_> {
             true => Ok(()),
             false => Err(denied(format!("permission denied to {action} database"))),
         }
+    }
+
+    fn copy_database(&self, oid: Oid) -> Result<()> {
+        let is_owner = self.require_owner(Securable::Database(oid)).is_ok();
+        match self.catalog.database(oid).filter(|own| !own.is_template && !is_owner) {
+            Some(own) => {
+                Err(denied(format!("permission denied to copy database \"{}\"", own.name)))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// For a change that reaches the descendants of `table`.
+    fn own_descendants(&self, table: Oid) -> Result<()> {
+        let mut all = self.catalog.descendants(table).into_iter();
+        all.try_for_each(|own| self.require_owner(Securable::Relation(own)))
     }
 
     fn alter_database(&self, oid: Oid, action: &AlterDatabase) -> Result<()> {
@@ -186,7 +213,7 @@ impl Authorizer<'_> {
             NewConstraint::UsingIndex { index, .. } => {
                 self.require_owner(Securable::Relation(*index))
             }
-            NewConstraint::Check(_) => Ok(()),
+            NewConstraint::Check(_) | NewConstraint::NotNull { .. } => Ok(()),
         };
         match action {
             AlterTable::AddColumn { column, constraints, .. } => {
@@ -197,8 +224,8 @@ impl Authorizer<'_> {
             AlterTable::AddIdentity { auto, .. } => {
                 self.create_in(sequence_schema(auto).unwrap_or(schema))
             }
-            AlterTable::AttachPartition(partition, _) => {
-                self.require_owner(Securable::Relation(*partition))
+            AlterTable::AttachPartition(other, _) | AlterTable::Inherit(other) => {
+                self.require_owner(Securable::Relation(*other))
             }
             AlterTable::EnableTriggers(TriggerSelector::All, _) => self.switch_all_triggers(table),
             AlterTable::Owner(role) => self.give_away(table, *role),
@@ -210,7 +237,8 @@ impl Authorizer<'_> {
         self.require_owner(Securable::Relation(relation))?;
         match action {
             AlterRelation::Rename(_) => self.create_in(self.schema_of(relation)),
-            AlterRelation::RenameColumn { .. } | AlterRelation::ViewOptions(_) => Ok(()),
+            AlterRelation::RenameColumn { .. } => self.own_descendants(relation),
+            AlterRelation::ViewOptions(_) | AlterRelation::IndexOptions(_) => Ok(()),
             AlterRelation::SetSchema(schema) => self.create_in(*schema),
             AlterRelation::Owner(role) => self.give_away(relation, *role),
         }
@@ -326,13 +354,23 @@ impl Authorizer<'_> {
         }
     }
 
-    fn truncate(&self, tables: &[Oid], restart_identity: bool, cascade: bool) -> Result<()> {
-        let (mut pending, mut seen) = (tables.to_vec(), std::collections::HashSet::new());
+    fn truncate(
+        &self,
+        tables: &[Oid],
+        descendants: &[Oid],
+        restart_identity: bool,
+        cascade: bool,
+    ) -> Result<()> {
+        let (mut pending, mut seen) = ([tables, descendants].concat(), HashSet::new());
+        let mut covered: HashSet<&Oid> = descendants.iter().collect();
+        covered.retain(|own| !tables.contains(own));
         while let Some(table) = pending.pop() {
             if !seen.insert(table) {
                 continue;
             }
-            self.require(Privileges::TRUNCATE, Securable::Relation(table))?;
+            if !covered.contains(&table) {
+                self.require(Privileges::TRUNCATE, Securable::Relation(table))?;
+            }
             if restart_identity {
                 let mut sequences = self.catalog.sequences_owned_by(table);
                 sequences.try_for_each(|sequence| {
@@ -368,7 +406,7 @@ impl Authorizer<'_> {
             CommentTarget::Extension(oid) => return self.require_extension_owner(oid),
             CommentTarget::Database(oid) => Securable::Database(oid),
             CommentTarget::Schema(oid) => Securable::Schema(oid),
-            CommentTarget::Routine(oid) => Securable::Routine(oid),
+            CommentTarget::Routine(oid) => return self.require_routine_owner(oid),
             CommentTarget::Relation(relation)
             | CommentTarget::Trigger { relation, .. }
             | CommentTarget::Policy { table: relation, .. }

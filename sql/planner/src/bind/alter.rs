@@ -23,6 +23,7 @@ enum Pass {
     Drop,
     SetType,
     AddColumn,
+    SetExpression,
     SetNotNull,
     AddKeyUsingIndex,
     AddKey,
@@ -53,11 +54,16 @@ impl Pass {
             | A::DropExpression { .. } => Self::Drop,
             A::SetType { .. } => Self::SetType,
             A::AddColumn { .. } => Self::AddColumn,
+            A::SetExpression { .. } => Self::SetExpression,
             A::SetNotNull { .. } => Self::SetNotNull,
             A::SetDefault { .. } | A::AddIdentity { .. } => Self::SetDefault,
             A::AddConstraint(clause) => match clause.kind {
                 C::UsingIndex { .. } => Self::AddKeyUsingIndex,
-                C::PrimaryKey { .. } | C::Unique { .. } | C::Exclusion(_) => Self::AddKey,
+                C::PrimaryKey { .. }
+                | C::Unique { .. }
+                | C::TemporalKey { .. }
+                | C::Exclusion(_) => Self::AddKey,
+                C::NotNull(_) => Self::SetNotNull,
                 C::Check(_) | C::ForeignKey { .. } => Self::AddConstraint,
             },
             _ => Self::Other,
@@ -184,11 +190,12 @@ impl Binder<'_> {
                 cascade: *cascade,
             },
             A::ValidateConstraint(name) => AlterTable::ValidateConstraint(name.name.clone()),
-            A::AlterConstraint { name, deferrable, initially_deferred } => {
+            A::AlterConstraint { name, deferral, enforced } => {
+                self.note_late(*enforced == Some(false));
                 AlterTable::AlterConstraint {
                     name: name.name.clone(),
-                    deferrable: *deferrable,
-                    initially_deferred: *initially_deferred,
+                    deferral: *deferral,
+                    enforced: *enforced,
                 }
             }
             A::RenameConstraint { from, to } => {
@@ -217,6 +224,7 @@ impl Binder<'_> {
                     Some(ast) => self.row_expr(ast, &table.name, &stored, Clause::AlterType)?,
                     None => expr::Expr::column(at.unwrap_or(0), old.ty.clone()),
                 };
+                let value = self.with_assignment_cast(value, &ty, None)?;
                 let from = value.sql_type().clone();
                 if !self.resolver.can_coerce(&from, &ty.ty, CoercionContext::Assignment) {
                     let message = format!(
@@ -259,6 +267,13 @@ impl Binder<'_> {
             A::DropIdentity { column, if_exists } => {
                 AlterTable::DropIdentity { column: column.name.clone(), if_exists: *if_exists }
             }
+            A::SetExpression { column, text } => {
+                self.row_column(row, column, table)?;
+                let is_virtual =
+                    table.column_named(&column.name).is_some_and(|(_, own)| own.is_virtual());
+                let (sql, uses) = self.generation(text, &table.name, row, is_virtual)?;
+                AlterTable::SetExpression { column: column.name.clone(), sql, uses }
+            }
             A::DropExpression { column, if_exists } => {
                 let found = table.column_named(&column.name);
                 if *if_exists && found.is_some_and(|(_, found)| found.generated.is_none()) {
@@ -293,6 +308,8 @@ impl Binder<'_> {
                 }
                 AlterTable::DetachPartition(self.target(partition)?.oid)
             }
+            A::Inherit(parent) => AlterTable::Inherit(self.parent_table(parent)?.oid),
+            A::NoInherit(parent) => AlterTable::NoInherit(self.parent_table(parent)?.oid),
             A::Nothing => return Ok(None),
             A::Unsupported(feature) => return Err(PlanError::unsupported(feature)),
         }))
@@ -360,7 +377,11 @@ impl Binder<'_> {
             AlterObjectAction::RenameColumn { from, to } => {
                 AlterRelation::RenameColumn { from: from.name.clone(), to: to.name.clone() }
             }
-            AlterObjectAction::ViewOptions(changes) => {
+            AlterObjectAction::Options(changes) if kind == ObjectKind::Index => {
+                self.note_late(true);
+                AlterRelation::IndexOptions(changes.clone())
+            }
+            AlterObjectAction::Options(changes) => {
                 AlterRelation::ViewOptions(self.view_options(relation, changes)?)
             }
             AlterObjectAction::SetSchema(schema) => {
@@ -382,7 +403,7 @@ impl Binder<'_> {
             AlterObjectAction::Owner(role) => AlterSchema::Owner(self.role(role)?),
             AlterObjectAction::RenameColumn { .. }
             | AlterObjectAction::SetSchema(_)
-            | AlterObjectAction::ViewOptions(_) => {
+            | AlterObjectAction::Options(_) => {
                 return Err(PlanError::unsupported("this ALTER SCHEMA"));
             }
         };

@@ -29,6 +29,12 @@ const OF_INFORMATION_SCHEMA: [&str; 7] = [
 
 impl Binder<'_> {
     pub(crate) fn call(&mut self, call: &Call, pos: Pos) -> Result<Expr> {
+        if let Some(json) = self.json_form(call)? {
+            return self.json_call(call, json, pos);
+        }
+        if let Some(action) = self.merge_action_call(call, pos) {
+            return Ok(action);
+        }
         if let Some(rank) = self.hypothetical_rank(call, pos)? {
             return Ok(rank);
         }
@@ -39,7 +45,7 @@ impl Binder<'_> {
     }
 
     /// `collation` is that of the arguments.
-    fn call_with_clauses(
+    pub(super) fn call_with_clauses(
         &mut self,
         call: &Call,
         bound: Bound,
@@ -190,6 +196,8 @@ impl Binder<'_> {
             && self.are_untrusted(&routines)
             && self.finds_extension_function(&call.name) != Some(false)
             && self.resolver.resolve_function(name, args.clone(), &options).is_ok();
+        let args =
+            if yields { args } else { self.with_implicit_casts(call, &routines, args, &options)? };
         if !routines.is_empty() && !yields {
             if let Some(resolved) = self.resolve_routine(call, &routines, &args, &options, pos)? {
                 return Ok(resolved);
@@ -206,10 +214,17 @@ impl Binder<'_> {
         match self.resolver.resolve_function(name, args, &options) {
             Ok(mut resolved) => {
                 self.note_late(is_late(&resolved));
+                if let ResolvedCall::Scalar(call) = &mut resolved {
+                    self.compare_by_keys(call, &collation)?;
+                }
                 if let ResolvedCall::Scalar(Expr::Call { func, .. })
                 | ResolvedCall::Set(expr::SetCall { bound: func, .. }) = &mut resolved
                 {
                     self.tell_function(func, &collation)?;
+                    self.bind_built_in_routine(func);
+                }
+                if call.special && name == "xmlserialize" {
+                    resolved = self.serialized(resolved, pos)?;
                 }
                 Ok(Bound::Resolved(resolved, None))
             }
@@ -221,6 +236,16 @@ impl Binder<'_> {
                 Err(error)
             }
         }
+    }
+
+    /// Converts the text of XMLSERIALIZE to the type after AS, which is that of its last argument.
+    fn serialized(&mut self, call: ResolvedCall, pos: Pos) -> Result<ResolvedCall> {
+        let ResolvedCall::Scalar(text) = call else { return Ok(call) };
+        let to = text.children().last().map_or(text.ty(), |last| last.ty()).clone();
+        let (base, at) = (ColumnType::new(to.ty.clone(), to.typmod), self.at(pos));
+        let value = self.resolver.coerce(text, &base, expr::CoercionContext::Implicit);
+        let value = value.map_err(|error| error.at(at))?;
+        self.as_domain(value, &to).map(ResolvedCall::Scalar)
     }
 
     /// The range or multirange type of the catalog that has the name of the function. Built-in functions come first.
@@ -338,12 +363,13 @@ impl Binder<'_> {
                 let (Some(right), Some(left)) = (args.pop(), args.pop()) else {
                     return Err(self.error("42601", "NULLIF takes two arguments", pos));
                 };
+                self.refuse_operator_for("=", &left, &right)?;
                 self.resolver.nullif(left, right, at)?
             }
             "grouping" => self.grouping(&call.args, pos)?,
             _ => return Ok(None),
         };
-        if let Expr::Extreme { .. } = expr {
+        if let Expr::Extreme { .. } | Expr::NullIf { .. } = expr {
             self.apply_collation(&mut expr, &self.collation)?;
         }
         Ok(Some(expr))
@@ -455,7 +481,7 @@ impl Binder<'_> {
             let sorting = self.sorting(None, first.sql_type(), collation)?;
             call.order.extend((!sorting.is_by_bytes()).then(|| sorting.key(first.clone())));
         }
-        Ok(())
+        self.distinct_by_keys(call, collation)
     }
 
     /// Sort keys whose expressions are plain ones of the current level (no ordinals).
@@ -538,6 +564,11 @@ fn is_late(call: &ResolvedCall) -> bool {
         | ResolvedCall::Set(expr::SetCall { bound: func, .. })
         | ResolvedCall::Aggregate(expr::AggregateCall { bound: func, .. }) => func.def.is_late,
         // A type's name as a function.
+        ResolvedCall::Scalar(Expr::Cast { cast, .. })
+            if expr::cast::is_late(&cast.from.ty, &cast.to.ty) =>
+        {
+            true
+        }
         ResolvedCall::Scalar(cast) => cast.sql_type().is_late(),
         ResolvedCall::Window(_) => false,
     }
@@ -570,7 +601,8 @@ fn name_and_strength(ast: &Ast) -> Option<(String, u8)> {
         ExprKind::Field(_, name) => strong(&name.name),
         ExprKind::Subscript(inner, _) => name_and_strength(inner),
         ExprKind::Call(call) => match call.name.name() {
-            "btrim" if call.special => strong("btrim"),
+            // IS JSON gives no name.
+            "?column?" if call.special => None,
             name => strong(name),
         },
         ExprKind::Cast(inner, ty) => {

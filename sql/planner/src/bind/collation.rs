@@ -1,10 +1,11 @@
 //! The collations of expressions, and what follows from them for functions and sort keys.
 //!
 //! While an expression is bound, `Binder::collation` collects the collations of its operands. A function is then told
-//! which characters are letters, and a function that orders its arguments is told their order. Equality never needs a
-//! collation: only equal bytes are equal.
+//! which characters are letters, and a function that orders its arguments is told their order. Only a
+//! nondeterministic collation changes equality: see `equality.rs`.
 
 use super::Binder;
+use super::equality::{needs_bytes, not_supported_for};
 use crate::ast::{Expr as Ast, ObjectName, OrderItem, Pos};
 use crate::error::{PlanError, Result};
 use crate::plan::{Collation, Field, SortKey, innermost};
@@ -126,7 +127,11 @@ impl<'a> Binder<'a> {
 
     fn collation_for_type(&self, name: &ObjectName, ty: &SqlType, pos: Pos) -> Result<Oid> {
         self.expect_collatable(ty, pos)?;
-        Ok(self.find_collation(name)?.oid)
+        let found = self.find_collation(name)?;
+        if *innermost(ty) == SqlType::Citext && !found.locale.is_deterministic() {
+            return Err(not_supported_for("type citext"));
+        }
+        Ok(found.oid)
     }
 
     fn expect_collatable(&self, ty: &SqlType, pos: Pos) -> Result<()> {
@@ -140,14 +145,24 @@ impl<'a> Binder<'a> {
 
     /// Tells the operator or function at the top of `expr` that its operands have this collation.
     pub(crate) fn apply_collation(&self, expr: &mut Expr, collation: &Collation) -> Result<()> {
+        if self.compare_by_keys(expr, collation)? {
+            return Ok(());
+        }
         match expr {
             Expr::Call { func, .. } | Expr::AnyAll { op: func, .. } => {
                 self.tell_function(func, collation)
             }
             Expr::RowCompare { pairs, .. } => {
                 pairs.iter_mut().enumerate().try_for_each(|(at, pair)| {
-                    let function = pair.less.as_mut().unwrap_or(&mut pair.equal);
-                    self.tell_function(function, &self.field_collation(collation, at))
+                    let collation = self.field_collation(collation, at);
+                    if self.replace_by_keys(
+                        &pair.equal,
+                        [&mut pair.left, &mut pair.right],
+                        &collation,
+                    )? {
+                        return Ok(());
+                    }
+                    self.tell_function(pair.less.as_mut().unwrap_or(&mut pair.equal), &collation)
                 })
             }
             Expr::Extreme { order, ty, .. } => {
@@ -167,14 +182,19 @@ impl<'a> Binder<'a> {
         else {
             return Ok(());
         };
+        if self.is_nondeterministic(collation)?
+            && let Some(what) = needs_bytes(function)
+        {
+            return Err(not_supported_for(what));
+        }
         let (mut order, mut ctype) = (None, Ctype::default());
         match function.def.name {
-            "<" | "<=" | ">" | ">=" | "min" | "max" | "width_bucket" => {
+            "<" | "<=" | ">" | ">=" | "min" | "max" | "width_bucket" | "array_sort" => {
                 order = self.text_order(collation, ty)?
             }
             "=" | "<>" if self.is_harmless(collation) => {}
             "=" | "<>" => _ = self.single(collation, "string comparison")?,
-            name @ ("lower" | "upper" | "initcap") => {
+            name @ ("lower" | "upper" | "initcap" | "casefold") => {
                 ctype = self.ctype(collation, &format!("{name}() function"))?
             }
             "~~*" | "!~~*" => ctype = self.ctype(collation, "ILIKE")?,
@@ -261,6 +281,11 @@ impl<'a> Binder<'a> {
             _ => {
                 let oid = self.single(collation, "string comparison")?;
                 let collator = self.context.catalog.collator(self.context.database, oid);
+                if *innermost(ty) == SqlType::Citext
+                    && collator.is_some_and(|own| !own.is_deterministic())
+                {
+                    return Err(not_supported_for("type citext"));
+                }
                 return Ok(collator.cloned().map(TextOrder::All));
             }
         };

@@ -8,14 +8,16 @@ use crate::ast::{CopySource, CopyStmt, Ident, OptionValue, Stmt};
 use crate::error::{PlanError, Result};
 use crate::parse::option_is_on;
 use crate::plan::{
-    CopyDirection, CopyFormat, CopyFrom, CopyHeader, CopyOptions, CopyPlan, Plan, Planned, Tag,
+    CopyDirection, CopyField, CopyFormat, CopyFrom, CopyHeader, CopyOptions, CopyPlan, Plan,
+    Planned, Tag,
 };
 use catalog::{Privileges, Relation, TableDescriptor};
+use copy_format::{LogVerbosity, OnError};
 use expr::Expr;
 
 impl Binder<'_> {
     pub(crate) fn copy(&mut self, copy: &CopyStmt) -> Result<Planned> {
-        let direction = match (&copy.source, copy.from) {
+        let mut direction = match (&copy.source, copy.from) {
             (CopySource::Table(name), true) => {
                 if let Relation::View(view) = self.relation(name)?
                     && !has_instead_trigger(view, Command::Insert)
@@ -35,9 +37,6 @@ impl Binder<'_> {
                         .hint("Try the COPY (SELECT ...) TO variant."));
                 }
                 CopyDirection::To { query: Box::new(self.copy_table_to(copy, name)?) }
-            }
-            (CopySource::Query(stmt), _) if matches!(**stmt, Stmt::Merge(_)) => {
-                return Err(PlanError::new("0A000", "MERGE not supported in COPY"));
             }
             (CopySource::Query(stmt), _) => {
                 let query = self.statement(stmt)?;
@@ -60,6 +59,13 @@ impl Binder<'_> {
             }
         };
         let options = self.copy_options(&copy.options, &columns, copy.from)?;
+        if let CopyDirection::From(from) = &mut direction
+            && (options.default.is_some() || options.on_error == OnError::Ignore)
+        {
+            for ordinal in &from.columns {
+                from.fields.push(self.copy_field(&from.table, *ordinal, &options)?);
+            }
+        }
         let plan = CopyPlan { direction, target: copy.target.clone(), options };
         Ok(planned(Plan::Copy(Box::new(plan)), Tag("COPY")))
     }
@@ -121,9 +127,31 @@ impl Binder<'_> {
             table,
             instead: target.instead.is_some(),
             columns,
+            fields: Vec::new(),
             project,
             filter,
         })
+    }
+
+    fn copy_field(
+        &mut self,
+        table: &TableDescriptor,
+        ordinal: usize,
+        options: &CopyOptions,
+    ) -> Result<CopyField> {
+        let column = &table.columns[ordinal];
+        let has_default = column.identity.is_some()
+            || column.default.is_some()
+            || self.domain_default(&column.ty).is_some();
+        let mut field = CopyField { default: None, domain_check: None };
+        if has_default && options.default.is_some() {
+            field.default = Some(self.default_expr(table, ordinal)?);
+        }
+        if options.on_error == OnError::Ignore {
+            let checked = self.as_domain(Expr::column(0, column.ty.clone()), &column.ty)?;
+            field.domain_check = Some(checked).filter(|own| !matches!(own, Expr::Column { .. }));
+        }
+        Ok(field)
     }
 
     /// `COPY t (a, b) TO` is `COPY (SELECT a, b FROM t) TO`.
@@ -183,8 +211,15 @@ impl Binder<'_> {
         };
         let mut options = CopyOptions::of(format);
         let mut escape = None;
-        for (name, value) in given {
+        for (at, (name, value)) in given.iter().enumerate() {
             match name.name.as_str() {
+                "default" | "on_error" | "reject_limit" | "log_verbosity" => {
+                    if given[..at].iter().any(|(earlier, _)| earlier.name == name.name) {
+                        let message = "conflicting or redundant options";
+                        return Err(self.error("42601", message, name.pos));
+                    }
+                    self.loading_option(&mut options, name, value, from)?;
+                }
                 "format" => {}
                 "delimiter" => options.delimiter = self.copy_char("delimiter", value)?,
                 "null" => options.null = value.text().unwrap_or("").to_string(),
@@ -224,7 +259,40 @@ impl Binder<'_> {
         }
         options.escape = escape.unwrap_or(options.quote);
         check_copy_options(&options, given, from)?;
+        check_loading_options(&options, from)?;
         Ok(options)
+    }
+
+    /// DEFAULT, ON_ERROR, REJECT_LIMIT or LOG_VERBOSITY.
+    fn loading_option(
+        &self,
+        options: &mut CopyOptions,
+        name: &Ident,
+        value: &OptionValue,
+        from: bool,
+    ) -> Result<()> {
+        let is_default = matches!(value, OptionValue::Default);
+        let Some(text) = value.text().or(is_default.then_some("default")) else {
+            return Err(PlanError::new("42601", format!("{} requires a parameter", name.name)));
+        };
+        match (name.name.as_str(), text.to_ascii_lowercase().as_str()) {
+            ("default", _) => options.default = Some(text.to_owned()),
+            ("reject_limit", _) => options.reject_limit = Some(reject_limit(text)?),
+            ("on_error", _) if !from => {
+                let message = "COPY ON_ERROR cannot be used with COPY TO";
+                return Err(self.error("22023", message, name.pos));
+            }
+            ("on_error", "stop") => options.on_error = OnError::Stop,
+            ("on_error", "ignore") => options.on_error = OnError::Ignore,
+            ("log_verbosity", "silent") => options.log_verbosity = LogVerbosity::Silent,
+            ("log_verbosity", "default") => options.log_verbosity = LogVerbosity::Default,
+            ("log_verbosity", "verbose") => options.log_verbosity = LogVerbosity::Verbose,
+            (option, _) => {
+                let message = format!("COPY {} \"{text}\" not recognized", option.to_uppercase());
+                return Err(self.error("22023", message, name.pos));
+            }
+        }
+        Ok(())
     }
 
     fn copy_char(&self, what: &str, value: &OptionValue) -> Result<u8> {
@@ -312,6 +380,50 @@ fn check_copy_options(
     }
     if (has("force_not_null") || has("force_null")) && !from {
         return fail("0A000", "COPY force not null only available using COPY FROM");
+    }
+    Ok(())
+}
+
+fn reject_limit(text: &str) -> Result<u64> {
+    let Ok(limit) = text.trim().parse::<i64>() else {
+        let message = format!("invalid input syntax for type bigint: \"{text}\"");
+        return Err(PlanError::new("22P02", message));
+    };
+    if limit <= 0 {
+        let message = format!("REJECT_LIMIT ({limit}) must be greater than zero");
+        return Err(PlanError::new("22023", message));
+    }
+    Ok(limit.unsigned_abs())
+}
+
+fn check_loading_options(options: &CopyOptions, from: bool) -> Result<()> {
+    let fail = |state, message: &str| Err(PlanError::new(state, message));
+    let is_binary = options.format == CopyFormat::Binary;
+    if is_binary && options.on_error != OnError::Stop {
+        return fail("42601", "only ON_ERROR STOP is allowed in BINARY mode");
+    }
+    if options.reject_limit.is_some() && options.on_error != OnError::Ignore {
+        return fail("22023", "COPY REJECT_LIMIT requires ON_ERROR to be set to IGNORE");
+    }
+    let Some(marker) = &options.default else { return Ok(()) };
+    if is_binary {
+        return fail("42601", "cannot specify DEFAULT in BINARY mode");
+    }
+    if marker.contains(['\n', '\r']) {
+        return fail("22023", "COPY default representation cannot use newline or carriage return");
+    }
+    if !from {
+        return fail("0A000", "COPY DEFAULT cannot be used with COPY TO");
+    }
+    if marker.as_bytes().contains(&options.delimiter) {
+        let message = "COPY delimiter character must not appear in the DEFAULT specification";
+        return fail("0A000", message);
+    }
+    if options.format == CopyFormat::Csv && marker.as_bytes().contains(&options.quote) {
+        return fail("0A000", "CSV quote character must not appear in the DEFAULT specification");
+    }
+    if *marker == options.null {
+        return fail("0A000", "NULL specification and DEFAULT specification cannot be the same");
     }
     Ok(())
 }

@@ -89,7 +89,7 @@ impl Binder<'_> {
                 );
                 return Err(self.error("42P19", message, def.name.pos));
             }
-            CteBody::Insert(_) | CteBody::Update(_) | CteBody::Delete(_) => {
+            CteBody::Insert(_) | CteBody::Update(_) | CteBody::Delete(_) | CteBody::Merge(_) => {
                 return self.define_write(def, open);
             }
         };
@@ -124,6 +124,10 @@ impl Binder<'_> {
             CteBody::Insert(insert) => self.bind_insert(insert)?,
             CteBody::Update(update) => self.bind_update(update)?,
             CteBody::Delete(delete) => self.bind_delete(delete)?,
+            CteBody::Merge(merge) => {
+                self.note_late(true);
+                self.bind_merge(merge)?
+            }
             CteBody::Query(_) => return Ok(()),
         };
         let on_conflict = match &mut write.op {
@@ -251,6 +255,9 @@ impl Binder<'_> {
         self.coerce_outputs(&mut step, &types, "UNION")?;
         for (at, (base, step)) in fields.iter().zip(&step.fields).enumerate() {
             self.check_recursive_collation(&name, at, base, step)?;
+        }
+        if !*all || def.cycle.is_some() {
+            self.expect_deterministic(&fields, "a recursive UNION without ALL, or with CYCLE")?;
         }
         if let Some(traversal) = &traversal {
             step = self.continue_traversal(traversal, step)?;

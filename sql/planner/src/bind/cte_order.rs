@@ -2,7 +2,7 @@
 
 use crate::ast::{
     Assignment, CteBody, Distinct, Expr, ExprKind, FromItem, GroupItem, InsertFrom, JoinCondition,
-    Over, Quantified, Query, Select, SelectItem, SetExpr, Subscript, WindowSpec, With,
+    MergeAction, Over, Quantified, Query, Select, SelectItem, SetExpr, Subscript, WindowSpec, With,
 };
 use crate::error::{PlanError, Result};
 use std::collections::{BTreeSet, HashSet};
@@ -57,13 +57,30 @@ impl<'q> Names<'q> {
                 for (set, filter) in insert.on_conflict.iter().flat_map(|clause| &clause.update) {
                     names.clauses(set, &[], filter.as_ref(), &[]);
                 }
-                names.clauses(&[], &[], None, &insert.returning);
+                names.clauses(&[], &[], None, &insert.returning.items);
             }),
             CteBody::Update(update) => self.within(update.with.as_ref(), |names| {
-                names.clauses(&update.set, &update.from, update.filter.as_ref(), &update.returning);
+                names.clauses(
+                    &update.set,
+                    &update.from,
+                    update.filter.as_ref(),
+                    &update.returning.items,
+                );
             }),
             CteBody::Delete(delete) => self.within(delete.with.as_ref(), |names| {
-                names.clauses(&[], &delete.using, delete.filter.as_ref(), &delete.returning);
+                names.clauses(&[], &delete.using, delete.filter.as_ref(), &delete.returning.items);
+            }),
+            CteBody::Merge(merge) => self.within(merge.with.as_ref(), |names| {
+                let source = std::slice::from_ref(&merge.source);
+                names.clauses(&[], source, Some(&merge.on), &merge.returning.items);
+                for clause in &merge.clauses {
+                    names.exprs(&clause.condition);
+                    match &clause.action {
+                        MergeAction::Update(set) => names.clauses(set, &[], None, &[]),
+                        MergeAction::Insert { values, .. } => names.exprs(values),
+                        MergeAction::Nothing | MergeAction::Delete => {}
+                    }
+                }
             }),
         }
     }

@@ -1,4 +1,4 @@
-//! CREATE DATABASE. Every database has the same encoding and storage, and starts empty.
+//! CREATE DATABASE. Every database has the same encoding and storage.
 
 use super::Binder;
 use super::alter::ddl;
@@ -6,6 +6,7 @@ use super::defined_collations::is_icu;
 use crate::ast::{Ident, OptionValue, RoleSpec};
 use crate::error::{PlanError, Result};
 use crate::plan::{DdlPlan, Planned};
+use catalog::Oid;
 use catalog::collation::Locale;
 
 /// The locale of a database that has none of its own.
@@ -62,10 +63,8 @@ impl Binder<'_> {
                 }
             }
         }
-        if let Some(template) = template {
-            self.check_template(template)?;
-        }
         let locale = self.database_locale(options, template)?;
+        let template = self.template_with_contents(template, locale.as_ref())?;
         let name = name.name.clone();
         let plan = DdlPlan::CreateDatabase {
             name,
@@ -74,6 +73,7 @@ impl Binder<'_> {
             is_template,
             allow_connections,
             locale,
+            template,
         };
         Ok(ddl(plan, "CREATE DATABASE"))
     }
@@ -140,18 +140,27 @@ impl Binder<'_> {
         }
     }
 
-    /// Nothing is copied, so a template must be empty.
-    fn check_template(&self, name: &str) -> Result<()> {
+    /// `None` if there is nothing to copy. Indexes are copied as they are, so the locale must stay the same.
+    fn template_with_contents(
+        &self,
+        name: Option<&str>,
+        locale: Option<&Locale>,
+    ) -> Result<Option<Oid>> {
         let catalog = self.context.catalog;
-        let template = catalog.database_named(name).ok_or_else(|| {
-            PlanError::new("3D000", format!("template database \"{name}\" does not exist"))
-        })?;
-        let mut schemas = catalog.schemas_of(template.oid);
-        match schemas.any(|s| s.name != "public" || catalog.relations_in(s.oid).next().is_some())
-            || catalog.collations_of(template.oid).next().is_some()
-        {
-            true => Err(PlanError::unsupported("copying a TEMPLATE database that is not empty")),
-            false => Ok(()),
+        let template = match (catalog.database_named(name.unwrap_or("template1")), name) {
+            (Some(template), _) if catalog.has_contents(template.oid) => template,
+            (None, Some(name)) => {
+                let message = format!("template database \"{name}\" does not exist");
+                return Err(PlanError::new("3D000", message));
+            }
+            _ => return Ok(None),
+        };
+        if template.locale.as_ref() != locale {
+            let message = "new locale is incompatible with the locale of the template database";
+            return Err(PlanError::new("22023", message).hint(
+                "Use the same locale as in the template database, or use template0 as template.",
+            ));
         }
+        Ok(Some(template.oid))
     }
 }

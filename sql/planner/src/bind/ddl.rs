@@ -2,6 +2,7 @@
 
 mod aggregate;
 mod like;
+mod operator;
 pub(super) mod partition;
 mod policy;
 mod routine;
@@ -76,10 +77,14 @@ impl Binder<'_> {
                 self.drop(*kind, names, *if_exists, *cascade, *concurrently)
             }
             Stmt::Truncate { tables, restart_identity, cascade } => {
-                let tables: Result<Vec<Oid>> =
-                    tables.iter().map(|table| self.truncated(table)).collect();
+                let oids: Vec<Oid> =
+                    tables.iter().map(|table| self.truncated(table)).collect::<Result<_>>()?;
+                let whole = oids.iter().zip(tables).filter(|(_, table)| !table.only);
                 let plan = DdlPlan::Truncate {
-                    tables: tables?,
+                    descendants: whole
+                        .flat_map(|(oid, _)| self.context.catalog.descendants(*oid))
+                        .collect(),
+                    tables: oids,
                     restart_identity: *restart_identity,
                     cascade: *cascade,
                 };

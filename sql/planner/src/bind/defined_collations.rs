@@ -69,12 +69,15 @@ impl Binder<'_> {
                 own if own.oid == DEFAULT_COLLATION => {
                     Err(PlanError::new("42P17", "collation \"default\" cannot be copied"))
                 }
-                own => Ok(own.locale.clone()),
+                own => {
+                    self.note_late(!own.locale.is_deterministic());
+                    Ok(own.locale.clone())
+                }
             };
         }
         let required =
             |name: &str| PlanError::new("42P17", format!("parameter \"{name}\" must be specified"));
-        let locale = match is_icu(provider, "collation")? {
+        let mut locale = match is_icu(provider, "collation")? {
             true => Locale::icu(locale.ok_or_else(|| required("locale"))?)?,
             false => Locale::libc(
                 lc_collate.or(locale).ok_or_else(|| required("lc_collate"))?,
@@ -84,7 +87,8 @@ impl Binder<'_> {
         match deterministic.map(str::to_ascii_lowercase).as_deref() {
             None | Some("true" | "on" | "1") => {}
             Some("false" | "off" | "0") => {
-                return Err(PlanError::unsupported("a nondeterministic collation"));
+                self.note_late(true);
+                locale = locale.nondeterministic()?;
             }
             Some(_) => return Err(PlanError::syntax("deterministic requires a Boolean value")),
         }

@@ -134,8 +134,8 @@ impl<'a> Binder<'a> {
         let (mut not_null, mut default, mut checks) = (None, None, Vec::new());
         for constraint in &clause.constraints {
             match constraint {
-                ColumnConstraint::NotNull | ColumnConstraint::Null => {
-                    let is = matches!(constraint, ColumnConstraint::NotNull);
+                ColumnConstraint::NotNull(_) | ColumnConstraint::Null => {
+                    let is = matches!(constraint, ColumnConstraint::NotNull(_));
                     if *not_null.get_or_insert(is) != is {
                         return Err(PlanError::syntax("conflicting NULL/NOT NULL constraints"));
                     }
@@ -147,7 +147,7 @@ impl<'a> Binder<'a> {
                     default = Some(self.default(text, &clause.name.name, &base)?)
                 }
                 ColumnConstraint::Table(check) => checks.push(self.domain_check(check, &base)?),
-                ColumnConstraint::Identity { .. } | ColumnConstraint::Generated(_) => {
+                ColumnConstraint::Identity { .. } | ColumnConstraint::Generated { .. } => {
                     return Err(PlanError::new(
                         "0A000",
                         "specifying GENERATED not supported for domains",
@@ -171,7 +171,13 @@ impl<'a> Binder<'a> {
             Err(PlanError::syntax(format!("{kind} constraints not possible for domains")))
         };
         let text = match &clause.kind {
+            ConstraintClauseKind::Check(_) if clause.enforced.is_some() => {
+                let message = "specifying constraint enforceability not supported for domains";
+                return Err(PlanError::new("0A000", message));
+            }
             ConstraintClauseKind::Check(text) => text,
+            ConstraintClauseKind::NotNull(_) => return refusal("column not-null"),
+            ConstraintClauseKind::TemporalKey { .. } => return refusal("key"),
             ConstraintClauseKind::Exclusion(_) => return refusal("exclusion"),
             ConstraintClauseKind::PrimaryKey { .. } => return refusal("primary key"),
             ConstraintClauseKind::ForeignKey { .. } => return refusal("foreign key"),
@@ -184,7 +190,7 @@ impl<'a> Binder<'a> {
         self.resolver.coerce_to_boolean(bound, "argument of CHECK")?;
         let sql = self.stored_text(Tree::OverValue(&text.expr), &notes, text)?;
         let name = clause.name.as_ref().map(|name| name.name.clone());
-        Ok(NewCheck { name, sql, columns: Vec::new(), not_valid: clause.not_valid })
+        Ok(NewCheck { name, sql, not_valid: clause.not_valid, ..NewCheck::default() })
     }
 
     fn type_change(&mut self, ty: &TypeDescriptor, action: &AlterTypeAction) -> Result<TypeChange> {

@@ -15,8 +15,10 @@ impl Binder<'_> {
     pub(crate) fn expr(&mut self, ast: &Ast) -> Result<Expr> {
         let (mut expr, collation) = self.collated(|b| b.deeper(|b| b.expr_here(ast)))?;
         self.refuse_mismatch(&collation, ast.pos)?;
-        if let ExprKind::Binary(..) | ExprKind::Like { .. } | ExprKind::Quantified { .. } = ast.kind
-        {
+        if super::defined_operators::implies_operator(ast) {
+            self.refuse_implied_operators(&expr)?;
+        }
+        if let ExprKind::Like { .. } | ExprKind::Quantified { .. } = ast.kind {
             self.apply_collation(&mut expr, &collation)?;
         }
         self.add_collation(collation.of_result(expr.ty()));
@@ -56,7 +58,11 @@ impl Binder<'_> {
             ExprKind::Int(digits) | ExprKind::Decimal(digits) => {
                 Ok(Expr::number(digits).map_err(|e| e.at(at))?)
             }
-            ExprKind::Str(text) => Ok(Expr::unknown(text.as_str(), at)),
+            ExprKind::Str(text) => {
+                // Its type is not known yet.
+                self.note_late(datum::JsonPath::is_late_text(text.as_str()));
+                Ok(Expr::unknown(text.as_str(), at))
+            }
             ExprKind::Bits(digits) => Ok(self.resolver.coerce(
                 Expr::unknown(digits.as_str(), at),
                 &SqlType::Bit.into(),
@@ -80,11 +86,8 @@ impl Binder<'_> {
                 Err(PlanError::unsupported("row expansion via \"*\" here").at(at))
             }
             ExprKind::Subscript(array, subscripts) => self.subscript(array, subscripts, ast.pos),
-            ExprKind::Unary(op, arg) => {
-                let arg = self.expr(arg)?;
-                self.operator(op, None, arg)
-            }
-            ExprKind::Binary(op, left, right) => self.binary(op, left, right),
+            ExprKind::Unary(op, arg) => self.prefix_operator(op, arg),
+            ExprKind::Binary(op, left, right) => self.infix_operator(op, left, right, ast.pos),
             ExprKind::And(terms) => {
                 let terms = self.exprs(terms)?;
                 Ok(self.resolver.and(terms).map_err(|e| e.at(at))?)
@@ -117,16 +120,17 @@ impl Binder<'_> {
                     }
                     _ => (self.expr(left)?, self.expr(right)?),
                 };
-                Ok(self.resolver.is_distinct(left, right, *negated, at)?)
+                let is_null = |side: &Expr| side.as_const().is_some_and(datum::Datum::is_null);
+                if !is_null(&left) && !is_null(&right) {
+                    self.refuse_operator_for("=", &left, &right)?;
+                }
+                self.distinctness([left, right], *negated, &self.collation, at)
             }
             ExprKind::Between { expr, low, high, negated, symmetric } => {
                 self.between(expr, low, high, *negated, *symmetric, at)
             }
             ExprKind::InList { expr, list, negated } => {
-                let arg = self.comparand(expr)?;
-                let list: Result<Vec<Expr>> =
-                    list.iter().map(|item| self.comparand(item)).collect();
-                Ok(self.resolver.in_list(arg, list?, *negated, at)?)
+                self.membership(expr, list, *negated, ast.pos)
             }
             ExprKind::InQuery { expr, query, negated } => {
                 let op = if *negated { "<>" } else { "=" };
@@ -137,16 +141,17 @@ impl Binder<'_> {
             }
             ExprKind::Quantified { op, all, left, right } => match right {
                 Quantified::Query(query) => {
+                    self.expect_built_in(op, "a comparison with a subquery")?;
                     self.quantified_query(&op.name, left, query, *all, op.pos)
                 }
                 Quantified::Array(array) => {
                     let (left, array) = (self.expr(left)?, self.expr(array)?);
-                    let at = self.at(op.pos);
-                    let test = self.resolver.any_all(&op.name, left, array, *all, at)?;
+                    let test = self.quantified_array(op, left, array, *all)?;
                     self.note_late(matches!(&test, Expr::AnyAll { op, .. } if op.def.is_late));
                     Ok(test)
                 }
             },
+            ExprKind::Cast(arg, ty) if self.is_any_array(ty) => self.cast_to_any_array(arg, ty),
             ExprKind::Cast(arg, ty) => {
                 let target = self.ty(ty)?;
                 let cast = self.cast(arg, target.clone(), at)?;
@@ -163,17 +168,12 @@ impl Binder<'_> {
                     National::Unmet | National::Typed => self.national = National::Typed,
                 }
                 let ty = self.ty(ty)?;
+                self.note_late(datum::JsonPath::is_late_text(text.as_str()));
                 let cast = self.resolver.cast(Expr::unknown(text.as_str(), at), &ty, at)?;
                 self.as_domain(cast, &ty)
             }
             ExprKind::Case { operand, whens, otherwise } => {
-                // Only the results have a say in the collation.
-                let tested = |b: &mut Self, ast| Ok::<_, PlanError>(b.collated(|b| b.expr(ast))?.0);
-                let operand = operand.as_deref().map(|e| tested(self, e)).transpose()?;
-                let branches: Result<Vec<_>> =
-                    whens.iter().map(|(w, t)| Ok((tested(self, w)?, self.expr(t)?))).collect();
-                let otherwise = otherwise.as_deref().map(|e| self.expr(e)).transpose()?;
-                Ok(self.resolver.case(operand, branches?, otherwise, at)?)
+                self.case_expression(operand.as_deref(), whens, otherwise.as_deref(), at)
             }
             ExprKind::Call(call) => {
                 self.call(call, ast.pos).and_then(|call| self.with_fields_of_set(call))
@@ -248,7 +248,7 @@ impl Binder<'_> {
         self.check_row_from_json(call, &func)
     }
 
-    fn binary(&mut self, op: &Operator, left: &Ast, right: &Ast) -> Result<Expr> {
+    pub(super) fn binary(&mut self, op: &Operator, left: &Ast, right: &Ast) -> Result<Expr> {
         let at = self.at(op.pos);
         let Some(comparison) = Comparison::from_symbol(&op.name) else {
             let (left, right) = (self.expr(left)?, self.expr(right)?);
@@ -263,6 +263,7 @@ impl Binder<'_> {
             return Ok(self.resolver.compare(comparison, left, right, at)?);
         }
         let (left, right) = (self.comparand(left)?, self.comparand(right)?);
+        self.refuse_operator_for(&op.name, &left, &right)?;
         Ok(self.resolver.compare(comparison, left, right, at)?)
     }
 
@@ -277,6 +278,9 @@ impl Binder<'_> {
     ) -> Result<Expr> {
         let mut operand = |ast| self.collated(|b| b.comparand(ast));
         let (arg, low, high) = (operand(arg)?, operand(low)?, operand(high)?);
+        let (to_low, to_high) = if negated { ("<", ">") } else { (">=", "<=") };
+        self.refuse_operator_for(to_low, &arg.0, &low.0)?;
+        self.refuse_operator_for(to_high, &arg.0, &high.0)?;
         let resolver = &self.resolver;
         let compare = |op, (bound, collation): &(Expr, Collation)| -> Result<Expr> {
             let mut test =
@@ -326,6 +330,7 @@ impl Binder<'_> {
         } else if let Some(escape) = escape {
             pattern = self.resolver.resolve_scalar("like_escape", vec![pattern, escape], at)?;
         }
+        self.refuse_operator_for(symbol, &arg, &pattern)?;
         Ok(self.resolver.resolve_operator(symbol, Some(arg), pattern, Position(at))?)
     }
 
@@ -342,18 +347,23 @@ impl Binder<'_> {
                     target.ty.element_type().unwrap_or(SqlType::Text),
                     target.typmod,
                 );
-                let elements: Result<Vec<Expr>> = elements
+                let bound: Vec<Expr> = elements
                     .iter()
-                    .map(|e| {
-                        let bound = self.expr(e)?;
-                        let at = self.at(e.pos);
-                        Ok(self.resolver.cast(bound, &element, at)?)
-                    })
-                    .collect();
+                    .map(|e| self.explicit_operand(e, &element.ty))
+                    .collect::<Result<_>>()?;
+                // Elements that are arrays add a dimension.
+                let is_nested = bound.iter().any(|own| own.sql_type().is_array());
+                let element = if is_nested { &target } else { &element };
+                let cast = |(bound, e): (Expr, &Ast)| {
+                    Ok(self.resolver.cast(bound, element, self.at(e.pos))?)
+                };
+                let elements: Result<Vec<Expr>> =
+                    bound.into_iter().zip(elements).map(cast).collect();
                 return Ok(Expr::Array { elements: elements?, ty: target });
             }
         }
-        let arg = self.expr(arg)?;
+        let arg = self.explicit_operand(arg, &target.ty)?;
+        self.note_late(expr::cast::is_late(arg.sql_type(), &target.ty));
         let is_to_vector = matches!(target.ty, SqlType::OidVector | SqlType::Int2Vector);
         self.note_late(is_to_vector && matches!(arg.sql_type(), SqlType::Array(_)));
         Ok(self.resolver.cast(arg, &target, at)?)

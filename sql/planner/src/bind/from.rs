@@ -8,13 +8,14 @@ use super::Binder;
 use super::condition::barrier;
 use super::cte::CteBinding;
 use super::scope::{Clause, Scope, ScopeColumn, ScopeTable};
+use super::system_columns::ScanUse;
 use crate::ast::{FromItem, Ident, ObjectName, Pos, Query, SampleClause, TableAlias};
 use crate::error::{PlanError, Result};
 use crate::plan::{ApplyKind, Collation, Field, JoinKind, Rel, RelNode, Sample, VirtualTableRef};
 use catalog::policy::PolicyCommand;
 use catalog::virtual_tables::{self, VirtualTable};
 use catalog::{ColumnId, Oid, Privileges, Relation, RowKey, TableDescriptor, ViewDescriptor};
-use datum::{ColumnType, SqlType};
+use datum::{ColumnType, PgVersion, SqlType};
 use expr::Expr;
 use std::sync::Arc;
 
@@ -130,7 +131,7 @@ impl Binder<'_> {
                 b.join_item(*kind, left, right, condition, alias.as_ref(), *pos)
             }
         })?;
-        self.note_part(&mut source);
+        self.note_part(&mut source, None);
         Ok(source)
     }
 
@@ -160,12 +161,15 @@ impl Binder<'_> {
             Relation::Table(table) => {
                 let table = table.clone();
                 let sample = sample.map(|s| self.sample(s)).transpose()?;
-                let mut source = self.scanned(&table, name, alias, self.locking.is_some(), only)?;
-                if let RelNode::Scan { sample: slot, .. } = &mut source.rel.node {
-                    *slot = sample;
-                }
+                let usage = if self.locking.is_some() { ScanUse::Lock } else { ScanUse::Read };
+                let mut source = self.scanned(&table, name, alias, usage, only)?;
+                sample.iter().for_each(|sample| set_sample(&mut source.rel, sample));
                 // The scan is the source, so that a row that has changed meets the policies again.
-                self.note_part(&mut source);
+                let scanned = match &source.rel.node {
+                    RelNode::Scan { table, .. } => table.clone(),
+                    _ => table.clone(),
+                };
+                self.note_part(&mut source, Some(scanned));
                 source.rel = self.readable(source.rel, &table, is_locked)?;
                 Ok(source)
             }
@@ -179,6 +183,7 @@ impl Binder<'_> {
                 self.view(&view, name, alias)
             }
             Relation::Virtual(table) => {
+                let table = self.system_table(table);
                 let mut source = self.named(virtual_scan(table), name, alias)?;
                 source.scope.tables[0].relation = Some(table.oid);
                 Ok(source)
@@ -188,6 +193,22 @@ impl Binder<'_> {
                 Err(self.error("42809", format!("\"{}\" is an index", name.name()), name.pos()))
             }
         }
+    }
+
+    /// `table` with the columns of the session's version or, in a view, of the version that created the view.
+    ///
+    /// A query over the columns of 18 records that by depending on the first of them. At 15, it depends on no column.
+    fn system_table(&mut self, table: &'static VirtualTable) -> &'static VirtualTable {
+        if let Some(view) = self.view_of_text() {
+            let mut used = view.dependencies.iter();
+            let is_18 = used.any(|own| own.relation == table.oid && !own.columns.is_empty());
+            return table.at(if is_18 { PgVersion::V18 } else { PgVersion::V15 });
+        }
+        let table = table.at(self.context.types.version);
+        if table.version == PgVersion::V18 {
+            self.note_use(table.oid, Some(0));
+        }
+        table
     }
 
     /// The rows of a `scan` of `table` that its policies let the statement read, or lock.
@@ -228,14 +249,7 @@ impl Binder<'_> {
         row_id: bool,
     ) -> Result<Source> {
         let row_id = row_id && table.row_key() == RowKey::Hidden;
-        let mut fields = table_fields(table);
-        let columns = (0..fields.len()).collect();
-        if row_id {
-            fields.push(Field::new("", ColumnType::plain(SqlType::Int8)));
-        }
-        let node =
-            RelNode::Scan { table: table.clone(), columns, row_id, sample: None, partitions: None };
-        let mut source = self.named(Rel::new(node, fields), name, alias)?;
+        let mut source = self.named(table_scan(table, row_id), name, alias)?;
         if row_id {
             // Not to be seen by name.
             let last = source.scope.columns.len() - 1;
@@ -418,17 +432,8 @@ impl Binder<'_> {
         alias: Option<&TableAlias>,
         pos: Pos,
     ) -> Result<Source> {
-        let Some(alias) = alias else {
-            let what = match query.body {
-                crate::ast::SetExpr::Values(_) => "VALUES in FROM must have an alias",
-                _ => "subquery in FROM must have an alias",
-            };
-            let hint = match query.body {
-                crate::ast::SetExpr::Values(_) => "For example, FROM (VALUES ...) [AS] foo.",
-                _ => "For example, FROM (SELECT ...) [AS] foo.",
-            };
-            return Err(self.error("42601", what, pos).hint(hint));
-        };
+        // The parser names the subqueries that the statement does not name.
+        let alias = alias.ok_or_else(|| self.error("XX000", "a subquery has no alias", pos))?;
         let base = self.from_base;
         let was: Vec<bool> = self.levels[base..].iter().map(|l| l.hidden).collect();
         if !lateral {
@@ -469,6 +474,25 @@ impl Binder<'_> {
         table.rowless = Some("a WITH query");
         Ok(Some(source))
     }
+}
+
+/// All columns by ordinal, then the hidden row id if the table has one and it is asked for.
+pub(super) fn table_scan(table: &Arc<TableDescriptor>, row_id: bool) -> Rel {
+    let row_id = row_id && table.row_key() == RowKey::Hidden;
+    let mut fields = table_fields(table);
+    let columns = (0..fields.len()).collect();
+    fields.extend(row_id.then(|| Field::new("", SqlType::Int8.into())));
+    let node =
+        RelNode::Scan { table: table.clone(), columns, row_id, sample: None, partitions: None };
+    Rel::new(node, fields)
+}
+
+/// On each scan in `rel`.
+fn set_sample(rel: &mut Rel, sample: &Sample) {
+    if let RelNode::Scan { sample: slot, .. } = &mut rel.node {
+        *slot = Some(sample.clone());
+    }
+    rel.inputs_mut().into_iter().for_each(|(input, _)| set_sample(input, sample));
 }
 
 /// The columns of a table, by ordinal.

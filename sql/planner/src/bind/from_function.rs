@@ -4,7 +4,7 @@ use super::Binder;
 use super::call::Bound;
 use super::from::{Source, lateral_apply, one_row, virtual_scan};
 use super::scope::{Clause, Scope};
-use crate::ast::{Call, ColumnDefItem, Expr as Ast, ExprKind, Ident, Pos, TableAlias};
+use crate::ast::{Call, ColumnDefItem, Expr as Ast, ExprKind, Ident, JsonKind, Pos, TableAlias};
 use crate::error::{PlanError, Result};
 use crate::plan::{
     ApplyKind, Field, Rel, RelNode, SetCall, TableFunctionCall, TableFunctionSource,
@@ -81,6 +81,15 @@ impl Binder<'_> {
         definitions: &[ColumnDefItem],
         pos: Pos,
     ) -> Result<(Rel, bool)> {
+        if let [(Ast { kind: ExprKind::Call(call), .. }, own)] = calls
+            && let Some(json) = call.json.as_deref()
+            && matches!(json.kind, JsonKind::Table(_))
+        {
+            if ordinality || !own.is_empty() || !definitions.is_empty() {
+                return Err(self.misplaced_json_table(pos));
+            }
+            return Ok((self.json_table(call, json, pos)?, false));
+        }
         let mut functions = Vec::new();
         let mut outputs = Vec::new();
         let mut names_alone = false;
@@ -143,6 +152,17 @@ impl Binder<'_> {
             let expr = self.typed_expr(ast)?;
             return Ok(scalar_source(expr, name));
         };
+        if let Some(json) = self.json_form(call)? {
+            // Its stored form would be read as a subquery in FROM.
+            if matches!(json.kind, JsonKind::ArrayOfQuery) {
+                return Err(PlanError::unsupported("JSON_ARRAY of a query as an item of FROM"));
+            }
+            let expr = self.typed_expr(ast)?;
+            return match definitions {
+                [] => Ok(scalar_source(expr, name)),
+                _ => self.record_source(expr, name, definitions, ast.pos),
+            };
+        }
         let at = self.at(ast.pos);
         let function = call.name.name().to_string();
         let (bound, output_name) = match self.resolve_call(call, &function, ast.pos)? {
@@ -301,7 +321,7 @@ impl Binder<'_> {
     }
 
     /// Subqueries among a function's arguments: computed first, then read as outer columns.
-    fn with_argument_subqueries(&mut self, mut rel: Rel) -> Result<Rel> {
+    pub(super) fn with_argument_subqueries(&mut self, mut rel: Rel) -> Result<Rel> {
         if self.level().subqueries.is_empty() {
             return Ok(rel);
         }

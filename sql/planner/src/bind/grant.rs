@@ -225,6 +225,9 @@ fn privileges<'i>(
     for PrivilegeItem { name: Ident { name, .. }, .. } in items {
         match Privileges::named(name) {
             None if name == "all" => return Ok(None),
+            None if name == "maintain" => {
+                return Err(PlanError::unsupported("the privilege MAINTAIN"));
+            }
             None => {
                 return Err(PlanError::syntax(format!("unrecognized privilege type \"{name}\"")));
             }

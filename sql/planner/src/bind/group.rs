@@ -17,6 +17,8 @@ pub(crate) struct Grouping {
     pub groups: Vec<Expr>,
     /// `None`: plain GROUP BY.
     pub sets: Option<Vec<Vec<usize>>>,
+    /// For each group that the clause names, its order if that is nondeterministic.
+    pub orders: Vec<Option<datum::TextOrder>>,
     /// For each group, the item of the select list that it stands for.
     outputs: Vec<Option<usize>>,
 }
@@ -87,7 +89,9 @@ impl Binder<'_> {
         }
         if simple {
             // Grouping by `ROW(a, b)` fixes `a` and `b`, so the select list may use them.
-            let rows = grouping.groups.iter().filter(|key| matches!(key, Expr::Row { .. }));
+            let keys = grouping.groups.iter().zip(&grouping.orders);
+            let by_bytes = keys.filter(|(_, order)| order.is_none()).map(|(key, _)| key);
+            let rows = by_bytes.filter(|key| matches!(key, Expr::Row { .. }));
             let fields = rows.flat_map(Expr::children).filter(|field| is_input_column(field));
             for field in fields.cloned().collect::<Vec<Expr>>() {
                 grouping.key(field, None, outputs);
@@ -166,8 +170,20 @@ impl Binder<'_> {
     ) -> Result<Vec<usize>> {
         list.iter()
             .map(|ast| {
-                let (expr, output) = self.group_expr(ast, outputs, &groups.groups)?;
-                Ok(groups.key(expr, output, outputs))
+                let ((expr, output), collation) =
+                    self.collated(|b| b.group_expr(ast, outputs, &groups.groups))?;
+                let collation = output.map_or(collation, |at| outputs[at].collation.clone());
+                let order = self.equality_order(&collation, expr.sql_type())?;
+                let at = groups.key(expr, output, outputs);
+                match groups.orders.get(at) {
+                    None => groups.orders.push(order),
+                    Some(known) if *known == order => {}
+                    Some(_) => {
+                        let what = "grouping by one expression in two collations";
+                        return Err(super::equality::not_supported_for(what));
+                    }
+                }
+                Ok(at)
             })
             .collect()
     }
@@ -342,7 +358,8 @@ impl Binder<'_> {
 
     /// A table's other columns come along when its whole primary key is in every grouping set.
     fn add_dependent_columns(&mut self, grouping: &mut Grouping, exprs: &mut [&mut Expr]) {
-        let Grouping { groups, sets, .. } = grouping;
+        let Grouping { groups, sets, orders, .. } = grouping;
+        let catalog = self.context.catalog;
         let mut dependent: Vec<(usize, ColumnType, catalog::Oid)> = Vec::new();
         let level = &mut self.levels.last_mut().expect("aggregation happens at some level");
         for table in &level.scope.tables {
@@ -351,7 +368,11 @@ impl Binder<'_> {
             let grouped = |ordinal: &usize| {
                 let is_it =
                     |g: &Expr| matches!(g, Expr::Column { index, .. } if *index == start + ordinal);
+                // In another nondeterministic collation than its own, the key is not unique.
+                let own = catalog.column_equality(&table.columns[*ordinal]);
+                let order = |key: usize| orders.get(key).and_then(Option::as_ref);
                 let key = groups.iter().position(is_it);
+                let key = key.filter(|key| order(*key).is_none_or(|it| it.collator() == own));
                 key.is_some_and(|key| sets.iter().flatten().all(|set| set.contains(&key)))
             };
             if !key.is_empty() && key.iter().all(grouped) {

@@ -114,8 +114,8 @@ impl Binder<'_> {
         let nulls_first = item.nulls_first.unwrap_or(item.descending);
         let by_nulls = resolver.is_null_value(key.clone(), !nulls_first)?;
         Ok(Compared {
-            key: key.clone(),
-            is_tied: resolver.is_distinct(key.clone(), value.clone(), true, at)?,
+            key: self.equality_key(key.clone(), &collation)?,
+            is_tied: self.distinctness([key.clone(), value.clone()], true, &collation, at)?,
             is_before: resolver.coalesce(vec![is_less, by_nulls])?,
         })
     }

@@ -15,7 +15,9 @@ use crate::plan::{Collation, DdlPlan, Planned};
 use catalog::change::NewExclusion;
 use catalog::collation::DEFAULT_COLLATION;
 use catalog::virtual_tables::{is_default_operator_class, operator_class_accepts};
-use catalog::{ExclusionOperator, NewIndex, NewIndexColumn, Relation};
+use catalog::{
+    ExclusionOperator, NewIndex, NewIndexColumn, NewKeyConstraint, Relation, TemporalKey,
+};
 use datum::SqlType;
 use expr::Volatility;
 
@@ -31,11 +33,21 @@ impl Binder<'_> {
             return Err(PlanError::new("0A000", message));
         }
         let row = row_of(&table);
+        if let Some(filter) = &stmt.filter
+            && table.columns.iter().any(|own| own.is_virtual())
+        {
+            let (_, read) = self.over_row(filter, &table.name, &row, Clause::IndexPredicate)?;
+            if table.columns.iter().any(|own| own.is_virtual() && read.contains(&own.name)) {
+                let message = "indexes on virtual generated columns are not supported";
+                return Err(PlanError::new("0A000", message));
+            }
+        }
         let index = NewIndex {
             table: table.oid,
             name: stmt.name.as_ref().map(|n| n.name.clone()),
             unique: stmt.unique,
             nulls_not_distinct: stmt.nulls_not_distinct,
+            options: stmt.options.clone(),
             ..self.new_index(
                 (&table.name, &row),
                 stmt.method.as_ref(),
@@ -73,10 +85,57 @@ impl Binder<'_> {
         };
         self.note_late(elements.iter().any(|(_, symbol)| symbol == O::Adjacent.sql()));
         Ok(NewExclusion {
-            index: NewIndex { name: clause.name.as_ref().map(|own| own.name.clone()), ..index },
+            index: NewIndex {
+                name: clause.name.as_ref().map(|own| own.name.clone()),
+                options: clause.index_options.clone(),
+                ..index
+            },
             operators: elements.iter().map(operator).collect::<Result<_>>()?,
             deferrable: clause.deferrable,
             initially_deferred: clause.initially_deferred,
+            temporal: None,
+        })
+    }
+
+    /// The exclusion constraint that enforces a key WITHOUT OVERLAPS.
+    pub(super) fn temporal_key(
+        &self,
+        key: NewKeyConstraint,
+        primary: bool,
+        row: &[NamedType],
+    ) -> Result<NewExclusion> {
+        self.note_late(true);
+        let period = row.iter().find(|own| Some(&own.name) == key.columns.last());
+        if let Some(own) = period
+            && !matches!(own.ty.ty, SqlType::Range(_) | SqlType::Multirange(_))
+        {
+            let message = format!(
+                "column \"{}\" in WITHOUT OVERLAPS is not a range or multirange type",
+                own.name
+            );
+            return Err(PlanError::new("42804", message));
+        }
+        if key.columns.len() < 2 {
+            return Err(PlanError::syntax(
+                "constraint using WITHOUT OVERLAPS needs at least two columns",
+            ));
+        }
+        let mut operators = vec![ExclusionOperator::Equal; key.columns.len() - 1];
+        operators.push(ExclusionOperator::Overlaps);
+        let column = |name| NewIndexColumn { name, ..NewIndexColumn::default() };
+        Ok(NewExclusion {
+            index: NewIndex {
+                name: key.name,
+                columns: key.columns.into_iter().map(column).collect(),
+                include: key.include,
+                method: "gist".to_owned(),
+                options: key.options,
+                ..NewIndex::default()
+            },
+            operators,
+            temporal: Some(if primary { TemporalKey::Primary } else { TemporalKey::Unique }),
+            deferrable: key.deferrable,
+            initially_deferred: key.initially_deferred,
         })
     }
 

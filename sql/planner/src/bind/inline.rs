@@ -132,6 +132,17 @@ impl Binder<'_> {
         Ok(Some(body))
     }
 
+    /// Binds calls that must stay calls.
+    pub(super) fn without_inlining<T>(
+        &mut self,
+        bind: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
+        let around = std::mem::replace(&mut self.inlined, vec![0; DEPTH_MAX]);
+        let result = bind(self);
+        self.inlined = around;
+        result
+    }
+
     fn returned(&mut self, value: Expr, ty: &ColumnType) -> Result<Expr> {
         let value = self.resolver.coerce(value, ty, CoercionContext::Assignment)?;
         self.as_domain(value, ty)

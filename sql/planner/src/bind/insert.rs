@@ -12,7 +12,7 @@ use crate::ast::{
 };
 use crate::error::{PlanError, Result};
 use crate::optimize::Plans;
-use crate::plan::{Field, InsertOp, InsertSource, Plan, Planned, Tag, WriteOp, WritePlan};
+use crate::plan::{InsertOp, InsertSource, Plan, Planned, Tag, WriteOp, WritePlan};
 use catalog::{ColumnDescriptor, Privileges, TableDescriptor};
 use datum::{ColumnType, SqlType};
 use expr::Expr;
@@ -53,7 +53,7 @@ impl Binder<'_> {
             NewRow { target: &target, columns, overriding: insert.overriding, pos: insert.pos };
         let mut source = self.insert_source(&insert.source, &new)?;
         let alias = insert.alias.clone().map(|name| TableAlias { name, columns: Vec::new() });
-        let mut scope = match insert.on_conflict.is_some() || !insert.returning.is_empty() {
+        let mut scope = match insert.on_conflict.is_some() || !insert.returning.items.is_empty() {
             true => self.target_scope(&target, &insert.table, alias.as_ref())?,
             false => Scope::default(),
         };
@@ -61,15 +61,12 @@ impl Binder<'_> {
         let mut on_conflict =
             on_conflict.map(|c| self.on_conflict(insert, c, &target, scope.clone())).transpose()?;
         let table = &target.table;
-        if !target.is_view() && target.instead.is_none() && !insert.returning.is_empty() {
-            scope.add_xmax(table.columns.len());
-            if table.is_partitioned() {
-                scope.add_tableoid(table.columns.len() + 1);
-            }
-        }
-        let extras = ["xmax", "tableoid"].map(|name| Field::new(name, SqlType::Oid.into()));
+        let has_system_columns =
+            !target.is_view() && target.instead.is_none() && !insert.returning.items.is_empty();
+        let extras =
+            self.inserted_system_columns(table, has_system_columns.then_some(&mut scope))?;
         let (mut returning, returns_columns) =
-            self.returning(&insert.returning, scope, table, &extras)?;
+            self.returning(&insert.returning, (scope, 0), table, &extras)?;
         if let Some(mut open) = open {
             self.copy_into_clauses(&mut open, returning.as_mut(), on_conflict.as_mut())?;
             source = match source {

@@ -30,6 +30,7 @@ pub(crate) fn view_as_table(view: &ViewDescriptor) -> TableDescriptor {
         generated: None,
         identity: None,
         default_sequences: Vec::new(),
+        not_null_name: None,
         collation: column.collation,
     };
     let columns: Vec<ColumnDescriptor> = view.columns.iter().zip(1..).map(column).collect();
@@ -55,5 +56,6 @@ pub(crate) fn view_as_table(view: &ViewDescriptor) -> TableDescriptor {
         statistics: Vec::new(),
         partition_key: None,
         partition_of: None,
+        inheritance: Default::default(),
     }
 }

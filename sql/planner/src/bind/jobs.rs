@@ -35,6 +35,8 @@ pub(super) fn job(plan: JobPlan) -> Planned {
         ty: ColumnType::plain(ty.clone()),
         table_oid: 0,
         attnum: 0,
+        collation: None,
+        field_collations: Vec::new(),
     };
     let columns = columns.map(|columns| columns.iter().map(column).collect());
     Planned { columns, ..planned(Plan::Job(Box::new(plan)), Tag(tag)) }

@@ -56,7 +56,9 @@ impl Binder<'_> {
         let tables = side.scope.tables.iter_mut().filter(|t| t.rowless != Some("a join"));
         for table in tables.filter(|t| t.presence == Presence::Always) {
             // A column of the primary key if there is one: GROUP BY may have it already.
-            let own = table.stored.as_ref().and_then(|(stored, start)| {
+            // A child may have dropped NOT NULL.
+            let stored = table.stored.as_ref().filter(|(stored, _)| !stored.has_children());
+            let own = stored.and_then(|(stored, start)| {
                 let not_null = stored.columns.iter().position(|column| column.not_null);
                 let ordinal = stored.primary_key_ordinals().first().copied().or(not_null)?;
                 Some(Presence::Witness(start + ordinal, stored.columns[ordinal].ty.clone()))
@@ -120,13 +122,12 @@ impl Binder<'_> {
             JoinCondition::Using { .. } | JoinCondition::Natural => {
                 for m in &merged {
                     let (l, r) = (&scope.columns[m.left], &scope.columns[left_columns + m.right]);
-                    let (l, r) = (l.expr.clone(), r.expr.clone());
-                    terms.push(self.resolver.resolve_operator(
-                        "=",
-                        Some(l),
-                        r,
-                        Position(self.at(pos)),
-                    )?);
+                    let collation = l.collation.implicit().merge(r.collation.implicit());
+                    let (l, r, at) = (l.expr.clone(), r.expr.clone(), Position(self.at(pos)));
+                    let mut test = self.resolver.resolve_operator("=", Some(l), r, at)?;
+                    self.refuse_implied_operators(&test)?;
+                    self.compare_by_keys(&mut test, &collation)?;
+                    terms.push(test);
                 }
             }
             JoinCondition::None => {}

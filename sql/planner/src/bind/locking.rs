@@ -26,9 +26,11 @@ use super::from::{Source, one_row};
 use crate::ast::{Locking, Query, Select, SetExpr};
 use crate::error::{PlanError, Result};
 use crate::plan::{Field, Rel, RelNode, RowLock, RowLockWait, RowSource, SourceId};
+use catalog::TableDescriptor;
 use core_domain::LockMode;
 use datum::{ColumnType, SqlType};
 use expr::Expr;
+use std::sync::Arc;
 
 /// What FROM joins, where its rows must be told apart.
 #[derive(Clone, Debug)]
@@ -136,16 +138,12 @@ impl Binder<'_> {
         self.locking.iter().flatten().any(|clause| means(clause, alias))
     }
 
-    /// Remembers a bound item of a FROM clause whose rows must be told apart.
-    pub(crate) fn note_part(&mut self, source: &mut Source) {
+    /// Remembers a bound item of a FROM clause whose rows must be told apart. `table`: they are that table's.
+    pub(crate) fn note_part(&mut self, source: &mut Source, table: Option<Arc<TableDescriptor>>) {
         // A join is known by what it joins, and so is a query that hands up its parts.
         if self.locking.is_none() || !source.scope.parts.is_empty() {
             return;
         }
-        let table = match &source.rel.node {
-            RelNode::Scan { table, .. } => Some(table.clone()),
-            _ => None,
-        };
         if table.is_none() {
             mark_rows(&mut source.rel);
         }

@@ -1,7 +1,7 @@
 //! MERGE: one query joins the source with the target and chooses each row's WHEN clause.
 //!
 //! ```text
-//! source LEFT JOIN target ON ...      an inner join if no clause is WHEN NOT MATCHED
+//! source LEFT JOIN target ON ...      an inner, right or full join if other rows have clauses
 //!   ─▶ subqueries of the conditions ─▶ CASE WHEN ... THEN 0 WHEN ... THEN 1 END
 //!   ─▶ subqueries of the values, each only for the rows of its clause
 //! ```
@@ -10,16 +10,18 @@ use super::Binder;
 use super::from::Source;
 use super::insert::NewRow;
 use super::policy::Action;
-use super::scope::{Clause, Scope, placeholders};
+use super::scope::{Clause, Presence, Scope, placeholders};
 use super::select::project;
+use super::system_columns::ScanUse;
 use super::updatable::{Command, Target};
+use super::update::placed_scope;
 use crate::ast::{
-    JoinCondition, JoinType, Merge, MergeAction as AstAction, MergeClause, TableAlias,
+    JoinCondition, JoinType, Merge, MergeAction as AstAction, MergeClause, MergeMatch, TableAlias,
 };
 use crate::error::{PlanError, Result};
 use crate::optimize::Plans;
 use crate::optimize::barrier::only_if;
-use crate::plan::{MergeAction, MergeOp, Planned, Rel, Tag, WriteOp, WritePlan};
+use crate::plan::{Field, MergeAction, MergeOp, Planned, Rel, Returning, Tag, WriteOp, WritePlan};
 use catalog::{Privileges, Relation, RowKey};
 use datum::SqlType;
 use expr::{Comparison, Expr};
@@ -30,6 +32,10 @@ struct Joined {
     source: Source,
     /// What WHEN NOT MATCHED sees.
     without_target: Scope,
+    /// What WHEN NOT MATCHED BY SOURCE sees.
+    without_source: Scope,
+    /// As `MergeOp::source_mark`.
+    source_mark: Option<usize>,
     target_row: Range<usize>,
     /// The columns of the target's row key. For a partitioned table: the partition's OID, then all that may be in one.
     key: Vec<usize>,
@@ -37,6 +43,11 @@ struct Joined {
 
 impl Binder<'_> {
     pub(crate) fn merge_statement(&mut self, merge: &Merge) -> Result<Planned> {
+        let write = self.bind_merge(merge)?;
+        Ok(self.write_planned(write, Tag("MERGE")))
+    }
+
+    pub(super) fn bind_merge(&mut self, merge: &Merge) -> Result<WritePlan> {
         check_clauses(merge)?;
         let open = merge.with.as_ref().map(|with| self.open_with(with)).transpose()?;
         let relation = self.relation(&merge.table)?;
@@ -55,6 +66,7 @@ impl Binder<'_> {
         let joined = self.merge_join(merge, &target, [source, target_id])?;
         self.push_level(joined.source.scope.clone(), Clause::MergeWhen);
         let bound = self.merge_clauses(merge, &target, &joined);
+        let scope = joined.source.scope;
         let placed = bound.and_then(|(choice, mut actions)| {
             Ok((self.merge_query(joined.source.rel, choice, &mut actions)?, actions))
         });
@@ -63,11 +75,14 @@ impl Binder<'_> {
         let mut read = joined.key.clone();
         read.extend(actions.iter_mut().flat_map(values_of).flat_map(|value| value.columns()));
         let mut rel = without_unread(rel, &joined.target_row, &read);
-        if let Some(open) = open {
+        let mut returning =
+            self.merge_returning(merge, &target, scope, &rel, &joined.target_row)?;
+        if let Some(mut open) = open {
+            self.copy_into_clauses(&mut open, returning.as_mut(), None)?;
             rel = self.close_with(open, rel)?;
         }
         let checked: Vec<Action> = actions.iter().filter_map(checked_action).collect();
-        let partition = target.table.is_partitioned().then(|| joined.key[0]);
+        let partition = target.table.covers_others().then(|| joined.key[0]);
         let op = MergeOp {
             rel: Box::new(crate::access::simplify(rel, self.resolver.ctx)?),
             plans: Plans::default(),
@@ -76,20 +91,43 @@ impl Binder<'_> {
             target_row: joined.target_row,
             key: if partition.is_some() { Vec::new() } else { joined.key },
             partition,
+            source_mark: joined.source_mark,
             choice,
             actions,
         };
-        let write = WritePlan {
+        Ok(WritePlan {
             op: WriteOp::Merge(op),
             checks: self.checks(&target.table, None)?,
             view_checks: Vec::new(),
             policies: self.policy_checks(target.policies.as_ref(), &checked, true)?,
             instead: false,
             generated: self.generated(&target.table, None)?,
-            returning: None,
+            returning,
             table: target.table,
-        };
-        Ok(self.write_planned(write, Tag("MERGE")))
+        })
+    }
+
+    /// `scope` is over the rows of `rel`, in which the target is the last table.
+    fn merge_returning(
+        &mut self,
+        merge: &Merge,
+        target: &Target,
+        scope: Scope,
+        rel: &Rel,
+        target_row: &Range<usize>,
+    ) -> Result<Option<Returning>> {
+        self.note_late(!merge.returning.items.is_empty());
+        let (start, width) = (target_row.start, target.table.columns.len());
+        let is_own = |at: usize| (start..start + width).contains(&at);
+        let place = |at: usize| if is_own(at) { at - start } else { width + 1 + at };
+        // A new row has no row id in the query.
+        let reads_row_id = |expr: &Expr| expr.columns().contains(&(start + width));
+        let mut scope = placed_scope(scope, &place, reads_row_id);
+        scope.add_merge_action(width);
+        let extras =
+            [&[Field::new("merge_action", SqlType::Text.into())], &rel.fields[..]].concat();
+        let position = scope.tables.len() - 1;
+        Ok(self.returning(&merge.returning, (scope, position), &target.table, &extras)?.0)
     }
 
     fn merge_join(
@@ -98,17 +136,31 @@ impl Binder<'_> {
         target: &Target,
         [source_id, target_id]: [crate::plan::SourceId; 2],
     ) -> Result<Joined> {
-        let Source { rel, scope } = self.from(std::slice::from_ref(&merge.source))?;
+        let has = |when| merge.clauses.iter().any(|clause| clause.when == when);
+        let Source { rel, mut scope } = self.from(std::slice::from_ref(&merge.source))?;
         // A node of its own, which keeps its mark when a WITH query is inlined below it.
-        let columns = columns_of(&rel);
-        let fields = rel.fields.clone();
+        let (mut columns, mut fields) = (columns_of(&rel), rel.fields.clone());
+        let source_mark = has(MergeMatch::NotBySource).then_some(rel.width());
+        if let Some(mark) = source_mark {
+            self.note_late(true);
+            columns.push(Expr::bool(true));
+            fields.push(Field::new("", SqlType::Bool.into()));
+            for table in scope.tables.iter_mut().filter(|own| own.presence == Presence::Always) {
+                table.presence = Presence::Witness(mark, SqlType::Bool.into());
+            }
+        }
         let source = Source {
             rel: Rel { source: Some(source_id), fields, ..project(rel, columns, &[]) },
             scope,
         };
         let alias = merge.alias.clone().map(|name| TableAlias { name, columns: Vec::new() });
-        let mut stored =
-            self.scanned(&target.table, &merge.table, alias.as_ref(), true, merge.only)?;
+        let mut stored = self.scanned(
+            &target.table,
+            &merge.table,
+            alias.as_ref(),
+            ScanUse::ChangeWithoutXmin,
+            merge.only,
+        )?;
         stored.rel.source = Some(target_id);
         stored.rel = self.readable(stored.rel, &target.table, false)?;
         let called = &stored.scope.tables[0].alias;
@@ -123,7 +175,7 @@ impl Binder<'_> {
         let start = source.rel.width();
         let target_row = start..start + stored.rel.width();
         let key = match target.table.row_key() {
-            _ if target.table.is_partitioned() => {
+            _ if target.table.covers_others() => {
                 let columns =
                     self.row_key_columns(&target.table).into_iter().map(|ordinal| start + ordinal);
                 [target_row.end - 1, target_row.end - 2].into_iter().chain(columns).collect()
@@ -131,11 +183,17 @@ impl Binder<'_> {
             RowKey::Hidden => vec![target_row.end - 1],
             _ => target.table.row_key_ordinals().iter().map(|ordinal| start + ordinal).collect(),
         };
-        let inserts = merge.clauses.iter().any(|clause| !clause.is_matched);
-        let kind = if inserts { JoinType::Left } else { JoinType::Inner };
+        let kind = match (has(MergeMatch::NotByTarget), has(MergeMatch::NotBySource)) {
+            (false, false) => JoinType::Inner,
+            (true, false) => JoinType::Left,
+            (false, true) => JoinType::Right,
+            (true, true) => JoinType::Full,
+        };
+        let mut without_source = Scope::default();
+        without_source.append(stored.scope.clone(), start);
         let (without_target, on) = (source.scope.clone(), JoinCondition::On(merge.on.clone()));
         let source = self.combine(kind, source, stored, false, &on, merge.on.pos)?;
-        Ok(Joined { source, without_target, target_row, key })
+        Ok(Joined { source, without_target, without_source, source_mark, target_row, key })
     }
 
     /// The number of the clause that applies to a joined row, and the clauses' actions.
@@ -148,10 +206,20 @@ impl Binder<'_> {
         let key = Expr::column(joined.key[0], joined.source.rel.fields[joined.key[0]].ty.clone());
         let (mut branches, mut actions) = (Vec::new(), Vec::new());
         for (number, clause) in (0..).zip(&merge.clauses) {
-            let scope =
-                if clause.is_matched { &joined.source.scope } else { &joined.without_target };
+            let scope = match clause.when {
+                MergeMatch::Matched => &joined.source.scope,
+                MergeMatch::NotByTarget => &joined.without_target,
+                MergeMatch::NotBySource => &joined.without_source,
+            };
             self.level().scope = scope.clone();
-            let mut applies = self.resolver.is_null_value(key.clone(), clause.is_matched)?;
+            let has_target = clause.when != MergeMatch::NotByTarget;
+            let mut applies = self.resolver.is_null_value(key.clone(), has_target)?;
+            if let Some(mark) = joined.source_mark {
+                let has_source = clause.when != MergeMatch::NotBySource;
+                let mark = Expr::column(mark, SqlType::Bool);
+                let fits = self.resolver.is_null_value(mark, has_source)?;
+                applies = self.resolver.and(vec![applies, fits])?;
+            }
             if let Some(condition) = &clause.condition {
                 applies = only_if(&applies, &self.condition(condition, "argument of WHEN")?);
             }
@@ -223,9 +291,9 @@ fn check_clauses(merge: &Merge) -> Result<()> {
     if merge.with.as_ref().is_some_and(|with| with.recursive) {
         return Err(PlanError::syntax("WITH RECURSIVE is not supported for MERGE statement"));
     }
-    let mut is_settled = [false; 2];
+    let mut is_settled = [false; 3];
     for clause in &merge.clauses {
-        let is_settled = &mut is_settled[usize::from(clause.is_matched)];
+        let is_settled = &mut is_settled[clause.when as usize];
         if std::mem::replace(is_settled, clause.condition.is_none()) {
             let message = "unreachable WHEN clause specified after unconditional WHEN clause";
             return Err(PlanError::syntax(message));

@@ -27,7 +27,9 @@
 //! assembled, each placeholder becomes the column where the node below delivers the value.
 
 mod alter;
+mod built_in_routines;
 mod call;
+mod catalog_update;
 mod collation;
 mod condition;
 mod conflict;
@@ -37,13 +39,17 @@ mod cte_order;
 mod cte_traversal;
 mod database;
 mod ddl;
+mod defined_casts;
 mod defined_collations;
+mod defined_operators;
 mod defined_types;
 pub(crate) mod deparse;
 mod domains;
+mod equality;
 mod exists;
 mod expr;
 mod extension;
+mod failing_constant;
 mod from;
 mod from_function;
 mod grant;
@@ -51,6 +57,7 @@ mod group;
 mod hypothetical;
 mod index;
 mod indirection;
+mod inheritance;
 mod inline;
 mod insert;
 mod instead;
@@ -64,6 +71,7 @@ mod partitions;
 mod policy;
 mod query;
 mod record_fields;
+mod returning;
 mod role;
 mod routine_call;
 mod scope;
@@ -72,7 +80,9 @@ mod session;
 mod set_calls;
 mod spelling;
 mod split;
+mod sql_json;
 mod subquery;
+mod system_columns;
 mod table;
 mod target;
 mod types;
@@ -102,6 +112,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use system_columns::Mentioned;
 pub use variables::{column_type, conversion};
 
 /// Binds one statement.
@@ -110,15 +121,22 @@ pub use variables::{column_type, conversion};
 /// PostgreSQL's, with positions in the statement's own text.
 pub fn bind(statement: &Statement, context: &BindContext<'_>) -> Result<Planned> {
     let free = context.param_types.len();
-    let (planned, values) =
-        bind_once(statement, context, Some(free), Witnesses::Omitted, National::Unmet)?;
+    let (planned, values) = bind_once(
+        statement,
+        context,
+        Some(free),
+        Witnesses::Omitted,
+        National::Unmet,
+        &Mentioned::new(),
+    )?;
     let free = match values {
         // They have taken numbers that the statement's own parameters have.
         ValuesFirst::Computed if planned.params.len() > free => Some(planned.params.len()),
         ValuesFirst::Forgotten => None,
         ValuesFirst::None | ValuesFirst::Computed => return Ok(planned),
     };
-    Ok(bind_once(statement, context, free, Witnesses::Omitted, National::Unmet)?.0)
+    Ok(bind_once(statement, context, free, Witnesses::Omitted, National::Unmet, &Mentioned::new())?
+        .0)
 }
 
 /// How `N'text'` is read. It is of type `character`; but where that does not fit, as for a date, the statement is bound
@@ -145,6 +163,7 @@ fn bind_once(
     free: Option<usize>,
     witnesses: Witnesses,
     national: National,
+    system_columns: &Mentioned,
 ) -> Result<(Planned, ValuesFirst)> {
     let declared = context
         .param_types
@@ -156,24 +175,32 @@ fn bind_once(
     let eval = EvalContext::new(context.types, &facts);
     let mut binder = Binder::new(&facts, &statement.text, Resolver::new(&eval, &params));
     binder.free_param = free;
+    binder.own_condition = failing_constant::own_condition(&statement.ast);
     binder.witnesses = witnesses;
     binder.ignored.clone_from(&statement.ignored);
     binder.national = national;
+    binder.scanned_system_columns.clone_from(system_columns);
     if let Some(scope) = &statement.scope {
         binder.enter_routine(scope, &statement.ast);
     }
-    let mut planned = match binder.statement(&statement.ast) {
+    let bound = binder.statement(&statement.ast);
+    if !binder.missed_system_columns.is_empty() {
+        let all = &binder.missed_system_columns | system_columns;
+        return bind_once(statement, context, free, witnesses, national, &all);
+    }
+    let mut planned = match bound {
         Err(error)
             if binder.national == National::Typed
                 && matches!(error.sqlstate, "42804" | "42846" | "42883") =>
         {
-            let untyped = bind_once(statement, context, free, witnesses, National::Untyped);
+            let untyped =
+                bind_once(statement, context, free, witnesses, National::Untyped, system_columns);
             return untyped.map_err(|_| error);
         }
         planned => planned?,
     };
     if binder.witnesses == Witnesses::Missed {
-        return bind_once(statement, context, free, Witnesses::Added, national);
+        return bind_once(statement, context, free, Witnesses::Added, national, system_columns);
     }
     if context.rights.is_enforced() {
         authorize(&planned.plan, &binder.needed, context)?;
@@ -200,6 +227,7 @@ fn bind_once(
     planned.variables =
         binder.variables_read.iter().copied().chain(planned.cursor_variable).collect();
     planned.depends_on_literals = binder.depends_on_literals;
+    planned.failure = binder.failure.take();
     planned.notifies = binder.notifies;
     planned.is_late = binder.is_late.get() || planned.params.iter().any(SqlType::is_late);
     planned.acts_until_end = binder.acts_until_end;
@@ -276,6 +304,10 @@ pub(crate) struct Binder<'a> {
     acts_until_end: bool,
     is_late: Cell<bool>,
     depends_on_literals: bool,
+    /// See [`failing_constant::own_condition`].
+    own_condition: Option<usize>,
+    /// For [`Planned::failure`].
+    failure: Option<::expr::ExprError>,
     /// The CTEs met so far that run before the body, for `Plan::WithWrites`.
     pub(crate) writes: Vec<(crate::plan::CteId, crate::plan::WithPart)>,
     /// Subqueries that run first, for `Plan::WithValues`, and the number of the next one's value; `None`: none may.
@@ -284,6 +316,9 @@ pub(crate) struct Binder<'a> {
     /// Of the operands that are bound so far of the current expression.
     collation: crate::plan::Collation,
     witnesses: Witnesses,
+    scanned_system_columns: Mentioned,
+    /// If there are any, the statement must be bound again.
+    missed_system_columns: Mentioned,
     national: National,
     /// For `Planned::ignored`.
     ignored: Vec<String>,
@@ -335,11 +370,15 @@ impl<'a> Binder<'a> {
             acts_until_end: false,
             is_late: Cell::default(),
             depends_on_literals: false,
+            own_condition: None,
+            failure: None,
             writes: Vec::new(),
             values: Vec::new(),
             free_param: None,
             collation: Default::default(),
             witnesses: Witnesses::Omitted,
+            scanned_system_columns: Mentioned::new(),
+            missed_system_columns: Mentioned::new(),
             national: National::Unmet,
             ignored: Vec::new(),
             notes: RefCell::default(),
@@ -625,6 +664,7 @@ pub(crate) fn planned(plan: Plan, tag: Tag) -> Planned {
         plan,
         params,
         param_modifiers: Vec::new(),
+        failure: None,
         columns,
         cacheable,
         depends_on_literals: false,
@@ -650,7 +690,19 @@ pub(crate) fn out_columns(rel: &Rel) -> Vec<OutColumn> {
 
 pub(crate) fn out_column(field: &crate::plan::Field) -> OutColumn {
     let (table_oid, attnum) = field.origin.unwrap_or((0, 0));
-    OutColumn { name: field.name.clone(), ty: field.ty.clone(), table_oid, attnum }
+    OutColumn {
+        name: field.name.clone(),
+        ty: field.ty.clone(),
+        table_oid,
+        attnum,
+        collation: field.collation.oid(),
+        field_collations: match &field.collation {
+            crate::plan::Collation::Record(fields) => {
+                fields.iter().map(crate::plan::Collation::oid).collect()
+            }
+            _ => Vec::new(),
+        },
+    }
 }
 
 /// What literals of type regclass and the like may ask while a statement is bound.

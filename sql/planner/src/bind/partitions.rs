@@ -48,18 +48,14 @@ pub fn partition_constraint(
 }
 
 impl Binder<'_> {
-    /// As [`Binder::stored`]. A partitioned table gives the located rows of its partitions, and with `only` no rows.
-    pub(super) fn scanned(
+    /// The located rows of the partitions of `table`, and with `only` no rows.
+    pub(super) fn with_partitions(
         &mut self,
         table: &Arc<TableDescriptor>,
         name: &ObjectName,
         alias: Option<&TableAlias>,
-        row_id: bool,
         only: bool,
     ) -> Result<Source> {
-        if !table.is_partitioned() {
-            return self.stored(table, name, alias, row_id);
-        }
         let mut source = self.stored(table, name, alias, false)?;
         // A view must not come to depend on the columns of partition keys.
         let uses = std::mem::take(&mut self.uses);
@@ -76,7 +72,8 @@ impl Binder<'_> {
             Field::new("", SqlType::Int8.into()),
             Field::new("tableoid", SqlType::Oid.into()),
         ]);
-        source.scope.add_tableoid(table.columns.len() + 1);
+        let tableoid = Expr::column(table.columns.len() + 1, SqlType::Oid);
+        source.scope.add_system_column("tableoid", tableoid);
         Ok(source)
     }
 

@@ -120,8 +120,7 @@ impl Binder<'_> {
             })
         };
         let fields = left.fields.iter().zip(&right.fields).map(field).collect::<Result<_>>()?;
-        let (left, right) = (Box::new(left), Box::new(right));
-        Ok(Rel::new(RelNode::SetOp { op, all, left, right }, fields))
+        self.combined_rows((op, all), [left, right], fields)
     }
 
     /// Brings a query's columns to these types, literals without a type included.

@@ -1,12 +1,13 @@
-//! Roles.
+//! Role statements, and SYSTEM_USER.
 
 use super::Binder;
 use super::alter::ddl;
-use crate::ast::{RoleSpec, Stmt};
+use crate::ast::{Pos, RoleSpec, Stmt};
 use crate::error::{PlanError, Result};
 use crate::plan::{DdlPlan, Planned};
 use catalog::Oid;
 use catalog::privileges::predefined::is_predefined;
+use expr::Expr;
 
 impl Binder<'_> {
     pub(crate) fn role(&self, role: &RoleSpec) -> Result<Oid> {
@@ -22,6 +23,17 @@ impl Binder<'_> {
         found
             .map(|r| r.oid)
             .ok_or_else(|| PlanError::new("42704", format!("role \"{name}\" does not exist")))
+    }
+
+    /// SYSTEM_USER, where no column or variable has that name.
+    pub(super) fn system_user(&self, pos: Pos) -> Result<Expr> {
+        // A column that is added later would take over the name in stored text.
+        if self.notes.borrow().is_some() {
+            return Err(PlanError::unsupported("SYSTEM_USER in a stored definition")
+                .hint("Write pg_catalog.system_user() instead."));
+        }
+        self.note_late(true);
+        Ok(self.resolver.resolve_scalar("system_user", Vec::new(), self.at(pos))?)
     }
 
     /// A role that may be altered.
@@ -83,13 +95,22 @@ impl Binder<'_> {
                 }
                 Ok(ddl(DdlPlan::DropRoles { roles, missing }, "DROP ROLE"))
             }
-            Stmt::GrantRole { roles, to, admin_option, revoke } => {
+            Stmt::GrantRole { roles, to, options, grantor, revoke } => {
+                self.note_late(options.is_late());
+                let (rights, catalog) = (self.context.rights, self.context.catalog);
+                let named = grantor.as_ref().and_then(|grantor| self.role(grantor).ok());
+                let recorded =
+                    named.filter(|oid| rights.inherits(*oid) || rights.may_become(*oid, catalog));
+                if grantor.is_some() && recorded.is_none() && !*revoke {
+                    self.ignore("GRANTED BY", "the current role cannot act for such a role");
+                }
                 let roles: Result<Vec<Oid>> =
                     roles.iter().map(|r| self.role(&RoleSpec::Name(r.clone()))).collect();
                 let plan = DdlPlan::GrantRole {
                     roles: roles?,
                     to: self.role_list(to)?,
-                    admin_option: *admin_option,
+                    options: *options,
+                    grantor: recorded,
                     revoke: *revoke,
                 };
                 Ok(ddl(plan, if *revoke { "REVOKE ROLE" } else { "GRANT ROLE" }))

@@ -80,14 +80,11 @@ impl<'a> Binder<'a> {
         }
         let (context, name) = (self.context, &call.name);
         // Stored text qualifies its routines, so that none can take the place of a built-in function.
-        let is_stored = self.in_stored_text()
-            || match &self.variables {
-                Some(variables) => variables.is_standard_body,
-                None => context.rights.is_for_stored_text(),
-            };
+        let is_stored = self.binds_stored_text();
         let path = if is_stored { &[] } else { &self.search_path[..] };
         let mut found =
             context.catalog.resolve_routines(context.database, path, name.schema(), name.name());
+        found.retain(|own| is_stored || !own.is_syntax());
         if let Some(mark) = call.overload.filter(|_| is_stored) {
             let is_meant =
                 |own: &&Arc<RoutineDescriptor>| overload_mark(own, context.catalog) == mark;
@@ -100,6 +97,65 @@ impl<'a> Binder<'a> {
             self.check_usage(name)?;
         }
         Ok(found)
+    }
+
+    pub(super) fn binds_stored_text(&self) -> bool {
+        self.in_stored_text()
+            || match &self.variables {
+                Some(variables) => variables.is_standard_body,
+                None => self.context.rights.is_for_stored_text(),
+            }
+    }
+
+    /// Applies an operator, a cast, or the function of one. `symbol` is where the text has the operator.
+    pub(super) fn call_defined(
+        &mut self,
+        routine: &Arc<RoutineDescriptor>,
+        args: Vec<Expr>,
+        symbol: Option<Pos>,
+    ) -> Result<Expr> {
+        let unfit =
+            || PlanError::new("42804", format!("{} does not take these types", routine.name));
+        let options = CallOptions { variadic: true, ..CallOptions::default() };
+        let placement =
+            choose(&routine.name, &[routine], false, &args, &options)?.ok_or_else(unfit)?;
+        let filled = self.fill(routine, &placement, &args)?;
+        if let Some(pos) = symbol {
+            let types = filled.args.iter().map(|arg| arg.sql_type().clone()).collect();
+            self.note(|notes| _ = notes.routines.insert(pos, (routine.oid, types)));
+        }
+        match self.function_call(routine, filled, symbol.and_then(|pos| self.at(pos)))? {
+            ResolvedCall::Scalar(call) => Ok(call),
+            _ => Err(unfit()),
+        }
+    }
+
+    /// What an operator or a cast does with arguments of its own types.
+    fn implementation_call(
+        &mut self,
+        routine: &RoutineDescriptor,
+        mut args: Vec<Expr>,
+        result: &ColumnType,
+        at: Option<u32>,
+    ) -> Result<Expr> {
+        let gone = || PlanError::new("XX000", format!("the function of {} is gone", routine.name));
+        let call = match routine.implementation() {
+            None => return self.through_text(args.pop().ok_or_else(gone)?, result, at),
+            Some(FunctionRef::Routine(oid)) => {
+                let function = self.context.catalog.routine(*oid).ok_or_else(gone)?;
+                self.call_defined(function, args, None)?
+            }
+            Some(FunctionRef::BuiltIn(name)) => {
+                let mut call = self.resolver.resolve_scalar(name, args, at)?;
+                self.apply_collation(&mut call, &self.collation)?;
+                call
+            }
+        };
+        // The function of a cast to varchar may return text.
+        match routine.cast() {
+            Some(_) => Ok(self.resolver.coerce(call, result, CoercionContext::Implicit)?),
+            None => Ok(call),
+        }
     }
 
     /// `None` if none of `routines` fits, or a built-in function fits better.
@@ -161,6 +217,7 @@ impl<'a> Binder<'a> {
             over: None,
             special: false,
             overload: None,
+            json: None,
         };
         if table.is_empty()
             || self.notes.borrow().is_some()
@@ -177,6 +234,11 @@ impl<'a> Binder<'a> {
         Filled { mut bound, args, state_type }: Filled,
         position: Option<u32>,
     ) -> Result<ResolvedCall> {
+        if routine.is_syntax() {
+            return self
+                .implementation_call(routine, args, &bound.result, position)
+                .map(ResolvedCall::Scalar);
+        }
         if let Some(inlined) = self.inline_scalar(routine, &bound, &args)? {
             return Ok(ResolvedCall::Scalar(inlined));
         }
@@ -381,6 +443,8 @@ impl<'a> Binder<'a> {
             ty: ty.clone(),
             table_oid: 0,
             attnum: 0,
+            field_collations: Vec::new(),
+            collation: None,
         };
         let columns =
             (!bound.columns.is_empty()).then(|| bound.columns.iter().map(column).collect());
@@ -415,8 +479,15 @@ pub(super) fn choose(
     args: &[Expr],
     options: &CallOptions,
 ) -> Result<Option<Placement>> {
+    let built_in = routines.first().filter(|_| with_built_ins).map(|own| own.name.as_str());
+    let name = built_in.unwrap_or(name);
+    Ok(Resolver::choose_overload(name, &overloads(routines), with_built_ins, args, options)?)
+}
+
+/// `routines` are in the order of the search path.
+pub(super) fn overloads<'r>(routines: &[&'r Arc<RoutineDescriptor>]) -> Vec<Overload<'r>> {
     let mut overloads = Vec::with_capacity(routines.len());
-    for routine in routines {
+    for &routine in routines {
         let parameters = passed(routine).map(|own| OverloadParameter {
             name: own.name.as_deref(),
             ty: pattern(&own.ty),
@@ -431,14 +502,7 @@ pub(super) fn choose(
                 .count(),
         });
     }
-    let built_in = routines.first().filter(|_| with_built_ins).map(|own| own.name.as_str());
-    Ok(Resolver::choose_overload(
-        built_in.unwrap_or(name),
-        &overloads,
-        with_built_ins,
-        args,
-        options,
-    )?)
+    overloads
 }
 
 /// The parameters that a call has arguments for. CALL also passes the outputs.

@@ -13,7 +13,7 @@ use crate::ast::{Ident, Pos, WindowSpec};
 use crate::error::Result;
 use crate::plan::{AggregateCall, Collation, SetCall, WindowCall};
 use catalog::{Oid, TableDescriptor};
-use datum::{ColumnType, SqlType};
+use datum::ColumnType;
 use expr::Expr;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -26,8 +26,8 @@ pub(crate) struct Scope {
     pub star: Vec<usize>,
     /// What was joined, if FOR UPDATE has to know; also what is not visible any more.
     pub parts: Vec<Part>,
-    /// The position of that system column, if rows have it.
-    pub xmax: Option<usize>,
+    /// In the RETURNING of a MERGE, the position of `merge_action()` in `columns`.
+    pub merge_action: Option<usize>,
     /// The columns that USING has merged, each with the position of its join.
     pub merged: Vec<(usize, Pos)>,
 }
@@ -59,8 +59,8 @@ pub(crate) struct ScopeTable {
     pub rowless: Option<&'static str>,
     /// Its OID, for the system column `tableoid`.
     pub relation: Option<Oid>,
-    /// For a partitioned table, the position of `tableoid` in `Scope::columns`.
-    pub tableoid: Option<usize>,
+    /// The positions in `Scope::columns` of the system columns that its rows have.
+    pub system: Vec<usize>,
     /// Positions in `Scope::columns` that a name finds, but that are no part of `t.*`.
     pub unexpanded: Vec<usize>,
     /// A function of one scalar column: its name alone is the value.
@@ -107,7 +107,7 @@ impl ScopeTable {
             stored: None,
             rowless: None,
             relation: None,
-            tableoid: None,
+            system: Vec::new(),
             unexpanded: Vec::new(),
             scalar: false,
             blocked: false,
@@ -125,10 +125,10 @@ impl Scope {
             self.columns.push(column);
         }
         for mut table in other.tables {
-            for column in table.columns.iter_mut().chain(&mut table.unexpanded) {
+            let unexpanded = table.unexpanded.iter_mut().chain(&mut table.system);
+            for column in table.columns.iter_mut().chain(unexpanded) {
                 *column += shift;
             }
-            table.tableoid = table.tableoid.map(|column| column + shift);
             if let Some((_, start)) = &mut table.stored {
                 *start += width;
             }
@@ -143,31 +143,6 @@ impl Scope {
             part.shift(width as isize);
             self.parts.push(part);
         }
-    }
-
-    /// The system column `xmax`, at `index`. PostgreSQL's type is xid, which compares with integers, too.
-    pub(crate) fn add_xmax(&mut self, index: usize) {
-        let expr = Expr::column(index, ColumnType::plain(SqlType::Oid));
-        self.xmax = Some(self.columns.len());
-        self.columns.push(ScopeColumn {
-            name: "xmax".to_owned(),
-            expr,
-            bare: true,
-            origin: None,
-            collation: Collation::Default,
-        });
-    }
-
-    /// The system column `tableoid` of the first table, at `index`.
-    pub(crate) fn add_tableoid(&mut self, index: usize) {
-        self.tables[0].tableoid = Some(self.columns.len());
-        self.columns.push(ScopeColumn {
-            name: "tableoid".to_owned(),
-            expr: Expr::column(index, SqlType::Oid),
-            bare: false,
-            origin: None,
-            collation: Collation::Default,
-        });
     }
 
     pub(crate) fn table_named(&self, parts: &[Ident]) -> Option<&ScopeTable> {
@@ -470,52 +445,6 @@ impl Binder<'_> {
             return Ok(Some(self.read(index, first, qualifier[0].pos)));
         }
         Ok(None)
-    }
-
-    /// `tableoid`, the same for every row of a table, and what the scope has; the others have no meaning here.
-    fn system_column(&mut self, qualifier: &[Ident], name: &Ident) -> Result<Option<Expr>> {
-        let system = ["tableoid", "ctid", "xmin", "xmax", "cmin", "cmax"];
-        if !system.contains(&name.name.as_str()) {
-            return Ok(None);
-        }
-        let levels = self.levels.iter().enumerate().rev().filter(|(_, level)| !level.hidden);
-        let mut tables = levels.filter_map(|(at, level)| {
-            let table = match qualifier {
-                [] => level.scope.tables.first(),
-                qualifier => level.scope.table_named(qualifier),
-            };
-            let column = match name.name.as_str() {
-                "xmax" => level.scope.xmax,
-                "tableoid" => table?.tableoid,
-                _ => None,
-            };
-            Some((table?.relation?, column.map(|column| (at, column))))
-        });
-        let (relation, column) = match tables.next() {
-            Some(found) => found,
-            None => return Ok(None),
-        };
-        // These have no ACL of their own.
-        let width =
-            self.context.catalog.relation_by_oid(relation).map_or(0, |found| found.columns().len());
-        self.need_each(catalog::Privileges::SELECT, relation, &Vec::from_iter(0..width));
-        if let Some((level, column)) = column {
-            return Ok(Some(self.read(level, column, name.pos)));
-        }
-        if name.name != "tableoid" {
-            let what = format!("system column {}", name.name);
-            return Err(crate::PlanError::unsupported(what).at(self.at(name.pos)));
-        }
-        if !self.policies.is_off
-            && self.context.catalog.table(relation).is_some_and(|table| table.is_partitioned())
-        {
-            return Err(crate::PlanError::unsupported(
-                "tableoid of a partitioned table in this clause",
-            )
-            .at(self.at(name.pos)));
-        }
-        let ty = ColumnType::plain(SqlType::Oid);
-        Ok(Some(Expr::Const(datum::Datum::Oid(relation), ty)))
     }
 
     /// 42P01 for a qualifier that names no table of the query.

@@ -224,6 +224,7 @@ impl Binder<'_> {
     pub(crate) fn where_clause(&mut self, rel: Rel, ast: &Ast) -> Result<Rel> {
         let mut predicate =
             self.in_clause(Clause::Where, |b| b.condition(ast, "argument of WHERE"))?;
+        self.note_failing_constant(ast, &predicate);
         self.compute_first(&mut predicate);
         let rel = self.place_subqueries(rel, &mut [&mut predicate], &|e| Some(e.clone()))?;
         Ok(filter(rel, predicate))
@@ -270,10 +271,10 @@ impl Binder<'_> {
                 Some((l, table.columns.clone()))
             });
             if found.is_none()
-                && let Some(fields) = self.variable_fields(qualifier)?
+                && let (Some(fields), row) = self.collated(|b| b.variable_fields(qualifier))?
             {
-                outputs.extend(fields.into_iter().map(|(name, expr)| Output {
-                    collation: Collation::of_column(expr.ty(), None),
+                outputs.extend(fields.into_iter().enumerate().map(|(at, (name, expr))| Output {
+                    collation: self.field_collation(&row, at).of_result(expr.ty()),
                     expr,
                     name,
                 }));
@@ -436,11 +437,13 @@ impl Binder<'_> {
                 all.extend(window_exprs(window));
             }
             all.extend(sets.values_mut().flat_map(|set| &mut set.args));
+            let orders = grouping.orders.clone();
             rel = self.aggregated(rel, grouping, below, &mut all)?;
             if let RelNode::Aggregate { groups, calls, sets, .. } = &rel.node {
                 check_direct_args(&direct_args, sets.as_deref().unwrap_or_default())?;
                 above = Some((groups.clone(), calls.len()));
             }
+            rel = self.group_by_keys(rel, &orders)?;
         }
         let map = |expr: &Expr| match &above {
             None => Some(expr.clone()),
@@ -497,9 +500,7 @@ impl Binder<'_> {
         };
         let mut keys: Vec<SortKey> = order.iter().map(sort_key).collect();
         match &select.distinct {
-            Some(Distinct::All) => {
-                rel = Rel::new(RelNode::Distinct { input: Box::new(rel) }, fields.clone());
-            }
+            Some(Distinct::All) => rel = self.distinct_rows(rel)?,
             Some(Distinct::On(_)) => {
                 let on = distinct_on.iter().map(sort_key).collect();
                 rel = self.distinct_on(rel, on, std::mem::take(&mut keys), select.pos)?;
@@ -527,15 +528,15 @@ impl Binder<'_> {
         mut keys: Vec<SortKey>,
         pos: Pos,
     ) -> Result<Rel> {
-        let on: Vec<Expr> = on_keys.iter().map(|key| key.expr.sorted_value().0.clone()).collect();
+        let on: Vec<Expr> = on_keys.iter().map(|key| key.expr.grouped_value().clone()).collect();
         let leading =
-            keys.iter().take(on.len()).filter(|k| on.contains(k.expr.sorted_value().0)).count();
+            keys.iter().take(on.len()).filter(|k| on.contains(k.expr.grouped_value())).count();
         if leading < keys.len().min(on.len()) {
             let message = "SELECT DISTINCT ON expressions must match initial ORDER BY expressions";
             return Err(self.error("42P10", message, pos));
         }
         for (expr, key) in on.iter().zip(on_keys) {
-            if !keys.iter().any(|k| k.expr.sorted_value().0 == expr) {
+            if !keys.iter().any(|k| k.expr.grouped_value() == expr) {
                 keys.push(key);
             }
         }

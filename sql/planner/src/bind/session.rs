@@ -137,16 +137,15 @@ impl Binder<'_> {
         Ok(Some(planned(Plan::Utility(plan), Tag(tag))))
     }
 
-    /// Each table, followed by its partitions unless it has ONLY.
+    /// Each table, followed by its partitions or descendants unless it has ONLY.
     fn locked_tables(&mut self, named: &[crate::ast::TableRef]) -> Result<Vec<Oid>> {
         let mut tables = Vec::new();
         for table in named {
             let oid = self.tables(std::slice::from_ref(&table.name))?[0];
             tables.push(oid);
             if !table.only {
-                tables.extend(
-                    self.context.catalog.partition_tree(oid).iter().skip(1).map(|own| own.oid),
-                );
+                tables
+                    .extend(self.context.catalog.table_tree(oid).iter().skip(1).map(|own| own.oid));
             }
         }
         Ok(tables)
@@ -242,9 +241,21 @@ impl Binder<'_> {
                 "syntax error: EXPLAIN needs a plannable statement",
             ));
         }
+        let is_generic = words.options.iter().any(|(name, value)| {
+            name.name == "generic_plan"
+                && option_is_on(&value.clone().map_or(OptionValue::None, OptionValue::Word))
+        });
+        if is_generic && options.analyze {
+            let message = "EXPLAIN options ANALYZE and GENERIC_PLAN cannot be used together";
+            return Err(PlanError::new("22023", message));
+        }
         let plan = self.statement(statement)?;
+        if is_generic && !self.resolver.params.snapshot().is_empty() {
+            return Err(PlanError::unsupported("EXPLAIN (GENERIC_PLAN) with parameters"));
+        }
         let ty = match options.format {
-            ExplainFormat::Text | ExplainFormat::Yaml | ExplainFormat::Xml => SqlType::Text,
+            ExplainFormat::Text | ExplainFormat::Yaml => SqlType::Text,
+            ExplainFormat::Xml => SqlType::Xml,
             ExplainFormat::Json => SqlType::Json,
         };
         let column = OutColumn {
@@ -252,6 +263,8 @@ impl Binder<'_> {
             ty: ColumnType::plain(ty),
             table_oid: 0,
             attnum: 0,
+            collation: None,
+            field_collations: Vec::new(),
         };
         let plan = Plan::Explain(Box::new(ExplainPlan { options, plan }));
         Ok(with_columns(plan, vec![column], Tag("EXPLAIN")))
@@ -378,6 +391,9 @@ fn txn_tag(txn: &TxnPlan) -> Tag {
         TxnPlan::Begin(modes) | TxnPlan::BeginPast { modes, .. } => modes.tag(),
         TxnPlan::Commit { .. } => "COMMIT",
         TxnPlan::Rollback { .. } | TxnPlan::RollbackTo(_) => "ROLLBACK",
+        TxnPlan::Prepare(_) => "PREPARE TRANSACTION",
+        TxnPlan::CommitPrepared(_) => "COMMIT PREPARED",
+        TxnPlan::RollbackPrepared(_) => "ROLLBACK PREPARED",
         TxnPlan::Savepoint(_) => "SAVEPOINT",
         TxnPlan::Release(_) => "RELEASE",
         TxnPlan::SetTransaction(_)
@@ -393,7 +409,8 @@ fn with_columns(plan: Plan, columns: Vec<OutColumn>, tag: Tag) -> Planned {
 
 fn text_column(name: &str) -> OutColumn {
     let ty = ColumnType::plain(SqlType::Text);
-    OutColumn { name: name.to_string(), ty, table_oid: 0, attnum: 0 }
+    let (name, field_collations) = (name.to_string(), Vec::new());
+    OutColumn { name, ty, table_oid: 0, attnum: 0, collation: None, field_collations }
 }
 
 /// Settings whose proper spelling has capitals.

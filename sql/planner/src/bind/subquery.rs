@@ -116,6 +116,10 @@ impl Binder<'_> {
             .map(|(i, f)| Expr::column(RIGHT_BASE + i, f.ty.clone()))
             .collect();
         let test = if let ([left], [column]) = (left.as_slice(), columns.as_slice()) {
+            self.refuse_defined_operator(
+                op,
+                &[left.sql_type().clone(), column.sql_type().clone()],
+            )?;
             let (left, column) = (Some(left.clone()), column.clone());
             let mut test = self.resolver.resolve_operator(op, left, column, Position(at))?;
             self.note_late(matches!(&test, Expr::Call { func, .. } if func.def.is_late));
@@ -136,6 +140,7 @@ impl Binder<'_> {
             let (left, columns) =
                 (self.resolver.untyped_row(left), self.resolver.untyped_row(columns));
             let mut test = self.resolver.compare(comparison, left, columns, at)?;
+            self.refuse_implied_operators(&test)?;
             self.apply_collation(&mut test, &self.collation.clone().merge(of_row(&right)))?;
             test
         };

@@ -125,10 +125,15 @@ impl Binder<'_> {
                 return Err(PlanError::new("42701", message));
             }
         }
+        let inherited_generated = self.inherit(stmt, &mut table, &mut row)?;
         for element in &stmt.elements {
             match element {
                 TableElement::Column(clause) => {
                     let (column, constraints) = self.new_column(clause, &stmt.name, &row)?;
+                    let is_default = |own| matches!(own, &ColumnConstraint::Default(_));
+                    if column.default.is_none() && clause.constraints.iter().any(is_default) {
+                        table.inherits.null_defaults.push(column.name.clone());
+                    }
                     table.columns.push(column);
                     for constraint in constraints {
                         self.add_constraint(&mut table, constraint, &stmt.name)?;
@@ -157,7 +162,8 @@ impl Binder<'_> {
         }
         let generated = || table.columns.iter().filter(|c| c.generated.is_some());
         for column in generated() {
-            refuse_generated(column, generated().map(|c| c.name.as_str()))?;
+            let names = generated().map(|c| &c.name).chain(&inherited_generated);
+            refuse_generated(column, names.map(String::as_str))?;
         }
         let plan = DdlPlan::CreateTable {
             table,
@@ -188,6 +194,7 @@ impl Binder<'_> {
             NewConstraint::Unique(key) => table.uniques.push(key),
             NewConstraint::Exclusion(exclusion) => table.exclusions.push(exclusion),
             NewConstraint::Check(check) => table.checks.push(check),
+            NewConstraint::NotNull { column, name } => table.not_nulls.push((column, name)),
             NewConstraint::ForeignKey(key) => table.foreign_keys.push(key),
             NewConstraint::UsingIndex { .. } => {
                 let message = "cannot use an existing index in CREATE TABLE";
@@ -235,7 +242,12 @@ impl Binder<'_> {
         column.collation = self.declared_collation(clause.collation.as_ref(), &ty)?;
         for constraint in &clause.constraints {
             match constraint {
-                ColumnConstraint::NotNull => column.not_null = true,
+                ColumnConstraint::NotNull(name) => {
+                    column.not_null = true;
+                    if let Some(name) = name {
+                        column.not_null_name = Some(name.name.clone());
+                    }
+                }
                 ColumnConstraint::Null => {
                     if column.not_null {
                         let message = format!(
@@ -264,9 +276,9 @@ impl Binder<'_> {
                     column.auto = Some(AutoIncrement::Identity { always: *always, options });
                     column.not_null = true;
                 }
-                ColumnConstraint::Generated(text) => {
-                    let (sql, columns) = self.over_row(text, table, row, Clause::Generated)?;
-                    column.generated = Some((sql, columns));
+                ColumnConstraint::Generated { text, is_virtual } => {
+                    column.generated = Some(self.generation(text, table, row, *is_virtual)?);
+                    column.is_virtual = *is_virtual;
                 }
                 ColumnConstraint::Table(clause) => {
                     let constraint = self.new_constraint(clause, table_name, table, row)?;
@@ -278,6 +290,33 @@ impl Binder<'_> {
             }
         }
         Ok((column, constraints))
+    }
+
+    /// Binds the expression of a generated column: its text, and the columns it reads.
+    pub(super) fn generation(
+        &mut self,
+        text: &StoredText,
+        table: &str,
+        row: &[NamedType],
+        is_virtual: bool,
+    ) -> Result<(String, Vec<String>)> {
+        let bound = self.over_row(text, table, row, Clause::Generated)?;
+        self.note_late(is_virtual);
+        if !is_virtual {
+            return Ok(bound);
+        }
+        // PostgreSQL refuses these, so a dump with them would not restore there.
+        let is_defined = |own: &NamedType| {
+            bound.1.contains(&own.name) && own.ty.oid() >= catalog::FIRST_NORMAL_OID
+        };
+        let what = if self.row_expr(&text.expr, table, row, Clause::Generated)?.calls_routine() {
+            "function"
+        } else if row.iter().any(is_defined) {
+            "type"
+        } else {
+            return Ok(bound);
+        };
+        Err(PlanError::new("0A000", format!("generation expression uses user-defined {what}")))
     }
 
     /// `None` for a NULL that changes nothing, which PostgreSQL does not keep.
@@ -341,6 +380,7 @@ impl Binder<'_> {
         if crate::parse::parse_expr(&sql).is_ok() {
             Ok(sql)
         } else {
+            self.expect_plain_syntax(notes)?;
             self.settled(&typed.sql, typed.pos)
         }
     }
@@ -432,8 +472,22 @@ impl Binder<'_> {
             nulls_not_distinct,
             deferrable: clause.deferrable,
             initially_deferred: clause.initially_deferred,
+            options: clause.index_options.clone(),
         };
+        let not_enforced = clause.enforced == Some(false);
+        self.note_late(not_enforced);
         Ok(match &clause.kind {
+            ConstraintClauseKind::NotNull(column) => {
+                NewConstraint::NotNull { column: column.name.clone(), name }
+            }
+            ConstraintClauseKind::TemporalKey { columns, include, primary } => {
+                self.check_key_columns(columns, row)?;
+                NewConstraint::Exclusion(self.temporal_key(
+                    key(columns, include, false),
+                    *primary,
+                    row,
+                )?)
+            }
             ConstraintClauseKind::PrimaryKey { columns, include } => {
                 self.check_key_columns(columns, row)?;
                 NewConstraint::PrimaryKey(key(columns, include, false))
@@ -451,7 +505,15 @@ impl Binder<'_> {
             }
             ConstraintClauseKind::Check(text) => {
                 let (sql, columns) = self.over_row(text, table, row, Clause::Check)?;
-                NewConstraint::Check(NewCheck { name, sql, columns, not_valid: clause.not_valid })
+                let (not_valid, no_inherit) = (clause.not_valid, clause.no_inherit);
+                NewConstraint::Check(NewCheck {
+                    name,
+                    sql,
+                    columns,
+                    not_valid,
+                    no_inherit,
+                    not_enforced,
+                })
             }
             ConstraintClauseKind::ForeignKey {
                 columns,
@@ -476,6 +538,7 @@ impl Binder<'_> {
                 deferrable: clause.deferrable,
                 initially_deferred: clause.initially_deferred,
                 not_valid: clause.not_valid,
+                not_enforced,
             }),
         })
     }

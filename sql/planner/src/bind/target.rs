@@ -1,13 +1,11 @@
-//! What INSERT, UPDATE and DELETE have in common: the target table, assignments, defaults, checks,
-//! RETURNING.
+//! What INSERT, UPDATE and DELETE have in common: the target table, assignments, defaults, checks.
 
 use super::Binder;
 use super::indirection::Part;
 use super::scope::{Clause, Scope, ScopeColumn, ScopeTable};
-use super::select::project;
-use crate::ast::{Expr as Ast, ExprKind, Ident, Indirection, ObjectName, Pos, SelectItem};
+use crate::ast::{Expr as Ast, ExprKind, Ident, Indirection, ObjectName, Pos};
 use crate::error::{PlanError, Result};
-use crate::plan::{Check, Field, OutColumn, Returning};
+use crate::plan::{Check, OutColumn, Returning};
 use catalog::{ColumnDescriptor, Relation, TableDescriptor};
 use expr::{CoercionContext, Expr};
 use std::sync::Arc;
@@ -175,7 +173,7 @@ impl Binder<'_> {
         assigned: Option<&[usize]>,
     ) -> Result<Vec<Check>> {
         let mut checks = self.domain_checks(table, assigned)?;
-        for (constraint, check) in table.checks() {
+        for (constraint, check) in table.checks().filter(|(_, check)| !check.not_enforced) {
             let reads = table.ordinals(check.columns.iter().copied());
             let touched = match assigned {
                 None => true,
@@ -195,7 +193,7 @@ impl Binder<'_> {
         Ok(checks)
     }
 
-    /// Stored generated columns, over the new row.
+    /// Generated columns, over the new row.
     pub(crate) fn generated(
         &mut self,
         table: &TableDescriptor,
@@ -231,6 +229,7 @@ impl Binder<'_> {
         given: Given<'_>,
     ) -> Result<Expr> {
         let part = Part { name: &column.name, path, pos: given.pos() };
+        let text = if let Given::Written(ast) = &given { Some(*ast) } else { None };
         let value = match given {
             Given::Written(_) if given.is_default() && !path.is_empty() => {
                 return Err(self.no_default(part));
@@ -239,43 +238,15 @@ impl Binder<'_> {
             Given::Bound(value, _) => value,
         };
         match path {
-            [] => self.assign(value, column, part.pos),
+            [] => {
+                let value = self.with_assignment_cast(value, &column.ty, text)?;
+                self.assign(value, column, part.pos)
+            }
             _ => self.assign_part(old(), part, value),
         }
     }
 
     // ---- RETURNING ----
-
-    /// `extras`: the columns that follow the table's. Also returns whether it reads one of the table's.
-    pub(crate) fn returning(
-        &mut self,
-        items: &[SelectItem],
-        scope: Scope,
-        table: &TableDescriptor,
-        extras: &[Field],
-    ) -> Result<(Option<Returning>, bool)> {
-        if items.is_empty() {
-            return Ok((None, false));
-        }
-        self.push_level(scope, Clause::Returning);
-        let outputs = self.select_list(items);
-        let level = self.pop_level();
-        let mut outputs = outputs?;
-        for output in &mut outputs {
-            let expr = std::mem::replace(&mut output.expr, Expr::bool(false));
-            output.expr = self.resolver.default_unknown(expr)?;
-        }
-        let names: Vec<String> = outputs.iter().map(|o| o.name.clone()).collect();
-        let mut exprs: Vec<Expr> = outputs.into_iter().map(|o| o.expr).collect();
-        let (own, is_read) =
-            (super::from::table_fields(table), level.has_read(table.columns.len()));
-        let mut all: Vec<&mut Expr> = exprs.iter_mut().collect();
-        let subqueries =
-            self.row_subqueries([&own, extras].concat(), level.subqueries, &mut all)?;
-        let row = crate::plan::Rel::new(crate::plan::RelNode::Values { rows: Vec::new() }, own);
-        let fields = project(row, exprs.clone(), &names).fields;
-        Ok((Some(Returning { exprs, subqueries, fields }), is_read))
-    }
 
     pub(crate) fn returning_columns(returning: Option<&Returning>) -> Option<Vec<OutColumn>> {
         returning.map(|r| r.fields.iter().map(super::out_column).collect())

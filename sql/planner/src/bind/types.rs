@@ -1,10 +1,11 @@
 //! Type names to types, with their modifiers checked.
 
 use super::Binder;
-use crate::ast::{ObjectName, TypeName};
+use crate::ast::{Expr as Ast, ObjectName, TypeName};
 use crate::error::{PlanError, Result};
 use catalog::Relation;
 use datum::{BitString, ColumnType, SqlType};
+use expr::Expr;
 use std::sync::atomic::Ordering;
 
 /// `INTERVAL_FULL_RANGE` and `INTERVAL_FULL_PRECISION` of the typmod of interval.
@@ -56,10 +57,37 @@ impl Binder<'_> {
         Ok(ty)
     }
 
+    /// Whether `name` is the pseudo-type `anyarray`, and not a user's type of that name.
+    pub(super) fn is_any_array(&self, name: &TypeName) -> bool {
+        name.name.name() == "anyarray"
+            && name.name.schema().is_none_or(|schema| schema == "pg_catalog")
+            && !(name.array || name.set_of)
+            && name.modifiers.is_empty()
+            && matches!(self.find_type(&name.name), Ok(None))
+    }
+
+    /// The array keeps its own type, and a stored definition names that type.
+    ///
+    /// # Errors
+    /// 42846 for a value that is no array.
+    pub(super) fn cast_to_any_array(&mut self, arg: &Ast, name: &TypeName) -> Result<Expr> {
+        let value = self.expr(arg)?;
+        if value.is_unknown() {
+            let what = "a cast of an untyped value to anyarray";
+            return Err(PlanError::unsupported(what).at(self.at(name.pos)));
+        }
+        if !value.sql_type().is_array() {
+            let message = format!("cannot cast type {} to anyarray", value.sql_type());
+            return Err(self.error("42846", message, name.pos));
+        }
+        self.note_late(true);
+        self.note(|notes| _ = notes.types.insert(name.pos, value.ty().clone()));
+        Ok(value)
+    }
+
     fn no_type(&self, name: &TypeName) -> PlanError {
         let word = name.name.name();
-        let known =
-            ["pg_lsn", "txid_snapshot", "regoper", "regoperator", "regcollation", "tid", "cid"];
+        let known = ["pg_lsn", "txid_snapshot", "regoper", "regoperator", "regcollation", "cid"];
         if known.contains(&word) {
             return PlanError::unsupported(format!("type {word}")).at(self.at(name.pos));
         }

@@ -5,12 +5,13 @@ use super::condition::{Condition, all_of};
 use super::cte::is_volatile;
 use super::from::{Source, filter, one_row};
 use super::policy::Action;
-use super::scope::{Clause, Presence};
+use super::scope::{Clause, Presence, Scope};
+use super::system_columns::ScanUse;
 use super::target::Given;
 use super::updatable::{Command, Target};
 use crate::ast::{
-    Assignment, Delete, Expr as Ast, ExprKind, FromItem, Ident, ObjectName, SelectItem, TableAlias,
-    Update,
+    Assignment, Delete, Expr as Ast, ExprKind, FromItem, Ident, ObjectName, ReturningClause,
+    TableAlias, Update,
 };
 use crate::error::{PlanError, Result};
 use crate::optimize::{Choice, Plans, access_without_statistics};
@@ -41,11 +42,14 @@ struct Clauses<'s> {
     filter: Option<&'s Ast>,
     current_of: Option<&'s Ident>,
     set: &'s [Assignment],
-    returning: &'s [SelectItem],
+    returning: &'s ReturningClause,
 }
 
 impl Binder<'_> {
     pub(crate) fn update_statement(&mut self, update: &Update) -> Result<Planned> {
+        if let Some(planned) = self.update_of_constraints(update)? {
+            return Ok(planned);
+        }
         let write = self.bind_update(update)?;
         Ok(self.write_planned(write, Tag("UPDATE")))
     }
@@ -144,6 +148,7 @@ impl Binder<'_> {
         let (table, id) = (&target.table, self.fresh_source());
         let mut rows = self.target_rows(target, clauses)?;
         rows.rel.source = Some(id);
+        let target_width = rows.rel.width();
         let Source { rel, scope } = self.from_after(rows, clauses.others)?;
         self.push_level(scope, Clause::UpdateSet);
         let bound = self.where_and_set(target, clauses);
@@ -152,25 +157,24 @@ impl Binder<'_> {
 
         // The writer's rows lack the hidden row id.
         let (width, hidden) = (table.columns.len(), usize::from(has_row_id(target)));
-        let place = |at: usize| if at < width { at } else { at - hidden };
-        let mut scope = level.scope.clone();
-        for column in &mut scope.columns {
-            column.expr.map_columns(&place);
+        let place = |at: usize| if at <= width { at } else { at - hidden };
+        let reads_row_id = |expr: &Expr| hidden == 1 && expr.columns().contains(&width);
+        if set.iter().any(|(_, value)| reads_row_id(value)) {
+            return Err(PlanError::unsupported("system column ctid in this place"));
         }
-        for table in &mut scope.tables {
-            if let Presence::Witness(at, _) = &mut table.presence {
-                *at = place(*at);
-            }
-        }
+        let has_xmin = target_width > width + hidden && !table.covers_others();
+        let scope = placed_scope(level.scope.clone(), &place, reads_row_id);
         let (returning, returns_columns) =
-            self.returning(clauses.returning, scope, table, &rel.fields[width + hidden..])?;
-        let is_read = returns_columns || level.has_read(width);
+            self.returning(clauses.returning, (scope, 0), table, &rel.fields[width + hidden..])?;
+        let is_read = returns_columns || level.has_read(target_width);
         let (conditions, policies) = self.restrictions(target, clauses, is_read)?;
         let is_plain = clauses.others.is_empty()
             && level.subqueries.iter().all(|query| query.placed)
             && conditions.iter().all(Condition::is_plain)
             && target.instead.is_none()
-            && !table.is_partitioned();
+            && !table.covers_others()
+            && !has_xmin
+            && !predicate.as_ref().is_some_and(reads_row_id);
         let source = match clauses.current_of {
             Some(cursor) if is_plain => TargetSource::CurrentOf(cursor.name.clone()),
             Some(_) => return Err(PlanError::unsupported("WHERE CURRENT OF with other tables")),
@@ -194,7 +198,8 @@ impl Binder<'_> {
                     Box::new(crate::access::simplify(rel, self.resolver.ctx)?),
                     (joined != id).then_some(id),
                 );
-                TargetSource::Rel { rel, plans: Plans::default(), key_width, joined, target }
+                let plans = Plans::default();
+                TargetSource::Rel { rel, plans, key_width, joined, target, has_xmin }
             }
         };
         Ok(Found { source, set, returning, policies })
@@ -205,14 +210,18 @@ impl Binder<'_> {
         if clauses.current_of.is_some() && (target.is_view() || target.instead.is_some()) {
             return Err(PlanError::new("0A000", "WHERE CURRENT OF on a view is not implemented"));
         }
-        if clauses.current_of.is_some() && target.table.is_partitioned() {
-            return Err(PlanError::unsupported("WHERE CURRENT OF on a partitioned table"));
+        if clauses.current_of.is_some() && target.table.covers_others() {
+            let kind = if target.table.has_children() { "parent" } else { "partitioned" };
+            return Err(PlanError::unsupported(format!("WHERE CURRENT OF on a {kind} table")));
         }
         let alias = clauses.alias.map(|a| TableAlias { name: a.clone(), columns: Vec::new() });
-        let only = if target.is_view() { target.only } else { clauses.only };
+        let (usage, only) = match target.is_view() {
+            true => (ScanUse::ChangeWithoutXmin, target.only),
+            false => (ScanUse::Change, clauses.only),
+        };
         let mut rows = match &target.instead {
             Some(view) => self.view(view, clauses.name, alias.as_ref())?,
-            None => self.scanned(&target.table, clauses.name, alias.as_ref(), true, only)?,
+            None => self.scanned(&target.table, clauses.name, alias.as_ref(), usage, only)?,
         };
         if target.is_view() {
             rows.scope = self.target_scope(target, clauses.name, alias.as_ref())?;
@@ -306,7 +315,7 @@ impl Binder<'_> {
         let (table, width) = (&target.table, target.table.columns.len());
         let (key, extras) = match table.row_key() {
             _ if target.instead.is_some() => (Vec::new(), 0),
-            _ if table.is_partitioned() => ((0..=width).collect(), width + 1),
+            _ if table.covers_others() => ((0..=width).collect(), width + 1),
             RowKey::Hidden => (vec![width], width + 1),
             _ => (table.row_key_ordinals(), width),
         };
@@ -314,7 +323,7 @@ impl Binder<'_> {
             |at: usize| (Expr::column(at, rel.fields[at].ty.clone()), rel.fields[at].clone());
         let (mut exprs, fields): (Vec<Expr>, _) =
             key.iter().copied().chain(extras..rel.width()).map(column).unzip();
-        if table.is_partitioned() {
+        if table.covers_others() {
             let needed = self.row_key_columns(table);
             for at in (0..width).filter(|at| !needed.contains(at)) {
                 exprs[at] = Expr::null(table.columns[at].ty.clone());
@@ -325,7 +334,7 @@ impl Binder<'_> {
 
     /// Whether an assignment may move the row or collide with another: row key, unique and partition key columns.
     pub(super) fn assigns_key(&self, table: &TableDescriptor, assigned: &[usize]) -> bool {
-        self.context.catalog.partition_tree(table.oid).into_iter().any(|own| {
+        self.context.catalog.table_tree(table.oid).into_iter().any(|own| {
             let mut keys = own.key_ordinals();
             keys.extend(own.ordinals(
                 own.partition_key_parts().iter().flat_map(|part| part.columns().iter().copied()),
@@ -421,6 +430,24 @@ impl Binder<'_> {
     }
 }
 
+/// `scope` over the writer's rows, in which `place` finds each column. It lacks the system columns that read the row id.
+pub(super) fn placed_scope(
+    mut scope: Scope,
+    place: &impl Fn(usize) -> usize,
+    reads_row_id: impl Fn(&Expr) -> bool,
+) -> Scope {
+    for table in &mut scope.tables {
+        table.system.retain(|at| !reads_row_id(&scope.columns[*at].expr));
+        if let Presence::Witness(at, _) = &mut table.presence {
+            *at = place(*at);
+        }
+    }
+    for column in &mut scope.columns {
+        column.expr.map_columns(place);
+    }
+    scope
+}
+
 /// A volatile or locking query may give other rows when it runs again, so the writer keeps all from the first run.
 pub(super) fn keep_partners_if_volatile(source: &mut TargetSource) {
     if let TargetSource::Rel { rel, target, .. } = source
@@ -433,5 +460,5 @@ pub(super) fn keep_partners_if_volatile(source: &mut TargetSource) {
 /// Whether a hidden row id follows the target's columns in the query that finds its rows.
 fn has_row_id(target: &Target) -> bool {
     target.instead.is_none()
-        && (target.table.is_partitioned() || target.table.row_key() == RowKey::Hidden)
+        && (target.table.covers_others() || target.table.row_key() == RowKey::Hidden)
 }

@@ -6,7 +6,7 @@ use crate::ast::{Expr as Ast, ExprKind, Ident, Pos, Stmt};
 use crate::error::{PlanError, Result};
 use crate::plan::{Collation, Field};
 use crate::variables::RoutineScope;
-use crate::{BindContext, VariableConflict, VariableName, Variables};
+use crate::{BindContext, VariableConflict, VariableName, VariableType, Variables};
 use catalog::routine::RoutineDescriptor;
 use datum::{ColumnType, SqlType};
 use expr::{BoundCast, CoercionContext, EvalContext, Expr, ParamTypes, Position, Resolver};
@@ -34,8 +34,9 @@ pub fn conversion(
     context: &BindContext<'_>,
 ) -> Result<(Expr, bool)> {
     standalone(context, |binder| {
-        let (resolver, mut value) = (&binder.resolver, Expr::column(0, from.clone()));
-        if !resolver.can_coerce(&from.ty, &to.ty, CoercionContext::Assignment) {
+        let mut value = binder.with_assignment_cast(Expr::column(0, from.clone()), to, None)?;
+        let resolver = &binder.resolver;
+        if !resolver.can_coerce(value.sql_type(), &to.ty, CoercionContext::Assignment) {
             // The cast from boolean to text does not print what the output function prints.
             let text = resolver.resolve_scalar("concat", vec![value.clone()], None)?;
             let nulls = resolver.resolve_scalar("num_nulls", vec![value], None)?;
@@ -83,8 +84,14 @@ impl Binder<'_> {
         }
         for (position, (name, relation)) in scope.variables.tables.iter().enumerate() {
             let columns = self.context.catalog.table(*relation).map(|table| &table.columns);
-            let fields =
-                columns.into_iter().flatten().map(|own| Field::new(&own.name, own.ty.clone()));
+            let catalog = self.context.catalog;
+            let fields = columns.into_iter().flatten().map(|own| {
+                let mut field = Field::new(&own.name, own.ty.clone());
+                if catalog.column_equality(own).is_some() {
+                    field.collation = Collation::of_column(&own.ty, own.collation);
+                }
+                field
+            });
             self.ctes.push(CteBinding {
                 unexpanded: 0,
                 name: name.clone(),
@@ -135,6 +142,9 @@ impl Binder<'_> {
     pub(super) fn column_or_variable(&mut self, parts: &[Ident], pos: Pos) -> Result<Expr> {
         let Some(variable) = self.variable(parts).transpose() else {
             return self.column(parts).or_else(|error| match error.sqlstate {
+                "42703" if matches!(parts, [only] if only.name == "system_user") => {
+                    self.system_user(pos)
+                }
                 "42703" => self.computed_column(parts, pos).ok_or(error),
                 _ => Err(error),
             });
@@ -178,7 +188,10 @@ impl Binder<'_> {
             notes.add_variable(parts[0].pos, variable, &all.types[variable].ty, field)
         });
         let value = self.read_variable(&all, variable, name.pos)?;
-        let Some(field) = field else { return Ok(Some(self.with_current_fields(value))) };
+        let Some(field) = field else {
+            self.add_collation(self.nondeterministic_fields(&all.types[variable]));
+            return Ok(Some(self.with_current_fields(value)));
+        };
         if *value.sql_type() == SqlType::Record && value.shape().is_none() {
             return Err(not_assigned(name));
         }
@@ -192,13 +205,40 @@ impl Binder<'_> {
         };
         if let Expr::Field { record, index, .. } = &mut value {
             let of_row = Collation::of_column(record.ty(), None);
-            self.add_collation(self.field_collation(&of_row, *index));
+            self.add_collation(match all.types[variable].collations.get(*index) {
+                Some(Some(oid))
+                    if self.context.catalog.nondeterministic_collator(*oid).is_some() =>
+                {
+                    Collation::Implicit(*oid)
+                }
+                _ => self.field_collation(&of_row, *index),
+            });
             // The call that carries the record's shape has served its purpose.
             if !is_added {
                 **record = Expr::param(variable, all.types[variable].ty.clone(), None);
             }
         }
         Ok(Some(self.with_current_fields(value)))
+    }
+
+    /// The nondeterministic collations among the fields of a variable that holds a row.
+    fn nondeterministic_fields(&self, row: &VariableType) -> Collation {
+        let catalog = self.context.catalog;
+        let of_row = Collation::of_column(&row.ty, None);
+        let oids: Vec<_> = match row.ty.ty.composite() {
+            Some(own) => {
+                (0..own.fields.len()).map(|at| self.field_collation(&of_row, at).oid()).collect()
+            }
+            None if row.ty.ty == SqlType::Record => row.collations.clone(),
+            None => Vec::new(),
+        };
+        let kept = |oid: Option<catalog::Oid>| match oid {
+            Some(oid) if catalog.nondeterministic_collator(oid).is_some() => {
+                Collation::Implicit(oid)
+            }
+            _ => Collation::Default,
+        };
+        Collation::record(oids.into_iter().map(kept).collect())
     }
 
     /// Converts the rows in `value` if their type has been altered since they were assigned. The
@@ -217,7 +257,10 @@ impl Binder<'_> {
         self.variables_read.insert(variable);
         let declared = &all.types[variable];
         if declared.ty.ty.is_collatable() {
-            self.add_collation(Collation::of_column(&declared.ty, all.collation));
+            let own = declared.collations.first().copied().flatten();
+            let own =
+                own.filter(|oid| self.context.catalog.nondeterministic_collator(*oid).is_some());
+            self.add_collation(Collation::of_column(&declared.ty, all.collation.or(own)));
         }
         let value = Expr::param(variable, declared.ty.clone(), self.at(pos));
         Ok(match &declared.fields {

@@ -89,7 +89,12 @@ impl Binder<'_> {
         }
         let sql = self.stored_form(Tree::Query(query, &[]), &notes)?;
         // With all its parentheses it may be nested too deeply to be read back.
-        let sql = if crate::parse_one(&sql).is_ok() { sql } else { self.settled(typed, *pos)? };
+        let sql = if crate::parse_one(&sql).is_ok() {
+            sql
+        } else {
+            self.expect_plain_syntax(&notes)?;
+            self.settled(typed, *pos)?
+        };
         self.use_returned_columns(&notes, &sql)?;
         Ok((rel, sql))
     }

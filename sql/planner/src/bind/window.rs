@@ -147,7 +147,8 @@ impl Binder<'_> {
     }
 
     fn window_expr(&mut self, ast: &Ast) -> Result<Expr> {
-        self.typed_expr(ast)
+        let (value, collation) = self.collated(|b| b.typed_expr(ast))?;
+        self.equality_key(value, &collation)
     }
 
     fn window_order(&mut self, items: &[OrderItem]) -> Result<Vec<SortKey>> {

@@ -34,8 +34,10 @@ pub(crate) fn rejects_nulls(condition: &Expr, is_null: &dyn Fn(usize) -> bool) -
         Expr::And(all) => all.iter().any(|term| rejects_nulls(term, is_null)),
         Expr::Or(all) => all.iter().all(|term| rejects_nulls(term, is_null)),
         Expr::IsNull { arg, negated: true }
-        | Expr::IsBool { arg, test: BoolTest::True | BoolTest::False, negated: false }
-        | Expr::AnyAll { left: arg, all: false, .. } => is_null_with(arg, is_null),
+        | Expr::IsBool { arg, test: BoolTest::True | BoolTest::False, negated: false } => {
+            is_null_with(arg, is_null)
+        }
+        Expr::AnyAll { op, left, all: false, .. } => op.def.strict && is_null_with(left, is_null),
         _ => is_null_with(condition, is_null),
     }
 }
@@ -46,6 +48,7 @@ pub(crate) fn may_fail_for_a_row(condition: &Expr) -> bool {
     condition.any(&mut |part| {
         let may_fail = match part {
             Expr::Cast { cast, .. } => !cast.is_relabel() && key_column(part).is_none(),
+            Expr::AnyAll { op, .. } => !op.def.is_operator,
             Expr::Call { func, args, .. } => match func.def.name {
                 _ if func.routine.is_some() => true,
                 "lower" | "upper" | "starts_with" => false,
@@ -98,6 +101,27 @@ pub(super) fn equal_dates(condition: &Expr) -> Option<Expr> {
         Arc::new(BoundCast::find(time.ty(), &SqlType::Date.into(), CoercionContext::Assignment)?);
     let day = Expr::Cast { cast, arg: Box::new(time.clone()), position: Position::default() };
     comparison(Comparison::Eq, date.clone(), day).ok()
+}
+
+/// For an equality of two `ctid`s, the equalities of the key columns behind them. These let a join use the primary key.
+pub(super) fn equal_keys(conjunct: &Expr) -> Vec<Expr> {
+    fn key_of(ctid: &Expr) -> &[Expr] {
+        match ctid {
+            Expr::Call { func, args, .. } if func.def.name == "tid_of_key" => args,
+            _ => &[],
+        }
+    }
+    let (left, right) = match conjunct {
+        Expr::Call { func, args, .. } if func.def.name == "=" && args.len() == 2 => {
+            (key_of(&args[0]), key_of(&args[1]))
+        }
+        _ => return Vec::new(),
+    };
+    if !left.iter().map(Expr::sql_type).eq(right.iter().map(Expr::sql_type)) {
+        return Vec::new();
+    }
+    let equal = |(a, b): (&Expr, &Expr)| comparison(Comparison::Eq, a.clone(), b.clone()).ok();
+    left.iter().zip(right).filter_map(equal).collect()
 }
 
 /// `left <op> right`.

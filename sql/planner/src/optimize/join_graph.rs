@@ -8,7 +8,7 @@
 //! ```
 
 use super::conditions::{
-    comparison, equal_dates, equality, factored, is_hashable, rejects_nulls, terms_of,
+    comparison, equal_dates, equal_keys, equality, factored, is_hashable, rejects_nulls, terms_of,
 };
 use super::logical::{Apply, Col, Joins, Logical, Member, reads};
 use super::rewrite;
@@ -48,9 +48,9 @@ pub(super) fn push(
         derive_from_ors(joins);
         let lists = joins.members.iter_mut().map(|member| &mut member.on);
         for conditions in lists.chain([&mut joins.conjuncts]) {
-            let days =
-                conditions.iter().filter_map(equal_dates).filter(|own| !conditions.contains(own));
-            conditions.extend(Vec::from_iter(days));
+            let days = conditions.iter().filter_map(equal_dates);
+            let derived = days.chain(conditions.iter().flat_map(equal_keys));
+            conditions.extend(Vec::from_iter(derived.filter(|own| !conditions.contains(own))));
         }
     }
     let Joins { members, conjuncts, .. } = joins;

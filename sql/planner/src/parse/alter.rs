@@ -4,8 +4,8 @@ use super::cursor::Parser;
 use super::lexer::Tok;
 use super::options::{KEY_ORDER, SAME_STATISTICS};
 use crate::ast::{
-    AlterDatabaseAction, AlterObjectAction, AlterTableAction, AlterTableStmt, ConstraintClause,
-    ConstraintClauseKind, Ident, ObjectName, OptionValue, SplitPoints, Stmt, TableRef,
+    AlterDatabaseAction, AlterObjectAction, AlterTableAction, AlterTableStmt, Ident, ObjectName,
+    OptionValue, SplitPoints, Stmt, TableRef,
 };
 use crate::error::Result;
 use crate::plan::{ObjectKind, SettingValue};
@@ -42,7 +42,7 @@ impl Parser<'_> {
             "subscription" => self.unsupported("ALTER SUBSCRIPTION"),
             "language" => self.unsupported("ALTER LANGUAGE"),
             "large" => self.unsupported("ALTER LARGE OBJECT"),
-            "operator" => self.unsupported("ALTER OPERATOR"),
+            "operator" => self.alter_operator(),
             "statistics" => self.alter_statistics(),
             "tablespace" => self.unsupported("ALTER TABLESPACE"),
             "foreign" if self.word_at(1, "data") => self.unsupported("ALTER FOREIGN DATA WRAPPER"),
@@ -129,12 +129,7 @@ impl Parser<'_> {
         }
         if self.accept_word("alter") {
             if self.accept_word("constraint") {
-                let name = self.name()?;
-                // Only its attributes are wanted.
-                let kind = ConstraintClauseKind::UsingIndex { index: name.clone(), primary: false };
-                let ConstraintClause { deferrable, initially_deferred, .. } =
-                    self.constraint_attributes(None, kind)?;
-                return Ok(A::AlterConstraint { name, deferrable, initially_deferred });
+                return self.alter_constraint();
             }
             self.accept_word("column");
             let column = self.name()?;
@@ -146,6 +141,12 @@ impl Parser<'_> {
         if let Some(action) = self.enabling_action()? {
             return Ok(action);
         }
+        if self.accept_word("inherit") {
+            return Ok(A::Inherit(self.object_name()?));
+        }
+        if self.accept_words(&["no", "inherit"]) {
+            return Ok(A::NoInherit(self.object_name()?));
+        }
         if self.storage_action()? {
             return Ok(A::Nothing);
         }
@@ -156,8 +157,6 @@ impl Parser<'_> {
             (&["disable", "rule"], A::Unsupported("DISABLE RULE")),
             (&["of"], A::Unsupported("ALTER TABLE OF")),
             (&["not", "of"], A::Unsupported("ALTER TABLE NOT OF")),
-            (&["no", "inherit"], A::Unsupported("NO INHERIT")),
-            (&["inherit"], A::Unsupported("INHERIT")),
         ] {
             if self.at_words(words) {
                 return self.skip_action(what);
@@ -244,6 +243,10 @@ impl Parser<'_> {
         if self.accept_words(&["drop", "identity"]) {
             return Ok(A::DropIdentity { column, if_exists: self.if_exists() });
         }
+        if self.accept_words(&["set", "expression", "as"]) {
+            let text = self.parenthesised(|p| p.stored(|p| p.expr()))?;
+            return Ok(A::SetExpression { column, text });
+        }
         if self.accept_words(&["drop", "expression"]) {
             return Ok(A::DropExpression { column, if_exists: self.if_exists() });
         }
@@ -264,8 +267,10 @@ impl Parser<'_> {
             return Ok(A::SetIdentityAlways { column, always });
         }
         if self.accept_words(&["set", "statistics"]) {
-            self.integer()?;
-            self.ignore("SET STATISTICS", SAME_STATISTICS);
+            if !self.accept_word("default") {
+                self.integer()?;
+                self.ignore("SET STATISTICS", SAME_STATISTICS);
+            }
             return column_options(column, Vec::new());
         }
         if self.at_words(&["set", "storage"]) || self.at_words(&["set", "compression"]) {
@@ -320,10 +325,13 @@ impl Parser<'_> {
             let action = AlterObjectAction::Owner(self.role_spec()?);
             return Ok(Stmt::AlterObject { kind, name, if_exists, action });
         }
-        if kind == ObjectKind::View
-            && let Some(options) = self.changed_options(Self::storage_options)?
-        {
-            let action = AlterObjectAction::ViewOptions(options);
+        let options = match kind {
+            ObjectKind::View => self.changed_options(Self::storage_options)?,
+            ObjectKind::Index => self.changed_options(Self::index_options)?,
+            _ => None,
+        };
+        if let Some(options) = options {
+            let action = AlterObjectAction::Options(options);
             return Ok(Stmt::AlterObject { kind, name, if_exists, action });
         }
         match kind {

@@ -14,6 +14,10 @@ impl Parser<'_> {
     /// `name(args)` with all that may follow.
     pub(super) fn call(&mut self) -> Result<Expr> {
         let pos = self.pos();
+        let json = match (self.peek(), self.peek_at(1)) {
+            (Tok::Word(name), Tok::LParen) => super::sql_json::json_kind(name),
+            _ => None,
+        };
         let first = match self.peek_at(1) {
             Tok::Dot => self.name()?,
             _ => match self.accept_function_name() {
@@ -40,7 +44,10 @@ impl Parser<'_> {
         let mut call = blank(ObjectName { parts });
         self.expect(&Tok::LParen)?;
         call.overload = self.overload_mark();
-        self.arguments(&mut call)?;
+        match json {
+            Some(kind) => self.json_arguments(&mut call, kind)?,
+            None => self.arguments(&mut call)?,
+        }
         self.expect(&Tok::RParen)?;
         self.after_call(&mut call)?;
         Ok(node(ExprKind::Call(Box::new(call)), pos))
@@ -52,7 +59,7 @@ impl Parser<'_> {
         comment.get(..22)?.strip_suffix("*/")?.parse().ok()
     }
 
-    fn arguments(&mut self, call: &mut Call) -> Result<()> {
+    pub(super) fn arguments(&mut self, call: &mut Call) -> Result<()> {
         if self.peek() == &Tok::RParen {
             return Ok(());
         }
@@ -79,7 +86,7 @@ impl Parser<'_> {
         Ok(())
     }
 
-    fn argument(&mut self) -> Result<Arg> {
+    pub(super) fn argument(&mut self) -> Result<Arg> {
         let named = matches!(self.peek(), Tok::Word(_) | Tok::Quoted(_))
             && (self.peek_at(1) == &Tok::Assign
                 || matches!(self.peek_at(1), Tok::Op(op) if op == "=>"));
@@ -248,10 +255,12 @@ impl Parser<'_> {
                 };
                 return Ok(Some(self.special_call(word, args, pos)));
             }
-            "xmlexists" | "xmlforest" | "xmlpi" | "xmlroot" | "xmlserialize" | "xmltable"
-            | "xmlelement"
+            "xmlelement" | "xmlforest" | "xmlpi" | "xmlroot" | "xmlserialize"
                 if self.peek_at(1) == &Tok::LParen =>
             {
+                return self.xml_call(word, pos).map(Some);
+            }
+            "xmlexists" | "xmltable" if self.peek_at(1) == &Tok::LParen => {
                 return Err(crate::PlanError::unsupported(word.to_uppercase()));
             }
             "collation" if self.word_at(1, "for") => return self.collation_for(pos).map(Some),
@@ -447,5 +456,6 @@ fn blank(name: ObjectName) -> Call {
         over: None,
         special: false,
         overload: None,
+        json: None,
     }
 }

@@ -24,6 +24,11 @@ impl Parser<'_> {
             CommentOn::Collation(self.object_name()?)
         } else if let Some(class) = self.routine_class() {
             CommentOn::Routine(self.routine_ref(class)?)
+        } else if self.accept_word("operator") {
+            self.refuse_operator_class("COMMENT ON")?;
+            CommentOn::Routine(self.operator_ref()?)
+        } else if self.accept_word("cast") {
+            CommentOn::Routine(self.cast_ref()?)
         } else if self.accept_word("trigger") {
             CommentOn::Trigger(self.name_on_table()?)
         } else if self.accept_word("policy") {

@@ -3,7 +3,8 @@
 use super::cursor::Parser;
 use super::lexer::Tok;
 use crate::ast::{
-    ColumnConstraint, ConstraintClause, ConstraintClauseKind, ExclusionClause, Ident,
+    AlterTableAction, ColumnConstraint, ConstraintClause, ConstraintClauseKind, ExclusionClause,
+    Ident,
 };
 use crate::error::{PlanError, Result};
 use catalog::{ForeignKeyAction, ForeignKeyMatch};
@@ -15,7 +16,8 @@ impl Parser<'_> {
             false => None,
         };
         if self.accept_words(&["not", "null"]) {
-            return Ok(Some(ColumnConstraint::NotNull));
+            self.refuse(&["no", "inherit"], "NOT NULL ... NO INHERIT")?;
+            return Ok(Some(ColumnConstraint::NotNull(name)));
         }
         if self.accept_word("null") {
             return Ok(Some(ColumnConstraint::Null));
@@ -38,15 +40,21 @@ impl Parser<'_> {
                 return Ok(Some(ColumnConstraint::Identity { always, options }));
             }
             let text = self.parenthesised(|p| p.stored(|p| p.expr()))?;
-            self.expect_word("stored")?;
-            return Ok(Some(ColumnConstraint::Generated(text)));
+            let is_virtual = self.accept_one_of(&["stored", "virtual"]) != Some(0);
+            if is_virtual && !always {
+                return Err(PlanError::syntax(
+                    "for a generated column, GENERATED ALWAYS must be specified",
+                ));
+            }
+            return Ok(Some(ColumnConstraint::Generated { text, is_virtual }));
         }
+        let mut index_options = Vec::new();
         let kind = if self.accept_words(&["primary", "key"]) {
-            self.index_parameters()?;
+            index_options = self.index_parameters()?;
             ConstraintClauseKind::PrimaryKey { columns: vec![column.clone()], include: Vec::new() }
         } else if self.accept_word("unique") {
             let nulls_not_distinct = self.nulls_not_distinct();
-            self.index_parameters()?;
+            index_options = self.index_parameters()?;
             let columns = vec![column.clone()];
             ConstraintClauseKind::Unique { columns, include: Vec::new(), nulls_not_distinct }
         } else if self.accept_word("check") {
@@ -58,47 +66,72 @@ impl Parser<'_> {
         } else {
             return Ok(None);
         };
-        let clause = self.constraint_attributes(name, kind)?;
+        let clause = ConstraintClause { index_options, ..self.constraint_attributes(name, kind)? };
         if clause.deferrable && matches!(clause.kind, ConstraintClauseKind::Check(_)) {
             return Err(PlanError::syntax("misplaced DEFERRABLE clause"));
+        }
+        if clause.enforced.is_some() && !may_be_unenforced(&clause.kind) {
+            return Err(PlanError::syntax("misplaced ENFORCED clause"));
         }
         refuse_unfit_attributes(&clause)?;
         Ok(Some(ColumnConstraint::Table(clause)))
     }
 
-    /// CONSTRAINT, PRIMARY KEY, UNIQUE, CHECK, FOREIGN KEY over the whole table.
+    /// CONSTRAINT, PRIMARY KEY, UNIQUE, CHECK, NOT NULL, FOREIGN KEY over the whole table.
     pub(super) fn table_constraint(&mut self) -> Result<Option<ConstraintClause>> {
         let name = match self.accept_word("constraint") {
             true => Some(self.name()?),
             false => None,
         };
+        let mut index_options = Vec::new();
         let kind = if self.accept_words(&["primary", "key"]) {
-            self.key_constraint(true)?
+            self.key_constraint(true, &mut index_options)?
         } else if self.at_word("unique") && !matches!(self.peek_at(1), Tok::Dot) {
             self.advance();
-            self.key_constraint(false)?
+            self.key_constraint(false, &mut index_options)?
         } else if self.at_word("check") {
             self.advance();
             ConstraintClauseKind::Check(self.parenthesised(|p| p.stored(|p| p.expr()))?)
+        } else if self.accept_words(&["not", "null"]) {
+            ConstraintClauseKind::NotNull(self.name()?)
         } else if self.accept_words(&["foreign", "key"]) {
-            let columns = self.name_list()?;
+            let columns = self.parenthesised(|p| p.list(|p| p.foreign_key_column()))?;
             self.expect_word("references")?;
             self.references(columns)?
         } else if self.at_word("exclude")
             && (self.peek_at(1) == &Tok::LParen || self.word_at(1, "using"))
         {
-            ConstraintClauseKind::Exclusion(self.exclusion()?)
+            ConstraintClauseKind::Exclusion(self.exclusion(&mut index_options)?)
         } else if name.is_some() {
             return Err(self.unexpected());
         } else {
             return Ok(None);
         };
-        let clause = self.constraint_attributes(name, kind)?;
+        let clause = ConstraintClause { index_options, ..self.constraint_attributes(name, kind)? };
         refuse_unfit_attributes(&clause)?;
         Ok(Some(clause))
     }
 
-    fn exclusion(&mut self) -> Result<ExclusionClause> {
+    /// After ALTER CONSTRAINT.
+    pub(super) fn alter_constraint(&mut self) -> Result<AlterTableAction> {
+        let name = self.name()?;
+        // Only its attributes are wanted.
+        let kind = ConstraintClauseKind::UsingIndex { index: name.clone(), primary: false };
+        let ConstraintClause { deferrable, initially_deferred, states_deferral, enforced, .. } =
+            self.constraint_attributes(None, kind)?;
+        let deferral =
+            (states_deferral || enforced.is_none()).then_some((deferrable, initially_deferred));
+        Ok(AlterTableAction::AlterConstraint { name, deferral, enforced })
+    }
+
+    fn foreign_key_column(&mut self) -> Result<Ident> {
+        if self.at_word("period") && !matches!(self.peek_at(1), Tok::Comma | Tok::RParen) {
+            return Err(PlanError::unsupported("a foreign key with PERIOD"));
+        }
+        self.name()
+    }
+
+    fn exclusion(&mut self, options: &mut Vec<(String, String)>) -> Result<ExclusionClause> {
         self.expect_word("exclude")?;
         let method = self.accept_word("using").then(|| self.name()).transpose()?;
         let element = |p: &mut Self| {
@@ -108,7 +141,7 @@ impl Parser<'_> {
         };
         let elements = self.parenthesised(|p| p.list(element))?;
         let include = if self.accept_word("include") { self.name_list()? } else { Vec::new() };
-        self.index_parameters()?;
+        *options = self.index_parameters()?;
         Ok(ExclusionClause { method, elements, include, filter: self.condition_after(&["where"])? })
     }
 
@@ -122,18 +155,28 @@ impl Parser<'_> {
         Ok(if name == "!=" { "<>" } else { name }.to_owned())
     }
 
-    fn key_constraint(&mut self, primary: bool) -> Result<ConstraintClauseKind> {
+    fn key_constraint(
+        &mut self,
+        primary: bool,
+        options: &mut Vec<(String, String)>,
+    ) -> Result<ConstraintClauseKind> {
         if self.accept_words(&["using", "index"]) {
             return Ok(ConstraintClauseKind::UsingIndex { index: self.name()?, primary });
         }
         let nulls_not_distinct = !primary && self.nulls_not_distinct();
-        let columns = self.name_list()?;
+        let (columns, is_temporal) = self.parenthesised(|p| {
+            Ok((p.list(|p| p.name())?, p.accept_words(&["without", "overlaps"])))
+        })?;
         let include = match self.accept_word("include") {
             true => self.name_list()?,
             false => Vec::new(),
         };
-        self.index_parameters()?;
+        *options = self.index_parameters()?;
+        if is_temporal && nulls_not_distinct {
+            return Err(PlanError::unsupported("NULLS NOT DISTINCT with WITHOUT OVERLAPS"));
+        }
         Ok(match primary {
+            _ if is_temporal => ConstraintClauseKind::TemporalKey { columns, include, primary },
             true => ConstraintClauseKind::PrimaryKey { columns, include },
             false => ConstraintClauseKind::Unique { columns, include, nulls_not_distinct },
         })
@@ -225,6 +268,9 @@ impl Parser<'_> {
             no_inherit: false,
             deferrable: false,
             initially_deferred: false,
+            states_deferral: false,
+            enforced: None,
+            index_options: Vec::new(),
         };
         let (mut deferrable, mut deferred) = (None, None);
         loop {
@@ -236,12 +282,15 @@ impl Parser<'_> {
                 (&mut deferred, true)
             } else if self.accept_words(&["initially", "immediate"]) {
                 (&mut deferred, false)
+            } else if self.accept_words(&["not", "enforced"]) {
+                (&mut clause.enforced, false)
+            } else if self.accept_word("enforced") {
+                (&mut clause.enforced, true)
             } else if self.accept_words(&["not", "valid"]) {
                 clause.not_valid = true;
                 continue;
             } else if self.accept_words(&["no", "inherit"]) {
                 clause.no_inherit = true;
-                self.ignore("NO INHERIT", "there is no table inheritance");
                 continue;
             } else {
                 break;
@@ -250,6 +299,7 @@ impl Parser<'_> {
                 return Err(PlanError::syntax("conflicting constraint properties"));
             }
         }
+        clause.states_deferral = deferrable.is_some() || deferred.is_some();
         clause.initially_deferred = deferred == Some(true);
         clause.deferrable = deferrable.unwrap_or(clause.initially_deferred);
         if clause.initially_deferred && !clause.deferrable {
@@ -260,6 +310,10 @@ impl Parser<'_> {
     }
 }
 
+fn may_be_unenforced(kind: &ConstraintClauseKind) -> bool {
+    matches!(kind, ConstraintClauseKind::Check(_) | ConstraintClauseKind::ForeignKey { .. })
+}
+
 /// # Errors
 /// 0A000 for an attribute that this kind of constraint cannot have.
 fn refuse_unfit_attributes(clause: &ConstraintClause) -> Result<()> {
@@ -267,12 +321,18 @@ fn refuse_unfit_attributes(clause: &ConstraintClause) -> Result<()> {
     let kind = match clause.kind {
         C::PrimaryKey { .. } | C::UsingIndex { primary: true, .. } => "PRIMARY KEY",
         C::Unique { .. } | C::UsingIndex { primary: false, .. } => "UNIQUE",
+        C::TemporalKey { primary: true, .. } => "PRIMARY KEY",
+        C::TemporalKey { primary: false, .. } => "UNIQUE",
+        C::NotNull(_) => "NOT NULL",
         C::Exclusion(_) => "EXCLUDE",
         C::Check(_) => "CHECK",
         C::ForeignKey { .. } => "FOREIGN KEY",
     };
     let attribute = match clause.kind {
-        C::Check(_) if clause.deferrable => "DEFERRABLE",
+        _ if clause.enforced.is_some() && !may_be_unenforced(&clause.kind) => {
+            if clause.enforced == Some(true) { "ENFORCED" } else { "NOT ENFORCED" }
+        }
+        C::Check(_) | C::NotNull(_) if clause.deferrable => "DEFERRABLE",
         C::Check(_) => return Ok(()),
         _ if clause.not_valid && !matches!(clause.kind, C::ForeignKey { .. }) => "NOT VALID",
         _ if clause.no_inherit => "NO INHERIT",

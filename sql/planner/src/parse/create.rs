@@ -55,8 +55,8 @@ impl Parser<'_> {
             "domain" => self.create_domain(),
             "extension" => self.create_extension(),
             "aggregate" => self.create_aggregate(or_replace),
-            "operator" => self.unsupported("CREATE OPERATOR"),
-            "cast" => self.unsupported("CREATE CAST"),
+            "operator" => self.create_operator(),
+            "cast" => self.create_cast(),
             "collation" => self.create_collation(),
             "conversion" | "default" => self.unsupported("CREATE CONVERSION"),
             "foreign" => self.unsupported("CREATE FOREIGN TABLE"),
@@ -88,9 +88,10 @@ impl Parser<'_> {
         } else {
             (self.table_elements()?, None)
         };
-        if self.at_word("inherits") {
-            return self.unsupported("INHERITS");
-        }
+        let inherits = match partition_of.is_none() && self.accept_word("inherits") {
+            true => self.parenthesised(|p| p.list(|p| p.object_name()))?,
+            false => Vec::new(),
+        };
         let partition_by = self.partition_by()?;
         if self.accept_word("using") {
             self.table_access_method()?;
@@ -109,7 +110,8 @@ impl Parser<'_> {
         if self.accept_word("tablespace") {
             self.tablespace()?;
         }
-        if partition_by.is_none() && partition_of.is_none() && self.accept_word("as") {
+        let is_plain = partition_by.is_none() && partition_of.is_none() && inherits.is_empty();
+        if is_plain && self.accept_word("as") {
             let query = CreateAsSource::Query(Box::new(self.query_or_execute()?));
             let with_data = self.data_clause()?;
             return Ok(Stmt::CreateTableAs(Box::new(CreateTableAsStmt {
@@ -132,6 +134,7 @@ impl Parser<'_> {
             options,
             partition_by,
             partition_of,
+            inherits,
         })))
     }
 
@@ -420,7 +423,7 @@ impl Parser<'_> {
             false => Vec::new(),
         };
         let nulls_not_distinct = self.nulls_not_distinct();
-        self.index_parameters()?;
+        let options = self.index_parameters()?;
         if self.accept_word("tablespace") {
             self.tablespace()?;
         }
@@ -439,6 +442,7 @@ impl Parser<'_> {
             columns,
             include,
             nulls_not_distinct,
+            options,
             filter,
         })))
     }

@@ -33,6 +33,8 @@ pub struct Parser<'a> {
     pub(super) as_of: Option<Arc<str>>,
     /// For `Statement::ignored`.
     pub(super) ignored: Vec<String>,
+    /// `None` until a subquery in FROM has no alias.
+    pub(super) unnamed: Option<super::unnamed::UnnamedAliases>,
 }
 
 impl<'a> Parser<'a> {
@@ -50,6 +52,7 @@ impl<'a> Parser<'a> {
             height: 0,
             as_of: None,
             ignored: Vec::new(),
+            unnamed: None,
         }
     }
 

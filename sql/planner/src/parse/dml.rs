@@ -4,7 +4,7 @@ use super::cursor::Parser;
 use super::lexer::Tok;
 use crate::ast::{
     AssignedColumn, Assignment, ConflictTarget, Delete, Expr, Ident, Indirection, Insert,
-    InsertFrom, OnConflictClause, Overriding, SelectItem, TableRef, Update, With,
+    InsertFrom, OnConflictClause, Overriding, ReturningClause, TableRef, Update, With,
 };
 use crate::error::Result;
 
@@ -120,11 +120,27 @@ impl Parser<'_> {
         if self.accept_op("=") { Ok(()) } else { Err(self.unexpected()) }
     }
 
-    fn returning(&mut self) -> Result<Vec<SelectItem>> {
-        match self.accept_word("returning") {
-            true => self.select_items(),
-            false => Ok(Vec::new()),
+    pub(super) fn returning(&mut self) -> Result<ReturningClause> {
+        let mut clause = ReturningClause::default();
+        if !self.accept_word("returning") {
+            return Ok(clause);
         }
+        let alias = |p: &mut Self| {
+            let version = p.accept_one_of(&["old", "new"]).ok_or_else(|| p.unexpected())?;
+            p.expect_word("as")?;
+            Ok((version, p.name()?))
+        };
+        if self.accept_word("with") {
+            for (version, name) in self.parenthesised(|p| p.list(alias))? {
+                if clause.aliases[version].replace(name).is_some() {
+                    let word = ["OLD", "NEW"][version];
+                    let message = format!("{word} cannot be specified multiple times");
+                    return Err(crate::PlanError::syntax(message));
+                }
+            }
+        }
+        clause.items = self.select_items()?;
+        Ok(clause)
     }
 
     /// The target's alias; SET and USING are not one.

@@ -26,6 +26,12 @@ impl Parser<'_> {
         if self.at_one_of(&["trigger", "policy"]) {
             return self.drop_trigger_or_policy();
         }
+        if self.accept_word("operator") {
+            return self.drop_operators();
+        }
+        if self.accept_word("cast") {
+            return self.drop_cast();
+        }
         if self.accept_word("statistics") {
             return self.drop_statistics();
         }
@@ -74,12 +80,10 @@ impl Parser<'_> {
 
     fn drop_other(&mut self) -> Result<Stmt> {
         let known = [
-            ("operator", "DROP OPERATOR"),
             ("publication", "DROP PUBLICATION"),
             ("rule", "DROP RULE"),
             ("tablespace", "DROP TABLESPACE"),
             ("access", "DROP ACCESS METHOD"),
-            ("cast", "DROP CAST"),
             ("conversion", "DROP CONVERSION"),
             ("event", "DROP EVENT TRIGGER"),
             ("foreign", "DROP FOREIGN TABLE"),

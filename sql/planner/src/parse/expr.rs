@@ -61,6 +61,12 @@ impl Parser<'_> {
                 let arg = self.binary(NOT)?;
                 Ok(node(ExprKind::Not(Box::new(arg)), pos))
             }
+            Tok::Word(_) if self.at_prefix_operator() => {
+                self.advance();
+                let operator = Operator { pos, ..self.qualified_operator()? };
+                let arg = self.binary(OTHER + 1)?;
+                Ok(node(ExprKind::Unary(operator, Box::new(arg)), pos))
+            }
             Tok::Op(op) if op == "-" || op == "+" => {
                 let negative = op == "-";
                 let operator = self.operator();
@@ -91,7 +97,7 @@ impl Parser<'_> {
             _ => String::new(),
         };
         self.advance();
-        Operator { name, pos }
+        Operator { schema: None, name, pos }
     }
 
     /// One more operator after `left`, if it binds at least as tight as `min`.
@@ -195,6 +201,11 @@ impl Parser<'_> {
                 let call = self.special_call("timezone", vec![zone, take(left)], at);
                 Ok(Some(call))
             }
+            "at" if min <= AT_ZONE && self.word_at(1, "local") => {
+                let at = self.pos();
+                self.expect_words(&["at", "local"])?;
+                Ok(Some(self.special_call("timezone", vec![take(left)], at)))
+            }
             "collate" if min <= COLLATE => {
                 self.advance();
                 let name = self.object_name()?;
@@ -214,11 +225,12 @@ impl Parser<'_> {
     /// `(pg_catalog.+)`, after the word OPERATOR.
     pub(super) fn qualified_operator(&mut self) -> Result<Operator> {
         self.parenthesised(|p| {
+            let mut schema = None;
             while !matches!(p.peek(), Tok::Op(_)) {
-                p.label()?;
+                schema = Some(p.label()?.name);
                 p.expect(&Tok::Dot)?;
             }
-            Ok(p.operator())
+            Ok(Operator { schema, ..p.operator() })
         })
     }
 
@@ -242,6 +254,9 @@ impl Parser<'_> {
         if self.accept_word("document") {
             let test = self.special_call("xml_is_document", vec![*own], pos);
             return Ok(if negated { node(ExprKind::Not(Box::new(test)), pos) } else { test });
+        }
+        if self.at_word("json") {
+            return self.json_predicate(*own, negated);
         }
         if self.at_one_of(&["normalized", "nfc", "nfd", "nfkc", "nfkd"]) {
             return self.is_normalized(*own, negated);
@@ -314,7 +329,7 @@ impl Parser<'_> {
             let all = self.at_word("all");
             self.advance();
             let right = self.quantified()?;
-            let op = Operator { name: name.to_string(), pos: op_pos };
+            let op = Operator { schema: None, name: name.to_string(), pos: op_pos };
             return Ok(node(ExprKind::Quantified { op, all, left: expr, right }, pos));
         }
         let pattern = Box::new(self.binary(LIKE + 1)?);
@@ -714,6 +729,12 @@ fn sign(negative: bool, operator: Operator, arg: Expr, pos: Pos) -> Expr {
     match arg.kind {
         ExprKind::Int(digits) if negative && !digits.starts_with('-') => {
             node(ExprKind::Int(format!("-{digits}")), pos)
+        }
+        // The operator would overflow the type of its operand.
+        ExprKind::Int(digits)
+            if negative && matches!(&*digits, "-2147483648" | "-9223372036854775808") =>
+        {
+            node(ExprKind::Int(digits[1..].to_owned()), pos)
         }
         ExprKind::Decimal(digits) if negative && !digits.starts_with('-') => {
             node(ExprKind::Decimal(format!("-{digits}")), pos)

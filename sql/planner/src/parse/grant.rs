@@ -5,7 +5,7 @@ use super::lexer::Tok;
 use crate::PlanError;
 use crate::ast::{GrantOn, GrantStmt, Ident, PrivilegeItem, RoleSpec, RoutineClass, Stmt};
 use crate::error::Result;
-use catalog::SecurableKind;
+use catalog::{MembershipOptions, SecurableKind};
 
 /// In the singular and in the plural.
 const ROUTINES: [(&str, &str, RoutineClass); 3] = [
@@ -28,16 +28,25 @@ const OTHER_OBJECTS: [(&str, &str); 7] = [
 impl Parser<'_> {
     pub(super) fn grant(&mut self) -> Result<Stmt> {
         let (revoke, grant_option) = self.grant_or_revoke()?;
-        let mut admin_option = revoke && self.accept_words(&["admin", "option", "for"]);
+        let mut options = MembershipOptions::default();
+        if revoke && self.word_at(1, "option") && self.word_at(2, "for") {
+            let name = self.label()?;
+            self.accept_words(&["option", "for"]);
+            self.set_membership_option(&mut options, &name, false)?;
+        }
         let privileges = self.privileges()?;
-        if self.accept_word("on") {
+        if options == MembershipOptions::default() && self.accept_word("on") {
             let on = self.grant_on()?;
             return self.grant_rest(revoke, grant_option, privileges, on);
         }
         self.expect_word(if revoke { "from" } else { "to" })?;
         let to = self.list(|p| p.role_spec())?;
-        admin_option |= self.accept_words(&["with", "admin", "option"]);
-        self.granted_by()?;
+        if !revoke && self.accept_word("with") {
+            options = self.membership_options()?;
+        } else if self.accept_words(&["with", "admin", "option"]) {
+            options.admin = Some(false);
+        }
+        let grantor = self.granted_by()?;
         self.cascade();
         if privileges.iter().any(|item| !item.columns.is_empty()) {
             return Err(PlanError::new(
@@ -46,7 +55,41 @@ impl Parser<'_> {
             ));
         }
         let roles = privileges.into_iter().map(|item| item.name).collect();
-        Ok(Stmt::GrantRole { roles, to, admin_option, revoke })
+        Ok(Stmt::GrantRole { roles, to, options, grantor, revoke })
+    }
+
+    /// `ADMIN OPTION, INHERIT TRUE, SET FALSE`
+    fn membership_options(&mut self) -> Result<MembershipOptions> {
+        let named = self.list(|p| {
+            let name = p.label()?;
+            match p.accept_one_of(&["false", "true", "option"]) {
+                Some(which) => Ok((name, which > 0)),
+                None => Err(p.unexpected()),
+            }
+        })?;
+        let mut options = MembershipOptions::default();
+        for (name, value) in named {
+            self.set_membership_option(&mut options, &name, value)?;
+        }
+        Ok(options)
+    }
+
+    fn set_membership_option(
+        &self,
+        options: &mut MembershipOptions,
+        name: &Ident,
+        value: bool,
+    ) -> Result<()> {
+        match name.name.as_str() {
+            "admin" => options.admin = Some(value),
+            "inherit" => options.inherit = Some(value),
+            "set" => options.set = Some(value),
+            other => {
+                let message = format!("unrecognized role option \"{other}\"");
+                return Err(self.error_at("42601", message, name.pos));
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn alter_default_privileges(&mut self) -> Result<Stmt> {

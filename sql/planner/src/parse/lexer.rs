@@ -8,6 +8,7 @@
 //! span several lexemes (operators, string prefixes and continuations) and words the errors.
 
 use super::escapes::{unescape_backslashes, unescape_unicode};
+use super::numbers::{RADIX_DIGITS_MAX, in_decimal};
 use super::scanner::{Kind, Lexeme, Scanner, continues_word, starts_word};
 use crate::Interrupt;
 use crate::error::{PlanError, Result};
@@ -21,7 +22,7 @@ pub enum Tok {
     Str(String),
     /// `B'101'` or `X'1F'`, as the input of the type bit: `b101`, `x1F`.
     Bits(String),
-    /// Digits only.
+    /// Decimal digits only, however the constant was written.
     Int(String),
     /// With a point or an exponent.
     Decimal(String),
@@ -201,11 +202,14 @@ impl Lexer<'_> {
     }
 
     fn number(&self, start: usize) -> Result<Tok> {
-        if self.following().first().is_some_and(|b| starts_word(*b)) {
+        if self.following().first().is_some_and(|b| starts_word(*b) || b.is_ascii_digit()) {
             let junk = self.following().iter().take_while(|b| continues_word(**b)).count();
             return Err(self.error("trailing junk after numeric literal", start, self.end + junk));
         }
-        let text = self.sql[start..self.end].to_owned();
+        let text = in_decimal(&self.sql[start..self.end]).ok_or_else(|| {
+            let message = format!("a non-decimal constant has more than {RADIX_DIGITS_MAX} digits");
+            PlanError::new("54000", message).at(char_position(self.sql, start))
+        })?;
         let is_integer = text.bytes().all(|b| b.is_ascii_digit());
         Ok(if is_integer { Tok::Int(text) } else { Tok::Decimal(text) })
     }

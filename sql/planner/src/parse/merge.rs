@@ -2,7 +2,7 @@
 
 use super::cursor::Parser;
 use super::lexer::Tok;
-use crate::ast::{Merge, MergeAction, MergeClause, TableRef, With};
+use crate::ast::{Merge, MergeAction, MergeClause, MergeMatch, TableRef, With};
 use crate::error::{PlanError, Result};
 
 const CLAUSES_MAX: usize = 1000;
@@ -24,7 +24,7 @@ impl Parser<'_> {
             }
             clauses.push(self.merge_clause()?);
         }
-        Ok(Merge { with, table, only, alias, source, on, clauses })
+        Ok(Merge { with, table, only, alias, source, on, clauses, returning: self.returning()? })
     }
 
     fn merge_clause(&mut self) -> Result<MergeClause> {
@@ -32,12 +32,20 @@ impl Parser<'_> {
         self.expect_word("when")?;
         let is_matched = !self.accept_word("not");
         self.expect_word("matched")?;
+        let when = if is_matched {
+            MergeMatch::Matched
+        } else if self.accept_words(&["by", "source"]) {
+            MergeMatch::NotBySource
+        } else {
+            self.accept_words(&["by", "target"]);
+            MergeMatch::NotByTarget
+        };
         let condition = self.accept_word("and").then(|| self.expr()).transpose()?;
         self.expect_word("then")?;
         let action = if self.accept_word("do") {
             self.expect_word("nothing")?;
             MergeAction::Nothing
-        } else if !is_matched {
+        } else if when == MergeMatch::NotByTarget {
             self.merge_insert()?
         } else if self.accept_word("delete") {
             MergeAction::Delete
@@ -45,7 +53,7 @@ impl Parser<'_> {
             self.expect_words(&["update", "set"])?;
             MergeAction::Update(self.assignments()?)
         };
-        Ok(MergeClause { is_matched, condition, action, pos })
+        Ok(MergeClause { when, condition, action, pos })
     }
 
     fn merge_insert(&mut self) -> Result<MergeAction> {

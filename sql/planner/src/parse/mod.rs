@@ -5,6 +5,8 @@
 //! lexer.rs     tokens                         cursor.rs     Parser: looking, expecting, errors, names, lists
 //! types.rs     type names                     expr.rs       expressions, by precedence
 //! call.rs      functions and SQL's own call syntax
+//! sql_json.rs  SQL/JSON syntax                xml.rs        XMLELEMENT and its kind
+//! numbers.rs   numeric constants              unnamed.rs    aliases for subqueries without one
 //! query.rs     SELECT, VALUES, WITH, FROM     dml.rs        INSERT, UPDATE, DELETE
 //! statement.rs which statement it is          session.rs    transactions, settings, cursors
 //! utility.rs   COPY, VACUUM, EXPLAIN, ...
@@ -38,6 +40,8 @@ mod grant;
 mod jobs;
 pub(crate) mod lexer;
 mod merge;
+mod numbers;
+mod operators;
 mod options;
 mod partitions;
 mod query;
@@ -45,11 +49,14 @@ mod role;
 mod routines;
 mod scanner;
 mod session;
+mod sql_json;
 mod statement;
 mod statistics;
 mod triggers;
 mod types;
+mod unnamed;
 mod utility;
+mod xml;
 
 pub use fingerprint::Fingerprint;
 pub(crate) use options::set_view_option;

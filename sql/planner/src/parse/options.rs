@@ -77,17 +77,23 @@ impl Parser<'_> {
     }
 
     /// `WITH (fillfactor = 70)`, `USING INDEX TABLESPACE x`.
-    pub(super) fn index_parameters(&mut self) -> Result<()> {
+    pub(super) fn index_parameters(&mut self) -> Result<Vec<(String, String)>> {
+        let mut options = Vec::new();
         if self.at_word("with") && self.peek_at(1) == &Tok::LParen {
             self.advance();
-            for (name, value) in self.known_options(&INDEX_PARAMETERS)? {
-                self.ignore_storage_parameter(&name, &value);
-            }
+            options = self.index_options()?;
         }
         if self.accept_words(&["using", "index", "tablespace"]) {
             self.tablespace()?;
         }
-        Ok(())
+        Ok(options)
+    }
+
+    /// An index's `(name = value, ...)`.
+    pub(super) fn index_options(&mut self) -> Result<Vec<(String, String)>> {
+        let options = self.known_options(&INDEX_PARAMETERS)?;
+        options.iter().for_each(|(name, value)| self.ignore_storage_parameter(name, value));
+        Ok(options)
     }
 
     pub(super) fn operator_class_parameters(&mut self) -> Result<()> {

@@ -175,7 +175,7 @@ impl Parser<'_> {
     fn cte_body(&mut self) -> Result<CteBody> {
         let with = self.with()?;
         if self.at_word("merge") {
-            return Err(crate::PlanError::new("0A000", "MERGE not supported in WITH query"));
+            return Ok(CteBody::Merge(Box::new(self.merge(with)?)));
         }
         if self.at_word("insert") {
             return Ok(CteBody::Insert(Box::new(self.insert(with)?)));
@@ -312,6 +312,7 @@ impl Parser<'_> {
             }
             let alias = match p.accept_word("as") {
                 true => Some(p.label()?),
+                false if p.at_words(&["format", "json"]) => None,
                 false => p.accept_bare_label(),
             };
             Ok(SelectItem::Expr { expr, alias })
@@ -604,12 +605,12 @@ impl Parser<'_> {
         })
     }
 
-    /// `(SELECT ...) alias` or `(a JOIN b ...) alias`.
+    /// `(SELECT ...) [alias]` or `(a JOIN b ...) [alias]`.
     fn from_parenthesis(&mut self, lateral: bool) -> Result<FromItem> {
         let pos = self.pos();
         if self.at_query() {
             let query = self.parenthesised(|p| p.nested(|p| p.query()))?;
-            let alias = self.table_alias()?;
+            let alias = self.table_alias()?.or_else(|| Some(self.unnamed_alias(pos)));
             return Ok(FromItem::Query { lateral, query: Box::new(query), alias, pos });
         }
         if lateral {
@@ -633,6 +634,8 @@ impl Parser<'_> {
             true => Some(self.name()?),
             // SET, VALUES and the like end the clause of UPDATE and INSERT.
             false if self.at_words(&["tablesample"]) => None,
+            // The end of JSON_ARRAY(query FORMAT JSON).
+            false if self.at_words(&["format", "json"]) => None,
             false => self.accept_name(),
         };
         let Some(name) = name else { return Ok(None) };

@@ -116,7 +116,8 @@ impl Parser<'_> {
             self.expect_word("user")?;
             let to = self.role_specs()?;
             let RoleSpec::Name(role) = role else { return Err(self.unexpected()) };
-            return Ok(Stmt::GrantRole { roles: vec![role], to, admin_option: false, revoke });
+            let options = catalog::MembershipOptions::default();
+            return Ok(Stmt::GrantRole { roles: vec![role], to, options, grantor: None, revoke });
         }
         self.accept_word("with");
         let mut options = RoleOptions::default();

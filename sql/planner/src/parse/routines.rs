@@ -345,7 +345,7 @@ impl Parser<'_> {
         Ok(format!("{sign}{digits}"))
     }
 
-    fn attribute_value(&mut self) -> Result<AttributeValue> {
+    pub(super) fn attribute_value(&mut self) -> Result<AttributeValue> {
         if !self.accept_op("=") {
             return Ok(AttributeValue::None);
         }

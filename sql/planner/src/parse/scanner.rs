@@ -9,6 +9,7 @@
 //!
 //! Operators come out in pieces and strings in parts. `lexer.rs` joins them and decodes escapes.
 
+use super::numbers::number_length;
 use crate::Interrupt;
 use crate::error::Result;
 use sqlparser::dialect::{Dialect, PostgreSqlDialect};
@@ -164,8 +165,10 @@ impl<'a> Scanner<'a> {
             Token::DollarQuotedString(string) => {
                 self.push(Kind::DollarString(string.value), length)
             }
-            // PostgreSQL 15 has no `0x1F`, no backslash escapes in `X'..'` and no `B".."`.
-            Token::HexStringLiteral(_) if text.starts_with('0') => self.push(Kind::Number, 1),
+            Token::HexStringLiteral(_) if text.starts_with('0') => {
+                self.push(Kind::Number, number_length(rest));
+            }
+            // PostgreSQL has no backslash escapes in `X'..'` and no `B".."`.
             Token::HexStringLiteral(_) if text.contains('\\') => self.push_letter(),
             Token::DoubleQuotedByteStringLiteral(_) => self.push_letter(),
             Token::HexStringLiteral(value)
@@ -174,11 +177,7 @@ impl<'a> Scanner<'a> {
                 self.push_letter();
                 self.push(Kind::String(value), length - 1);
             }
-            // `L` is no suffix, and `1..2` has no decimal point.
-            Token::Number(digits, _) => {
-                let range = digits.ends_with('.') && rest[digits.len()..].starts_with('.');
-                self.push(Kind::Number, digits.len() - usize::from(range));
-            }
+            Token::Number(..) => self.push(Kind::Number, number_length(rest)),
             Token::Period if after.starts_with('.') => self.push(Kind::Symbol, 2),
             Token::Placeholder(_) => match text.as_bytes() {
                 [b'$', b'0'..=b'9', ..] => self.push(Kind::Parameter, length),
@@ -232,8 +231,8 @@ impl<'a> Scanner<'a> {
 }
 
 /// sqlparser's PostgreSQL dialect without the parts that disagree with PostgreSQL 15. Its `E'..'` and
-/// `U&'..'` reject surrogate pairs, bytes above 127 and UESCAPE; its operators swallow signs and comments;
-/// its numbers allow underscores.
+/// `U&'..'` reject surrogate pairs, bytes above 127 and UESCAPE; its operators swallow signs and comments.
+/// `numbers.rs` finds the ends of numbers.
 #[derive(Debug)]
 struct Postgres {
     /// Set before each token, so that `\'` does not end an `E` string.

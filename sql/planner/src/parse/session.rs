@@ -15,18 +15,16 @@ impl Parser<'_> {
         } else if self.accept_word("start") {
             self.expect_word("transaction")?;
             self.begin_modes(true)?
+        } else if self.accept_words(&["commit", "prepared"]) {
+            TxnPlan::CommitPrepared(self.string()?)
+        } else if self.accept_words(&["rollback", "prepared"]) {
+            TxnPlan::RollbackPrepared(self.string()?)
         } else if self.at_one_of(&["commit", "end"]) {
             self.advance();
-            if self.at_word("prepared") {
-                return self.unsupported("COMMIT PREPARED");
-            }
             self.accept_one_of(&["work", "transaction"]);
             TxnPlan::Commit { chain: self.and_chain()? }
         } else if self.at_one_of(&["rollback", "abort"]) {
             self.advance();
-            if self.at_word("prepared") {
-                return self.unsupported("ROLLBACK PREPARED");
-            }
             self.accept_one_of(&["work", "transaction"]);
             if self.accept_word("to") {
                 self.accept_word("savepoint");
@@ -302,8 +300,9 @@ impl Parser<'_> {
 
     pub(super) fn prepare(&mut self) -> Result<Stmt> {
         self.expect_word("prepare")?;
-        if self.at_word("transaction") {
-            return self.unsupported("PREPARE TRANSACTION");
+        if self.at_word("transaction") && matches!(self.peek_at(1), Tok::Str(_)) {
+            self.advance();
+            return Ok(Stmt::Txn(TxnPlan::Prepare(self.string()?)));
         }
         let name = self.name()?.name;
         let types = match self.peek() {

@@ -183,8 +183,14 @@ impl Parser<'_> {
         let from = self.accept_word("from").then(|| self.object_name()).transpose()?;
         // Only its attributes are wanted.
         let kind = ConstraintClauseKind::UsingIndex { index: name.clone(), primary: false };
-        let ConstraintClause { deferrable, initially_deferred, not_valid, .. } =
+        let ConstraintClause { deferrable, initially_deferred, not_valid, enforced, .. } =
             self.constraint_attributes(None, kind)?;
+        if enforced == Some(false) {
+            return Err(PlanError::new(
+                "0A000",
+                "TRIGGER constraints cannot be marked NOT ENFORCED",
+            ));
+        }
         if not_valid {
             return Err(PlanError::new("0A000", "TRIGGER constraints cannot be marked NOT VALID"));
         }

@@ -33,6 +33,8 @@ pub enum DdlPlan {
         is_template: Option<bool>,
         allow_connections: Option<bool>,
         locale: Option<catalog::collation::Locale>,
+        /// The database to copy, if it has contents.
+        template: Option<Oid>,
     },
     /// `database` is `None` after IF EXISTS found nothing.
     DropDatabase {
@@ -156,7 +158,9 @@ pub enum DdlPlan {
     GrantRole {
         roles: Vec<Oid>,
         to: Vec<Oid>,
-        admin_option: bool,
+        options: catalog::MembershipOptions,
+        /// GRANTED BY.
+        grantor: Option<Oid>,
         revoke: bool,
     },
     /// ALTER ROLE/DATABASE ... SET/RESET. `role` 0: every one; `database` 0: every one.
@@ -198,8 +202,15 @@ pub enum DdlPlan {
         /// Only for a single index.
         concurrently: bool,
     },
+    /// `UPDATE pg_constraint SET convalidated = false`. The filter is over a row of that table.
+    InvalidateConstraints {
+        catalog: super::VirtualTableRef,
+        filter: Option<expr::Expr>,
+    },
     Truncate {
         tables: Vec<Oid>,
+        /// Of those without ONLY. They need no privilege.
+        descendants: Vec<Oid>,
         restart_identity: bool,
         cascade: bool,
     },
@@ -242,6 +253,14 @@ impl DdlPlan {
         match self {
             Self::CreateTableAs { query, with_data: true, .. }
             | Self::Refresh { query: Some(query), .. } => Some(query),
+            _ => None,
+        }
+    }
+
+    /// The database whose contents it copies.
+    pub fn template(&self) -> Option<Oid> {
+        match self {
+            Self::CreateDatabase { template, .. } => *template,
             _ => None,
         }
     }
@@ -293,9 +312,12 @@ impl DdlPlan {
     /// Whether stored SQL text may name what it renames or moves.
     pub fn affects_definitions(&self) -> bool {
         match self {
-            Self::AlterRelation { action, .. } => {
-                !matches!(action, AlterRelation::Owner(_) | AlterRelation::ViewOptions(_))
-            }
+            Self::AlterRelation { action, .. } => !matches!(
+                action,
+                AlterRelation::Owner(_)
+                    | AlterRelation::ViewOptions(_)
+                    | AlterRelation::IndexOptions(_)
+            ),
             Self::AlterSchema { action, .. } => matches!(action, AlterSchema::Rename(_)),
             Self::AlterType { changes, .. } => changes.iter().any(TypeChange::affects_definitions),
             Self::Routine(RoutineChange::Alter(_, action)) => {
@@ -328,9 +350,14 @@ pub enum AlterSchema {
 #[derive(Clone, Debug)]
 pub enum AlterRelation {
     Rename(String),
-    RenameColumn { from: String, to: String },
+    RenameColumn {
+        from: String,
+        to: String,
+    },
     SetSchema(Oid),
     ViewOptions(catalog::ViewOptions),
+    /// `None` resets an option.
+    IndexOptions(Vec<(String, Option<String>)>),
     Owner(Oid),
 }
 
@@ -355,8 +382,9 @@ pub enum AlterTable {
     ValidateConstraint(String),
     AlterConstraint {
         name: String,
-        deferrable: bool,
-        initially_deferred: bool,
+        /// DEFERRABLE and INITIALLY DEFERRED.
+        deferral: Option<(bool, bool)>,
+        enforced: Option<bool>,
     },
     RenameConstraint {
         from: String,
@@ -396,6 +424,12 @@ pub enum AlterTable {
         column: String,
         if_exists: bool,
     },
+    /// SQL text, and the columns that it reads.
+    SetExpression {
+        column: String,
+        sql: String,
+        uses: Vec<String>,
+    },
     DropExpression {
         column: String,
     },
@@ -406,7 +440,39 @@ pub enum AlterTable {
     ForceRowSecurity(bool),
     AttachPartition(Oid, PartitionBound<expr::Expr>),
     DetachPartition(Oid),
+    /// These two name the parent.
+    Inherit(Oid),
+    NoInherit(Oid),
     Owner(Oid),
+}
+
+impl AlterTable {
+    /// Whether it may also change the tables that inherit from its own.
+    pub fn reaches_descendants(&self) -> bool {
+        match self {
+            Self::AddConstraint(NewConstraint::Check(check)) => !check.no_inherit,
+            Self::AddConstraint(NewConstraint::UsingIndex { primary, .. }) => *primary,
+            Self::AddConstraint(NewConstraint::Exclusion(own)) => {
+                own.temporal == Some(catalog::TemporalKey::Primary)
+            }
+            _ => matches!(
+                self,
+                Self::AddColumn { .. }
+                    | Self::DropColumn { .. }
+                    | Self::AddConstraint(
+                        NewConstraint::PrimaryKey(_) | NewConstraint::NotNull { .. }
+                    )
+                    | Self::SetExpression { .. }
+                    | Self::DropConstraint { .. }
+                    | Self::ValidateConstraint(_)
+                    | Self::RenameConstraint { .. }
+                    | Self::SetDefault { .. }
+                    | Self::SetNotNull { .. }
+                    | Self::SetType { .. }
+                    | Self::DropExpression { .. }
+            ),
+        }
+    }
 }
 
 /// A constraint to add, named or not.
@@ -422,6 +488,10 @@ pub enum NewConstraint {
         primary: bool,
     },
     Check(NewCheck),
+    NotNull {
+        column: String,
+        name: Option<String>,
+    },
     Exclusion(NewExclusion),
     ForeignKey(NewForeignKey),
 }

@@ -67,6 +67,8 @@ pub struct Planned {
     /// The type of each parameter, `$1` first.
     pub params: Vec<SqlType>,
     pub param_modifiers: Vec<expr::ParamModifier>,
+    /// The error of a constant expression, which every execution raises.
+    pub failure: Option<expr::ExprError>,
     /// What Describe answers; `None` for a statement that returns no rows.
     pub columns: Option<Vec<OutColumn>>,
     /// Whether the plan stays right until the catalog, the search path or the parameter types
@@ -111,6 +113,10 @@ pub struct OutColumn {
     /// Zero unless the column is a table's column.
     pub table_oid: Oid,
     pub attnum: i16,
+    /// `None` for the default one.
+    pub collation: Option<Oid>,
+    /// The same for each field of an anonymous record. Empty if all have the default one.
+    pub field_collations: Vec<Option<Oid>>,
 }
 
 /// A relation named by a statement, views included, and which of its columns (ordinals).

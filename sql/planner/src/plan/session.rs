@@ -18,6 +18,10 @@ pub enum TxnPlan {
     Rollback {
         chain: bool,
     },
+    /// PREPARE TRANSACTION and its identifier.
+    Prepare(String),
+    CommitPrepared(String),
+    RollbackPrepared(String),
     Savepoint(String),
     Release(String),
     RollbackTo(String),

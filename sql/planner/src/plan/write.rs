@@ -44,6 +44,11 @@ impl WritePlan {
         self.op.rel().is_some_and(Rel::locks_rows)
     }
 
+    /// Whether RETURNING reads `old` or `new`.
+    pub fn returns_versions(&self) -> bool {
+        self.returning.as_ref().is_some_and(|own| own.versions_at.is_some())
+    }
+
     /// Whether the writer evaluates any [`Subqueries`].
     pub fn has_row_subqueries(&self) -> bool {
         let in_conflict = matches!(
@@ -159,13 +164,15 @@ impl PolicyChecks {
     }
 }
 
-/// Over [row][extra columns]. The extra one of INSERT is `xmax`, an oid: zero for a row that is new. For a partitioned
-/// table, the OID of the row's partition follows `xmax`, and is the first extra column of UPDATE and DELETE.
+/// Over [row][extra columns]. Those of INSERT are `xmax`, which is zero for a row that is new, `tableoid` and `xmin`.
+/// For UPDATE and DELETE, see [`TargetSource::Rel`]. MERGE has the name of the action, then a row of its query.
 #[derive(Clone, Debug)]
 pub struct Returning {
     pub exprs: Vec<Expr>,
     pub subqueries: Option<Arc<Subqueries>>,
     pub fields: Vec<Field>,
+    /// Where [old row][true][new row][true] follow, if they are read. A version that does not exist is all NULL.
+    pub versions_at: Option<usize>,
 }
 
 #[derive(Clone, Debug)]
@@ -288,6 +295,8 @@ pub struct MergeOp {
     /// For a partitioned target, the column with the partition's OID. `target_row` is then a
     /// [located row](super::PartitionTree), and `key` is empty.
     pub partition: Option<usize>,
+    /// If rows of the target may have no source row: a column that is NULL only then.
+    pub source_mark: Option<usize>,
     /// The column with the row's position in `actions`; NULL if no WHEN clause applies.
     pub choice: usize,
     pub actions: Vec<MergeAction>,
@@ -326,7 +335,7 @@ pub enum TargetSource {
     /// the query is asked again. `target`: the table alone, within `joined`, where a target may be found beside
     /// several rows, and the query answers the same twice.
     ///
-    /// For a partitioned table, the rows begin with a [located row](super::PartitionTree) in which only row key columns
+    /// For a partitioned table or a parent, the rows begin with a [located row](super::PartitionTree) in which only row key columns
     /// have values. Its last column, the partition's OID, counts as the first extra column. For a view with INSTEAD OF
     /// triggers they are [old row][extra columns], and `key_width` is zero.
     Rel {
@@ -335,6 +344,8 @@ pub enum TargetSource {
         key_width: usize,
         joined: SourceId,
         target: Option<SourceId>,
+        /// The first extra column is the target's `xmin`.
+        has_xmin: bool,
     },
     /// `WHERE CURRENT OF cursor`.
     CurrentOf(String),

@@ -47,7 +47,6 @@ fn errors_are_postgresql_s() {
         ),
         ("select 1 where 1", "42804 argument of WHERE must be type boolean, not type integer @ 16"),
         ("select (select 1, 2)", "42601 subquery must return only one column @ 8"),
-        ("select * from (select 1)", "42601 subquery in FROM must have an alias @ 15"),
         (
             "insert into t (id, id) values (1, 2)",
             "42701 column \"id\" specified more than once @ 20",
@@ -88,7 +87,7 @@ fn errors_are_postgresql_s() {
         ("create rule r as on delete to t do nothing", "0A000 CREATE RULE is not supported yet"),
         (
             "copy (merge into t using u on true when matched then delete) to stdout",
-            "0A000 MERGE not supported in COPY",
+            "0A000 COPY query must have a RETURNING clause",
         ),
         (
             "create index on t (a) with (conflict_resolution = 'manual')",

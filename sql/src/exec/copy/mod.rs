@@ -11,6 +11,8 @@
 //!
 //! What it does not do: files and programs on the server (0A000).
 
+mod fields;
+
 pub(crate) use copy_format::Encoder;
 
 use crate::error::{SqlError, SqlResult};
@@ -27,6 +29,7 @@ use catalog::trigger::TriggerEvent;
 use copy_format::{CopyOptions, Records, excerpt};
 use datum::{ColumnType, Datum};
 use expr::Expr;
+use fields::Skipped;
 use futures::FutureExt;
 use planner::{CopyDirection, CopyFrom, CopyPlan, CopyTarget};
 use std::sync::Arc;
@@ -52,6 +55,7 @@ pub(crate) struct CopyInState {
     unconfirmed: KeyLines,
     effects: Effects,
     rows: u64,
+    skipped: Skipped,
     binary: bool,
     /// The COPY is its own transaction.
     alone: bool,
@@ -101,6 +105,7 @@ pub(crate) fn begin_in(
             unconfirmed: KeyLines::default(),
             effects: Effects::default(),
             rows: 0,
+            skipped: Skipped::new(&plan.options),
             binary: format == CopyFormat::Binary,
             alone,
             may_displace: ctx.displaced.is_some() && !alone && !is_new_table,
@@ -135,6 +140,7 @@ impl CopyInState {
         self.flush().await?;
         let writer = Writer::new(&self.ctx, self.code.clone());
         writer.settle(&mut self.unconfirmed).await?;
+        self.report_skipped();
         modifier(&self.ctx, &self.code, &self.plan, &mut self.effects).end().await?;
         std::mem::take(&mut self.effects).finish(&self.ctx).await?;
         Ok(self.rows)
@@ -147,8 +153,10 @@ impl CopyInState {
         }
         let mut modifier = modifier(&self.ctx, &self.code, &self.plan, &mut self.effects);
         modifier.begin().await?;
+        let plan = &self.plan;
+        let defaults = plan.fields.iter().filter_map(|field| field.default.as_ref());
         let is_volatile =
-            self.plan.project.iter().chain(&self.plan.filter).any(volatile::may_write);
+            plan.project.iter().chain(&plan.filter).chain(defaults).any(volatile::may_write);
         Ok(*self.batch_rows.insert(if is_volatile { 1 } else { modifier.batch_rows() }))
     }
 
@@ -174,12 +182,16 @@ impl CopyInState {
         }
     }
 
-    /// Adds the next record to the batch, unless WHERE leaves it out. `false`: there is none yet.
+    /// Adds the next record to the batch, unless WHERE or ON_ERROR leaves it out. `false`: there is none yet.
     fn read_row(&mut self, from: &CopyFrom) -> SqlResult<bool> {
         if !self.records.advance().map_err(|error| self.in_line(error.into()))? {
             return Ok(false);
         }
-        let values = self.values()?;
+        let values = match from.fields.is_empty() {
+            true => Some(self.values()?),
+            false => self.values_or_skip(&from.fields)?,
+        };
+        let Some(values) = values else { return Ok(true) };
         if !self.binary && self.records.has_byte_order_mark() {
             let warning =
                 SqlError::warning("01000", "the first value begins with a byte order mark")

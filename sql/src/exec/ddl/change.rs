@@ -3,11 +3,12 @@
 use super::{programs, role};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
-use catalog::change::StatisticsChange;
+use catalog::change::{DatabaseCopy, StatisticsChange};
 use catalog::keys::SequenceState;
 use catalog::partition::{HashVersion, PartitionBound};
 use catalog::placement;
 use catalog::temporary::TEMPORARY_SCHEMA;
+use catalog::virtual_tables::{VirtualTable, constraint_row};
 use catalog::{Catalog, CatalogChange, CommentKey, DropBehavior, PrimaryKeyPlacement};
 use core_domain::Feature;
 use expr::Expr;
@@ -30,6 +31,10 @@ pub(super) struct More {
     pub warnings: Vec<SqlError>,
     /// ALTER COLUMN TYPE: table to (column name, value over the old row).
     pub conversions: HashMap<u32, Vec<(String, Expr)>>,
+    /// CREATE DATABASE of a template with contents.
+    pub copy: Option<DatabaseCopy>,
+    /// The rows of `pg_constraint` that an UPDATE has matched.
+    pub updated_rows: usize,
 }
 
 pub(super) fn apply(
@@ -47,9 +52,17 @@ pub(super) fn apply(
             is_template,
             allow_connections,
             locale,
+            template,
         } => {
             let owner = owner.unwrap_or(owner_of(ctx));
-            let oid = change.create_database(name, owner)?;
+            let oid = match template {
+                Some(template) => {
+                    let copy =
+                        change.copy_database(*template, (name, owner), planner::objects_used)?;
+                    more.copy.insert(copy).restored.database
+                }
+                None => change.create_database(name, owner)?,
+            };
             change.alter_database(oid, |database| {
                 database.connection_limit = connection_limit.unwrap_or(-1);
                 database.is_template = is_template.unwrap_or(false);
@@ -170,6 +183,7 @@ pub(super) fn apply(
                 change.rename_column(*relation, from, to)?;
             }
             AlterRelation::ViewOptions(options) => change.set_view_options(*relation, *options)?,
+            AlterRelation::IndexOptions(options) => change.set_index_options(*relation, options)?,
             AlterRelation::SetSchema(schema) => change.set_schema(*relation, *schema)?,
             AlterRelation::Owner(role) => change.set_owner(*relation, *role)?,
         },
@@ -218,11 +232,20 @@ pub(super) fn apply(
                 _ => change.drop_relations(objects, behavior)?,
             }
         }
-        DdlPlan::Truncate { tables, restart_identity, cascade } => {
-            change.truncate(tables, *restart_identity, *cascade)?;
+        DdlPlan::Truncate { tables, descendants, restart_identity, cascade } => {
+            change.truncate(&[&tables[..], descendants].concat(), *restart_identity, *cascade)?;
+        }
+        DdlPlan::InvalidateConstraints { catalog, filter } => {
+            more.updated_rows = invalidate_constraints(catalog.0, filter.as_ref(), change, ctx)?;
         }
         DdlPlan::Comment { target, text } => {
-            change.set_comment(comment_key(target), text.clone());
+            let mut key = comment_key(target);
+            if let CommentTarget::Routine(oid) = target
+                && let Some(routine) = change.catalog().routine(*oid)
+            {
+                key.class = routine.class();
+            }
+            change.set_comment(key, text.clone());
         }
     }
     Ok(more)
@@ -252,13 +275,33 @@ fn evaluated(bound: &PartitionBound<Expr>, ctx: &ExecContext) -> SqlResult<Parti
     Ok(bound.try_map(|_, value| value.eval(&[], &eval))?)
 }
 
-/// Gives each partition the conversions of `table`, over its own order of columns.
+/// Returns the number of constraints whose rows in `pg_constraint` pass `filter`.
+fn invalidate_constraints(
+    pg_constraint: &VirtualTable,
+    filter: Option<&Expr>,
+    change: &mut CatalogChange,
+    ctx: &ExecContext,
+) -> SqlResult<usize> {
+    let (mut count, eval) = (0, ctx.eval());
+    for table in ctx.catalog.tables_of(ctx.database) {
+        for constraint in &table.constraints {
+            let row = constraint_row(pg_constraint, &ctx.catalog, table, constraint);
+            if crate::exec::oltp::passes(filter, &row, &eval)? {
+                change.invalidate_constraint(table.oid, constraint.oid)?;
+                count += 1;
+            }
+        }
+    }
+    Ok(count)
+}
+
+/// Gives each partition or descendant the conversions of `table`, over its own order of columns.
 fn convert_partitions(table: u32, catalog: &Catalog, more: &mut More) {
     let (Some(parent), Some(conversions)) = (catalog.table(table), more.conversions.remove(&table))
     else {
         return;
     };
-    for leaf in catalog.leaf_partitions(table) {
+    for leaf in catalog.table_tree(table).into_iter().filter(|own| !own.is_partitioned()) {
         let (ordinals, mut own) = (parent.ordinals_in(leaf), conversions.clone());
         own.iter_mut().for_each(|(_, value)| value.map_columns(&|at| ordinals[at]));
         more.conversions.insert(leaf.oid, own);
@@ -384,8 +427,13 @@ fn alter_table(
             change.drop_constraint(table, name, *if_exists, behavior(*cascade))?;
         }
         AlterTable::ValidateConstraint(name) => change.validate_constraint(table, name)?,
-        AlterTable::AlterConstraint { name, deferrable, initially_deferred } => {
-            change.set_deferral(table, name, *deferrable, *initially_deferred)?;
+        AlterTable::AlterConstraint { name, deferral, enforced } => {
+            if let Some((deferrable, initially_deferred)) = *deferral {
+                change.set_deferral(table, name, deferrable, initially_deferred)?;
+            }
+            if let Some(is_enforced) = *enforced {
+                change.set_enforced(table, name, is_enforced)?;
+            }
         }
         AlterTable::RenameConstraint { from, to } => {
             change.rename_constraint(table, from, to)?;
@@ -421,6 +469,9 @@ fn alter_table(
         AlterTable::DropIdentity { column, if_exists } => {
             change.drop_identity(table, column, *if_exists)?;
         }
+        AlterTable::SetExpression { column, sql, uses } => {
+            change.set_expression(table, column, sql, uses)?;
+        }
         AlterTable::DropExpression { column } => change.drop_expression(table, column)?,
         AlterTable::SetOptions(options) => change.set_options(table, options)?,
         AlterTable::EnableTriggers(selector, enabled) => {
@@ -437,6 +488,8 @@ fn alter_table(
             change.attach_partition(table, *partition, evaluated(bound, ctx)?)?
         }
         AlterTable::DetachPartition(partition) => change.detach_partition(table, *partition)?,
+        AlterTable::Inherit(parent) => change.inherit(table, *parent)?,
+        AlterTable::NoInherit(parent) => change.disinherit(table, *parent)?,
         AlterTable::Owner(role) => change.set_owner(table, *role)?,
     }
     Ok(())
@@ -465,6 +518,9 @@ fn add_constraint(
         }
         NewConstraint::Exclusion(exclusion) => {
             change.add_exclusion(table, exclusion.clone())?;
+        }
+        NewConstraint::NotNull { column, name } => {
+            change.add_not_null(table, column, name.as_deref())?;
         }
         NewConstraint::Check(check) => {
             change.add_check(table, check.clone())?;

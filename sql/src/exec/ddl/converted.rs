@@ -15,6 +15,7 @@ use std::sync::Arc;
 pub(crate) async fn convert_rows(
     conversion: &Conversion,
     identifiers: &mut Identifiers,
+    read_at: ReadAt,
     ctx: &Arc<ExecContext>,
 ) -> SqlResult<()> {
     let ctx = &ctx.maintaining(conversion.table);
@@ -23,7 +24,7 @@ pub(crate) async fn convert_rows(
     let loaded = TableDescriptor { id: conversion.from, ..TableDescriptor::clone(table) };
     let loaded = Arc::new(TableCode::new(&Arc::new(loaded), &ctx.catalog)?);
     let (prefix, all) = (Key::table_prefix(table.id), Vec::from_iter(0..code.width()));
-    let mut cursor = Cursor::by_key_prefix(&loaded, &[], ReadAt::Latest)?;
+    let mut cursor = Cursor::by_key_prefix(&loaded, &[], read_at)?;
     while let Some(page) = cursor.next(ctx, &all, usize::MAX).await? {
         ctx.check_cancel()?;
         let mut rows = core_domain::PackedRows::default();

@@ -57,7 +57,11 @@ pub(crate) async fn validate(validation: &Validation, ctx: &Arc<ExecContext>) ->
         }
         Validation::Constraint { table, constraint } => {
             let code = code_of(table, ctx)?;
-            let Some(found) = code.table.constraint(constraint).cloned() else { return Ok(()) };
+            let Some(found) =
+                code.table.constraint(constraint).filter(|own| own.kind.is_enforced()).cloned()
+            else {
+                return Ok(());
+            };
             match &found.kind {
                 ConstraintKind::PrimaryKey { .. }
                 | ConstraintKind::Unique { .. }

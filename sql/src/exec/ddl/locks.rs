@@ -1,6 +1,7 @@
 //! The table locks of a schema change: those of the tables that it names, reads, or reaches without naming them.
 
 use catalog::persistence::ObjectKey;
+use catalog::temporary::is_temporary;
 use catalog::{Catalog, CatalogUpdate, ConstraintKind, Relation, TableDescriptor, Validation};
 use planner::{AlterTable, DdlPlan, NewConstraint, Planned, TableLockMode, TriggerChange};
 use std::cmp::Reverse;
@@ -8,12 +9,16 @@ use std::collections::HashSet;
 
 type TableLock = (u32, TableLockMode);
 
-/// The weak locks on tables that a statement consults besides those of its query: the sources of LIKE and of a view, and
-/// the tables that a foreign key is validated against.
+/// The weak locks on tables that a statement consults besides those of its query: the sources of LIKE, of a view and of
+/// a database, and the tables that a foreign key is validated against.
 pub(crate) fn sources_of(plan: &DdlPlan, planned: &Planned, catalog: &Catalog) -> Vec<TableLock> {
     match plan {
         DdlPlan::CreateTable { .. } | DdlPlan::CreateView { .. } => {
             let tables = planned.uses.iter().filter_map(|used| catalog.table(used.relation));
+            tables.map(|table| (table.oid, TableLockMode::AccessShare)).collect()
+        }
+        DdlPlan::CreateDatabase { template: Some(template), .. } => {
+            let tables = catalog.tables_of(*template).filter(|own| !is_temporary(own.oid));
             tables.map(|table| (table.oid, TableLockMode::AccessShare)).collect()
         }
         DdlPlan::AlterTable { table, actions, .. } => {
@@ -107,7 +112,9 @@ fn referenced_tables(
     new: Option<&TableDescriptor>,
 ) -> Vec<TableLock> {
     let gained = new.into_iter().flat_map(TableDescriptor::foreign_keys).filter(|(own, _)| {
-        old.and_then(|old| old.constraint(own.oid)).is_none_or(|was| was.parent != own.parent)
+        old.and_then(|old| old.constraint(own.oid)).is_none_or(|was| {
+            was.parent != own.parent || was.kind.is_enforced() != own.kind.is_enforced()
+        })
     });
     let lost = old.into_iter().flat_map(TableDescriptor::foreign_keys).filter(|(own, _)| {
         own.parent.is_none() && new.and_then(|new| new.constraint(own.oid)).is_none()
@@ -120,8 +127,19 @@ fn referenced_tables(
 
 /// How existing tables must be held while the plan is carried out.
 pub(crate) fn tables_of(plan: &DdlPlan, catalog: &Catalog) -> Vec<(u32, TableLockMode)> {
+    // A child that already has a new column or check stays as it is, but must not drop it meanwhile.
+    let with_descendants = match plan {
+        DdlPlan::AlterTable { table, actions, only: false } => {
+            actions.iter().any(AlterTable::reaches_descendants).then_some(*table)
+        }
+        _ => None,
+    };
     let named = named_tables(plan, catalog).into_iter().flat_map(|(table, mode)| {
-        catalog.partition_tree(table).into_iter().map(move |own| (own.oid, mode))
+        let tree = match with_descendants == Some(table) {
+            true => catalog.table_tree(table),
+            false => catalog.partition_tree(table),
+        };
+        tree.into_iter().map(move |own| (own.oid, mode))
     });
     let parents = changed_parents(plan, catalog).into_iter();
     parents.map(|parent| (parent, TableLockMode::AccessExclusive)).chain(named).collect()

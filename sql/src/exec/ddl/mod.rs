@@ -8,6 +8,7 @@
 //! sorter.rs     sorts the keys of both, with spill files; loader.rs writes them
 //! data.rs       check constraints: in the same transaction
 //! converted.rs  copy restored tables whose values name objects by OID
+//! template.rs   copies the contents of a template database
 //! programs.rs   routines, triggers and policies
 //! role.rs       roles: passwords as SCRAM verifiers
 //! at commit     the changed records are written; what was dropped is on record with it, and the store
@@ -27,6 +28,7 @@ mod programs;
 mod rewrite;
 pub(crate) mod role;
 mod sorter;
+mod template;
 
 pub(crate) use converted::convert_rows;
 pub(crate) use data::validate;
@@ -45,7 +47,7 @@ use catalog::persistence::ObjectKey;
 use catalog::private::SchemaLocks;
 use catalog::temporary::{TemporaryIds, is_temporary};
 use catalog::{Catalog, CatalogChange, CatalogUpdate, IndexState, TableDescriptor};
-use core_domain::{AuditKind, Feature};
+use core_domain::{AuditKind, Feature, Timestamp};
 use expr::Volatility;
 use planner::{DdlPlan, Planned, TableLockMode};
 use std::sync::Arc;
@@ -73,6 +75,7 @@ pub(crate) struct SchemaChange {
     update: CatalogUpdate,
     more: change::More,
     job_index: Option<u32>,
+    copies_at: Option<Timestamp>,
 }
 
 impl SchemaChange {
@@ -88,7 +91,9 @@ impl SchemaChange {
             change.keep_in_session(ids);
         }
         let more = change::apply(plan, &mut change, ctx)?;
-        respell(&mut change, &ctx.catalog, ctx.database, plan.affects_definitions())?;
+        if plan.template().is_none() {
+            respell(&mut change, &ctx.catalog, ctx.database, plan.affects_definitions())?;
+        }
         change.link_types()?;
         change.check_persistence()?;
         let update = change.finish().uncommitted(&ctx.catalog);
@@ -98,7 +103,7 @@ impl SchemaChange {
                 ctx.host.require_feature(Feature::Regions)?;
             }
         }
-        Ok(Self { update, more, job_index: None })
+        Ok(Self { update, more, job_index: None, copies_at: None })
     }
 
     /// The first step of a concurrent `plan`.
@@ -127,7 +132,7 @@ impl SchemaChange {
         change.link_types()?;
         change.check_persistence()?;
         let update = change.finish().uncommitted(&ctx.catalog);
-        Ok(Self { update, more, job_index: step.map(|(index, _)| index) })
+        Ok(Self { update, more, job_index: step.map(|(index, _)| index), copies_at: None })
     }
 
     /// The key locks that `plan` would need with CASCADE. `before` is its catalog without temporary objects.
@@ -186,8 +191,17 @@ impl SchemaChange {
         locks
     }
 
+    pub fn updated_rows(&self) -> usize {
+        self.more.updated_rows
+    }
+
+    /// A template is to be copied as of `at`, when its tables were as the change found them.
+    pub fn copy_as_of(&mut self, at: Timestamp) {
+        self.copies_at = Some(at);
+    }
+
     /// The caller holds every table that changes.
-    pub async fn carry_out(self, ctx: &Arc<ExecContext>) -> SqlResult<AtCommit> {
+    pub async fn carry_out(mut self, ctx: &Arc<ExecContext>) -> SqlResult<AtCommit> {
         let changed = self.catalog();
         let shared = changed.without_temporary();
         for table in ctx.catalog.changed_tables(changed).filter_map(|(_, new)| new) {
@@ -205,6 +219,10 @@ impl SchemaChange {
                 check_immutable(&old, &TableCode::new(table, changed)?)?;
             }
         }
+        if let Some((copy, at)) = self.more.copy.take().zip(self.copies_at) {
+            let ctx = Arc::new(ctx.with_catalog(self.catalog().clone(), &[]));
+            Box::pin(template::copy_contents(copy, at, &ctx)).await?;
+        }
         carry_out(self.update, &self.more, ctx).await
     }
 }
@@ -213,6 +231,9 @@ fn begin(first_oid: u32, ctx: &ExecContext) -> CatalogChange {
     let (catalog, owner) = (ctx.catalog.numbering_from(first_oid), change::owner_of(ctx));
     let mut change = catalog.change(ctx.database, owner, &ctx.schemas);
     change.find_calls_with(planner::objects_used);
+    if !ctx.host.has_feature(Feature::LateSql) {
+        change.suit_older_nodes();
+    }
     change
 }
 

@@ -8,7 +8,7 @@ use catalog::routine::RoutineDescriptor;
 use catalog::{CatalogChange, Oid};
 use planner::{AlterRoutine, PolicyChange, RoutineChange, RoutineOption, TriggerChange};
 
-/// Returns the routine that was created or replaced.
+/// Returns the routine that was created or replaced, unless it is an operator or a cast.
 pub(super) fn change_routine(
     plan: &RoutineChange,
     change: &mut CatalogChange,
@@ -18,7 +18,8 @@ pub(super) fn change_routine(
         RoutineChange::Create { routine, options, or_replace } => {
             let mut routine = RoutineDescriptor::clone(routine);
             apply_options(options, &mut routine, ctx)?;
-            return Ok(Some(change.create_routine(routine, *or_replace)?));
+            let has_body = !routine.is_syntax();
+            return Ok(Some(change.create_routine(routine, *or_replace)?).filter(|_| has_body));
         }
         RoutineChange::Alter(oid, action) => {
             let old = ctx

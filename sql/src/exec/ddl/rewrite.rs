@@ -17,7 +17,7 @@ use crate::exec::table_code::{TableCode, TableParts};
 use catalog::rows::{Lineage, RowView};
 use catalog::{Catalog, Rewrite};
 use datum::Datum;
-use expr::{EvalContext, Expr};
+use expr::{BoundCast, EvalContext, Expr, Position};
 use planner::Check;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -62,8 +62,9 @@ pub(super) async fn rewrite(
     let parts = code.parts(&ctx.catalog)?;
     let as_added = parts_as_added(rewrite, &ctx.catalog)?;
     let defaults = &as_added.as_ref().unwrap_or(&parts).defaults;
-    let conversions = conversions.get(&rewrite.table).map_or(&[][..], Vec::as_slice);
-    let mut converter = Converter::new(&from, &code, &parts, defaults, conversions);
+    let declared = conversions.get(&rewrite.table).into_iter().flatten().cloned();
+    let conversions: Vec<_> = redefinitions(&from, &code).into_iter().chain(declared).collect();
+    let mut converter = Converter::new(&from, &code, &parts, defaults, &conversions);
     // The statement has chosen the conversions and the new defaults, and the table's owner all other expressions.
     let as_owner = ctx.maintaining(rewrite.table);
     let (mut loader, mut sorter) = (Loader::new(&code, ctx), Sorter::new(1));
@@ -71,6 +72,7 @@ pub(super) async fn rewrite(
     let shared = ctx.host.shared();
     let _sampling = shared.statistics.activity.sampling(old_table.id);
     let mut sample = Sample::new(code.table.clone(), shared.kv.now().await?);
+    let lineage = Lineage { xmin: ctx.xmin(), ..Lineage::default() };
     let mut pages = Pages::open(&from, ctx)?;
     while let Some(mut hits) = pages.next().await? {
         ctx.check_cancel()?;
@@ -82,7 +84,7 @@ pub(super) async fn rewrite(
         while let Some(hit) = hits.take(&from)? {
             let stored =
                 hit.row().ok_or_else(|| SqlError::internal("a rewrite has read no row"))?;
-            converter.convert(stored, &eval, &by_owner, &mut value)?;
+            converter.convert(stored, lineage, &eval, &by_owner, &mut value)?;
             sample.offer(&value)?;
             match row_ids.next() {
                 Some(id) => code.row_keys.hidden(id).as_slice().clone_into(&mut key),
@@ -110,6 +112,22 @@ pub(super) async fn rewrite(
     loader.finish().await?;
     rewritten::analyze(&code, old_table.id, sample, ctx)?;
     index_build::fill_inverted(rewrite.table, &as_owner).await
+}
+
+/// Conversions for the columns whose composite types have other fields now.
+fn redefinitions(from: &TableCode, to: &TableCode) -> Vec<(String, Expr)> {
+    let mut conversions = Vec::new();
+    for column in &to.table.columns {
+        let Some(ordinal) = from.table.ordinal(column.id) else { continue };
+        let old = &from.table.columns[ordinal].ty;
+        if column.ty.ty.is_altered_from(&old.ty) {
+            let cast = Arc::new(BoundCast::redefinition(old, column.ty.ty.clone()));
+            let arg = Box::new(Expr::column(ordinal, old.clone()));
+            let value = Expr::Cast { cast, arg, position: Position(None) };
+            conversions.push((column.name.clone(), value));
+        }
+    }
+    conversions
 }
 
 /// The table's expressions with the defaults that its new columns were added with. `None` if they still have those.
@@ -169,6 +187,7 @@ impl<'a> Converter<'a> {
     fn convert(
         &mut self,
         stored: &RowView<'_>,
+        lineage: Lineage,
         eval: &EvalContext<'_>,
         by_owner: &EvalContext<'_>,
         value: &mut Vec<u8>,
@@ -199,8 +218,7 @@ impl<'a> Converter<'a> {
             }
         }
         value.clear();
-        let is_whole =
-            to.encoder.append_changed(stored, |at| !is_copied[at], row, Lineage::default(), value);
+        let is_whole = to.encoder.append_changed(stored, |at| !is_copied[at], row, lineage, value);
         is_whole.then_some(()).ok_or_else(|| {
             SqlError::new("XX001", format!("a row of table {} is damaged", to.table.name))
         })

@@ -79,12 +79,12 @@ pub(super) fn apply(
                 change.drop_role(*role)?;
             }
         }
-        DdlPlan::GrantRole { roles, to, admin_option, revoke } => {
+        DdlPlan::GrantRole { roles, to, options, grantor, revoke } => {
             for role in roles {
                 for member in to {
                     match revoke {
-                        true => change.revoke_role(*role, *member, *admin_option)?,
-                        false => change.grant_role(*role, *member, *admin_option)?,
+                        true => change.revoke_role(*role, *member, *options)?,
+                        false => change.grant_role_with(*role, *member, *options, *grantor)?,
                     }
                 }
             }

@@ -9,6 +9,7 @@
 //! calls.rs      the text of aggregate calls, window calls and sort keys
 //! entry.rs      `Entry`: one node of the output, in no particular format
 //! output.rs     the TEXT and JSON formats
+//! markup.rs     the YAML and XML formats
 //! ```
 //!
 //! Operators that PostgreSQL does not have as nodes (Filter, Project, Apply, With) are folded into
@@ -18,13 +19,14 @@ mod calls;
 mod entry;
 mod exchanges;
 mod joins;
+mod markup;
 mod operators;
 mod output;
 mod scans;
 mod searches;
 mod statement;
 
-use crate::error::{SqlError, SqlResult};
+use crate::error::SqlResult;
 use crate::exec::context::ExecContext;
 use crate::exec::dispatch::{Produced, run_rows, with_values};
 use crate::exec::rows::profile::{Actual, Profile};
@@ -40,7 +42,7 @@ use statement::Part;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Returns the lines of the TEXT format, or the one document of the JSON format.
+/// Returns the lines of the TEXT format, or the one document of another format.
 ///
 /// `uses`: the relations that the explained statement names.
 pub(crate) async fn execute(
@@ -49,9 +51,6 @@ pub(crate) async fn execute(
     ctx: &Arc<ExecContext>,
 ) -> SqlResult<Vec<String>> {
     let options = plan.options;
-    if matches!(options.format, ExplainFormat::Yaml | ExplainFormat::Xml) {
-        return Err(SqlError::unsupported("EXPLAIN in a format other than TEXT or JSON"));
-    }
     let planned = match &plan.plan.plan {
         Plan::DeclareCursor(cursor) => &cursor.query,
         Plan::Ddl(ddl) => match &**ddl {
@@ -75,8 +74,10 @@ pub(crate) async fn execute(
         Report { root, guarantee, planning, execution: None }
     };
     Ok(match options.format {
-        ExplainFormat::Json => vec![output::json(&report, options)],
-        _ => output::text(&report, options),
+        ExplainFormat::Text => output::text(&report, options),
+        ExplainFormat::Json => vec![output::document(&report, options, output::Json::default())],
+        ExplainFormat::Yaml => vec![output::document(&report, options, markup::Yaml::default())],
+        ExplainFormat::Xml => vec![output::document(&report, options, markup::Xml::default())],
     })
 }
 

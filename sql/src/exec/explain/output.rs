@@ -27,20 +27,37 @@ pub(super) fn text(report: &Report, options: ExplainOptions) -> Vec<String> {
     lines
 }
 
-pub(super) fn json(report: &Report, options: ExplainOptions) -> String {
-    let mut json = Json::default();
-    json.open(None, '[');
-    json.open(None, '{');
-    json.open(Some("Plan"), '{');
-    json_entry(&report.root, None, options, &mut json);
-    json.close('}');
-    json.string("Guarantee", &report.guarantee.to_string());
+/// Writes one of the structured formats. The document is a list with one group in it.
+pub(super) trait Document {
+    /// Opens a group or a list. `name` is `None` at the top, and for an item of a list.
+    fn open(&mut self, name: Option<&str>, shape: Shape);
+    fn close(&mut self, shape: Shape);
+    /// A number.
+    fn raw(&mut self, name: &str, value: &str);
+    fn string(&mut self, name: &str, value: &str);
+    fn strings<S: AsRef<str>>(&mut self, name: &str, values: &[S]);
+    fn finish(self) -> String;
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Shape {
+    Group,
+    List,
+}
+
+pub(super) fn document(report: &Report, options: ExplainOptions, mut out: impl Document) -> String {
+    out.open(None, Shape::List);
+    out.open(None, Shape::Group);
+    out.open(Some("Plan"), Shape::Group);
+    properties(&report.root, None, options, &mut out);
+    out.close(Shape::Group);
+    out.string("Guarantee", &report.guarantee.to_string());
     for (name, time) in summary(report, options) {
-        json.raw(name, &time);
+        out.raw(name, &time);
     }
-    json.close('}');
-    json.close(']');
-    json.out
+    out.close(Shape::Group);
+    out.close(Shape::List);
+    out.finish()
 }
 
 /// `arrow`: the column of the `->` before the title; `None` for the root.
@@ -121,61 +138,66 @@ fn heading(entry: &Entry, options: ExplainOptions) -> String {
 }
 
 /// Writes the members of the object for `entry`. `place`: how its parent holds it.
-fn json_entry(entry: &Entry, place: Option<&Child>, options: ExplainOptions, json: &mut Json) {
-    json.string("Node Type", entry.node_type);
+fn properties(
+    entry: &Entry,
+    place: Option<&Child>,
+    options: ExplainOptions,
+    out: &mut impl Document,
+) {
+    out.string("Node Type", entry.node_type);
     if let Some(place) = place {
-        json.string("Parent Relationship", &format!("{:?}", place.relationship));
+        out.string("Parent Relationship", &format!("{:?}", place.relationship));
         if let Some(name) = &place.name {
-            json.string("Subplan Name", name);
+            out.string("Subplan Name", name);
         }
     }
     for (name, value) in &entry.identity {
-        json.string(name, value);
+        out.string(name, value);
     }
-    json_figures(entry, options, json);
+    figures(entry, options, out);
     if !entry.output.is_empty() {
-        json.strings("Output", &entry.output);
+        out.strings("Output", &entry.output);
     }
     for (name, value) in &entry.details {
         match value {
-            Value::Text(text) => json.string(name, text),
-            Value::List(items) => json.strings(name, items),
+            Value::Text(text) => out.string(name, text),
+            Value::List(items) => out.strings(name, items),
         }
     }
     if let Some(filter) = conjunction(&entry.filters) {
-        json.string("Filter", &filter);
+        out.string("Filter", &filter);
     }
     if let Some(removed) = removed_per_loop(entry) {
-        json.raw("Rows Removed by Filter", &removed);
+        out.raw("Rows Removed by Filter", &removed);
     }
     if let Some(reads) = entry.reads.map(|actual| actual.reads) {
-        json.raw("Store Keys", &reads.keys.to_string());
-        json.raw("Store Requests", &reads.requests.to_string());
-        json.raw("Store Remote Calls", &reads.remote.to_string());
+        out.raw("Store Keys", &reads.keys.to_string());
+        out.raw("Store Requests", &reads.requests.to_string());
+        out.raw("Store Remote Calls", &reads.remote.to_string());
         if reads.cached > 0 {
-            json.raw("Column Cache Rows", &reads.cached.to_string());
+            out.raw("Column Cache Rows", &reads.cached.to_string());
         }
         if reads.screened > 0 {
-            json.raw("Rows Dropped by Runtime Filters", &reads.screened.to_string());
+            out.raw("Rows Dropped by Runtime Filters", &reads.screened.to_string());
         }
     }
     if !entry.children.is_empty() {
-        json.open(Some("Plans"), '[');
+        out.open(Some("Plans"), Shape::List);
         for child in children(entry) {
-            json.open(None, '{');
-            with_stack(|| json_entry(&child.entry, Some(child), options, json));
-            json.close('}');
+            out.open(None, Shape::Group);
+            with_stack(|| properties(&child.entry, Some(child), options, out));
+            out.close(Shape::Group);
         }
-        json.close(']');
+        out.close(Shape::List);
     }
 }
 
-fn json_figures(entry: &Entry, options: ExplainOptions, json: &mut Json) {
+fn figures(entry: &Entry, options: ExplainOptions, out: &mut impl Document) {
     if let Some(estimate) = entry.estimate.filter(|_| options.costs != Some(false)) {
-        json.raw("Startup Cost", &cost(estimate.startup));
-        json.raw("Total Cost", &cost(estimate.total));
-        json.raw("Plan Rows", &estimated_rows(estimate.rows));
-        json.raw("Plan Width", &entry.width.to_string());
+        out.raw("Startup Cost", &cost(estimate.startup));
+        out.raw("Total Cost", &cost(estimate.total));
+        out.raw("Plan Rows", &estimated_rows(estimate.rows));
+        out.raw("Plan Width", &entry.width.to_string());
     }
     let actual = match entry.run {
         Run::Unmeasured => return,
@@ -183,34 +205,34 @@ fn json_figures(entry: &Entry, options: ExplainOptions, json: &mut Json) {
         Run::Measured(actual) => actual,
     };
     if shows_time(actual, options) {
-        json.raw("Actual Startup Time", &millis(actual.startup, actual.loops));
-        json.raw("Actual Total Time", &millis(actual.total, actual.loops));
+        out.raw("Actual Startup Time", &millis(actual.startup, actual.loops));
+        out.raw("Actual Total Time", &millis(actual.total, actual.loops));
     }
-    json.raw("Actual Rows", &per_loop(actual.rows, actual.loops));
-    json.raw("Actual Loops", &actual.loops.to_string());
+    out.raw("Actual Rows", &per_loop(actual.rows, actual.loops));
+    out.raw("Actual Loops", &actual.loops.to_string());
 }
 
 /// Writes a document whose members keep their order, one on a line.
 #[derive(Default)]
-struct Json {
+pub(super) struct Json {
     out: String,
     depth: usize,
     /// Whether the innermost open object or array has a member.
     has_member: bool,
 }
 
-impl Json {
-    fn open(&mut self, name: Option<&str>, bracket: char) {
+impl Document for Json {
+    fn open(&mut self, name: Option<&str>, shape: Shape) {
         self.member(name);
-        self.out.push(bracket);
+        self.out.push(if shape == Shape::List { '[' } else { '{' });
         self.depth += 1;
         self.has_member = false;
     }
 
-    fn close(&mut self, bracket: char) {
+    fn close(&mut self, shape: Shape) {
         self.depth -= 1;
         self.new_line();
-        self.out.push(bracket);
+        self.out.push(if shape == Shape::List { ']' } else { '}' });
         self.has_member = true;
     }
 
@@ -235,6 +257,12 @@ impl Json {
         self.out.push(']');
     }
 
+    fn finish(self) -> String {
+        self.out
+    }
+}
+
+impl Json {
     fn member(&mut self, name: Option<&str>) {
         if self.has_member {
             self.out.push(',');
@@ -306,6 +334,6 @@ fn finite(value: f64) -> f64 {
     if value < 1e100 { value } else { 1e100 }
 }
 
-fn blanks(count: usize) -> String {
+pub(super) fn blanks(count: usize) -> String {
     " ".repeat(count.min(INDENT_MAX))
 }

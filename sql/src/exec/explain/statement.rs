@@ -227,6 +227,13 @@ impl Describer<'_> {
                 let mut columns = table_columns(&plan.table, Some(name));
                 columns.truncate(plan.table.columns.len());
                 columns.extend(extra_columns(&plan.op, &source.output));
+                if let Some(start) = returning.versions_at {
+                    columns.resize(start, Arc::from(""));
+                    for version in ["old", "new"] {
+                        let row = table_columns(&plan.table, Some(version)).into_iter();
+                        columns.extend(row.take(plan.table.columns.len()).chain([version.into()]));
+                    }
+                }
                 entry.output = shared(self.texts(&returning.exprs, &columns));
             }
         }
@@ -258,8 +265,8 @@ impl Describer<'_> {
 /// What RETURNING reads after the table's columns. `source`: the columns of what finds the rows.
 fn extra_columns(op: &WriteOp, source: &[Arc<str>]) -> Columns {
     let targets = match op {
-        WriteOp::Insert(_) => return vec![Arc::from("xmax")],
-        WriteOp::Merge(_) => return Vec::new(),
+        WriteOp::Insert(_) => return ["xmax", "tableoid", "xmin"].map(Arc::from).into(),
+        WriteOp::Merge(_) => return [&[Arc::from("MERGE_ACTION()")], source].concat(),
         WriteOp::Update(update) => &update.source,
         WriteOp::Delete(delete) => &delete.source,
     };

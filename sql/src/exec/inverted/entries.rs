@@ -52,6 +52,18 @@ impl IndexCode {
         eval: &EvalContext<'_>,
     ) -> SqlResult<Vec<Key>> {
         let Some(values) = self.key_values(row, eval)? else { return Ok(Vec::new()) };
+        if self.index.temporal.is_some()
+            && values
+                .last()
+                .is_some_and(|period| !period.is_null() && Interval::of(period).is_none())
+        {
+            let (table, keys) = (&code.table.name, code.table.index_keys(&self.index));
+            let column = keys.last().map_or("", |(name, _)| *name);
+            let message = format!(
+                "empty WITHOUT OVERLAPS value found in column \"{column}\" in relation \"{table}\""
+            );
+            return Err(crate::error::SqlError::new("23514", message));
+        }
         let mut entries = Vec::new();
         for (at, (value, class)) in values.iter().zip(self.index.kind.term_classes()).enumerate() {
             let keys = TermKeys::new(code.table.id, self.index.id, at as u8);

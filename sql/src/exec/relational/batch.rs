@@ -73,6 +73,7 @@ pub fn arrow_type(ty: &SqlType) -> DataType {
         | SqlType::Range(_)
         | SqlType::Multirange(_)
         | SqlType::Macaddr8
+        | SqlType::Tid
         | SqlType::Figure(_)
         | SqlType::Xml
         | SqlType::Ltree

@@ -213,8 +213,10 @@ fn wanted_rows(
     for (at, row) in found.iter().enumerate().filter(|(at, _)| !fates[*at].is_out) {
         let row = &row[source.columns.clone()];
         let Some((code, key)) = key_of(&code, row, exec)? else { continue };
+        // Without a child's further columns, its row cannot be told from the one that it has displaced.
         if exec.is_displaced(&key)
-            && exec.is_displaced_row(&code, &key, &reordered(row, table, &code.table))?
+            && (code.width() > table.columns.len()
+                || exec.is_displaced_row(&code, &key, &reordered(row, table, &code.table))?)
         {
             return Err(displaced::changed(&key).into());
         }
@@ -284,7 +286,7 @@ pub(super) fn key_of(
     if row.iter().all(Datum::is_null) {
         return Ok(None);
     }
-    if code.table.is_partitioned() {
+    if code.table.covers_others() {
         return locate(&code.table, row, exec).map(Some);
     }
     if !code.row_keys.is_hidden() {

@@ -324,6 +324,7 @@ mod tests {
             generated: None,
             identity: None,
             default_sequences: Vec::new(),
+            not_null_name: None,
             collation: None,
         };
         let table = TableDescriptor {
@@ -348,6 +349,7 @@ mod tests {
             statistics: Vec::new(),
             partition_key: None,
             partition_of: None,
+            inheritance: Default::default(),
         };
         let mut sample = Sample::new(Arc::new(table), Timestamp::ZERO);
         limit(&mut sample);

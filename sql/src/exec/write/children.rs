@@ -35,11 +35,18 @@ impl Children<'_> {
             let value_of = |o: &usize| place_of(o).map(|at| self.values[at].clone());
             ordinals[..columns.len()].iter().filter_map(value_of).collect()
         };
+        // Its keys must not tell apart texts that a column's collation finds equal.
+        let finds_all = |index: &catalog::IndexDescriptor| {
+            index.columns.iter().take(columns.len()).enumerate().all(|(at, key)| {
+                let own = code.table.column(key.column);
+                let own = own.and_then(|column| ctx.catalog.column_equality(column));
+                own.is_none() || own == index.collator(at)
+            })
+        };
         let row_key = code.table.row_key_ordinals();
-        let index = code
-            .indexes
-            .iter()
-            .position(|i| i.is_public() && i.predicate.is_none() && leads(&i.ordinals));
+        let index = code.indexes.iter().position(|i| {
+            i.is_public() && i.predicate.is_none() && leads(&i.ordinals) && finds_all(&i.index)
+        });
         let mut cursor = if leads(&row_key) {
             Cursor::by_key_prefix(code, &arranged(&row_key), now)?
         } else if let Some(at) = index {
@@ -52,7 +59,7 @@ impl Children<'_> {
         let mut found = Vec::new();
         while let Some(page) = cursor.next(ctx, &all, usize::MAX).await? {
             ctx.check_cancel()?;
-            for row in page.into_iter().filter(|found| self.have(&found.row)) {
+            for row in page.into_iter().filter(|found| self.have(&found.row, ctx)) {
                 self.kept.bytes(row.key.len() + row_bytes(&row.row))?;
                 found.push(row);
             }
@@ -61,10 +68,16 @@ impl Children<'_> {
     }
 
     /// Whether `row` is one.
-    fn have(&self, row: &[Datum]) -> bool {
+    fn have(&self, row: &[Datum], ctx: &ExecContext) -> bool {
         self.columns.iter().zip(self.values).all(|(column, value)| {
             let datum = &row[*column];
-            !datum.is_null() && eq_as(&self.code.table.columns[*column].ty.ty, datum, value)
+            let column = &self.code.table.columns[*column];
+            let ty = &column.ty.ty;
+            match ctx.catalog.column_equality(column) {
+                _ if datum.is_null() => false,
+                Some(collator) => eq_as(ty, &collator.key(ty, datum), &collator.key(ty, value)),
+                None => eq_as(ty, datum, value),
+            }
         })
     }
 
@@ -87,7 +100,7 @@ impl Children<'_> {
                     match answer {
                         LockedValue::Locked { value: Some(value), .. } => {
                             let row = self.code.decode_all(&value)?;
-                            match self.have(&row) {
+                            match self.have(&row, ctx) {
                                 true => locked.push((Found::new(key, row), Lineage::of(&value)?)),
                                 false => has_moved = true,
                             }

@@ -520,6 +520,7 @@ impl<'a> Ground<'a> {
             lineage.rekeyed = ctx.txn.id();
         }
         let new = assign(set, &old, &both, ctx).await?;
+        let replaced = self.plan.returns_versions().then(|| old.clone());
         let change = Change { key: key.clone(), old, lineage, new };
         let updated = modifier.update_conflicting(leaf, change, checks, &mut self.occupied).await?;
         let Some(stored) = updated else { return Ok(None) };
@@ -527,7 +528,7 @@ impl<'a> Ground<'a> {
             true => key.clone(),
             false => leaf.row_keys.of_row(&convert(stored.row.clone(), &modifier.root, leaf))?,
         };
-        Ok(Some((key, stored)))
+        Ok(Some((key, Stored { old: replaced, ..stored })))
     }
 }
 

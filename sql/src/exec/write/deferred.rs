@@ -188,7 +188,8 @@ pub(crate) async fn check(
     references: Vec<Reference>,
 ) -> SqlResult<()> {
     let Some(table) = ctx.catalog.table(table) else { return Ok(()) };
-    let Some((constraint, key)) = table.foreign_keys().find(|(known, _)| known.oid == constraint)
+    let Some((constraint, key)) =
+        table.enforced_foreign_keys().find(|(known, _)| known.oid == constraint)
     else {
         return Ok(());
     };

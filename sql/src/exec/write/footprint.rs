@@ -53,6 +53,8 @@ fn table_is_local(table: &TableDescriptor, op: &WriteOp) -> bool {
         options: _,
         // It only removes work.
         foreign_keys_disabled: _,
+        // The rows of a parent are found by a query, and a child is like any table.
+        inheritance: _,
         // Only ANALYZE and the planner read them.
         statistics: _,
         // Names and counters.
@@ -80,6 +82,7 @@ fn column_is_local(column: &ColumnDescriptor) -> bool {
     let ColumnDescriptor {
         // `Rules` checks it.
         not_null: _,
+        not_null_name: _,
         // The planner turns these into expressions of the plan.
         default: _,
         default_sequences: _,
@@ -117,6 +120,8 @@ fn index_is_local(index: &IndexDescriptor) -> bool {
         method: _,
         parent: _,
         lacks_partitions: _,
+        temporal: _,
+        options: _,
     } = index;
     let has_one_entry = match kind {
         IndexKind::Ordered => true,

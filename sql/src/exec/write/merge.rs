@@ -7,7 +7,7 @@
 
 use super::modifier::{Modifier, Stored};
 use super::targets::{self, Target, row_key};
-use super::{CHUNK_ROWS, Change, assign, project};
+use super::{CHUNK_ROWS, Change, Written, assign, project};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::outcome::Row;
 use crate::exec::partitions::locate;
@@ -21,21 +21,22 @@ use planner::{MergeAction, MergeOp, WritePlan};
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// Returns the number of rows inserted, updated or deleted.
 pub(super) async fn execute<'a>(
     plan: &WritePlan,
     op: &'a MergeOp,
     modifier: &mut Modifier<'a>,
-) -> SqlResult<u64> {
+    written: &mut Written,
+) -> SqlResult<()> {
     let keeps_order = modifier.batch_rows() == 1;
     let mut merge = Merge {
+        plan,
         op,
         modifier,
+        written,
         matched: HashMap::new(),
         unmatched: Vec::new(),
         inserted: 0,
         mode: LockMode::NoKeyExclusive,
-        count: 0,
         kept: Kept::new(),
     };
     let found = merge.find().await?;
@@ -64,13 +65,14 @@ pub(super) async fn execute<'a>(
         }
     }
     merge.modifier.put_postponed().await?;
-    merge.insert(merge.unmatched.len()).await?;
-    Ok(merge.count)
+    merge.insert(merge.unmatched.len()).await
 }
 
 struct Merge<'a, 'm> {
+    plan: &'m WritePlan,
     op: &'a MergeOp,
     modifier: &'m mut Modifier<'a>,
+    written: &'m mut Written,
     /// The query's rows whose action is UPDATE or DELETE, by the key of the target's row.
     matched: HashMap<Key, Row>,
     /// Those whose action is INSERT.
@@ -79,7 +81,6 @@ struct Merge<'a, 'm> {
     inserted: usize,
     /// The strongest that the action of a row in `matched` needs.
     mode: LockMode,
-    count: u64,
     kept: Kept,
 }
 
@@ -141,6 +142,8 @@ impl<'a> Merge<'a, '_> {
     ) -> SqlResult<Vec<Stored>> {
         let ctx = self.modifier.ctx;
         let (mut deleted, mut changes, mut passed_over) = (Vec::new(), Vec::new(), Vec::new());
+        // For RETURNING: the old row and the query's row of each deletion, and of each update.
+        let (mut of_deleted, mut of_changes) = (Vec::new(), Vec::new());
         for Target { key, old, lineage, has_changed, .. } in chunk {
             let Some(mut joined) = self.matched.remove(&key) else { continue };
             if has_changed {
@@ -155,6 +158,7 @@ impl<'a> Merge<'a, '_> {
                     self.modifier
                         .check_existing(|policies| &policies.existing_delete, "target", &old)
                         .await?;
+                    of_deleted.push((old.clone(), joined));
                     deleted.push((key, old));
                 }
                 MergeAction::Update { set, .. } => {
@@ -162,6 +166,7 @@ impl<'a> Merge<'a, '_> {
                         .check_existing(|policies| &policies.existing_update, "target", &old)
                         .await?;
                     let new = assign(set, &old, &joined, ctx).await?;
+                    of_changes.push((self.plan.returns_versions().then(|| old.clone()), joined));
                     changes.push(Change { key, old, lineage, new });
                 }
                 MergeAction::Nothing | MergeAction::Insert(_) => passed_over.push(key),
@@ -175,13 +180,33 @@ impl<'a> Merge<'a, '_> {
             ctx.txn.lock(&keys, LockMode::Exclusive, ctx.wait()).await?;
         }
         let deleted = self.modifier.delete(leaf, deleted).await?;
+        for (old, joined) in of_deleted.into_iter().take(deleted) {
+            self.add("DELETE", [Some(&old), None], leaf.table.oid, joined).await?;
+        }
         let new = self.modifier.update(leaf, changes).await?;
-        self.count += (deleted + new.len()) as u64;
+        for (stored, (old, joined)) in new.iter().zip(of_changes) {
+            self.add("UPDATE", [old.as_ref(), Some(&stored.row)], stored.leaf, joined).await?;
+        }
         Ok(new)
     }
 
+    /// Counts a row that `leaf` stores, and adds what RETURNING answers for it.
+    async fn add(
+        &mut self,
+        action: &str,
+        versions: [Option<&Row>; 2],
+        leaf: u32,
+        mut joined: Row,
+    ) -> SqlResult<()> {
+        if self.plan.returning.is_some() {
+            self.op.partition.into_iter().for_each(|at| joined[at] = Datum::Oid(leaf));
+            joined.insert(0, Datum::text(action));
+        }
+        self.written.add(self.plan, versions, &joined, self.modifier).await
+    }
+
     /// Runs the query on the source row of `joined` and on the `newest` version of its target row.
-    /// Returns the answer, unless that is to be inserted.
+    /// Returns the answer that updates or deletes that row, if there is one.
     async fn ask_again(
         &mut self,
         joined: &[Datum],
@@ -189,35 +214,43 @@ impl<'a> Merge<'a, '_> {
     ) -> SqlResult<Option<Row>> {
         let MergeOp { rel, source, target, target_row, .. } = self.op;
         // A hidden row id follows the columns.
+        let width = self.modifier.root.width();
         let whole =
-            |row: &Row| [row, &joined[target_row.start + row.len()..target_row.end]].concat();
+            |row: &Row| [&row[..width], &joined[target_row.start + width..target_row.end]].concat();
+        let has_source = self.op.source_mark.is_none_or(|mark| !joined[mark].is_null());
         let rows = SourceRows::from([
-            (*source, vec![joined[..target_row.start].to_vec()]),
+            (*source, Vec::from_iter(has_source.then(|| joined[..target_row.start].to_vec()))),
             (*target, newest.map(whole).into_iter().collect()),
         ]);
         let context = QueryContext::new(self.modifier.ctx.clone());
-        match rows::collect(&rel.over_rows(&rows), &context).await?.pop() {
-            Some(again) if matches!(self.action(&again), MergeAction::Insert(_)) => {
-                self.unmatched.push(again);
-                Ok(None)
+        // If the two rows no longer match, each may get a clause of its own.
+        let mut of_target = None;
+        for again in rows::collect(&rel.over_rows(&rows), &context).await? {
+            match self.action(&again) {
+                MergeAction::Nothing => {}
+                MergeAction::Insert(_) => self.unmatched.push(again),
+                MergeAction::Delete | MergeAction::Update { .. } => of_target = Some(again),
             }
-            again => Ok(again),
         }
+        Ok(of_target)
     }
 
     /// Inserts the unmatched rows before position `end`.
     async fn insert(&mut self, end: usize) -> SqlResult<()> {
         let ctx = self.modifier.ctx;
         let start = std::mem::replace(&mut self.inserted, end);
-        for chunk in self.unmatched[start..end].chunks(self.modifier.batch_rows()) {
+        let rows = self.unmatched[start..end].iter_mut().map(std::mem::take).collect();
+        for chunk in self.modifier.batches::<Row>(rows) {
             ctx.check_cancel()?;
             let mut new = Vec::with_capacity(chunk.len());
-            for joined in chunk {
+            for joined in &chunk {
                 if let MergeAction::Insert(row) = self.action(joined) {
                     new.push(project(row, joined, ctx).await?);
                 }
             }
-            self.count += self.modifier.insert(new).await?.len() as u64;
+            for (stored, joined) in self.modifier.insert(new).await?.into_iter().zip(chunk) {
+                self.add("INSERT", [None, Some(&stored.row)], stored.leaf, joined).await?;
+            }
         }
         Ok(())
     }

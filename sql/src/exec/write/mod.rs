@@ -92,18 +92,21 @@ pub(crate) struct Written {
 }
 
 impl Written {
-    /// Counts a row, and adds what RETURNING answers for it. `extra` columns of other tables came with it.
+    /// Counts a row, and adds what RETURNING answers for it. `extra` columns of other tables came with it. `old` may be
+    /// left out if there is a `new` version and RETURNING does not read it.
     ///
     /// # Errors
     /// 44000 if a view WITH CHECK OPTION would not show it.
     async fn add(
         &mut self,
         plan: &WritePlan,
-        row: &[Datum],
+        [old, new]: [Option<&Row>; 2],
         extra: &[Datum],
         modifier: &Modifier<'_>,
     ) -> SqlResult<()> {
-        let ctx = modifier.ctx;
+        let (ctx, width) = (modifier.ctx, plan.table.columns.len());
+        let [old, new] = [old, new].map(|version| version.map(|row| &row[..width]));
+        let row = new.or(old).unwrap_or_default();
         self.count += 1;
         if !plan.view_checks.is_empty()
             && let Some(view) =
@@ -114,6 +117,16 @@ impl Written {
         }
         let Some(returning) = &plan.returning else { return Ok(()) };
         let mut row = joined(row, extra);
+        if let Some(start) = returning.versions_at {
+            let row = row.to_mut();
+            row.resize(start, Datum::Null);
+            for version in [old, new] {
+                let end = row.len() + width + 1;
+                row.extend(version.into_iter().flatten().cloned());
+                row.extend(version.map(|_| Datum::Bool(true)));
+                row.resize(end, Datum::Null);
+            }
+        }
         if let Some(subqueries) = &returning.subqueries {
             row = Box::pin(RowEvaluator::new(plan, ctx).extended(subqueries, &row)).await?.into();
         }
@@ -155,7 +168,7 @@ async fn run(plan: &WritePlan, ctx: &Arc<ExecContext>) -> SqlResult<Written> {
         WriteOp::Update(op) => update(plan, op, &mut modifier, &mut written).await?,
         WriteOp::Delete(op) => delete(plan, &op.source, &mut modifier, &mut written).await?,
         WriteOp::Merge(op) => {
-            written.count = Box::pin(merge::execute(plan, op, &mut modifier)).await?
+            Box::pin(merge::execute(plan, op, &mut modifier, &mut written)).await?
         }
     }
     modifier.end().await?;
@@ -186,10 +199,11 @@ async fn insert<'a>(
                 Box::pin(conflict::insert(plan, modifier, chunk, clause, &mut touched)).await?
             }
         };
-        for Stored { row, leaf, was_updated } in rows {
+        for Stored { row, leaf, was_updated, old } in rows {
             let xmax = if was_updated { (ctx.txn.id().0 as u32).max(1) } else { 0 };
-            let extra = [Datum::Oid(xmax), Datum::Oid(leaf)];
-            written.add(plan, &row, if shows_extra { &extra } else { &[] }, modifier).await?;
+            let extra = [Datum::Oid(xmax), Datum::Oid(leaf), own_xmin(ctx)];
+            let extra: &[Datum] = if shows_extra { &extra } else { &[] };
+            written.add(plan, [old.as_ref(), Some(&row)], extra, modifier).await?;
         }
     }
     Ok(())
@@ -209,23 +223,26 @@ async fn update(
             let mut changes = Vec::with_capacity(batch.len());
             let mut extras = Vec::with_capacity(batch.len());
             for target in batch {
-                let new =
-                    assign(&op.set, &target.old, &joined(&target.old, &target.extra), ctx).await?;
+                let input = joined(&target.old[..plan.table.columns.len()], &target.extra);
+                let new = assign(&op.set, &target.old, &input, ctx).await?;
+                let old = plan.returns_versions().then(|| target.old.clone());
                 changes.push(Change {
                     key: target.key,
                     old: target.old,
                     lineage: target.lineage,
                     new,
                 });
-                extras.push(target.extra);
+                extras.push((old, target.extra));
             }
             let new = modifier.update(targets.leaf(), changes).await?;
             targets.note_changed(&new)?;
-            for (stored, mut extra) in new.into_iter().zip(extras) {
+            for (stored, (old, mut extra)) in new.into_iter().zip(extras) {
                 if plan.table.is_partitioned() {
                     extra[0] = Datum::Oid(stored.leaf);
+                } else if matches!(op.source, TargetSource::Rel { has_xmin: true, .. }) {
+                    extra[0] = own_xmin(ctx);
                 }
-                written.add(plan, &stored.row, &extra, modifier).await?;
+                written.add(plan, [old.as_ref(), Some(&stored.row)], &extra, modifier).await?;
             }
         }
         kept.give_back();
@@ -247,7 +264,7 @@ async fn delete(
                 batch.iter().map(|target| (target.key.clone(), target.old.clone())).collect();
             let count = modifier.delete(targets.leaf(), rows).await?;
             for target in &batch[..count] {
-                written.add(plan, &target.old, &target.extra, modifier).await?;
+                written.add(plan, [Some(&target.old), None], &target.extra, modifier).await?;
             }
         }
         kept.give_back();
@@ -274,10 +291,12 @@ async fn change_view(
                 WriteOp::Update(op) => Some(assign(&op.set, old, &row, ctx).await?),
                 WriteOp::Insert(_) | WriteOp::Delete(_) | WriteOp::Merge(_) => None,
             };
-            if let Some(done) =
-                modifier.fire_instead(Event::of_row(Some(old.to_vec()), new)).await?
+            let (old, is_update) = (old.to_vec(), new.is_some());
+            if let Some(done) = modifier.fire_instead(Event::of_row(Some(old.clone()), new)).await?
             {
-                written.add(plan, &done.row, extra, modifier).await?;
+                let versions =
+                    if is_update { [Some(&old), Some(&done.row)] } else { [Some(&done.row), None] };
+                written.add(plan, versions, extra, modifier).await?;
             }
         }
     }
@@ -326,6 +345,11 @@ fn assignments(plan: &WritePlan) -> Vec<&(usize, Expr)> {
         }
         WriteOp::Insert(_) | WriteOp::Delete(_) => Vec::new(),
     }
+}
+
+/// `xmin` of the rows that the statement writes.
+fn own_xmin(ctx: &ExecContext) -> Datum {
+    Datum::Oid(ctx.xmin().unwrap_or(catalog::xmin::FROZEN))
 }
 
 fn joined<'r>(row: &'r [Datum], extra: &[Datum]) -> Cow<'r, [Datum]> {

@@ -70,6 +70,8 @@ pub(crate) fn refuse_unmergeable(table: &TableDescriptor) -> SqlResult<()> {
         "a table with row-level security"
     } else if table.is_partitioned() || table.parent().is_some() {
         "a partitioned table or a partition"
+    } else if !table.inheritance.is_empty() {
+        "a table with parents or children"
     } else if table.indexes.iter().any(|index| !index.exclusion.is_empty()) {
         "a table with an exclusion constraint"
     } else {

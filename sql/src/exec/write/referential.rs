@@ -122,7 +122,7 @@ impl Effects {
         rows: impl Iterator<Item = &'r Row> + Clone,
     ) {
         let (ctx, mut keys) = (writer.ctx, Vec::new());
-        let mut foreign_keys = writer.code.table.foreign_keys().peekable();
+        let mut foreign_keys = writer.code.table.enforced_foreign_keys().peekable();
         if foreign_keys.peek().is_none() || !enforces(writer) || !ctx.txn.summary().is_distributed {
             return;
         }
@@ -150,11 +150,11 @@ impl Effects {
         rows: impl Iterator<Item = (Option<&'r Row>, &'r Row)> + Send,
     ) -> SqlResult<()> {
         writer.check_exclusions(&self.exclusions).await?;
-        if writer.code.table.foreign_keys().next().is_none() || !enforces(writer) {
+        if writer.code.table.enforced_foreign_keys().next().is_none() || !enforces(writer) {
             return Ok(());
         }
         let rows: Vec<_> = rows.collect();
-        for (constraint, key) in writer.code.table.foreign_keys() {
+        for (constraint, key) in writer.code.table.enforced_foreign_keys() {
             self.check_parents(writer, constraint, key, &rows).await?;
         }
         Ok(())
@@ -283,7 +283,8 @@ impl Effects {
         let catalog = &writer.ctx.catalog;
         let matters = catalog.referenced_by(code.table.oid).any(|(_, _, key)| {
             let ordinals = code.table.ordinals(key.referenced_columns.iter().copied());
-            new.is_none_or(|new| !keeps_key(key, &code.table, &ordinals, old, new))
+            !key.not_enforced
+                && new.is_none_or(|new| !keeps_key(key, &code.table, &ordinals, old, new))
         });
         if !matters || !enforces(writer) {
             return Ok(());
@@ -330,7 +331,7 @@ impl Effects {
                     for (table, constraint, key) in
                         ctx.catalog.referenced_by(changed.code.table.oid)
                     {
-                        if !table.is_partitioned() {
+                        if !table.is_partitioned() && !key.not_enforced {
                             self.follow(&changed, table, constraint, key, ctx).boxed().await?;
                             self.stranger = None;
                         }

@@ -82,9 +82,25 @@ pub(super) fn leaf_at(ctx: &ExecContext, key: &Key) -> SqlResult<Arc<TableCode>>
 }
 
 /// A row of `from` in the column order of `to`.
-pub(super) fn convert(row: Row, from: &TableCode, to: &TableCode) -> Row {
-    match from.table.oid == to.table.oid {
-        true => row,
-        false => reordered(&row, &from.table, &to.table),
+///
+/// A child may have more columns than the table that the statement names. In the order of that table, they follow its own
+/// columns, so that the row can be converted back.
+pub(super) fn convert(mut row: Row, from: &TableCode, to: &TableCode) -> Row {
+    if from.table.oid == to.table.oid {
+        return row;
     }
+    if from.width() == to.width() {
+        return reordered(&row, &from.table, &to.table);
+    }
+    let (parent, child) = if from.width() < to.width() { (from, to) } else { (to, from) };
+    let mut order = parent.table.ordinals_in(&child.table);
+    let mut is_inherited = vec![false; child.width()];
+    order.iter().for_each(|ordinal| is_inherited[*ordinal] = true);
+    order.extend((0..child.width()).filter(|ordinal| !is_inherited[*ordinal]));
+    if from.width() > to.width() {
+        return order.into_iter().map(|ordinal| std::mem::take(&mut row[ordinal])).collect();
+    }
+    let mut own = vec![Datum::Null; child.width()];
+    order.into_iter().zip(row).for_each(|(ordinal, value)| own[ordinal] = value);
+    own
 }

@@ -47,6 +47,8 @@ pub(crate) struct Execution<'a> {
     pub row_id: &'a dyn Fn() -> Option<i64>,
     /// The transaction's buffer can take so many bytes without refusing any.
     pub bytes_max: usize,
+    /// All nodes can read a row that has its `xmin`.
+    pub stores_xmin: bool,
 }
 
 /// `None` deletes.
@@ -77,7 +79,7 @@ impl SingleRow {
         own.columns = exprs.into_iter().flat_map(Expr::columns).collect();
         own.columns.sort_unstable();
         own.columns.dedup();
-        // A column beyond the row's is `xmax`.
+        // A column beyond the row's is a system column.
         own.columns.last().is_none_or(|last| *last < own.table.columns.len()).then_some(own)
     }
 
@@ -227,9 +229,18 @@ impl Execution<'_> {
         let view = self.code.view(&stored).ok()?;
         writes.push((
             key,
-            Some(self.code.encoder.encode_changed(&view, is_assigned, &new, lineage)?),
+            Some(self.code.encoder.encode_changed(
+                &view,
+                is_assigned,
+                &new,
+                self.stamped(lineage),
+            )?),
         ));
         Some(new)
+    }
+
+    fn stamped(&self, lineage: Lineage) -> Lineage {
+        Lineage { xmin: self.stores_xmin.then(|| catalog::xmin::of(self.txn.id())), ..lineage }
     }
 
     fn delete(&self, key: &PointKey, writes: &mut Writes) -> Option<Row> {
@@ -265,7 +276,7 @@ impl Execution<'_> {
             was_used |= self.txn.try_claim(key)? != Timestamp::ZERO && *key == placed.key;
         }
         let lineage = row::inserted_lineage(self.txn, was_used);
-        let (new, stored) = placed.into_writes(lineage, self.code);
+        let (new, stored) = placed.into_writes(self.stamped(lineage), self.code);
         writes.extend(stored.map(|entry| (entry.key, Some(entry.value))));
         Some(new)
     }

@@ -64,6 +64,7 @@ enum Question<'p> {
         key_width: usize,
         joined: SourceId,
         target: Option<SourceId>,
+        has_xmin: bool,
     },
 }
 
@@ -110,7 +111,7 @@ pub(super) async fn find<'p>(
         }
     };
     let mut targets = of_keys(plan, Vec::new(), mode, code, ctx);
-    if mode == LockMode::Exclusive && !set.is_empty() && !plan.table.is_partitioned() {
+    if mode == LockMode::Exclusive && !set.is_empty() && !plan.table.covers_others() {
         targets.key_changes = KeyChanges::of(set, code);
     }
     match source {
@@ -140,9 +141,9 @@ pub(super) async fn find<'p>(
             }
             targets.scan_on(&mut scan, usize::MAX).await?;
         }
-        TargetSource::Rel { rel, plans, key_width, joined, target } => {
-            let (key_width, joined, target) = (*key_width, *joined, *target);
-            targets.question = Question::Query { rel, key_width, joined, target };
+        TargetSource::Rel { rel, plans, key_width, joined, target, has_xmin } => {
+            let (key_width, joined, target, has_xmin) = (*key_width, *joined, *target, *has_xmin);
+            targets.question = Question::Query { rel, key_width, joined, target, has_xmin };
             let looks_again = !ctx.txn.options().isolation.keeps_snapshot();
             targets.query(rel, plans, key_width, looks_again && target.is_none()).await?;
         }
@@ -202,7 +203,7 @@ pub(crate) fn access_of<'p>(
 
 /// Whether a column of the primary key may get a value.
 fn moves_rows(plan: &WritePlan) -> bool {
-    if plan.table.is_partitioned() {
+    if plan.table.covers_others() {
         // The modifier keeps track of those rows.
         return false;
     }
@@ -276,7 +277,7 @@ impl<'p> Scan<'p> {
     }
 }
 
-pub(super) fn row_key(code: &TableCode, key: &[Datum]) -> SqlResult<Key> {
+pub(crate) fn row_key(code: &TableCode, key: &[Datum]) -> SqlResult<Key> {
     if !code.row_keys.is_hidden() {
         return Ok(code.row_keys.of_values(key)?);
     }
@@ -294,7 +295,7 @@ impl Targets<'_> {
 
     /// The key of the row that a query has answered.
     fn key_of(&self, answer: &[Datum], key_width: usize) -> SqlResult<Key> {
-        match self.code.table.is_partitioned() {
+        match self.code.table.covers_others() {
             true => Ok(locate(&self.code.table, answer, &self.ctx)?.1),
             false => row_key(&self.code, &answer[..key_width]),
         }
@@ -351,7 +352,8 @@ impl Targets<'_> {
             for mut row in rows {
                 let key = self.key_of(&row, key_width)?;
                 let whole = row.split_off(rel.width());
-                if wider.is_some() && self.ctx.is_displaced(&key) {
+                let is_own = key.table() == Some(self.code.table.id);
+                if wider.is_some() && is_own && self.ctx.is_displaced(&key) {
                     match self.ctx.is_displaced_row(&self.code, &key, &whole)? {
                         true => old.insert(key.clone()),
                         false => self.displacing.insert(key.clone()),
@@ -373,7 +375,7 @@ impl Targets<'_> {
             }
         }
         self.displacing.retain(|key| !old.contains(key));
-        if self.code.table.is_partitioned() && found.len() > CHUNK_ROWS {
+        if self.code.table.covers_others() && found.len() > CHUNK_ROWS {
             // A chunk ends where the partition changes.
             found.sort_by_key(|(key, _)| key.table());
         }
@@ -451,7 +453,7 @@ impl Targets<'_> {
         let mut modes = self.found.as_slice().iter().take(CHUNK_ROWS).map(|(key, _)| mode_of(key));
         let Some(mode) = modes.next() else { return Ok(None) };
         let mut rows = 1 + modes.take_while(|next| *next == mode).count();
-        if self.code.table.is_partitioned() {
+        if self.code.table.covers_others() {
             let found = &self.found.as_slice()[..rows];
             self.leaf = routing::leaf_at(ctx, &found[0].0)?;
             rows =
@@ -505,7 +507,10 @@ impl Targets<'_> {
             }
             let has_changed = committed_at > ctx.snapshot;
             let extra = match self.question {
-                Question::Query { .. } if has_changed => {
+                Question::Query { key_width, has_xmin, .. } if has_changed => {
+                    if has_xmin {
+                        row[key_width] = self.leaf.view(&value)?.xmin()?;
+                    }
                     changed.push(Target { key, old, lineage, extra: row, has_changed });
                     continue;
                 }
@@ -555,14 +560,14 @@ impl Targets<'_> {
     /// Those of the rows that the query still finds, beside rows of other tables that it found them beside before.
     /// The `extra` of the `changed` is all that it answered before.
     async fn ask_again(&self, changed: Vec<Target>) -> SqlResult<Vec<Target>> {
-        let Question::Query { rel, key_width, joined, target } = self.question else {
+        let Question::Query { rel, key_width, joined, target, has_xmin } = self.question else {
             return Ok(Vec::new());
         };
         let is_hidden = self.leaf.row_keys.is_hidden();
         // A row as FROM joins it: with the hidden row id that it has kept, and those beside it.
         let whole = |row: &Row, answered: &Row| -> Row {
-            let key = key_width - usize::from(is_hidden || self.code.table.is_partitioned());
-            row.iter().chain(&answered[key..]).cloned().collect()
+            let key = key_width - usize::from(is_hidden || self.code.table.covers_others());
+            row[..self.code.width()].iter().chain(&answered[key..]).cloned().collect()
         };
         let keys: Vec<Key> = changed.iter().map(|target| target.key.clone()).collect();
         let seen = self.ctx.txn.multi_get(&keys, ReadAt::Snapshot).await?;
@@ -573,7 +578,10 @@ impl Targets<'_> {
         {
             if let Some(seen) = seen {
                 versions.insert(key.clone(), (self.decode(&seen)?, newest, lineage));
-                let others = self.partners.get(&key).into_iter().flatten().cloned();
+                let mut others = self.partners.get(&key).cloned().unwrap_or_default();
+                for other in others.iter_mut().filter(|_| has_xmin) {
+                    other[key_width] = answer[key_width].clone();
+                }
                 answers.extend([answer].into_iter().chain(others).map(|row| (key.clone(), row)));
             }
         }
@@ -582,7 +590,7 @@ impl Targets<'_> {
             answers =
                 self.ask(&rel.over_rows(&SourceRows::from([(target, old.collect())]))).await?;
         }
-        let key_columns = match is_hidden {
+        let key_columns = match is_hidden || self.code.table.has_children() {
             true => vec![self.code.table.columns.len()],
             false => {
                 let in_root = self.leaf.table.ordinals_in(&self.code.table);

@@ -6,6 +6,7 @@
 use super::Effects;
 use async_trait::async_trait;
 use core_domain::kv::insert_by_locks;
+use core_domain::prepared::Verdict;
 use core_domain::{
     CommitReceipt, Key, KvCommitConditions, KvCommitted, KvLocks, KvNoWait, KvReads, KvResult,
     KvSavepoints, KvStatements, KvTransaction, KvWrites, LockMode, LockedValue, PointRead,
@@ -79,6 +80,19 @@ impl KvTransaction for Unseen {
 
     async fn rollback(&self) {
         self.inner.rollback().await;
+    }
+
+    async fn prepare(&self, name: Key, description: Value) -> KvResult<CommitReceipt> {
+        self.inner.prepare(name, description).await
+    }
+
+    async fn finish_prepared(
+        &self,
+        prepared: TxnId,
+        name: Key,
+        verdict: Verdict,
+    ) -> KvResult<CommitReceipt> {
+        self.inner.finish_prepared(prepared, name, verdict).await
     }
 }
 

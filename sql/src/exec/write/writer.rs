@@ -154,6 +154,7 @@ impl<'a> Writer<'a> {
         let mut placed = self.place(rows, rules).await?;
         self.defer_all(&mut placed)?;
         let (mut new, mut value) = (PackedRows::default(), Vec::new());
+        let lineage = self.stamped(lineage);
         // A hidden key needs no check. It goes with the checked keys once that costs no lock, to bypass the write buffer.
         let is_sending = self.ctx.txn.summary().is_sending;
         let is_hidden = self.code.row_keys.is_hidden();
@@ -372,7 +373,11 @@ impl<'a> Writer<'a> {
     /// The lineage of a row's new version.
     fn handed_on(&self, change: &Change, moves_to: Option<&Key>, changes_key: bool) -> Lineage {
         let lineage = moves_to.map_or(change.lineage, |to| change.lineage.moved(&change.key, to));
-        row::updated_lineage(&*self.ctx.txn, &change.key, lineage, changes_key)
+        self.stamped(row::updated_lineage(&*self.ctx.txn, &change.key, lineage, changes_key))
+    }
+
+    fn stamped(&self, lineage: Lineage) -> Lineage {
+        Lineage { xmin: self.ctx.xmin(), ..lineage }
     }
 
     /// Removes rows whose keys are locked.
@@ -501,7 +506,7 @@ impl<'a> Writer<'a> {
     /// Writes a row at its place, which is free.
     pub(super) fn put(&self, place: Placed, occupied: &mut Occupied) -> SqlResult<Row> {
         let born = || row::inserted_lineage(&*self.ctx.txn, occupied.was_used(&place.key));
-        let lineage = place.heritage.unwrap_or_else(born);
+        let lineage = self.stamped(place.heritage.unwrap_or_else(born));
         self.write_inverted(None, Some((&place.key, &place.row)))?;
         let (row, writes) = place.into_writes(lineage, &self.code);
         for IndexEntry { key, value, exclusive } in writes {

@@ -59,6 +59,7 @@ impl Parser<'_> {
 
     fn variable(&mut self, name: &str, line: u32) -> SqlResult<Declaration> {
         let is_constant = self.accept("constant");
+        let collation = self.borrowed_collation();
         let ty = self.data_type()?;
         let holds_records = ty.ty.element_type() == Some(SqlType::Record);
         if holds_records || matches!(ty.ty, SqlType::Void | SqlType::Unknown) {
@@ -85,6 +86,7 @@ impl Parser<'_> {
             ));
         }
         let variable = self.declare(name, ty);
+        self.variables[variable].collation = collation;
         self.variables[variable].is_constant = is_constant;
         self.variables[variable].is_not_null = is_not_null;
         Ok(Declaration { line, variable, default })
@@ -145,6 +147,21 @@ impl Parser<'_> {
                 self.host.type_named(&quoted(name)).ok().filter(|ty| ty.ty.composite().is_some())
             })
             .ok_or_else(|| catalog::CatalogError::no_relation(&name.join(".")).into())
+    }
+
+    /// The collation that comes with the next type, if that is `name%TYPE`. It consumes nothing.
+    fn borrowed_collation(&mut self) -> Option<u32> {
+        let first = self.at;
+        let name = self.dotted_name();
+        let is_borrowed = !name.is_empty() && self.accept("%") && self.accept("type");
+        self.at = first;
+        let (column, relation) = name.split_last().filter(|_| is_borrowed)?;
+        if let Some(variable) = self.variable_named(&name) {
+            return self.variables[variable].collation;
+        }
+        let row = self.row_type(relation).ok()?;
+        let at = row.ty.composite()?.names.iter().position(|own| **own == **column)?;
+        self.host.catalog().field_collation(row.ty.oid(), at)
     }
 
     /// `name%TYPE`, of a variable or of a relation's column.

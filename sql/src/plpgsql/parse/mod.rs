@@ -178,6 +178,7 @@ impl Parser<'_> {
         self.variables.push(Variable {
             name,
             ty,
+            collation: None,
             is_constant: false,
             is_not_null: false,
             cursor: None,

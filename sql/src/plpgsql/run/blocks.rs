@@ -31,6 +31,9 @@ impl<'a> Frame<'a> {
         self.enter(declaration.line, "during statement block local variable initialization");
         let variable = &self.program.variables[declaration.variable];
         let (value, ty) = match &declaration.default {
+            Some(default) if variable.ty.ty == SqlType::Record => {
+                return Box::pin(self.assign_record(declaration.variable, default)).await;
+            }
             Some(default) => self.evaluate(default).await?,
             None if variable.cursor.is_some() => (Datum::text(&variable.name), variable.ty.clone()),
             None => (Datum::Null, SqlType::Text.into()),

@@ -54,6 +54,8 @@ pub(super) struct Frame<'a> {
     /// Types that the declaration does not show: of a CASE operand, of a NULL in a `record`, and of
     /// rows with other fields than the declared ones.
     assigned_types: BTreeMap<VariableId, ColumnType>,
+    /// Of the `record` variables that hold a row of a query, if some column of it has a collation.
+    field_collations: BTreeMap<VariableId, Vec<Option<u32>>>,
     row_count: u64,
     /// The rows of a set-returning function so far.
     results: Vec<Datum>,
@@ -93,6 +95,7 @@ impl<'a> Frame<'a> {
             host,
             values,
             assigned_types: BTreeMap::new(),
+            field_collations: BTreeMap::new(),
             row_count: 0,
             results: Vec::new(),
             results_memory: Kept::new(),
@@ -168,7 +171,9 @@ impl<'a> Frame<'a> {
             }
             Action::Return(value) => return Ok(Flow::Return(self.returned(value.as_ref()).await?)),
             Action::Assign { variable, path, value } if path.is_empty() => {
-                if !self.append_in_place(*variable, value)? {
+                if self.program.variables[*variable].ty.ty == datum::SqlType::Record {
+                    Box::pin(self.assign_record(*variable, value)).await?;
+                } else if !self.append_in_place(*variable, value)? {
                     let (value, ty) = self.evaluate(value).await?;
                     self.assign(*variable, value, &ty).await?;
                 }

@@ -78,7 +78,11 @@ impl Frame<'_> {
             let changed = self.replace((old, base.clone()), part, (value, ty))?;
             (value, ty) = (self.convert(changed, &base, &old_type).await?, old_type);
         }
-        self.assign(id, value, &ty).await
+        // The other fields of a record keep their collations.
+        let collations = self.field_collations.get(&id).cloned();
+        self.assign(id, value, &ty).await?;
+        self.field_collations.extend(collations.map(|own| (id, own)));
+        Ok(())
     }
 
     async fn subscripted(

@@ -93,6 +93,7 @@ impl Frame<'_> {
             let actual = self.current_type(*variable);
             actual.ty == assumed.ty
                 && actual.fields == assumed.fields
+                && actual.collations == assumed.collations
                 && !actual.ty.ty.is_altered_from(&assumed.ty.ty)
         };
         let has_left_declared_type = |id: &VariableId| {
@@ -133,7 +134,11 @@ impl Frame<'_> {
             None if declared.ty == SqlType::Unknown => SqlType::Text.into(),
             None => declared.clone(),
         };
-        described(&self.values[variable], ty)
+        let collations = match self.program.variables[variable].collation {
+            Some(own) => vec![Some(own)],
+            None => self.field_collations.get(&variable).cloned().unwrap_or_default(),
+        };
+        VariableType { collations, ..described(&self.values[variable], ty) }
     }
 }
 
@@ -141,10 +146,14 @@ impl Frame<'_> {
 pub(super) fn described(value: &Datum, ty: datum::ColumnType) -> VariableType {
     match value {
         Datum::Record(row) if ty.ty == SqlType::Record => match &row.of {
-            Some(_) => VariableType { ty: value.natural_type().into(), fields: None },
+            Some(_) => VariableType {
+                ty: value.natural_type().into(),
+                fields: None,
+                collations: Vec::new(),
+            },
             None => {
                 let shape = RecordShape { names: row.names.clone(), types: row.types.clone() };
-                VariableType { ty, fields: Some(Arc::new(shape)) }
+                VariableType { ty, fields: Some(Arc::new(shape)), collations: Vec::new() }
             }
         },
         _ => ty.into(),

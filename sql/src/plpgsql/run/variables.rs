@@ -6,7 +6,7 @@ use super::Frame;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::nested::Executed;
 use crate::exec::outcome::{ColumnDesc, Row};
-use crate::plpgsql::ast::{Step, Target, Targets, VariableId};
+use crate::plpgsql::ast::{Sql, Step, Target, Targets, VariableId};
 use crate::plpgsql::checks::ExtraCheck;
 use crate::plpgsql::signature::shape_of;
 use datum::{ColumnType, Datum, RecordValue, SqlType};
@@ -60,6 +60,19 @@ impl Frame<'_> {
         Ok(())
     }
 
+    /// Gives a `record` variable the value of `sql`, and the collations of its fields.
+    pub(super) async fn assign_record(&mut self, id: VariableId, sql: &Sql) -> SqlResult<()> {
+        let plan = self.plan(sql).await?;
+        let column = plan.0.planned().columns.as_deref().and_then(|all| all.first());
+        let collations = column.map(|own| own.field_collations.clone()).unwrap_or_default();
+        let (value, ty) = self.evaluate(sql).await?;
+        self.assign(id, value, &ty).await?;
+        if !collations.is_empty() {
+            self.field_collations.insert(id, collations);
+        }
+        Ok(())
+    }
+
     /// Checks a value for a `record` variable. A NULL of a composite type leaves the variable that type's fields.
     fn accept_record(
         &mut self,
@@ -76,6 +89,7 @@ impl Frame<'_> {
         if self.host.eval().record_depth(&value)? > VALUE_DEPTH_MAX {
             return Err(SqlError::new("54001", "stack depth limit exceeded"));
         }
+        self.field_collations.remove(&id);
         if value.is_null() && from.ty.composite().is_some() {
             self.assigned_types.insert(id, from.clone());
         } else {
@@ -142,7 +156,13 @@ impl Frame<'_> {
         let row = RecordValue { names: shape.names, types: shape.types, fields, of: None };
         match targets {
             Targets::Row(id) => {
-                self.assign(*id, Datum::Record(Arc::new(row)), &SqlType::Record.into()).await
+                self.assign(*id, Datum::Record(Arc::new(row)), &SqlType::Record.into()).await?;
+                let is_record = self.program.variables[*id].ty.ty == SqlType::Record;
+                if is_record && columns.iter().any(|column| column.collation.is_some()) {
+                    self.field_collations
+                        .insert(*id, columns.iter().map(|column| column.collation).collect());
+                }
+                Ok(())
             }
             Targets::List(list) => self.assign_fields(list, row).await,
         }

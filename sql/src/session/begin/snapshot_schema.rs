@@ -302,7 +302,7 @@ impl<'a> Comparison<'a> {
         planned: &Planned,
         shared_tables: &[(Oid, TableLockMode)],
     ) -> SqlResult<Vec<TableDescriptor>> {
-        let named = planned.uses.iter().flat_map(|own| self.now.partition_tree(own.relation));
+        let named = planned.uses.iter().flat_map(|own| self.now.table_tree(own.relation));
         let shared =
             shared_tables.iter().filter_map(|(oid, mode)| Some((self.now.table(*oid)?, *mode)));
         let (mut seen, mut reduced) = (BTreeSet::new(), Vec::new());
@@ -316,6 +316,7 @@ impl<'a> Comparison<'a> {
             let is_same = old.is_some_and(|old| Arc::ptr_eq(old, table));
             let is_written = mode == TableLockMode::RowExclusive;
             let fits = self.partitions_fit(table)
+                && self.children_fit(table)
                 && (is_same
                     || self.rows_fit(table, is_written)
                         && (mode == TableLockMode::AccessShare || self.referenced_keys_fit(table)));
@@ -384,6 +385,17 @@ impl<'a> Comparison<'a> {
         all.all(|partition| {
             let link = |catalog: &'a Catalog| catalog.table(partition.oid)?.partition_of.as_ref();
             !self.has_changed(link) || self.then.table(partition.oid).is_none() && !had_default
+        })
+    }
+
+    /// Whether the table has gained or lost no child that had rows at the snapshot.
+    fn children_fit(&self, table: &TableDescriptor) -> bool {
+        let old = self.then.table(table.oid).into_iter().flat_map(|own| &own.inheritance.children);
+        old.chain(&table.inheritance.children).all(|child| {
+            let is_child = |catalog: &'a Catalog| {
+                catalog.table(*child).map(|own| own.inheritance.parents.contains(&table.oid))
+            };
+            self.then.table(*child).is_none() || !self.has_changed(is_child)
         })
     }
 

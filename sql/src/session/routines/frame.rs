@@ -414,6 +414,7 @@ impl Session {
                 let fits = after.table(old.oid).is_some_and(|new| {
                     (new.id, &new.columns, &new.indexes, &new.constraints, &new.partition_of)
                         == (old.id, &old.columns, &old.indexes, &old.constraints, &old.partition_of)
+                        && new.inheritance == old.inheritance
                         && after.partitions_of(old.oid).count()
                             == before.partitions_of(old.oid).count()
                 });

@@ -17,6 +17,7 @@ mod statements;
 use super::Session;
 use super::transaction::Block;
 use crate::error::{SqlError, SqlResult};
+use crate::exec::built_in_routines;
 use crate::exec::calls::{self, run_body};
 use crate::exec::context::ExecContext;
 use crate::exec::nested::TriggerCall;
@@ -137,6 +138,11 @@ impl Session {
         args: &[Datum],
         origin: Origin<'_>,
     ) -> SqlResult<Vec<Datum>> {
+        if bound.oid < catalog::FIRST_NORMAL_OID {
+            let routine = built_in_routines::descriptor(bound, self.database.oid);
+            let mut body = Body::enter(self, Some(&routine), origin)?;
+            return run_body(Box::pin(built_in_routines::call(bound, args, &mut body))).await;
+        }
         let routine = find(catalog, bound.oid)?;
         self.note_definition(routine.oid);
         let arguments = Kept::new();
@@ -291,7 +297,7 @@ fn writes_may_call(table: &TableDescriptor) -> bool {
         });
     !table.triggers.is_empty()
         || table.partition_of.is_some()
-        || table.partition_key.is_some()
+        || table.covers_others()
         || index_texts.any(may_name_routine)
         || (is_updated_by_key && has_expressions)
 }

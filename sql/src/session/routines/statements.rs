@@ -442,7 +442,13 @@ impl Nested for Body<'_> {
                     };
                     let conversion =
                         Arc::new(self.session.binding(&self.facts.catalog, &[], bind)?);
-                    self.cache().conversions.insert(key, conversion.clone());
+                    // Whether the function of a user's cast may run depends on the role and its guard.
+                    let database = self.session.database.oid;
+                    let cast =
+                        self.facts.catalog.cast_between(database, key.0.ty.oid(), to.ty.oid());
+                    if cast.is_none_or(|own| own.implementation().is_none()) {
+                        self.cache().conversions.insert(key, conversion.clone());
+                    }
                     conversion
                 }
             };

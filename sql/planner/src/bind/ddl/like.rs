@@ -50,6 +50,7 @@ impl Binder<'_> {
         for column in &source.columns {
             let mut copy = NewColumn::new(column.name.clone(), column.ty.clone());
             copy.not_null = column.not_null;
+            copy.not_null_name.clone_from(&column.not_null_name);
             copy.collation = column.collation;
             if has("defaults") {
                 copy.default.clone_from(&column.default);
@@ -58,6 +59,7 @@ impl Binder<'_> {
                 let uses = generated.uses.iter().filter_map(|id| source.column(*id));
                 let uses = uses.map(|c| c.name.clone()).collect();
                 copy.generated = Some((generated.sql.clone(), uses));
+                copy.is_virtual = generated.is_virtual;
             }
             if let (true, Some(identity)) = (has("identity"), &column.identity) {
                 let options = catalog.sequence(identity.sequence).map(|sequence| SequenceOptions {
@@ -84,6 +86,8 @@ impl Binder<'_> {
                     sql: check.sql.clone(),
                     columns: column_names(&check.columns),
                     not_valid: false,
+                    no_inherit: check.no_inherit,
+                    not_enforced: check.not_enforced,
                 }),
                 ConstraintKind::PrimaryKey { index } | ConstraintKind::Unique { index }
                     if has("indexes") =>
@@ -95,6 +99,7 @@ impl Binder<'_> {
                         include: column_names(&index.include),
                         nulls_not_distinct: index.nulls_not_distinct,
                         deferrable: constraint.deferrable,
+                        options: index.options.clone(),
                         ..NewKeyConstraint::default()
                     };
                     match index.primary {
@@ -145,12 +150,14 @@ impl Binder<'_> {
                 include: column_names(&index.include),
                 predicate: index.predicate.clone(),
                 method: index.method.clone(),
+                options: index.options.clone(),
             };
             match source.constraint_of_index(index.oid) {
                 None => new.indexes.push(copy),
                 Some(own) => new.exclusions.push(NewExclusion {
                     index: copy,
                     operators: index.exclusion.clone(),
+                    temporal: index.temporal,
                     deferrable: own.deferrable,
                     initially_deferred: own.initially_deferred,
                 }),

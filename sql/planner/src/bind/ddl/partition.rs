@@ -57,7 +57,12 @@ impl Binder<'_> {
         for option in options {
             match option {
                 ColumnConstraint::Null => {}
-                ColumnConstraint::NotNull => column.not_null = true,
+                ColumnConstraint::NotNull(given) => {
+                    column.not_null = true;
+                    if let Some(given) = given {
+                        column.not_null_name = Some(given.name.clone());
+                    }
+                }
                 ColumnConstraint::Default(text) => {
                     column.default = self.column_default(text, &name.name, &column.ty)?
                 }
@@ -70,7 +75,7 @@ impl Binder<'_> {
                         "identity columns are not supported on partitions",
                     ));
                 }
-                ColumnConstraint::Generated(_) => {
+                ColumnConstraint::Generated { .. } => {
                     return Err(PlanError::new(
                         "0A000",
                         "generated columns are not supported on partitions",

@@ -31,6 +31,8 @@ impl<'a> Binder<'a> {
             RoutineStmt::CreateAggregate(stmt) => {
                 (self.create_aggregate(stmt)?, "CREATE AGGREGATE")
             }
+            RoutineStmt::CreateOperator(stmt) => (self.create_operator(stmt)?, "CREATE OPERATOR"),
+            RoutineStmt::CreateCast(stmt) => (self.create_cast(stmt)?, "CREATE CAST"),
             RoutineStmt::Alter { routine, action } => {
                 (self.alter_routine(routine, action)?, routine.class.tags().0)
             }
@@ -67,6 +69,11 @@ impl<'a> Binder<'a> {
         &self,
         name: &ObjectName,
     ) -> Result<Vec<&'a Arc<RoutineDescriptor>>> {
+        Ok(self.all_named(name)?.into_iter().filter(|own| !own.is_syntax()).collect())
+    }
+
+    /// The same with operators.
+    pub(super) fn all_named(&self, name: &ObjectName) -> Result<Vec<&'a Arc<RoutineDescriptor>>> {
         self.check_database(name)?;
         name.schema().map(|schema| self.schema(schema, name.pos())).transpose()?;
         self.check_usage(name)?;
@@ -81,10 +88,11 @@ impl<'a> Binder<'a> {
 
     /// # Errors
     /// 42883 if there is none, 42725 if there are several, 42809 if it is of another class.
-    fn find_routine(
-        &self,
-        RoutineRef { class, name, parameters }: &RoutineRef,
-    ) -> Result<&'a RoutineDescriptor> {
+    fn find_routine(&self, wanted: &RoutineRef) -> Result<&'a RoutineDescriptor> {
+        let RoutineRef { class, name, parameters } = wanted;
+        if matches!(class, RoutineClass::Operator | RoutineClass::Cast) {
+            return self.find_operator_or_cast(wanted);
+        }
         let (mut found, word) = (self.routines_named(name)?, class.word());
         let mut signature = None;
         if let Some(parameters) = parameters {
@@ -183,18 +191,13 @@ impl<'a> Binder<'a> {
         routine.body = self.stored_body(body, routine, &notes)?;
         // With all its parentheses it may be nested too deeply to be read back.
         if self.bind_stored_body(routine).is_err() {
+            self.expect_plain_syntax(&notes)?;
             routine.body = self.qualified_body(body, &notes)?;
         }
         routine.standard_body = Some(StandardBody {
             search_path: self.search_path.clone(),
             dependencies: self.dependencies(),
-            routines: notes
-                .routines
-                .values()
-                .map(|(oid, _)| *oid)
-                .collect::<std::collections::BTreeSet<_>>()
-                .into_iter()
-                .collect(),
+            routines: notes.routines_used().into_iter().collect(),
         });
         Ok(())
     }
@@ -300,6 +303,9 @@ impl<'a> Binder<'a> {
 impl RoutineClass {
     pub(in crate::bind) fn includes(self, routine: &RoutineDescriptor) -> bool {
         match self {
+            Self::Operator => routine.operator().is_some(),
+            Self::Cast => routine.cast().is_some(),
+            _ if routine.is_syntax() => false,
             Self::Function => !routine.is_procedure(),
             Self::Procedure => routine.is_procedure(),
             Self::Aggregate => routine.aggregate().is_some(),
@@ -312,6 +318,8 @@ impl RoutineClass {
             Self::Function | Self::Routine => "function",
             Self::Procedure => "procedure",
             Self::Aggregate => "aggregate",
+            Self::Operator => "operator",
+            Self::Cast => "cast",
         }
     }
 
@@ -322,6 +330,8 @@ impl RoutineClass {
             Self::Procedure => ("ALTER PROCEDURE", "DROP PROCEDURE"),
             Self::Aggregate => ("ALTER AGGREGATE", "DROP AGGREGATE"),
             Self::Routine => ("ALTER ROUTINE", "DROP ROUTINE"),
+            Self::Operator => ("ALTER OPERATOR", "DROP OPERATOR"),
+            Self::Cast => ("ALTER CAST", "DROP CAST"),
         }
     }
 }

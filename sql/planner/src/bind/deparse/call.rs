@@ -13,6 +13,11 @@ use expr::{CallOptions, Expr, ResolvedCall};
 
 impl Printer<'_> {
     pub(super) fn call(&mut self, ast: &Ast, call: &Call) -> Result<String> {
+        if let Some(json) = call.json.as_deref()
+            && !self.notes.routines.contains_key(&call.name.pos())
+        {
+            return self.json_call(ast, call, json);
+        }
         let name = call.name.name();
         let values: Vec<&Ast> = call.args.iter().map(|arg| &arg.value).collect();
         if call.name.parts.len() == 1
@@ -62,6 +67,11 @@ impl Printer<'_> {
         if !call.within_group.is_empty() {
             sql += &format!(" WITHIN GROUP ({})", self.order_by(&call.within_group)?);
         }
+        Ok(sql + &self.filter_and_over(call)?)
+    }
+
+    pub(super) fn filter_and_over(&mut self, call: &Call) -> Result<String> {
+        let mut sql = String::new();
         if let Some(filter) = &call.filter {
             sql += &format!(" FILTER (WHERE {})", self.expr(filter)?.sql);
         }
@@ -201,7 +211,7 @@ impl Printer<'_> {
         bound.arg_types.iter().map(|ty| ty.ty.clone()).collect()
     }
 
-    fn order_by(&mut self, items: &[OrderItem]) -> Result<String> {
+    pub(super) fn order_by(&mut self, items: &[OrderItem]) -> Result<String> {
         let keys = self.list(items, |p, item| Ok(p.expr(&item.expr)?.sql + direction(item)))?;
         Ok(format!("ORDER BY {keys}"))
     }
@@ -278,6 +288,7 @@ fn special_syntax(name: &str, values: &[&Ast], args: &[String]) -> Option<String
         }
         ("xmlconcat", _) => format!("XMLCONCAT({})", args.join(", ")),
         ("timezone", [zone, time]) => format!("({time} AT TIME ZONE {zone})"),
+        ("timezone", [time]) => format!("({time} AT LOCAL)"),
         ("overlaps", [a, b, c, d]) => format!("(({a}, {b}) OVERLAPS ({c}, {d}))"),
         ("position", [text, part]) => format!("POSITION(({part}) IN ({text}))"),
         ("substring", [text, from]) => format!("SUBSTRING({text} FROM {from})"),
@@ -299,6 +310,6 @@ fn special_syntax(name: &str, values: &[&Ast], args: &[String]) -> Option<String
                 characters.first().map_or_else(String::new, |set| format!("{set} "))
             )
         }
-        _ => return None,
+        _ => return super::xml::xml_syntax(name, values, args),
     })
 }

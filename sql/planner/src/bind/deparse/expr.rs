@@ -69,7 +69,11 @@ impl Printer<'_> {
     }
 
     pub(super) fn expr(&mut self, ast: &Ast) -> Result<Text> {
-        self.deeper(|p| p.expr_here(ast))
+        let text = self.deeper(|p| match p.defined_syntax(ast)? {
+            Some(text) => Ok(text),
+            None => p.expr_here(ast),
+        })?;
+        self.with_defined_cast(ast, text)
     }
 
     pub(super) fn exprs(&mut self, list: &[Ast], to: Option<&SqlType>) -> Result<String> {

@@ -4,8 +4,8 @@ use super::columns::numbered;
 use super::notes::Qualifier;
 use super::{Printer, Style, Tree};
 use crate::ast::{
-    ColumnDefItem, Expr as Ast, ExprKind, FromItem, Ident, JoinCondition, JoinType, ObjectName,
-    Pos, SampleClause, TableAlias,
+    ColumnDefItem, Expr as Ast, ExprKind, FromItem, Ident, JoinCondition, JoinType, JsonKind,
+    ObjectName, Pos, SampleClause, TableAlias,
 };
 use crate::bind::call::column_name;
 use crate::error::Result;
@@ -50,6 +50,9 @@ impl Printer<'_> {
                 })?;
                 let is_plain = matches!(calls.as_slice(), [(_, own)] if own.is_empty());
                 let mut sql = if is_plain { texts } else { format!("ROWS FROM({texts})") };
+                if p.is_lateral_json_table(calls) {
+                    sql.insert_str(0, "LATERAL ");
+                }
                 sql += if *ordinality { " WITH ORDINALITY" } else { "" };
                 Ok(sql + &p.function_alias(calls, alias.as_ref(), columns, *pos)?)
             }
@@ -84,6 +87,16 @@ impl Printer<'_> {
                 })
             }
         })
+    }
+
+    fn is_lateral_json_table(&self, calls: &[(Ast, Vec<ColumnDefItem>)]) -> bool {
+        let [(Ast { kind: ExprKind::Call(call), .. }, _)] = calls else { return false };
+        call.json.as_ref().is_some_and(|json| matches!(json.kind, JsonKind::Table(_)))
+            && call
+                .args
+                .iter()
+                .filter_map(|arg| self.notes.of(&arg.value))
+                .any(|own| own.reads_columns)
     }
 
     /// The alias of a join names its columns by position or by their own names. A subquery keeps both as they were bound.

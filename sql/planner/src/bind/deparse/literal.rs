@@ -10,6 +10,9 @@ use datum::{Category, ColumnType, Datum, SqlType, TypeContext, codec};
 impl Printer<'_> {
     /// The type that the binder found, before any conversion.
     pub(super) fn type_of(&self, ast: &Ast) -> SqlType {
+        if let Some((_, to)) = self.notes.cast_of(ast) {
+            return to.clone();
+        }
         match (self.notes.of(ast), &ast.kind) {
             (Some(note), _) => note.ty.ty.clone(),
             (None, ExprKind::Row(_)) => SqlType::Record,

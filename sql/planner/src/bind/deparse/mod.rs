@@ -15,19 +15,23 @@
 //! call.rs   functions and windows        literal.rs  constants and casts
 //! query.rs  SELECT, WITH and set operations          from.rs  FROM
 //! body.rs   the bodies of routines       write.rs    INSERT, UPDATE, DELETE and MERGE
+//! sql_json.rs  SQL/JSON syntax           xml.rs      XMLELEMENT and its kind
 //! reference.rs  columns, rows and parameters         columns.rs  the names of columns after a change
 //! ```
 
 mod body;
 mod call;
 mod columns;
+mod defined;
 mod expr;
 mod from;
 mod literal;
 mod notes;
 mod query;
 mod reference;
+mod sql_json;
 mod write;
+mod xml;
 
 pub(super) use notes::Notes;
 

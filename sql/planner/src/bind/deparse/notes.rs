@@ -17,6 +17,8 @@ pub(in crate::bind) struct Notes {
     pub relations: HashMap<Pos, Oid>,
     /// With the type that each argument is converted to.
     pub routines: HashMap<Pos, (Oid, Vec<datum::SqlType>)>,
+    /// The values that a cast of the catalog converts, with its target type.
+    casts: HashMap<NodeKey, (Oid, datum::SqlType)>,
     pub collations: HashMap<Pos, Oid>,
     /// Those that ON CONFLICT names, and the primary keys that GROUP BY relies on.
     pub constraints: Vec<Oid>,
@@ -113,6 +115,20 @@ impl Qualifier {
 impl Notes {
     pub(super) fn of(&self, ast: &Ast) -> Option<&Note> {
         self.exprs.get(&key(ast))
+    }
+
+    pub(super) fn cast_of(&self, ast: &Ast) -> Option<&(Oid, datum::SqlType)> {
+        self.casts.get(&key(ast))
+    }
+
+    pub(in crate::bind) fn add_cast(&mut self, ast: &Ast, cast: Oid, to: datum::SqlType) {
+        self.casts.insert(key(ast), (cast, to));
+    }
+
+    /// Operators and casts included.
+    pub(in crate::bind) fn routines_used(&self) -> BTreeSet<Oid> {
+        let called = self.routines.values().map(|(oid, _)| *oid);
+        called.chain(self.casts.values().map(|(oid, _)| *oid)).collect()
     }
 
     /// Whether the text may read the column `name` of the item of FROM at `item`.
@@ -304,10 +320,12 @@ impl Binder<'_> {
             let Some(table) = scope.table_named(qualifier) else { continue };
             return match table.columns.iter().copied().find(is_named) {
                 Some(column) => Some(self.source(level, column, Some(table), notes)),
-                None => matches!(&*name.name, "tableoid" | "xmax").then(|| ColumnSource {
-                    qualifier: Some(self.qualifier(table)),
-                    name: name.name.clone(),
-                    relation: None,
+                None => matches!(&*name.name, "tableoid" | "xmax" | "xmin" | "ctid").then(|| {
+                    ColumnSource {
+                        qualifier: Some(self.qualifier(table)),
+                        name: name.name.clone(),
+                        relation: None,
+                    }
                 }),
             };
         }

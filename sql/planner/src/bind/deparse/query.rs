@@ -100,6 +100,7 @@ impl Printer<'_> {
                     CteBody::Insert(insert) => p.insert(insert)?,
                     CteBody::Update(update) => p.update(update)?,
                     CteBody::Delete(delete) => p.delete(delete)?,
+                    CteBody::Merge(merge) => p.merge(merge)?,
                 };
                 let materialized = cte
                     .materialized

@@ -5,8 +5,8 @@ use super::query::LEVEL;
 use super::{Printer, Style};
 use crate::ast::{
     AssignedColumn, Assignment, ConflictTarget, Delete, Expr as Ast, ExprKind, Ident, Indirection,
-    Insert, InsertFrom, Merge, MergeAction, ObjectName, OnConflictClause, Overriding, Query,
-    SelectItem, SetExpr, Stmt, Update, With,
+    Insert, InsertFrom, Merge, MergeAction, MergeMatch, ObjectName, OnConflictClause, Overriding,
+    Query, ReturningClause, SetExpr, Stmt, Update, With,
 };
 use crate::bind::indirection::Part;
 use crate::error::{PlanError, Result};
@@ -71,7 +71,7 @@ impl Printer<'_> {
         })
     }
 
-    fn merge(&mut self, merge: &Merge) -> Result<String> {
+    pub(super) fn merge(&mut self, merge: &Merge) -> Result<String> {
         self.write(merge.with.as_ref(), &merge.table, |p, table| {
             let mut sql = format!(
                 "MERGE INTO {}{}{}ON {}",
@@ -81,15 +81,19 @@ impl Printer<'_> {
                 p.converted(&merge.on, Some(&SqlType::Bool))?.sql
             );
             for clause in &merge.clauses {
-                let not = if clause.is_matched { "" } else { "NOT " };
-                sql += &format!("{}WHEN {not}MATCHED", p.line(-5));
+                let when = match clause.when {
+                    MergeMatch::Matched => "MATCHED",
+                    MergeMatch::NotByTarget => "NOT MATCHED",
+                    MergeMatch::NotBySource => "NOT MATCHED BY SOURCE",
+                };
+                sql += &format!("{}WHEN {when}", p.line(-5));
                 if let Some(condition) = &clause.condition {
                     let condition = p.converted(condition, Some(&SqlType::Bool))?.sql;
                     sql += &format!("{}AND {condition}", p.line(-4));
                 }
                 sql += &format!("{}THEN {}", p.line(-4), p.merge_action(table, &clause.action)?);
             }
-            Ok(sql)
+            Ok(sql + &p.returning(&merge.returning)?)
         })
     }
 
@@ -281,12 +285,24 @@ impl Printer<'_> {
         Ok(format!("{}WHERE CURRENT OF {}", self.line(-6), quote_identifier(&cursor.name)))
     }
 
-    fn returning(&mut self, items: &[SelectItem]) -> Result<String> {
+    fn returning(
+        &mut self,
+        ReturningClause { items, aliases }: &ReturningClause,
+    ) -> Result<String> {
         if items.is_empty() {
             return Ok(String::new());
         }
+        let alias = |(word, alias): (&str, &Option<Ident>)| {
+            Some(format!("{word} AS {}", quote_identifier(&alias.as_ref()?.name)))
+        };
+        let aliases = Vec::from_iter(["OLD", "NEW"].into_iter().zip(aliases).filter_map(alias));
+        let with = if aliases.is_empty() {
+            String::new()
+        } else {
+            format!(" WITH ({})", aliases.join(", "))
+        };
         let literals = (self.style != Style::Stored).then_some(&SqlType::Text);
-        Ok(format!("{}RETURNING{}", self.line(-6), self.select_list(items, &[], literals)?.0))
+        Ok(format!("{}RETURNING{with}{}", self.line(-6), self.select_list(items, &[], literals)?.0))
     }
 }
 

@@ -85,6 +85,7 @@ impl Reader {
             column.is_some_and(|own| own.missing.as_ref().map_or(0, Vec::len) <= MISSING_BYTES_MAX)
         };
         let is_possible = self.plan.access.is_whole_table()
+            && !plan.table.has_xmin()
             && self.needed_ordinals().iter().all(is_cacheable)
             && !plan.filter.iter().any(|filter| filter.is_volatile() || filter.calls_routine())
             && !exec.is_for_later()

@@ -116,7 +116,7 @@ impl<'a> Modifier<'a> {
 
     fn note_moved(&mut self, from: &Key, leaf: &TableCode, new: &[Datum]) -> SqlResult<()> {
         // A key that cannot be encoded is the writer's to report.
-        if self.root.table.is_partitioned()
+        if self.root.table.covers_others()
             && !leaf.row_keys.is_hidden()
             && let Ok(key) = leaf.row_keys.of_row(new)
             && key != *from

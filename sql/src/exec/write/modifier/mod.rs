@@ -62,6 +62,8 @@ pub(crate) struct Stored {
     pub row: Row,
     pub leaf: Oid,
     pub was_updated: bool,
+    /// What ON CONFLICT has replaced, if RETURNING reads it.
+    pub old: Option<Row>,
 }
 
 impl<'a> Modifier<'a> {
@@ -88,8 +90,8 @@ impl<'a> Modifier<'a> {
             postponed: BTreeMap::new(),
             moved_to: HashSet::new(),
         };
-        if root.table.is_partitioned() {
-            for table in ctx.catalog.partition_tree(root.table.oid) {
+        if root.table.covers_others() {
+            for table in ctx.catalog.table_tree(root.table.oid) {
                 modifier.note_triggers(table);
             }
         } else {
@@ -211,7 +213,7 @@ impl<'a> Modifier<'a> {
         !self.has_triggers
             && !self.instead
             && self.policies.is_none()
-            && !table.is_partitioned()
+            && !table.covers_others()
             && table.parent().is_none()
     }
 
@@ -227,7 +229,7 @@ impl<'a> Modifier<'a> {
     /// All checks and generated columns of `leaf`, where those of the plan do not suffice.
     pub(super) fn rules_of(&self, leaf: &TableCode) -> SqlResult<LeafRules<'a>> {
         let needs_all =
-            self.root.table.is_partitioned() || super::triggers::may_replace_updates(&leaf.table);
+            self.root.table.covers_others() || super::triggers::may_replace_updates(&leaf.table);
         Ok(match needs_all {
             true => LeafRules::All(leaf.parts(&self.ctx.catalog)?),
             false => LeafRules::Planned(self.rules),
@@ -235,7 +237,8 @@ impl<'a> Modifier<'a> {
     }
 
     pub(super) fn stored(&self, leaf: &TableCode, row: Row, was_updated: bool) -> Stored {
-        Stored { row: routing::convert(row, leaf, &self.root), leaf: leaf.table.oid, was_updated }
+        let row = routing::convert(row, leaf, &self.root);
+        Stored { row, leaf: leaf.table.oid, was_updated, old: None }
     }
 
     /// Fires the BEFORE or INSTEAD OF triggers of a row of `leaf`. `false`: one has skipped it.
@@ -284,7 +287,7 @@ impl<'a> Modifier<'a> {
     ) -> SqlResult<Option<&'a RowCheck>> {
         match &self.policies {
             Some((policies, evaluator)) => {
-                Box::pin(evaluator.first_violated(of(policies), row)).await
+                Box::pin(evaluator.first_violated(of(policies), &row[..self.root.width()])).await
             }
             None => Ok(None),
         }

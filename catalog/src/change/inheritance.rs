@@ -1,0 +1,503 @@
+//! INHERITS, INHERIT and NO INHERIT, and how changes of a parent reach its descendants.
+//!
+//! The rules are those of <https://www.postgresql.org/docs/15/ddl-inherit.html>.
+
+use super::dependency::Object;
+use super::partition::checks::{check_column, check_constraints};
+use super::{CatalogChange, DropBehavior, NewColumn, NewTable, Validation};
+use crate::collation::column_collation;
+use crate::inheritance::{Inheritance, Member};
+use crate::temporary::is_temporary;
+use crate::{
+    CatalogError, CheckConstraint, ConstraintDescriptor, ConstraintKind, Oid, Result,
+    TableDescriptor,
+};
+use std::collections::BTreeSet;
+
+/// Generations in one hierarchy. New columns and checks descend by recursion.
+const LEVELS_MAX: usize = 32;
+
+impl CatalogChange {
+    /// ALTER TABLE ... INHERIT. The table must already have the columns and checks of `parent`.
+    ///
+    /// # Errors
+    /// 42804 if it does not, 42P07 for a repeated or circular link, 42809 for a table that cannot take part.
+    pub fn inherit(&mut self, table: Oid, parent: Oid) -> Result<()> {
+        self.link_child(table, parent)?;
+        let (own, above) = (self.table(table)?, self.table(parent)?);
+        above.columns.iter().try_for_each(|column| check_column(column, &own))?;
+        check_constraints(&above, &own)?;
+        let mut inherited = above.checks().filter(|(_, check)| !check.no_inherit);
+        inherited.try_for_each(|(wanted, _)| match own.check_named(&wanted.name) {
+            Some((found, _)) => expect_as_valid(found, wanted, &own),
+            None => Ok(()),
+        })
+    }
+
+    /// ALTER TABLE ... NO INHERIT. The table keeps its columns and checks.
+    ///
+    /// # Errors
+    /// 42P01 if it is not a child of `parent`.
+    pub fn disinherit(&mut self, table: Oid, parent: Oid) -> Result<()> {
+        let mut edited = self.edit_table(table)?;
+        if edited.parent().is_some() {
+            return Err(CatalogError::new("42809", "cannot change inheritance of a partition"));
+        }
+        if !edited.inheritance.parents.contains(&parent) {
+            let (above, name) = (self.relation_name(parent), &edited.name);
+            let message = format!("relation \"{above}\" is not a parent of relation \"{name}\"");
+            return Err(CatalogError::new("42P01", message));
+        }
+        edited.inheritance.parents.retain(|own| *own != parent);
+        self.catalog.forget_stale_members(&mut edited);
+        self.put_table(edited);
+        self.edit_links(parent, |links| links.children.retain(|own| *own != table))
+    }
+
+    /// Puts the columns of the parents in front of those that `new` declares. Returns the names of the undeclared ones.
+    pub(super) fn merge_inherited_columns(&mut self, new: &mut NewTable) -> Result<Vec<String>> {
+        if new.inherits.parents.is_empty() {
+            return Ok(Vec::new());
+        }
+        let (mut merged, mut conflicts) = (Vec::<NewColumn>::new(), BTreeSet::new());
+        for parent in &new.inherits.parents {
+            for column in NewColumn::inherited(&*self.table(*parent)?) {
+                let Some(known) = merged.iter_mut().find(|own| own.name == column.name) else {
+                    merged.push(column);
+                    continue;
+                };
+                let name = &column.name;
+                self.notice(format!("merging multiple inherited definitions of column \"{name}\""));
+                if merge_inherited(known, &column)? {
+                    conflicts.insert(column.name);
+                }
+            }
+        }
+        let mut undeclared: Vec<String> = merged.iter().map(|own| own.name.clone()).collect();
+        let inherited_count = merged.len();
+        for (position, column) in std::mem::take(&mut new.columns).into_iter().enumerate() {
+            let name = column.name.clone();
+            let Some(at) = merged[..inherited_count].iter().position(|own| own.name == name) else {
+                merged.push(column);
+                continue;
+            };
+            let verb = if at == position { "merging" } else { "moving and merging" };
+            self.notice(format!("{verb} column \"{name}\" with inherited definition"));
+            let has_default = column.default.is_some()
+                || column.auto.is_some()
+                || new.inherits.null_defaults.contains(&name);
+            if has_default {
+                conflicts.remove(&name);
+            }
+            merged[at] = merge_declared(&merged[at], column, has_default)?;
+            undeclared.retain(|own| *own != name);
+        }
+        if let Some(name) = conflicts.first() {
+            let message = format!("column \"{name}\" inherits conflicting default values");
+            return Err(CatalogError::new("42611", message)
+                .hint("To resolve the conflict, specify a default explicitly."));
+        }
+        new.columns = merged;
+        Ok(undeclared)
+    }
+
+    /// For a table that has just got its columns, and has no constraints yet.
+    pub(super) fn link_new_child(
+        &mut self,
+        table: Oid,
+        parents: &[Oid],
+        undeclared: &[String],
+    ) -> Result<()> {
+        parents.iter().try_for_each(|parent| self.link_child(table, *parent))?;
+        // A check is enforced if any parent enforces it.
+        for is_enforced in [true, false] {
+            for parent in parents {
+                let above = self.table(*parent)?;
+                for constraint in
+                    above.constraints.iter().filter(|own| own.kind.is_enforced() == is_enforced)
+                {
+                    let valid =
+                        ConstraintDescriptor { validated: is_enforced, ..constraint.clone() };
+                    self.constrain_child(&above, &valid, table)?;
+                }
+            }
+        }
+        let columns = super::table::column_ids(&*self.table(table)?, undeclared)?;
+        match columns.is_empty() {
+            true => Ok(()),
+            false => self.edit_links(table, |links| links.columns = columns),
+        }
+    }
+
+    fn link_child(&mut self, table: Oid, parent: Oid) -> Result<()> {
+        let (own, above) = (self.table(table)?, self.table(parent)?);
+        expect_fit(&own, &above)?;
+        if table == parent || self.catalog.descendants(table).contains(&parent) {
+            let detail = format!("\"{}\" is already a child of \"{}\".", above.name, own.name);
+            let error = CatalogError::new("42P07", "circular inheritance not allowed");
+            return Err(error.detail(detail));
+        }
+        let levels = self.levels(parent, |links| &links.parents)
+            + self.levels(table, |links| &links.children);
+        if levels > LEVELS_MAX {
+            let message = format!("inheritance can be nested at most {LEVELS_MAX} levels deep");
+            return Err(CatalogError::new("54001", message));
+        }
+        self.edit_links(table, |links| links.parents.push(parent))?;
+        self.edit_links(parent, |links| links.children.push(table))
+    }
+
+    /// The tables on the longest path from `table` in one direction, itself included.
+    fn levels(&self, table: Oid, next: fn(&Inheritance) -> &Vec<Oid>) -> usize {
+        let step = |level: &BTreeSet<Oid>| {
+            let tables = level.iter().filter_map(|oid| self.catalog.table(*oid));
+            let next: BTreeSet<Oid> =
+                tables.flat_map(|own| next(&own.inheritance)).copied().collect();
+            (!next.is_empty()).then_some(next)
+        };
+        std::iter::successors(Some(BTreeSet::from([table])), step).count()
+    }
+
+    fn edit_links(&mut self, table: Oid, edit: impl FnOnce(&mut Inheritance)) -> Result<()> {
+        let mut edited = self.edit_table(table)?;
+        edit(&mut edited.inheritance);
+        self.put_table(edited);
+        Ok(())
+    }
+
+    /// For a table that is being dropped. Its parents may be gone already.
+    pub(super) fn unlink_from_parents(&mut self, table: Oid) -> Result<()> {
+        let Some(own) = self.catalog.table(table).cloned() else { return Ok(()) };
+        for parent in &own.inheritance.parents {
+            if self.catalog.table(*parent).is_some() {
+                self.edit_links(*parent, |links| links.children.retain(|child| *child != table))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Repeats a change of `table` once on each descendant, unless the statement says ONLY.
+    pub(super) fn in_descendants<T>(
+        &mut self,
+        table: Oid,
+        mut repeat: impl FnMut(&mut Self, Oid) -> Result<T>,
+    ) -> Result<()> {
+        if self.is_only || self.is_recursing {
+            return Ok(());
+        }
+        self.is_recursing = true;
+        let descendants = self.catalog.descendants(table);
+        let result = descendants.into_iter().try_for_each(|own| repeat(self, own).map(drop));
+        self.is_recursing = false;
+        result
+    }
+
+    /// For a change that must also reach the partitions or the children of `table`.
+    pub(super) fn refuse_only_parent(&self, table: Oid, message: impl Into<String>) -> Result<()> {
+        match self.is_only && self.table(table)?.has_children() {
+            true => Err(CatalogError::new("42P16", message)),
+            false => self.refuse_only(table, message),
+        }
+    }
+
+    /// Refuses to `verb` a member that `table` or a descendant inherits from a table that the change does not reach.
+    pub(super) fn refuse_if_inherited(
+        &self,
+        table: Oid,
+        member: Member<'_>,
+        verb: &str,
+    ) -> Result<()> {
+        if self.is_recursing {
+            return Ok(());
+        }
+        let tree = self.catalog.table_tree(table);
+        let reached: BTreeSet<Oid> = tree.iter().map(|own| own.oid).collect();
+        let mut parents = tree.iter().flat_map(|own| self.catalog.parents_with(own, member));
+        match parents.all(|parent| reached.contains(&parent)) {
+            true => Ok(()),
+            false => Err(inherited_error(member, verb)),
+        }
+    }
+
+    /// A child that has the column already keeps its own.
+    pub(super) fn add_column_to_children(&mut self, table: Oid, new: &NewColumn) -> Result<()> {
+        for child in self.table(table)?.inheritance.children.clone() {
+            let (own, name) = (self.table(child)?, &new.name);
+            let Some((_, found)) = own.column_named(name) else {
+                let column = self.add_column(child, new.clone())?;
+                self.edit_links(child, |links| links.columns.push(column))?;
+                continue;
+            };
+            let differs = |sqlstate, what| {
+                let message = format!(
+                    "child table \"{}\" has different {what} for column \"{name}\"",
+                    own.name
+                );
+                Err(CatalogError::new(sqlstate, message))
+            };
+            if found.ty != new.ty {
+                return differs("42804", "type");
+            }
+            if column_collation(&found.ty, found.collation) != collation_of(new) {
+                return differs("42P21", "collation");
+            }
+            self.notice(format!(
+                "merging definition of column \"{name}\" for child \"{}\"",
+                own.name
+            ));
+        }
+        Ok(())
+    }
+
+    /// Call it for each new check.
+    pub(super) fn constrain_children(&mut self, table: Oid, constraint: Oid) -> Result<()> {
+        let table = self.table(table)?;
+        let wanted = table.constraint(constraint).expect("the caller has just added it");
+        let mut children = table.inheritance.children.iter();
+        children.try_for_each(|child| self.constrain_child(&table, wanted, *child))
+    }
+
+    fn constrain_child(
+        &mut self,
+        parent: &TableDescriptor,
+        wanted: &ConstraintDescriptor,
+        child: Oid,
+    ) -> Result<()> {
+        let ConstraintKind::Check(check @ CheckConstraint { no_inherit: false, .. }) = &wanted.kind
+        else {
+            return Ok(());
+        };
+        let (table, name) = (self.table(child)?, &wanted.name);
+        if let Some((found, own)) = table.check_named(name).filter(|(_, own)| own.sql == check.sql)
+        {
+            if own.no_inherit {
+                return Err(conflicting_check(name, "non-inherited", &table));
+            }
+            self.notice(format!("merging constraint \"{name}\" with inherited definition"));
+            return expect_as_valid(found, wanted, &table);
+        }
+        let mut columns =
+            Vec::from_iter(check.columns.iter().map(|id| parent.column_in(*id, &table)));
+        columns.sort_unstable();
+        let kind = ConstraintKind::Check(CheckConstraint { columns, ..check.clone() });
+        let constraint =
+            self.attach_constraint(child, name.clone(), kind, wanted.validated, false, false)?;
+        if wanted.validated {
+            self.update.validations.push(Validation::Constraint { table: child, constraint });
+        }
+        self.edit_links(child, |links| links.checks.push(constraint))?;
+        self.constrain_children(child, constraint)
+    }
+
+    /// If `table` has this check only from its parents, makes it its own too, and returns it.
+    pub(super) fn declare_inherited_check(
+        &mut self,
+        table: Oid,
+        name: &str,
+        check: &CheckConstraint,
+    ) -> Result<Option<Oid>> {
+        let own = self.table(table)?;
+        let Some((found, _)) = own
+            .check_named(name)
+            .filter(|(_, found)| found.sql == check.sql && !own.declares(Member::Check(name)))
+        else {
+            return Ok(None);
+        };
+        if check.no_inherit {
+            return Err(conflicting_check(name, "inherited", &own));
+        }
+        if check.not_enforced && found.kind.is_enforced() {
+            return Err(conflicting_check(name, "enforced", &own));
+        }
+        if !check.not_enforced && !found.kind.is_enforced() {
+            if own.has_children() {
+                return Err(CatalogError::unsupported(
+                    "enforcing an inherited check in a table with children",
+                ));
+            }
+            let mut edited = self.edit_table(table)?;
+            for merged in edited.constraints.iter_mut().filter(|it| it.oid == found.oid) {
+                (merged.kind, merged.validated) = (ConstraintKind::Check(check.clone()), true);
+            }
+            self.put_table(edited);
+            self.update.validations.push(Validation::Constraint { table, constraint: found.oid });
+        }
+        self.notice(format!("merging constraint \"{name}\" with inherited definition"));
+        self.edit_links(table, |links| links.checks.retain(|oid| *oid != found.oid))?;
+        Ok(Some(found.oid))
+    }
+
+    /// Drops a column or a check, also in the descendants that have it from this table alone.
+    pub(super) fn drop_member(
+        &mut self,
+        table: Oid,
+        member: Member<'_>,
+        behavior: DropBehavior,
+    ) -> Result<()> {
+        let root = self.table(table)?;
+        if self.catalog.parents_with(&root, member).next().is_some() {
+            return Err(inherited_error(member, "drop"));
+        }
+        let descendants = self.catalog.descendants(table);
+        let mut losing = BTreeSet::from([table]);
+        // A table with several parents may come before one of them.
+        for _ in 0..if self.is_only { 0 } else { LEVELS_MAX } {
+            let loses = |oid: &&Oid| {
+                self.catalog.table(**oid).is_some_and(|own| {
+                    !own.declares(member)
+                        && self.catalog.parents_with(own, member).all(|it| losing.contains(&it))
+                })
+            };
+            let more: Vec<Oid> = descendants.iter().filter(loses).copied().collect();
+            if more.len() + 1 == losing.len() {
+                break;
+            }
+            losing.extend(more);
+        }
+        let object = |oid: &Oid| {
+            let own = self.catalog.table(*oid)?;
+            Some(match member {
+                Member::Column(name) => Object::Column(*oid, own.column_named(name)?.1.id),
+                Member::Check(name) => Object::Constraint(*oid, own.check_named(name)?.0.oid),
+            })
+        };
+        let targets: Vec<Object> = losing.iter().filter_map(object).collect();
+        self.drop_objects(&targets, behavior)?;
+        for oid in descendants {
+            let Ok(mut edited) = self.edit_table(oid) else { continue };
+            self.catalog.forget_stale_members(&mut edited);
+            self.put_table(edited);
+        }
+        Ok(())
+    }
+
+    /// # Errors
+    /// 0A000 if CASCADE has taken an inherited column from `table`, and left it in a parent.
+    pub(super) fn check_inherited_columns(&self, table: &TableDescriptor) -> Result<()> {
+        let parents = table.inheritance.parents.iter().filter_map(|oid| self.catalog.table(*oid));
+        let mut inherited = parents.flat_map(|parent| &parent.columns);
+        match inherited.find(|column| table.column_named(&column.name).is_none()) {
+            Some(column) => Err(CatalogError::unsupported(format_args!(
+                "dropping the inherited column \"{}\" of table \"{}\" by CASCADE",
+                column.name, table.name
+            ))),
+            None => Ok(()),
+        }
+    }
+}
+
+fn expect_fit(table: &TableDescriptor, parent: &TableDescriptor) -> Result<()> {
+    let name = &parent.name;
+    let (sqlstate, message) = if table.parent().is_some() {
+        ("42809", "cannot change inheritance of a partition".to_owned())
+    } else if table.is_partitioned() {
+        ("42809", "cannot change inheritance of partitioned table".to_owned())
+    } else if parent.is_partitioned() {
+        ("42809", format!("cannot inherit from partitioned table \"{name}\""))
+    } else if parent.parent().is_some() {
+        ("42809", format!("cannot inherit from partition \"{name}\""))
+    } else if parent.materialized.is_some() {
+        ("42809", format!("inherited relation \"{name}\" is not a table or foreign table"))
+    } else if is_temporary(parent.oid) && !is_temporary(table.oid) {
+        ("42809", format!("cannot inherit from temporary relation \"{name}\""))
+    } else if is_temporary(table.oid) && !is_temporary(parent.oid) {
+        return Err(CatalogError::unsupported("a temporary child of a permanent table"));
+    } else if table.inheritance.parents.contains(&parent.oid) {
+        ("42P07", format!("relation \"{name}\" would be inherited from more than once"))
+    } else {
+        return Ok(());
+    };
+    Err(CatalogError::new(sqlstate, message))
+}
+
+fn collation_of(column: &NewColumn) -> Option<Oid> {
+    column_collation(&column.ty, column.collation)
+}
+
+/// `kind` begins the message.
+fn expect_same_type(known: &NewColumn, other: &NewColumn, kind: &str) -> Result<()> {
+    let conflict = |sqlstate, what| {
+        CatalogError::new(sqlstate, format!("{kind} \"{}\" has a {what} conflict", known.name))
+    };
+    if known.ty != other.ty {
+        let detail = format!("{} versus {}", known.ty.ty.name(), other.ty.ty.name());
+        return Err(conflict("42804", "type").detail(detail));
+    }
+    match collation_of(known) == collation_of(other) {
+        true => Ok(()),
+        false => Err(conflict("42P21", "collation")),
+    }
+}
+
+/// Merges the column of a further parent into `known`. Returns whether their defaults conflict.
+fn merge_inherited(known: &mut NewColumn, other: &NewColumn) -> Result<bool> {
+    expect_same_type(known, other, "inherited column")?;
+    let name = &known.name;
+    if known.generated.is_some() != other.generated.is_some()
+        || known.is_virtual != other.is_virtual
+    {
+        let message = format!("inherited column \"{name}\" has a generation conflict");
+        return Err(CatalogError::new("42804", message));
+    }
+    if known.generated != other.generated {
+        let message = format!("column \"{name}\" inherits conflicting generation expressions");
+        return Err(CatalogError::new("42611", message));
+    }
+    known.not_null |= other.not_null;
+    known.not_null_name = known.not_null_name.take().or_else(|| other.not_null_name.clone());
+    known.default = known.default.take().or_else(|| other.default.clone());
+    Ok(other.default.is_some() && known.default != other.default)
+}
+
+/// `has_default`: the declaration says what the column's default is.
+fn merge_declared(
+    inherited: &NewColumn,
+    mut own: NewColumn,
+    has_default: bool,
+) -> Result<NewColumn> {
+    expect_same_type(inherited, &own, "column")?;
+    if inherited.generated.is_some() && (has_default || own.generated.is_some()) {
+        let what = if has_default { "default" } else { "a generation expression" };
+        let message =
+            format!("column \"{}\" inherits from generated column but specifies {what}", own.name);
+        return Err(CatalogError::new("42611", message));
+    }
+    own.not_null |= inherited.not_null;
+    own.not_null_name = own.not_null_name.take().or_else(|| inherited.not_null_name.clone());
+    if !has_default && own.generated.is_none() {
+        (own.default, own.generated) = (inherited.default.clone(), inherited.generated.clone());
+        own.is_virtual = inherited.is_virtual;
+    }
+    Ok(own)
+}
+
+/// A valid check of a parent holds for all rows below it.
+fn expect_as_valid(
+    own: &ConstraintDescriptor,
+    wanted: &ConstraintDescriptor,
+    table: &TableDescriptor,
+) -> Result<()> {
+    if wanted.kind.is_enforced() && !own.kind.is_enforced() {
+        return Err(conflicting_check(&own.name, "NOT ENFORCED", table));
+    }
+    match wanted.validated && !own.validated {
+        true => Err(conflicting_check(&own.name, "NOT VALID", table)),
+        false => Ok(()),
+    }
+}
+
+fn conflicting_check(name: &str, kind: &str, table: &TableDescriptor) -> CatalogError {
+    let message = format!(
+        "constraint \"{name}\" conflicts with {kind} constraint on relation \"{}\"",
+        table.name
+    );
+    CatalogError::new("42P17", message)
+}
+
+fn inherited_error(member: Member<'_>, verb: &str) -> CatalogError {
+    let message = match member {
+        Member::Column(name) => format!("cannot {verb} inherited column \"{name}\""),
+        Member::Check(name) => format!("cannot {verb} inherited constraint \"{name}\""),
+    };
+    CatalogError::new("42P16", message)
+}

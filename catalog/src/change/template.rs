@@ -1,0 +1,71 @@
+//! CREATE DATABASE ... TEMPLATE of a database with contents: a restore whose source is the catalog itself.
+
+use super::CatalogChange;
+use super::restore::{Restored, Selection, Source};
+use crate::definitions::CallFinder;
+use crate::privileges::is_initial_schema;
+use crate::virtual_tables::class;
+use crate::{Catalog, CatalogError, Oid, Result, Securable};
+use core_domain::TableId;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// What remains to be copied before the change commits.
+pub struct DatabaseCopy {
+    /// For the storage id that each new table got first, that of its original.
+    pub originals: BTreeMap<TableId, TableId>,
+    pub restored: Restored,
+}
+
+impl Catalog {
+    /// Whether a database differs from a new one in anything that a copy would get.
+    pub fn has_contents(&self, database: Oid) -> bool {
+        let schemas = Vec::from_iter(self.schemas_of(database));
+        let [public] = schemas[..] else { return true };
+        !is_initial_schema(public)
+            || public.name != "public"
+            || self.acls.get(&Securable::Schema(public.oid)).is_some()
+            || self.relations_in(public.oid).next().is_some()
+            || self.types_of(database).next().is_some()
+            || self.routines_of(database).next().is_some()
+            || self.collations_of(database).next().is_some()
+            || self.extensions_of(database).next().is_some()
+            || self.default_acls().any(|own| own.database == database)
+    }
+}
+
+impl CatalogChange {
+    /// The objects keep their owners and privileges. As in PostgreSQL, the settings, privileges and comment of the
+    /// database itself are not copied.
+    ///
+    /// # Errors
+    /// 42P04 if the name is taken.
+    pub fn copy_database(
+        &mut self,
+        template: Oid,
+        (name, owner): (&str, Oid),
+        finder: CallFinder,
+    ) -> Result<DatabaseCopy> {
+        self.expect_free_database(name)?;
+        let catalog = Arc::new(self.catalog.clone()).without_temporary();
+        let original = catalog.database(template);
+        let original = original.ok_or_else(|| CatalogError::no_database(&template.to_string()))?;
+        let selection =
+            Selection::Database { name: original.name.clone(), new_name: Some(name.to_owned()) };
+        let source = Source::new(&catalog, &selection, &[], true, finder)?;
+        let reservation = self.reserve(&source)?;
+        let row_id_min = catalog.tables_of(template).map(|table| table.row_id_min).max();
+        let restored = self.restore(&source, &reservation, row_id_min.unwrap_or(0), true)?;
+        let database = restored.database;
+        let settings = catalog.settings().filter(|(scope, _)| scope.0 == template);
+        for ((_, role), list) in settings {
+            list.iter().for_each(|(name, _)| self.set_setting(database, *role, name, None));
+        }
+        self.drop_comments(class::DATABASE, database, None);
+        self.drop_acls(Securable::Database(database));
+        self.alter_database(database, |own| own.owner = owner)?;
+        self.update.new_groups.extend(reservation.groups());
+        let originals = source.storage(&reservation).into_iter().map(|(old, new)| (new, old));
+        Ok(DatabaseCopy { originals: originals.collect(), restored })
+    }
+}

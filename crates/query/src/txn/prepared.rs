@@ -1,0 +1,179 @@
+//! A prepared transaction takes two ordinary two-phase commits. The primary key of both is its record.
+//!
+//! ```text
+//!            system range                          the ranges of its rows
+//! prepare    writes the record, with all writes    a lock intent on each key, which stays when it is resolved
+//! finish     removes the record                    the writes, if it commits; resolving them removes those locks
+//! ```
+//!
+//! Between the two there is no version and no write intent, so readers, closed timestamps and garbage collection meet nothing.
+//! The record's row lock lets only one transaction finish it.
+
+use crate::commit::parts::VALUE_BYTES_MAX;
+use crate::commit::phases::Commit;
+use crate::txn::transaction::Transaction;
+use core_domain::prepared::{Verdict, record_key};
+use core_domain::{
+    CommitReceipt, Key, KvError, KvResult, LockMode, LockedValue, ReadSpan, Timestamp, TxnId,
+    Value, WaitPolicy, record,
+};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+use transactions::{LockedKey, TXN_EXPIRY, Write};
+
+/// Other transactions hold the keys that are locked here only while they commit, or until they expire.
+const LOCK_WAIT_MAX: Duration = TXN_EXPIRY.saturating_mul(3);
+
+/// Stored as CBOR. Both lists are in key order.
+#[derive(Serialize, Deserialize)]
+struct PreparedRecord {
+    /// A write without a value deletes its key.
+    writes: Vec<(Key, Option<Value>)>,
+    /// Including those of the written keys.
+    locks: Vec<(Key, LockMode)>,
+}
+
+impl Transaction {
+    pub(super) async fn commit_as_prepared(
+        &self,
+        name: Key,
+        description: Value,
+    ) -> KvResult<CommitReceipt> {
+        if self.has_spilled() || self.is_provisional() || self.state.lock().fenced.is_some() {
+            return Err(KvError::Internal(format!("{} cannot be prepared", self.id())));
+        }
+        self.ensure_id().await?;
+        self.take_deferred_locks().await?;
+        self.lock_written_keys().await?;
+        let (taken, seen) = self.lock_record(&name).await?;
+        if taken.is_some() {
+            return Err(KvError::Conflict { key: name, other: TxnId::default() });
+        }
+        let (prepared, locked) = self.describe();
+        let encoded = Value::from(record::encode(&prepared));
+        if encoded.len() as u64 > VALUE_BYTES_MAX {
+            return Err(KvError::TooLarge {
+                what: "a prepared transaction".into(),
+                bytes: encoded.len() as u64,
+                bytes_max: VALUE_BYTES_MAX,
+            });
+        }
+        let primary = record_key(self.id());
+        let writes = vec![
+            Write { key: primary.clone(), value: Some(encoded), seen: None },
+            Write { key: name, value: Some(description), seen: Some(seen) },
+        ];
+        self.commit_at_record(primary, writes, locked, self.take_reads()).await
+    }
+
+    pub(super) async fn commit_as_finisher(
+        &self,
+        prepared: TxnId,
+        name: Key,
+        verdict: Verdict,
+    ) -> KvResult<CommitReceipt> {
+        let primary = record_key(prepared);
+        let (_, name_seen) = self.lock_record(&name).await?;
+        let (stored, seen) = self.lock_record(&primary).await?;
+        let Some(stored) = stored.filter(|stored| !stored.is_empty()) else {
+            // Another transaction has finished it.
+            return Err(KvError::Conflict { key: primary, other: TxnId::default() });
+        };
+        let stored: PreparedRecord = record::decode("a prepared transaction", &stored)
+            .map_err(|error| KvError::Corruption(error.to_string()))?;
+        let (remainder, rows) = match verdict {
+            Verdict::Commit => (None, stored.writes),
+            // For `txid_status`: the transaction's status record is that of the commit that prepared it.
+            Verdict::Rollback => (Some(Value::new()), Vec::new()),
+        };
+        let mut locks: BTreeMap<Key, LockMode> = stored.locks.into_iter().collect();
+        let mut writes = vec![
+            Write { key: primary.clone(), value: remainder, seen: Some(seen) },
+            Write { key: name, value: None, seen: Some(name_seen) },
+        ];
+        for (key, value) in rows {
+            locks.remove(&key);
+            writes.push(Write { key, value, seen: None });
+        }
+        let locked =
+            locks.into_iter().map(|(key, mode)| LockedKey { key, mode, seen: Timestamp::ZERO });
+        self.commit_at_record(primary, writes, locked.collect(), Vec::new()).await
+    }
+
+    /// Index entries and new row ids are written without a lock. With one, the cutoff of an index build meets the transaction
+    /// in every range that it will write.
+    async fn lock_written_keys(&self) -> KvResult<()> {
+        let mode = LockMode::NoKeyExclusive;
+        let unlocked: Vec<Key> = {
+            let state = self.state.lock();
+            let is_held =
+                |key: &Key| state.locked.get(key).is_some_and(|held| held.mode.covers(mode));
+            state.buffer.iter().map(|(key, _)| key).filter(|key| !is_held(key)).cloned().collect()
+        };
+        if !unlocked.is_empty() {
+            self.lock_all(&unlocked, mode, WaitPolicy::Wait(Some(LOCK_WAIT_MAX)), None).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the key's value, and the version that the commit must find unchanged.
+    async fn lock_record(&self, key: &Key) -> KvResult<(Option<Value>, Timestamp)> {
+        let (keys, wait) = (std::slice::from_ref(key), WaitPolicy::Wait(Some(LOCK_WAIT_MAX)));
+        let locked = self.lock_all(keys, LockMode::Exclusive, wait, None).await?.pop();
+        let seen = self.state.lock().locked.get(key).map(|held| held.seen);
+        match (locked, seen) {
+            (Some(LockedValue::Locked { value, .. }), Some(seen)) => Ok((value, seen)),
+            _ => Err(KvError::Internal(format!("{key} was not locked"))),
+        }
+    }
+
+    /// The record, and the row locks that the commit proves (rule 3) and leaves behind.
+    fn describe(&self) -> (PreparedRecord, Vec<LockedKey>) {
+        let state = self.state.lock();
+        let rows = state.locked.iter().filter(|(key, _)| !key.is_system() && !key.is_advisory());
+        let mut locked: Vec<LockedKey> = rows
+            .map(|(key, held)| LockedKey { key: key.clone(), mode: held.mode, seen: held.seen })
+            .collect();
+        locked.sort_unstable_by(|a, b| a.key.cmp(&b.key));
+        let prepared = PreparedRecord {
+            writes: state.buffer.iter().map(|(key, value)| (key.clone(), value.clone())).collect(),
+            locks: locked.iter().map(|held| (held.key.clone(), held.mode)).collect(),
+        };
+        (prepared, locked)
+    }
+
+    /// `writes` must begin with `primary`.
+    async fn commit_at_record(
+        &self,
+        primary: Key,
+        writes: Vec<Write>,
+        locked: Vec<LockedKey>,
+        reads: Vec<ReadSpan>,
+    ) -> KvResult<CommitReceipt> {
+        let has_ended = std::mem::replace(&mut self.state.lock().ended, true);
+        if has_ended {
+            return Err(KvError::Aborted { txn: self.id() });
+        }
+        let mut commit = Commit {
+            context: self.context.commit.clone(),
+            txn: self.id(),
+            primary,
+            writes: Arc::new(writes),
+            locked: Arc::new(locked),
+            reads: reads.into(),
+            sent: Arc::default(),
+            asynchronous: Arc::default(),
+            // This rules out the protocols that leave no intents.
+            prewritten: Arc::new(AtomicBool::new(true)),
+            by_quorum: self.is_by_quorum(),
+            fence_wait_limit: None,
+            checks: self.take_checks(),
+            late_locks: None,
+            early_floor: None,
+        };
+        self.commit_by_parts(&mut commit).await
+    }
+}

@@ -1,0 +1,42 @@
+//! The signatures of the built-in functions that run statements or look up types.
+//!
+//! A kernel can do neither. So the planner binds their calls as it binds those of users' routines, and the session
+//! runs their bodies, which are in `sql/src/exec/built_in_routines`.
+
+use crate::error::{ExprError, Result};
+use crate::registry::{Invocation, Registry, Volatility};
+use datum::Datum;
+
+pub(super) fn register(r: &mut Registry) {
+    r.volatility(Volatility::Stable).reads_session = true;
+    for signature in [
+        "pg_input_is_valid(text, text) bool",
+        "pg_input_error_info(value text, type_name text) record",
+        "pg_basetype(regtype) regtype",
+        "to_regtypemod(text) int4",
+    ] {
+        r.strict(signature, unbound);
+    }
+    for signature in [
+        "crosstab(text) record",
+        "crosstab(text, int4) record",
+        "crosstab(text, text) record",
+        "connectby(text, text, text, text, int4) record",
+        "connectby(text, text, text, text, int4, text) record",
+        "connectby(text, text, text, text, text, int4) record",
+        "connectby(text, text, text, text, text, int4, text) record",
+    ] {
+        r.set(signature, unbound);
+    }
+    let mut columns = String::from("row_name text, category_1 text");
+    for count in 2..=4 {
+        columns = format!("{columns}, category_{count} text");
+        r.set_of(format!("crosstab{count}(text) record").leak(), columns.clone().leak(), unbound);
+    }
+    r.volatility(Volatility::Immutable).reads_session = false;
+}
+
+/// Reached only where a function is called without the planner, as the step of an aggregate is.
+fn unbound<T>(_: &[Datum], call: &Invocation<'_>) -> Result<T> {
+    Err(ExprError::unsupported(format!("calling function {} here", call.bound.def.name)))
+}

@@ -1,0 +1,42 @@
+//! Encryption in the extension `pgcrypto`. <https://www.postgresql.org/docs/18/pgcrypto.html>
+//!
+//! ```text
+//! ciphers.rs   block ciphers and their modes     raw.rs       encrypt and decrypt
+//! armor.rs     ASCII armor                       packets.rs   the framing of OpenPGP (RFC 4880)
+//! messages.rs  encrypted messages                options.rs   the options of the pgp_ functions
+//! password.rs  keys from passwords               keys.rs      public and secret keys
+//! ```
+
+mod armor;
+mod ciphers;
+mod keys;
+mod messages;
+mod options;
+mod packets;
+mod password;
+mod raw;
+
+use crate::error::ExprError;
+use crate::registry::Registry;
+
+pub(super) fn register(r: &mut Registry) {
+    raw::register(r);
+    armor::register(r);
+    messages::register(r);
+}
+
+/// 39000, which pgcrypto raises for nearly every failure.
+fn failure(message: impl Into<String>) -> ExprError {
+    ExprError::new("39000", message)
+}
+
+/// One error for all that can be wrong with a message, so that it tells an attacker nothing about the plain text.
+fn corrupt() -> ExprError {
+    failure("Wrong key or corrupt data")
+}
+
+fn random_bytes(count: usize) -> Vec<u8> {
+    let mut random = vec![0; count];
+    rand::fill(&mut random[..]);
+    random
+}

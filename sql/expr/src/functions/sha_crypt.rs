@@ -1,0 +1,85 @@
+//! The password hashes `$5$` and `$6$` of `crypt`. <https://www.akkadia.org/drepper/SHA-crypt.txt>
+//!
+//! The rounds run here and not in a library, so that a high count can be cancelled.
+
+use super::crypt::{DIGITS, digit, invalid_salt};
+use crate::context::EvalContext;
+use crate::error::Result;
+use sha2::{Digest, Sha256, Sha512};
+use std::ops::RangeInclusive;
+
+pub(super) const ROUNDS: RangeInclusive<i32> = 1000..=999_999_999;
+pub(super) const ROUNDS_DEFAULT: i32 = 5000;
+pub(super) const SALT_BYTES_MAX: usize = 16;
+
+/// `setting` begins with `$5$` or `$6$`, then `rounds=N$` or not, and the salt.
+pub(super) fn hash(password: &[u8], setting: &str, ctx: &EvalContext<'_>) -> Result<String> {
+    let (mark, mut rest) = setting.split_at(3);
+    let (mut out, mut rounds) = (mark.to_owned(), ROUNDS_DEFAULT);
+    if let Some(given) = rest.strip_prefix("rounds=") {
+        let (count, after) = given.split_once('$').ok_or_else(invalid_salt)?;
+        let count: i32 = count.parse().map_err(|_| invalid_salt())?;
+        (rounds, rest) = (count.clamp(*ROUNDS.start(), *ROUNDS.end()), after);
+        out = format!("{mark}rounds={rounds}$");
+    }
+    let salt: Vec<u8> = rest.bytes().take_while(|own| *own != b'$').take(SALT_BYTES_MAX).collect();
+    if !salt.iter().all(|own| DIGITS.contains(own)) {
+        return Err(invalid_salt());
+    }
+    let hash = match mark {
+        "$5$" => stretch::<Sha256>(password, &salt, rounds, ctx)?,
+        _ => stretch::<Sha512>(password, &salt, rounds, ctx)?,
+    };
+    out.extend(salt.into_iter().map(char::from).chain(['$']));
+    // Each group takes one byte from each third of the hash, in an order that rotates.
+    let (third, is_short) = (hash.len() / 3, mark == "$5$");
+    let groups = (0..third).map(|at| {
+        let mut group = vec![at, at + third, at + 2 * third];
+        group.rotate_left(if is_short { 2 * at % 3 } else { at % 3 });
+        group
+    });
+    for group in groups.chain([(3 * third..hash.len()).rev().collect::<Vec<usize>>()]) {
+        let bits = group.iter().fold(0_usize, |bits, at| (bits << 8) | usize::from(hash[*at]));
+        out.extend((0..=group.len()).map(|at| digit(bits >> (6 * at))));
+    }
+    Ok(out)
+}
+
+fn stretch<D: Digest>(
+    password: &[u8],
+    salt: &[u8],
+    rounds: i32,
+    ctx: &EvalContext<'_>,
+) -> Result<Vec<u8>> {
+    let digest = |parts: &mut dyn Iterator<Item = &[u8]>| -> Result<Vec<u8>> {
+        let mut hash = D::new();
+        for part in parts {
+            ctx.charge(64 + part.len())?;
+            Digest::update(&mut hash, part);
+        }
+        Ok(hash.finalize().to_vec())
+    };
+    let cycled = |hash: &[u8], length: usize| -> Vec<u8> {
+        hash.iter().copied().cycle().take(length).collect()
+    };
+    let alternate = digest(&mut [password, salt, password].into_iter())?;
+    let filler = cycled(&alternate, password.len());
+    let mut first: Vec<&[u8]> = vec![password, salt, &filler];
+    let mut bits = password.len();
+    while bits > 0 {
+        first.push(if bits % 2 == 1 { &alternate[..] } else { password });
+        bits /= 2;
+    }
+    let mut hash = digest(&mut first.into_iter())?;
+    let key = cycled(&digest(&mut std::iter::repeat_n(password, password.len()))?, password.len());
+    let salt =
+        cycled(&digest(&mut std::iter::repeat_n(salt, 16 + usize::from(hash[0])))?, salt.len());
+    for round in 0..rounds {
+        let (start, end) = if round % 2 == 1 { (&key, &hash) } else { (&hash, &key) };
+        let salt = &salt[..if round % 3 == 0 { 0 } else { salt.len() }];
+        let middle = &key[..if round % 7 == 0 { 0 } else { key.len() }];
+        let next = digest(&mut [&start[..], salt, middle, &end[..]].into_iter())?;
+        hash = next;
+    }
+    Ok(hash)
+}

@@ -1,0 +1,399 @@
+//! JSON_EXISTS, JSON_VALUE and JSON_QUERY, which also compute the columns of JSON_TABLE.
+//!
+//! A call applies a path to a document and converts the result. It finds a value, or nothing (ON EMPTY), or fails
+//! because of the data (ON ERROR). A DEFAULT that is not a constant must run only when it is needed, so such a call becomes
+//! `CASE WHEN outcome(..) = EMPTY THEN default ELSE value(..) END`.
+
+use super::{Function, call, prints_alike};
+use crate::args::{int4, jsonb, jsonpath, mismatch, text};
+use crate::cast::{output_text, parse_input};
+use crate::error::{EvalResult, ExprError, Result};
+use crate::functions::jsonb_as;
+use crate::json_build::{check_depth, to_jsonb};
+use crate::jsonpath::Query;
+use crate::operators::own;
+use crate::registry::Invocation;
+use crate::resolve::Resolver;
+use crate::tree::{Comparison, Expr};
+use datum::{ColumnType, Datum, JsonPath, Jsonb, JsonbObject, SqlType, TypeContext};
+
+// The positions of the arguments. Names and values of variables alternate from `VARIABLES` on.
+const DOCUMENT: usize = 0;
+const PATH: usize = 1;
+const OPTIONS: usize = 2;
+const COLUMN: usize = 3;
+const DEFAULT_ON_EMPTY: usize = 4;
+const DEFAULT_ON_ERROR: usize = 5;
+const VARIABLES: usize = 6;
+
+// The results of `outcome`.
+const FOUND: i32 = 0;
+const EMPTY: i32 = 1;
+const FAILED: i32 = 2;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PathFunction {
+    Exists,
+    Value,
+    Query,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Wrapper {
+    Without,
+    /// Only around several items.
+    Conditional,
+    Unconditional,
+}
+
+/// What ON EMPTY or ON ERROR asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Behavior {
+    Error,
+    Null,
+    True,
+    False,
+    Unknown,
+    EmptyArray,
+    EmptyObject,
+    Default,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct PathOptions {
+    pub function: PathFunction,
+    pub wrapper: Wrapper,
+    pub omits_quotes: bool,
+    pub on_empty: Behavior,
+    pub on_error: Behavior,
+}
+
+impl PathOptions {
+    /// One decimal digit for each field.
+    fn encode(self) -> i32 {
+        let digits = [
+            self.function as i32,
+            self.wrapper as i32,
+            i32::from(self.omits_quotes),
+            self.on_empty as i32,
+            self.on_error as i32,
+        ];
+        digits.into_iter().fold(0, |code, digit| code * 10 + digit)
+    }
+
+    fn decode(code: i32) -> Option<Self> {
+        use Behavior as B;
+        let digit = |unit: u32| (code.unsigned_abs() / unit % 10) as usize;
+        let functions = [PathFunction::Exists, PathFunction::Value, PathFunction::Query];
+        let wrappers = [Wrapper::Without, Wrapper::Conditional, Wrapper::Unconditional];
+        let behaviors = [
+            B::Error,
+            B::Null,
+            B::True,
+            B::False,
+            B::Unknown,
+            B::EmptyArray,
+            B::EmptyObject,
+            B::Default,
+        ];
+        Some(Self {
+            function: *functions.get(digit(10_000))?,
+            wrapper: *wrappers.get(digit(1_000))?,
+            omits_quotes: digit(100) == 1,
+            on_empty: *behaviors.get(digit(10))?,
+            on_error: *behaviors.get(digit(1))?,
+        })
+    }
+}
+
+/// A call with its operands bound.
+pub struct PathCall {
+    /// Of type jsonb.
+    pub document: Expr,
+    /// Of type jsonpath.
+    pub path: Expr,
+    pub options: PathOptions,
+    /// The column of JSON_TABLE, for messages.
+    pub column: Option<String>,
+    /// The values after DEFAULT for ON EMPTY and ON ERROR, of type `ty`.
+    pub defaults: [Option<Expr>; 2],
+    /// Names and values in turn.
+    pub variables: Vec<Expr>,
+    pub ty: ColumnType,
+}
+
+impl PathCall {
+    /// # Errors
+    /// 0A000 if volatile operands would be evaluated twice; 54001 if the statement grows too much.
+    pub fn into_expr(self, resolver: &Resolver<'_>) -> Result<Expr> {
+        let Self { document, path, options, column, defaults, variables, ty } = self;
+        let is_stable = may_use_session(&path)
+            || !prints_alike(&ty.ty)
+            || variables.iter().any(|arg| !prints_alike(arg.sql_type()));
+        let column = column.map_or_else(|| Expr::null(SqlType::Text), Expr::text);
+        let mut args = vec![document, path, Expr::int4(options.encode()), column];
+        let mut computed = Vec::new();
+        for (default, outcome) in defaults.into_iter().zip([EMPTY, FAILED]) {
+            let value = default.as_ref().and_then(Expr::as_const).cloned();
+            computed.extend(default.filter(|_| value.is_none()).map(|own| (outcome, own)));
+            args.push(Expr::Const(value.unwrap_or(Datum::Null), ty.clone()));
+        }
+        args.extend(variables);
+        if computed.is_empty() {
+            return Ok(call(Function::Path, args, ty, is_stable));
+        }
+        if args.iter().any(Expr::is_volatile) {
+            return Err(ExprError::unsupported(
+                "a computed DEFAULT in a SQL/JSON function with volatile arguments",
+            ));
+        }
+        let mut branches = Vec::new();
+        for (wanted, default) in computed {
+            let copies = args.iter().map(|arg| resolver.repeat(arg)).collect::<Result<_>>()?;
+            let outcome = call(Function::PathOutcome, copies, SqlType::Int4.into(), is_stable);
+            let test = resolver.compare(Comparison::Eq, outcome, Expr::int4(wanted), None)?;
+            branches.push((test, default));
+        }
+        let otherwise = Some(Box::new(call(Function::Path, args, ty.clone(), is_stable)));
+        Ok(Expr::Case { branches, otherwise, ty })
+    }
+}
+
+/// Whether a path may read dates and times, which compare and print by the session's settings.
+fn may_use_session(path: &Expr) -> bool {
+    path.as_const().is_none_or(|path| {
+        // Keys are printed in quotes, so these match only methods and the insides of strings.
+        let text = match path {
+            Datum::Null => return false,
+            path => datum::text::to_string(path, &SqlType::Jsonpath, &TypeContext::default()),
+        };
+        text.contains(".date") || text.contains(".time")
+    })
+}
+
+/// The values of PASSING. Of equal names the first one counts.
+pub(super) struct Variables<'a> {
+    json: JsonbObject,
+    datetimes: Vec<(&'a str, &'a Datum)>,
+}
+
+impl<'a> Variables<'a> {
+    /// From the names and values that alternate in `args` from `first` on.
+    pub(super) fn of(args: &'a [Datum], first: usize, call: &Invocation<'_>) -> Result<Self> {
+        let (mut entries, mut datetimes) = (Vec::new(), Vec::new());
+        for at in (first..args.len().saturating_sub(1)).step_by(2).rev() {
+            let (name, value) = (text(args, at)?, &args[at + 1]);
+            call.ctx.charge(datetimes.len() + crate::work::STEP)?;
+            datetimes.retain(|(other, _): &(&str, &Datum)| *other != name);
+            match value {
+                Datum::Date(_)
+                | Datum::Time(_)
+                | Datum::Timetz { .. }
+                | Datum::Timestamp(_)
+                | Datum::Timestamptz(_) => datetimes.push((name, value)),
+                _ => entries.push((name.into(), to_jsonb(value, call.arg_type(at + 1), call.ctx)?)),
+            }
+        }
+        Ok(Self { json: JsonbObject::from_entries(entries), datetimes })
+    }
+
+    pub(super) fn query(
+        &'a self,
+        document: &'a Jsonb,
+        path: &'a JsonPath,
+        call: &Invocation<'a>,
+    ) -> Query<'a> {
+        Query {
+            document,
+            path,
+            variables: Some(&self.json),
+            datetime_variables: &self.datetimes,
+            is_silent: false,
+            may_use_time_zone: true,
+            call: *call,
+        }
+    }
+}
+
+enum Outcome {
+    Found(Datum),
+    Empty,
+    /// An error that ON ERROR handles.
+    Failed(ExprError),
+}
+
+pub(super) fn value(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
+    let own = Evaluation::of(args, call)?;
+    match own.run()? {
+        Outcome::Found(value) => Ok(value),
+        Outcome::Empty => {
+            let message = format!("no SQL/JSON item found for specified path{}", own.column("of"));
+            let error = ExprError::new("22035", message);
+            own.fall_back(own.options.on_empty, DEFAULT_ON_EMPTY, error)
+        }
+        Outcome::Failed(error) => own.fall_back(own.options.on_error, DEFAULT_ON_ERROR, error),
+    }
+}
+
+pub(super) fn outcome(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
+    Ok(Datum::Int4(match Evaluation::of(args, call)?.run()? {
+        Outcome::Found(_) => FOUND,
+        Outcome::Empty => EMPTY,
+        Outcome::Failed(_) => FAILED,
+    }))
+}
+
+struct Evaluation<'a> {
+    args: &'a [Datum],
+    call: Invocation<'a>,
+    options: PathOptions,
+    /// What RETURNING asks for.
+    ty: &'a ColumnType,
+}
+
+impl<'a> Evaluation<'a> {
+    fn of(args: &'a [Datum], call: &Invocation<'a>) -> Result<Self> {
+        let options = PathOptions::decode(int4(args, OPTIONS)?);
+        match (options, call.bound.arg_types.get(DEFAULT_ON_EMPTY)) {
+            (Some(options), Some(ty)) if args.len() >= VARIABLES => {
+                Ok(Self { args, call: *call, options, ty })
+            }
+            _ => mismatch(args),
+        }
+    }
+
+    fn run(&self) -> Result<Outcome> {
+        let args = self.args;
+        if args[DOCUMENT].is_null() || args[PATH].is_null() {
+            return Ok(Outcome::Found(Datum::Null));
+        }
+        let variables = Variables::of(args, VARIABLES, &self.call)?;
+        let query = variables.query(jsonb(args, DOCUMENT)?, jsonpath(args, PATH)?, &self.call);
+        let converted = match self.options.function {
+            PathFunction::Exists => query.try_exists()?.and_then(|truth| self.truth(truth)),
+            function => match query.try_items(function == PathFunction::Value)? {
+                Ok(items) if items.is_empty() => return Ok(Outcome::Empty),
+                Ok(items) if function == PathFunction::Value => self.scalar(&items),
+                Ok(items) => self.wrapped(&items),
+                Err(error) => Err(error),
+            },
+        };
+        match converted {
+            Ok(value) => Ok(Outcome::Found(value)),
+            // Limits and cancellation are not errors in the data.
+            Err(error) if matches!(error.sqlstate.get(..2), Some("22" | "42" | "3F")) => {
+                Ok(Outcome::Failed(error))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    fn column(&self, preposition: &str) -> String {
+        let name = self.args[COLUMN].as_str();
+        name.map_or_else(String::new, |name| format!(" {preposition} column \"{name}\""))
+    }
+
+    fn must_return(&self, sqlstate: &str, function: &str, what: &str) -> ExprError {
+        let place = match self.args[COLUMN] {
+            Datum::Null => format!(" in {function}"),
+            _ => self.column("for"),
+        };
+        ExprError::new(sqlstate, format!("JSON path expression{place} must return {what}"))
+    }
+
+    fn input(&self, text: &str) -> EvalResult {
+        parse_input(self.ty, text, self.call.ctx)
+    }
+
+    fn truth(&self, truth: bool) -> EvalResult {
+        match self.ty.ty {
+            SqlType::Bool => Ok(Datum::Bool(truth)),
+            SqlType::Int4 => Ok(Datum::Int4(i32::from(truth))),
+            _ => self.input(if truth { "true" } else { "false" }),
+        }
+    }
+
+    /// The result of JSON_VALUE.
+    fn scalar(&self, items: &[Datum]) -> EvalResult {
+        let not_scalar = |sqlstate| self.must_return(sqlstate, "JSON_VALUE", "single scalar item");
+        let [item] = items else { return Err(not_scalar("22034")) };
+        let (ctx, wants_json) =
+            (self.call.ctx, matches!(self.ty.ty, SqlType::Json | SqlType::Jsonb));
+        let Datum::Jsonb(json) = item else {
+            let ty = item.natural_type();
+            return match wants_json {
+                true => self.input(&json_text(&to_jsonb(item, &ty, ctx)?)),
+                false => self.input(&output_text(item, &ty, ctx)?),
+            };
+        };
+        match &**json {
+            Jsonb::Array(_) | Jsonb::Object(_) => Err(not_scalar("2203F")),
+            Jsonb::Null => Ok(Datum::Null),
+            Jsonb::String(text) if !wants_json => self.input(text),
+            Jsonb::Bool(truth) if !wants_json => self.input(if *truth { "t" } else { "f" }),
+            json => self.input(&json_text(json)),
+        }
+    }
+
+    /// The result of JSON_QUERY.
+    fn wrapped(&self, items: &[Datum]) -> EvalResult {
+        match (self.options.wrapper, items.len()) {
+            (Wrapper::Without | Wrapper::Conditional, 1) => self.converted(jsonb(items, 0)?),
+            (Wrapper::Without, _) => Err(self
+                .must_return("22034", "JSON_QUERY", "single item when no wrapper is requested")
+                .with_hint("Use the WITH WRAPPER clause to wrap SQL/JSON items into an array.")),
+            (Wrapper::Conditional | Wrapper::Unconditional, count) => {
+                let element = |at| jsonb(items, at).map(|json| Jsonb::clone(json));
+                let array = Jsonb::Array((0..count).map(element).collect::<Result<_>>()?);
+                check_depth(&array)?;
+                self.converted(&array)
+            }
+        }
+    }
+
+    fn converted(&self, json: &Jsonb) -> EvalResult {
+        let ty = &self.ty.ty;
+        let is_container = ty.is_array() || ty.composite().is_some();
+        match json {
+            Jsonb::String(text) if self.options.omits_quotes => self.input(text),
+            _ if *ty == SqlType::Jsonb => Ok(own(json.clone())),
+            _ if self.options.omits_quotes || !is_container => self.input(&json_text(json)),
+            Jsonb::String(_) | Jsonb::Null if ty.is_array() => {
+                Err(ExprError::new("22P02", "expected JSON array"))
+            }
+            Jsonb::String(_) | Jsonb::Null => {
+                Err(ExprError::invalid_parameter("cannot call populate_composite on a scalar"))
+            }
+            _ => jsonb_as(json, self.ty, &self.call),
+        }
+    }
+
+    /// `default` is the position of the clause's DEFAULT among the arguments.
+    fn fall_back(&self, behavior: Behavior, default: usize, error: ExprError) -> EvalResult {
+        let (words, converted) = match behavior {
+            Behavior::Error => return Err(error),
+            Behavior::Null | Behavior::Unknown => return Ok(Datum::Null),
+            Behavior::Default => return Ok(self.args[default].clone()),
+            Behavior::True => ("TRUE", self.truth(true)),
+            Behavior::False => ("FALSE", self.truth(false)),
+            Behavior::EmptyArray => ("EMPTY ARRAY", self.converted(&Jsonb::Array(Vec::new()))),
+            Behavior::EmptyObject => ("EMPTY OBJECT", self.converted(&Jsonb::object(Vec::new()))),
+        };
+        converted.map_err(|cause| {
+            if !cause.sqlstate.starts_with("22") {
+                return cause;
+            }
+            let clause = if default == DEFAULT_ON_EMPTY { "ON EMPTY" } else { "ON ERROR" };
+            ExprError::datatype_mismatch(format!(
+                "could not coerce {clause} expression ({words}) to the RETURNING type"
+            ))
+            .with_detail(cause.message.clone())
+        })
+    }
+}
+
+fn json_text(json: &Jsonb) -> String {
+    let mut text = String::new();
+    datum::json::format(json, &mut text);
+    text
+}

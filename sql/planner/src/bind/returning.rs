@@ -1,0 +1,135 @@
+//! RETURNING, with the old and the new version of each row.
+//!
+//! ```text
+//! [row][extra columns]  [old row][true]  [new row][true]
+//!                       └ only if the clause reads them; all NULL for a version that does not exist ┘
+//! ```
+
+use super::Binder;
+use super::from::table_fields;
+use super::scope::{Clause, Presence, Scope, ScopeColumn, ScopeTable};
+use super::select::project;
+use crate::ast::{Call, Ident, Pos, ReturningClause};
+use crate::error::Result;
+use crate::plan::{Collation, Field, Rel, RelNode, Returning};
+use catalog::TableDescriptor;
+use datum::SqlType;
+use expr::Expr;
+
+/// The column of a MERGE's scope that the function of this name reads.
+const MERGE_ACTION: &str = "merge_action";
+
+impl Scope {
+    /// `merge_action()` is at `index`.
+    pub(super) fn add_merge_action(&mut self, index: usize) {
+        self.merge_action = Some(self.columns.len());
+        self.columns.push(ScopeColumn {
+            name: MERGE_ACTION.to_owned(),
+            expr: Expr::column(index, SqlType::Text),
+            bare: false,
+            origin: None,
+            collation: Collation::Default,
+        });
+    }
+}
+
+impl Binder<'_> {
+    /// `scope` is over a row of `table` and the `extras`, and `target` is a position in its tables. Also returns whether
+    /// the clause reads the table's columns.
+    pub(crate) fn returning(
+        &mut self,
+        clause: &ReturningClause,
+        (mut scope, target): (Scope, usize),
+        table: &TableDescriptor,
+        extras: &[Field],
+    ) -> Result<(Option<Returning>, bool)> {
+        if clause.items.is_empty() {
+            return Ok((None, false));
+        }
+        let own = table_fields(table);
+        let (width, versions_at) = (own.len(), own.len() + extras.len());
+        for (version, name) in self.version_names(clause, &scope)?.into_iter().enumerate() {
+            let start = versions_at + version * (width + 1);
+            name.into_iter().for_each(|name| add_version(&mut scope, target, name, start, width));
+        }
+        self.push_level(scope, Clause::Returning);
+        let outputs = self.select_list(&clause.items);
+        let level = self.pop_level();
+        let (mut names, mut exprs) = (Vec::new(), Vec::new());
+        for output in outputs? {
+            names.push(output.name);
+            exprs.push(self.resolver.default_unknown(output.expr)?);
+        }
+        let has_versions = level.mentions.keys().any(|column| *column >= versions_at);
+        self.note_late(has_versions || clause.aliases.iter().any(Option::is_some));
+        let is_read = level.has_read(width) || has_versions;
+        let mut input = [&own, extras].concat();
+        for _ in 0..if has_versions { 2 } else { 0 } {
+            input.extend(own.iter().cloned().chain([Field::new("", SqlType::Bool.into())]));
+        }
+        let mut all: Vec<&mut Expr> = exprs.iter_mut().collect();
+        let subqueries = self.row_subqueries(input, level.subqueries, &mut all)?;
+        let row = Rel::new(RelNode::Values { rows: Vec::new() }, own);
+        let fields = project(row, exprs.clone(), &names).fields;
+        let versions_at = has_versions.then_some(versions_at);
+        Ok((Some(Returning { exprs, subqueries, fields, versions_at }), is_read))
+    }
+
+    /// `old` and `new` are hidden by a table or a variable of that name, as a trigger function has.
+    fn version_names(
+        &self,
+        clause: &ReturningClause,
+        scope: &Scope,
+    ) -> Result<[Option<String>; 2]> {
+        let mut taken: Vec<&str> = scope.tables.iter().map(|table| table.alias.as_str()).collect();
+        for Ident { name, pos } in clause.aliases.iter().flatten() {
+            if taken.contains(&name.as_str()) {
+                let message = format!("table name \"{name}\" specified more than once");
+                return Err(self.error("42712", message, *pos));
+            }
+            taken.push(name);
+        }
+        for variable in self.variables.iter().flat_map(|all| &all.names) {
+            taken.extend(variable.label.as_deref().into_iter().chain([&*variable.name]));
+        }
+        Ok([0, 1].map(|version| match &clause.aliases[version] {
+            Some(alias) => Some(alias.name.clone()),
+            None => {
+                Some(["old", "new"][version]).filter(|own| !taken.contains(own)).map(str::to_owned)
+            }
+        }))
+    }
+
+    /// `merge_action()`, if `call` is that and stands in the RETURNING of a MERGE.
+    pub(super) fn merge_action_call(&mut self, call: &Call, pos: Pos) -> Option<Expr> {
+        if call.name.name() != MERGE_ACTION || call.name.parts.len() > 1 || !call.args.is_empty() {
+            return None;
+        }
+        let mut levels = self.levels.iter().enumerate();
+        let (level, column) = levels.find_map(|(at, own)| Some((at, own.scope.merge_action?)))?;
+        Some(self.read(level, column, pos))
+    }
+}
+
+/// Adds a copy of the table at position `target`, over a row of `width` columns that begins at `start`.
+fn add_version(scope: &mut Scope, target: usize, name: String, start: usize, width: usize) {
+    let exists = Expr::column(start + width, SqlType::Bool);
+    let ScopeTable { columns: originals, relation, .. } = scope.tables[target].clone();
+    let first = scope.columns.len();
+    for original in originals {
+        let mut column = ScopeColumn { bare: false, ..scope.columns[original].clone() };
+        column.expr.map_columns(&|at| start + at);
+        if !matches!(column.expr, Expr::Column { .. }) {
+            // A view's expression need not be NULL where its columns are.
+            let (ty, branches) = (column.expr.ty().clone(), vec![(exists.clone(), column.expr)]);
+            column.expr = Expr::Case { branches, otherwise: None, ty };
+        }
+        scope.columns.push(column);
+    }
+    scope.tables.push(ScopeTable {
+        relation,
+        rowless: Some("a version of a row"),
+        presence: Presence::Witness(start + width, SqlType::Bool.into()),
+        ..ScopeTable::named(name, (first..scope.columns.len()).collect())
+    });
+}

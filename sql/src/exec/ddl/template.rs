@@ -1,0 +1,79 @@
+//! Copies the rows, index entries and sequence values of a template into a new database, as they were at one timestamp.
+//!
+//! Keys and values are copied without being decoded. The template's writers go on meanwhile.
+
+use super::code_of;
+use super::converted::convert_rows;
+use super::data::insert;
+use crate::error::SqlResult;
+use crate::exec::context::ExecContext;
+use crate::exec::table_code::TableCode;
+use catalog::change::DatabaseCopy;
+use catalog::change::restore::Conversion;
+use catalog::keys::{SequenceState, sequence_key};
+use catalog::table::ROWS_INDEX;
+use core_domain::{Key, PackedRows, ReadAt, ScanOptions, Span, TableId, Timestamp};
+use std::sync::Arc;
+
+/// The catalog of `ctx` has the new database. The template's tables had the same definitions at `at`.
+pub(super) async fn copy_contents(
+    DatabaseCopy { originals, mut restored }: DatabaseCopy,
+    at: Timestamp,
+    ctx: &Arc<ExecContext>,
+) -> SqlResult<()> {
+    let read_at = ReadAt::At(at);
+    for oid in &restored.tables {
+        let code = code_of(*oid, ctx)?;
+        // A table that needs a conversion has got other storage.
+        if let Some(original) =
+            originals.get(&code.table.id).filter(|_| !code.table.is_partitioned())
+        {
+            copy_table(*original, &code, read_at, ctx).await?;
+        }
+    }
+    if let Some(table) = restored.tables.first() {
+        insert(&*code_of(*table, ctx)?, PackedRows::default(), ctx).await?;
+    }
+    for conversion in restored.conversions {
+        let conversion = Conversion { from: originals[&conversion.from], ..conversion };
+        convert_rows(&conversion, &mut restored.identifiers, read_at, ctx).await?;
+    }
+    let keys: Vec<Key> = restored.sequences.iter().map(|(old, _)| sequence_key(*old)).collect();
+    let states = ctx.txn.multi_get(&keys, read_at).await?;
+    for ((_, new), stored) in restored.sequences.iter().zip(states) {
+        let Some(sequence) = ctx.catalog.sequence(*new) else { continue };
+        let state = stored.map(|own| SequenceState::decode(&own)).transpose()?;
+        ctx.txn.put(sequence.key(), state.unwrap_or(SequenceState::initial(sequence)).encode())?;
+    }
+    Ok(())
+}
+
+async fn copy_table(
+    original: TableId,
+    code: &TableCode,
+    read_at: ReadAt,
+    ctx: &ExecContext,
+) -> SqlResult<()> {
+    let (from, to) = (Key::table_prefix(original), Key::table_prefix(code.table.id));
+    // The original may also have entries of an index that is being built.
+    let indexes = code.table.secondary_indexes().map(|index| index.id).chain([ROWS_INDEX]);
+    let wanted: Vec<Key> = indexes.map(|index| Key::index_prefix(original, index)).collect();
+    let (mut rest, mut moved) = (Some(Span::prefix(from.clone())), to.as_slice().to_vec());
+    while let Some(span) = rest {
+        ctx.check_cancel()?;
+        let page = ctx.txn.scan(&span, ScanOptions { read_at, ..ScanOptions::default() }).await?;
+        let mut rows = PackedRows::default();
+        for (key, value) in &page.rows {
+            if wanted.iter().any(|prefix| key.as_slice().starts_with(prefix.as_slice())) {
+                moved.truncate(to.len());
+                moved.extend_from_slice(&key.as_slice()[from.len()..]);
+                rows.push(&moved, value);
+            }
+        }
+        if !rows.is_empty() {
+            insert(code, rows, ctx).await?;
+        }
+        rest = page.rest;
+    }
+    Ok(())
+}

@@ -1,0 +1,133 @@
+//! The list of prepared transactions, with the table locks that they keep.
+//!
+//! No node holds those locks in memory. A transaction that has taken a strong lock reads the list instead, and waits:
+//!
+//! ```text
+//! PREPARE TRANSACTION   holds its weak locks, and proves them at the commit that lists it (`table_proofs.rs`)
+//! a strong lock         granted and recorded ─▶ read the list at a new timestamp ─▶ wait for the conflicting entries
+//! ```
+//!
+//! So either the strong lock finds the entry, or PREPARE TRANSACTION fails.
+
+use super::table_records::TableLock;
+use crate::error::{SqlError, SqlResult};
+use crate::exec::limits::Limits;
+use crate::jobs::store;
+use crate::session::SessionCore;
+use core_domain::prepared::names_span;
+use core_domain::{KvStore, StatementMode, Timestamp, TxnId, TxnOptions, record};
+use planner::TableLockMode;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Stored as CBOR, under [`name_key`](core_domain::prepared::name_key).
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct PreparedTransaction {
+    pub name: String,
+    pub txn: TxnId,
+    pub owner: u32,
+    pub database: u32,
+    /// Microseconds since 1970.
+    pub prepared_at: i64,
+    /// Only weak ones.
+    pub tables: Vec<TableLock>,
+}
+
+impl PreparedTransaction {
+    /// # Errors
+    /// XX001.
+    pub fn decode(stored: &[u8]) -> SqlResult<Self> {
+        record::decode("a prepared transaction", stored)
+            .map_err(|error| SqlError::new("XX001", error.to_string()))
+    }
+
+    fn blocks(&self, (table, mode): TableLock) -> bool {
+        self.tables.iter().any(|(held, held_mode)| *held == table && held_mode.conflicts_with(mode))
+    }
+}
+
+/// As of a new timestamp, in the order of their names.
+///
+/// # Errors
+/// 58030 if the system range does not answer.
+pub(crate) async fn list(kv: &dyn KvStore) -> SqlResult<Vec<PreparedTransaction>> {
+    let txn = kv.begin(TxnOptions::default()).await?;
+    txn.begin_statement(StatementMode::Strong).await?;
+    let rows = store::scan(&*txn, names_span()).await?;
+    rows.iter().map(|(_, stored)| PreparedTransaction::decode(stored)).collect()
+}
+
+/// Waits for the prepared transactions that conflict with `locks`, which the caller holds. Returns false if there is one and
+/// it may not wait.
+///
+/// # Errors
+/// What ends a lock wait.
+pub(crate) async fn outwait(
+    kv: &dyn KvStore,
+    locks: &[TableLock],
+    core: &SessionCore,
+    limits: Limits,
+    may_wait: bool,
+) -> SqlResult<bool> {
+    if !locks.iter().any(|(_, mode)| mode.keeps_writers_out()) {
+        return Ok(true);
+    }
+    let is_in_the_way = |held: &PreparedTransaction| locks.iter().any(|lock| held.blocks(*lock));
+    // One read is no wait for a lock, however short `lock_timeout` is.
+    let listed = tokio::select! {
+        biased;
+        listed = list(kv) => listed?,
+        error = limits.reached(core) => return Err(error),
+    };
+    let is_free = !listed.iter().any(is_in_the_way);
+    if is_free || !may_wait {
+        return Ok(is_free);
+    }
+    let _span = telemetry::trace::span("table lock wait");
+    tokio::select! {
+        biased;
+        ended = until_none(kv, is_in_the_way) => ended.map(|()| true),
+        error = limits.lock_reached(core) => Err(error),
+    }
+}
+
+/// Waits for the prepared transactions that began before `before`, and write or lock rows of `table`.
+///
+/// # Errors
+/// 55P03 after `timeout`.
+pub(crate) async fn outwait_writers(
+    kv: &dyn KvStore,
+    table: u32,
+    before: Timestamp,
+    timeout: Option<Duration>,
+) -> SqlResult<()> {
+    let is_older_writer = |held: &PreparedTransaction| {
+        Timestamp(held.txn.0) < before && held.blocks((table, TableLockMode::Exclusive))
+    };
+    if !list(kv).await?.iter().any(is_older_writer) {
+        return Ok(());
+    }
+    let ended = until_none(kv, is_older_writer);
+    match timeout {
+        Some(timeout) => match tokio::time::timeout(timeout, ended).await {
+            Ok(ended) => ended,
+            Err(_) => Err(SqlError::lock_timeout()),
+        },
+        None => ended.await,
+    }
+}
+
+async fn until_none(
+    kv: &dyn KvStore,
+    is_awaited: impl Fn(&PreparedTransaction) -> bool,
+) -> SqlResult<()> {
+    loop {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let listed = list(kv).await?;
+        if !listed.iter().any(&is_awaited) {
+            return Ok(());
+        }
+    }
+}

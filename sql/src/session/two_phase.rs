@@ -1,0 +1,239 @@
+//! PREPARE TRANSACTION, COMMIT PREPARED and ROLLBACK PREPARED.
+//!
+//! PREPARE TRANSACTION takes the steps of COMMIT (`control.rs`), and ends with [`KvTransaction::prepare`]. That keeps row
+//! locks, and `locks/prepared.rs` keeps weak table locks. A transaction that relies on anything else is refused.
+
+use super::transaction::Block;
+use super::{Session, now_micros};
+use crate::error::{SqlError, SqlResult};
+use crate::exec::context::ExecContext;
+use crate::locks::prepared::{self, PreparedTransaction};
+use crate::locks::table_locks::TableGuards;
+use catalog::Catalog;
+use catalog::placement::REPLICATION_FACTOR;
+use catalog::temporary::is_temporary;
+use core_domain::prepared::{Verdict, name_key};
+use core_domain::{
+    Feature, IsolationLevel, Key, KvStore, KvTransaction, LockMode, LockedValue, ReplicationMode,
+    Span, TxnOptions, WaitPolicy,
+};
+use planner::{DdlPlan, TableLockMode};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// What `max_prepared_transactions` shows. Transactions that are prepared at the same moment do not count each other.
+const PREPARED_MAX: usize = 1000;
+/// PostgreSQL's GIDSIZE, less its terminator.
+const NAME_BYTES_MAX: usize = 199;
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
+
+impl Session {
+    /// Checks that the transaction can be prepared, after its deferred triggers have run.
+    ///
+    /// # Errors
+    /// 0A000, 22023, 42710, 53200, 55000. The caller rolls back.
+    pub(super) async fn describe_prepared(&mut self, name: &str) -> SqlResult<PreparedTransaction> {
+        self.server.require_feature(Feature::PreparedTransactions)?;
+        if let Some(what) = self.unpreparable() {
+            return Err(SqlError::new(
+                "0A000",
+                format!("cannot PREPARE a transaction that {what}"),
+            ));
+        }
+        if name.len() > NAME_BYTES_MAX {
+            let message = format!("transaction identifier \"{name}\" is too long");
+            return Err(SqlError::new("22023", message));
+        }
+        let (server, core, limits) = (self.server.clone(), self.core.clone(), self.limits());
+        let others = tokio::select! {
+            biased;
+            others = prepared::list(&*server.kv) => others?,
+            error = limits.reached(&core) => return Err(error),
+        };
+        if others.iter().any(|other| other.name == name) {
+            return Err(name_in_use(name));
+        }
+        if others.len() >= PREPARED_MAX {
+            return Err(SqlError::new("53200", "maximum number of prepared transactions reached")
+                .with_hint("Commit or roll back some of those in pg_prepared_xacts."));
+        }
+        let catalog = self.catalog().await?;
+        let owner = self.effective.identity.actor.rights(self.database.oid, &catalog).role();
+        let kv = self.txn.open(&server).await?;
+        let has_peers = kv.summary().is_distributed || server.shares_table_locks();
+        if has_peers && self.locks_unreplicated_rows(&catalog) {
+            let message = "cannot PREPARE a transaction that writes or locks rows with one replica";
+            return Err(SqlError::new("0A000", message));
+        }
+        let txn = kv.assign_id().await?;
+        self.go_by(txn);
+        Ok(PreparedTransaction {
+            name: name.to_owned(),
+            txn,
+            owner,
+            database: self.database.oid,
+            prepared_at: now_micros(),
+            tables: self.table_locks_held().to_vec(),
+        })
+    }
+
+    fn table_locks_held(&self) -> &[(u32, TableLockMode)] {
+        self.txn.guards.as_ref().map(TableGuards::locks).unwrap_or_default()
+    }
+
+    /// Finishing needs every range with a prepared lock. If one were lost, the transaction would keep its other locks for good,
+    /// and the lost table could not be dropped.
+    fn locks_unreplicated_rows(&self, catalog: &Catalog) -> bool {
+        let replicas = self.server.settings.current().number(REPLICATION_FACTOR);
+        let rules = catalog.placement_rules(replicas, "");
+        self.table_locks_held()
+            .iter()
+            .filter(|(_, mode)| *mode != TableLockMode::AccessShare)
+            .filter_map(|(table, _)| catalog.table(*table))
+            .filter(|table| !table.is_partitioned())
+            .any(|table| rules.at(&Key::table_prefix(table.id)).replicas == 1)
+    }
+
+    /// Why the transaction cannot be prepared, as the end of a sentence.
+    fn unpreparable(&self) -> Option<&'static str> {
+        let (txn, tables) = (&self.txn, self.table_locks_held());
+        let kv = txn.kv.as_deref();
+        let uses_temporary =
+            txn.temporary.is_some() || tables.iter().any(|(table, _)| is_temporary(*table));
+        let holds_cursor =
+            self.cursors.values().any(|cursor| cursor.info.is_holdable && !cursor.is_held());
+        let notifies = !self.core.pending.lock().is_empty();
+        let has_exported = self.core.has_exported_snapshot.load(Ordering::Relaxed);
+        let system_keys = Span::prefix(Key::system(""));
+        let reasons = [
+            (uses_temporary, "has operated on temporary objects"),
+            (holds_cursor, "has created a cursor WITH HOLD"),
+            (notifies, "has executed LISTEN, UNLISTEN, or NOTIFY"),
+            (has_exported, "has exported snapshots"),
+            (txn.catalog.is_some(), "has changed the schema"),
+            (txn.isolation == IsolationLevel::Serializable, "is SERIALIZABLE"),
+            (txn.as_of.is_some(), "reads the past or an imported snapshot"),
+            (txn.replication == Some(ReplicationMode::Provisional), "has provisional writes"),
+            (self.core.advisory.mark() > 0, "holds transaction-level advisory locks"),
+            (
+                tables.iter().any(|(_, mode)| mode.is_strong()),
+                "holds a table lock stronger than ROW EXCLUSIVE",
+            ),
+            (
+                kv.is_some_and(|kv| kv.summary().has_spilled),
+                "is large enough to write ahead of its commit",
+            ),
+            (kv.is_some_and(|kv| kv.may_have_written(&system_keys)), "has changed system records"),
+        ];
+        reasons.into_iter().find_map(|(applies, reason)| applies.then_some(reason))
+    }
+
+    /// COMMIT PREPARED or ROLLBACK PREPARED. Returns the command's tag.
+    ///
+    /// # Errors
+    /// 25001, 42704, 42501, 0A000; 40003 or 58030, after which the command can be repeated. Never a conflict.
+    pub(super) async fn finish_prepared(
+        &mut self,
+        name: &str,
+        verdict: Verdict,
+    ) -> SqlResult<&'static str> {
+        let tag = match verdict {
+            Verdict::Commit => "COMMIT PREPARED",
+            Verdict::Rollback => "ROLLBACK PREPARED",
+        };
+        if self.txn.block != Block::None {
+            let message = format!("{tag} cannot run inside a transaction block");
+            return Err(SqlError::new("25001", message));
+        }
+        if name.len() > NAME_BYTES_MAX {
+            return Err(no_such_transaction(name));
+        }
+        let (server, core, limits) = (self.server.clone(), self.core.clone(), self.limits());
+        loop {
+            let kv = server.kv.begin(TxnOptions::default()).await?;
+            let finished = self.try_finish(&*kv, name, verdict).await;
+            kv.rollback().await;
+            match finished {
+                // It has lost the lock on the record, or has met the cutoff of an index build.
+                Err(error) if matches!(error.sqlstate.as_str(), "40001" | "40P01") => {}
+                finished => return finished.map(|()| tag),
+            }
+            tokio::select! {
+                biased;
+                error = limits.reached(&core) => return Err(error),
+                () = tokio::time::sleep(RETRY_PAUSE) => {}
+            }
+        }
+    }
+
+    async fn try_finish(
+        &mut self,
+        kv: &dyn KvTransaction,
+        name: &str,
+        verdict: Verdict,
+    ) -> SqlResult<()> {
+        let (core, limits, keys) = (self.core.clone(), self.limits(), [name_key(name)]);
+        let mut locked = tokio::select! {
+            biased;
+            locked = kv.claim(&keys, LockMode::Exclusive, WaitPolicy::Wait(None)) => locked?,
+            error = limits.reached(&core) => return Err(error),
+        };
+        // The client may conclude from 42704 that an earlier attempt has taken effect, and then read its rows.
+        self.saw(kv.summary().newest_met);
+        let Some(LockedValue::Locked { value: Some(stored), .. }) = locked.pop() else {
+            return Err(no_such_transaction(name));
+        };
+        let prepared = PreparedTransaction::decode(&stored)?;
+        let catalog = self.catalog_for_checks().await?;
+        let rights = self.effective.identity.actor.rights(self.database.oid, &catalog);
+        if rights.role() != prepared.owner && !rights.is_unrestricted() {
+            return Err(SqlError::new("42501", "permission denied to finish prepared transaction")
+                .with_hint("Must be superuser or the user that prepared the transaction."));
+        }
+        if prepared.database != self.database.oid && self.has_database(prepared.database).await? {
+            return Err(SqlError::new("0A000", "prepared transaction belongs to another database")
+                .with_hint(
+                    "Connect to the database where the transaction was prepared to finish it.",
+                ));
+        }
+        let receipt = kv.finish_prepared(prepared.txn, name_key(name), verdict).await?;
+        self.saw(receipt.timestamp);
+        Ok(())
+    }
+
+    /// A transaction without tables can be prepared while another node drops its database. Any database may then finish it.
+    async fn has_database(&mut self, database: u32) -> SqlResult<bool> {
+        self.reload_catalog().await?;
+        Ok(self.catalog().await?.database(database).is_some())
+    }
+}
+
+/// # Errors
+/// 55006 if `statement` drops a database that has prepared transactions.
+pub(super) async fn refuse_drop_of_database(
+    kv: &dyn KvStore,
+    statement: &DdlPlan,
+    ctx: &ExecContext,
+) -> SqlResult<()> {
+    let DdlPlan::DropDatabase { name, .. } = statement else { return Ok(()) };
+    let Some(database) = ctx.catalog.database_named(name) else { return Ok(()) };
+    let listed = prepared::list(kv).await?;
+    let detail = match listed.iter().filter(|own| own.database == database.oid).count() {
+        0 => return Ok(()),
+        1 => "There is 1 prepared transaction using the database.".to_owned(),
+        count => format!("There are {count} prepared transactions using the database."),
+    };
+    let message = format!("database \"{name}\" is being accessed by other users");
+    Err(SqlError::new("55006", message).with_detail(detail))
+}
+
+pub(super) fn name_in_use(name: &str) -> SqlError {
+    SqlError::new("42710", format!("transaction identifier \"{name}\" is already in use"))
+}
+
+fn no_such_transaction(name: &str) -> SqlError {
+    SqlError::new(
+        "42704",
+        format!("prepared transaction with identifier \"{name}\" does not exist"),
+    )
+}

@@ -1,0 +1,65 @@
+//! `postgresql_version`. A session takes it when it connects and keeps it, because its client acts on the version that it was told.
+
+use super::Settings;
+use super::registry::{SERVER_VERSION, SERVER_VERSION_NUM, SPECS, position};
+use crate::error::{SqlError, SqlResult};
+use core_domain::{ClusterVersion, Feature};
+use datum::PgVersion;
+
+pub(crate) const NAME: &str = "postgresql_version";
+
+/// The values of this setting, of `server_version` and of `server_version_num`.
+fn values(version: PgVersion) -> [&'static str; 3] {
+    match version {
+        PgVersion::V15 => ["15", SERVER_VERSION, SERVER_VERSION_NUM],
+        PgVersion::V18 => ["18", "18.0 (Shanghai 0.1.0)", "180000"],
+    }
+}
+
+/// What `version()` answers.
+pub(crate) fn text(version: PgVersion) -> String {
+    format!("PostgreSQL {}, a distributed SQL database", values(version)[1])
+}
+
+/// # Errors
+/// 55000 if this asks for version 18 while a node may not know it.
+pub(crate) fn require_known(name: &str, value: &str, cluster: &ClusterVersion) -> SqlResult<()> {
+    if name != NAME || value != "18" || cluster.allows(Feature::LateSql) {
+        return Ok(());
+    }
+    let message = format!(
+        "{NAME} 18 needs cluster version {}, and this cluster has version {}",
+        Feature::LateSql.since(),
+        cluster.active()
+    );
+    Err(SqlError::new("55000", message))
+}
+
+/// Whether SET and RESET refuse the setting although roles, databases and connections may give it a value.
+pub(super) fn is_pinned(setting: usize) -> bool {
+    SPECS[setting].name == NAME
+}
+
+impl Settings {
+    /// Takes the version that the cluster, the database, the role or the connection has asked for.
+    ///
+    /// # Errors
+    /// As [`require_known`].
+    pub(crate) fn choose_version(&mut self, cluster: ClusterVersion) -> SqlResult<()> {
+        let asked = self.show(NAME)?;
+        require_known(NAME, &asked, &cluster)?;
+        self.cluster_version = cluster;
+        self.pin_version(if asked == "18" { PgVersion::V18 } else { PgVersion::V15 });
+        Ok(())
+    }
+
+    /// From now on, changes of the cluster's setting do not reach this session.
+    pub(crate) fn pin_version(&mut self, version: PgVersion) {
+        let names = [NAME, "server_version", "server_version_num"];
+        for (at, value) in names.into_iter().filter_map(position).zip(values(version)) {
+            self.slots[at].reset = Some(value.into());
+        }
+        self.version = version;
+        self.recompute();
+    }
+}

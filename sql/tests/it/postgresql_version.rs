@@ -1,0 +1,118 @@
+//! `postgresql_version`: what a session reports, and the system tables and the input of numbers at each version.
+
+use crate::harness::{Client, Database};
+
+async fn at_18(db: &Database) -> Client {
+    db.connect_with("shanghai", "-c postgresql_version=18").await.unwrap()
+}
+
+async fn expect_error(client: &mut Client, sql: &str, sqlstate: &str) {
+    let answer = client.run(sql).await;
+    assert!(answer.starts_with(&format!("ERROR {sqlstate}")), "{sql}: {answer}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_session_keeps_the_version_that_it_connected_with() {
+    const MAJOR: &str = "select substr(version(), 12, 2)";
+    let db = Database::new();
+    let mut old = db.connect().await;
+    old.expect(&[
+        ("alter system set postgresql_version = 18", "ALTER SYSTEM"),
+        ("show postgresql_version", "15\nSHOW"),
+        ("show server_version_num", "150008\nSHOW"),
+        (MAJOR, "15\nSELECT 1"),
+    ])
+    .await;
+    let mut new = db.connect().await;
+    expect_error(&mut new, "set postgresql_version = 15", "55P02").await;
+    new.expect(&[
+        ("reset all", "RESET"),
+        ("show server_version_num", "180000\nSHOW"),
+        (MAJOR, "18\nSELECT 1"),
+        ("alter database shanghai set postgresql_version = 15", "ALTER DATABASE"),
+    ])
+    .await;
+    db.connect().await.expect(&[(MAJOR, "15\nSELECT 1")]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn version_18_waits_for_the_upgrade() {
+    let db = Database::with(|options| options.cluster_version = 7);
+    let mut c = db.connect().await;
+    expect_error(&mut c, "alter system set postgresql_version = 18", "55000").await;
+    expect_error(&mut c, "alter role shanghai set postgresql_version = 18", "55000").await;
+    let refused = db.connect_with("shanghai", "-c postgresql_version=18").await;
+    assert!(refused.is_err_and(|error| error.sqlstate == "55000"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn not_null_is_a_constraint_only_at_18() {
+    const LIST: &str = "select concat_ws(' ', conrelid::regclass::text, conislocal::text, coninhcount, \
+        pg_get_constraintdef(oid)) from pg_constraint where conname = 'nn' order by 1";
+    let db = Database::new();
+    let (mut old, mut new) = (db.connect().await, at_18(&db).await);
+    old.expect(&[
+        ("create table p (a int, b int constraint nn not null)", "CREATE TABLE"),
+        ("create table c () inherits (p)", "CREATE TABLE"),
+        (LIST, "SELECT 0"),
+    ])
+    .await;
+    new.expect(&[(LIST, "c false 1 NOT NULL b\np true 0 NOT NULL b\nSELECT 2")]).await;
+    old.expect(&[(LIST, "SELECT 0")]).await;
+    expect_error(&mut old, "select conenforced from pg_constraint", "42703").await;
+    expect_error(&mut new, "select attcacheoff from pg_attribute", "42703").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_view_keeps_the_columns_of_the_version_that_created_it() {
+    let db = Database::new();
+    let (mut old, mut new) = (db.connect().await, at_18(&db).await);
+    old.expect(&[("create view v15 as select * from pg_attribute", "CREATE VIEW")]).await;
+    new.expect(&[("create view v18 as select * from pg_attribute", "CREATE VIEW")]).await;
+    for client in [&mut old, &mut new] {
+        client
+            .expect(&[
+                ("select distinct attcacheoff from v15", "-1\nSELECT 1"),
+                ("select count(attstattarget) from v18", "0\nSELECT 1"),
+                ("select distinct atttypmod from v18 where attname = 'relname'", "-1\nSELECT 1"),
+            ])
+            .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn memberships_show_their_options_at_18() {
+    let db = Database::new();
+    let mut c = at_18(&db).await;
+    c.expect(&[
+        ("create role staff", "CREATE ROLE"),
+        ("create role ann", "CREATE ROLE"),
+        ("grant staff to ann with set false", "GRANT ROLE"),
+        (
+            "select concat_ws(' ', inherit_option::text, set_option::text, grantor) \
+             from pg_auth_members where member = 'ann'::regrole",
+            "true false 10\nSELECT 1",
+        ),
+    ])
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn numbers_take_prefixes_and_underscores_only_at_18() {
+    let db = Database::new();
+    let (mut old, mut new) = (db.connect().await, at_18(&db).await);
+    for (sql, value) in [
+        ("select '0x_1F'::int", "31"),
+        ("select '-0b101'::int2", "-5"),
+        ("select '-0x8000'::int2", "-32768"),
+        ("select ' 1_000 '::int8", "1000"),
+        ("select '1_0.0_1e1_0'::numeric", "100100000000"),
+        ("select '0xFFFFFFFFFFFFFFFFFF'::numeric", "4722366482869645213695"),
+    ] {
+        assert_eq!(new.run(sql).await, format!("{value}\nSELECT 1"), "{sql}");
+        expect_error(&mut old, sql, "22P02").await;
+    }
+    expect_error(&mut new, "select '1__0'::int", "22P02").await;
+    expect_error(&mut new, "select '1_.0'::numeric", "22P02").await;
+    expect_error(&mut new, "select '0x8000'::int2", "22003").await;
+}
