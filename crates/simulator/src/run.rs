@@ -174,6 +174,9 @@ impl Run {
             self.insist("availability", session, async |session| write_at(session, nth).await)
                 .await;
         }
+        for (name, workload) in &self.workloads {
+            self.insist(name, session, async |session| workload.wind_down(session).await).await;
+        }
         // Otherwise most of the run would be spent waiting for garbage collection.
         let hurry =
             async |session: &mut Session| session.run("ALTER SYSTEM SET gc_retention = 0").await;

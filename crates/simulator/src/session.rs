@@ -20,6 +20,9 @@ const LONG_HOLD_MS: u64 = 3500;
 /// The last words of a blocked session whose stack a stopping node has unwound. A real panic fails the run through its hook.
 const UNWOUND: &str = "internal error: the session panicked";
 
+/// The database of the workloads' tables.
+pub const DATABASE: &str = "shanghai";
+
 /// What faults and concurrency may cause in any statement (docs/transactions.md).
 const TRANSIENT: &[&str] = &[
     "40001", "40003", "40P01", "53100", "55P03", "57014", "57P01", "57P02", "57P03", "58030",
@@ -115,6 +118,7 @@ pub struct Session {
     /// Of all workloads.
     pub tables: Rc<[Table]>,
     prepares: bool,
+    database: String,
     machine: usize,
     /// By machine.
     connections: BTreeMap<usize, Connection>,
@@ -134,7 +138,14 @@ struct Connection {
 
 impl Session {
     pub fn new(world: &'static World, client: usize, tables: Rc<[Table]>, prepares: bool) -> Self {
-        Self { world, client, tables, prepares, machine: 0, connections: BTreeMap::new() }
+        let (database, connections) = (DATABASE.to_owned(), BTreeMap::new());
+        Self { world, client, tables, prepares, database, machine: 0, connections }
+    }
+
+    /// Another session of the same client, without connections so far.
+    pub fn in_database(&self, database: &str) -> Self {
+        let own = Self::new(self.world, self.client, self.tables.clone(), self.prepares);
+        Self { database: database.to_owned(), ..own }
     }
 
     /// Later statements go to the `nth` machine, outside a transaction block and at `strong`.
@@ -145,7 +156,7 @@ impl Session {
         if !self.connections.contains_key(&self.machine) {
             let process =
                 machine.process().filter(|_| self.world.admits_clients.get()).ok_or(Error::Lost)?;
-            let connection = Connection::new(process).ok_or(Error::Lost)?;
+            let connection = Connection::new(process, &self.database).ok_or(Error::Lost)?;
             self.connections.insert(self.machine, connection);
             self.receive("connect").await?;
         }
@@ -317,9 +328,9 @@ async fn run_for(machine: &Machine, mut seconds: u64) {
 }
 
 impl Connection {
-    fn new(process: &'static Process) -> Option<Self> {
+    fn new(process: &'static Process, database: &str) -> Option<Self> {
         let mut protocol = protocol::Connection::new(process.connect()?);
-        protocol.start_up(&[("user", "shanghai"), ("database", "shanghai")]);
+        protocol.start_up(&[("user", "shanghai"), ("database", database)]);
         let (prepared, consistency, token, notifications) = Default::default();
         Some(Self {
             protocol,

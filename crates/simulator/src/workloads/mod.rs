@@ -14,6 +14,9 @@
 //! | `notifications.rs` | A listener gets every notification, in commit order. |
 //! | `batches.rs` | A large transaction is atomic, and deleted rows stay deleted. |
 //! | `outcomes.rs` | COMMIT, `txid_status` and the rows agree on what became of a transaction. |
+//! | `prepared.rs` | A prepared transaction is finished once, from any node, and never fails for a conflict. |
+//! | `inheritance.rs` | A statement on a parent covers each descendant once, while children come and go. `xmin` prevents lost updates. |
+//! | `cloning.rs` | A copy of a database has its rows of one moment, and complete indexes. |
 //!
 //! These work on the tables of the others, and must change none of their answers:
 //!
@@ -28,7 +31,9 @@ mod backups;
 mod bank;
 mod batches;
 mod causal;
+mod cloning;
 mod constraints;
+mod inheritance;
 mod lists;
 mod locks;
 mod migrations;
@@ -36,6 +41,7 @@ mod mix;
 mod notifications;
 mod on_call;
 mod outcomes;
+mod prepared;
 mod provisional;
 mod ranges;
 mod registers;
@@ -100,6 +106,11 @@ trait Workload: Serialize + DeserializeOwned + 'static {
 
     async fn run(&self, session: &mut Session, operation: Self::Operation) -> Result<()>;
 
+    /// Ends what its clients have left behind, and what would keep the cluster from settling. It is repeated after a transient error.
+    async fn wind_down(&self, _session: &mut Session) -> Result<()> {
+        Ok(())
+    }
+
     /// After the cluster has settled. It is repeated after a transient error.
     async fn verify(&self, _session: &mut Session) -> Result<()> {
         Ok(())
@@ -124,6 +135,9 @@ const OWNERS: &[Kind] = &[
     Kind::of::<notifications::Notifications>(),
     Kind::of::<batches::Batches>(),
     Kind::of::<outcomes::Outcomes>(),
+    Kind::of::<prepared::Prepared>(),
+    Kind::of::<inheritance::Inheritance>(),
+    Kind::of::<cloning::Cloning>(),
 ];
 
 /// Those that work on the others' tables, and in how many of a hundred seeds.
@@ -149,6 +163,7 @@ pub trait AnyWorkload {
         session: &'a mut Session,
         operation: &Value,
     ) -> LocalBoxFuture<'a, Result<()>>;
+    fn wind_down<'a>(&'a self, session: &'a mut Session) -> LocalBoxFuture<'a, Result<()>>;
     fn verify<'a>(&'a self, session: &'a mut Session) -> LocalBoxFuture<'a, Result<()>>;
 }
 
@@ -194,6 +209,10 @@ impl<W: Workload> AnyWorkload for Erased<W> {
     ) -> LocalBoxFuture<'a, Result<()>> {
         let parsed = W::Operation::deserialize(operation);
         Box::pin(self.0.run(session, parsed.unwrap_or_else(|error| panic!("{operation}: {error}"))))
+    }
+
+    fn wind_down<'a>(&'a self, session: &'a mut Session) -> LocalBoxFuture<'a, Result<()>> {
+        Box::pin(self.0.wind_down(session))
     }
 
     fn verify<'a>(&'a self, session: &'a mut Session) -> LocalBoxFuture<'a, Result<()>> {
