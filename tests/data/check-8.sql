@@ -14,3 +14,9 @@ INSERT INTO keyed VALUES ('{}', '08002b010203', 'c', '[2,3)') ON CONFLICT DO NOT
 TABLE drawn;
 DELETE FROM task;
 TABLE step;
+SELECT wings FROM bird JOIN seen ON bird.xmin = version AND bird.ctid = place;
+SELECT pg_get_indexdef('bird_pkey'::regclass);
+SELECT tableoid::regclass, name FROM animal ORDER BY name;
+INSERT INTO member VALUES ('ANN', 1), ('Bob', 2) ON CONFLICT DO NOTHING;
+SELECT * FROM member ORDER BY name;
+TABLE fits;

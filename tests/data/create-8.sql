@@ -36,3 +36,23 @@ CREATE TABLE task (job int, owner text, UNIQUE (job, owner));
 CREATE TABLE step (job int, owner text, FOREIGN KEY (job, owner) REFERENCES task (job, owner) ON DELETE SET NULL (owner));
 INSERT INTO task VALUES (1, 'ann');
 INSERT INTO step TABLE task;
+CREATE TABLE animal (name text, CHECK (name <> '') NO INHERIT);
+CREATE TABLE bird (wings int PRIMARY KEY WITH (fillfactor = 70)) INHERITS (animal);
+INSERT INTO bird VALUES ('', 2);
+CREATE TABLE seen AS SELECT xmin AS version, ctid AS place FROM bird;
+CREATE COLLATION any_case (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
+CREATE TABLE member (
+    name text COLLATE any_case CONSTRAINT named NOT NULL UNIQUE,
+    age int CHECK (age > 17) NOT ENFORCED,
+    months int GENERATED ALWAYS AS (age * 12) VIRTUAL
+);
+INSERT INTO member VALUES ('Ann', 3);
+CREATE TYPE size AS ENUM ('small', 'large');
+CREATE FUNCTION litres(size) RETURNS int IMMUTABLE RETURN CASE WHEN $1 = 'small' THEN 1 ELSE 5 END;
+CREATE CAST (size AS int) WITH FUNCTION litres(size);
+CREATE FUNCTION near(int, int) RETURNS boolean IMMUTABLE RETURN abs($1 - $2) <= 1;
+CREATE OPERATOR === (LEFTARG = int, RIGHTARG = int, FUNCTION = near);
+CREATE VIEW fits AS SELECT 'large'::size::int === 4 AS fits, JSON_VALUE('{"a": 7}', '$.a' RETURNING int) AS a;
+BEGIN;
+INSERT INTO bird VALUES ('moth', 4);
+PREPARE TRANSACTION 'moth';

@@ -98,6 +98,12 @@ fn stored_directories_open_whole_and_survive_ddl_and_restarts() {
         node.kill9();
         start(&mut node);
         assert_passes_check(&node.server(), format);
+        // Backups hold no prepared transactions, so the check cannot finish this one.
+        if format >= 8 {
+            let bound = node.server().with_database("bound");
+            psql(&bound, "COMMIT PREPARED 'moth'");
+            assert_eq!(psql(&bound, "SELECT wings FROM bird WHERE name = 'moth'").trim(), "4");
+        }
 
         let shop = node.server().with_database("shop");
         let run = |sql: &str| psql(&shop, sql).trim().to_owned();
