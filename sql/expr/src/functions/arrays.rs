@@ -73,6 +73,7 @@ fn register_shape(r: &mut Registry) {
         }
         Ok(Datum::Array(Arc::new(ArrayValue { element: value.element.clone(), dims, items })))
     });
+    super::random::register_shuffle(r);
 }
 
 fn fill(args: &[Datum], call: &Invocation<'_>) -> EvalResult {

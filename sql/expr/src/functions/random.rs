@@ -30,10 +30,7 @@ pub(super) fn register(r: &mut Registry) {
         let row = |_| call.ctx.charge(STEP).map(|()| vec![normal(mean, deviation, call.ctx)]);
         (0..count).map(row).collect()
     });
-    r.strict("array_shuffle(anyarray) anyarray", |args, call| {
-        let source = array(args, 0)?;
-        sample(source, slices(source).len(), call.ctx)
-    });
+
     r.strict("array_sample(anyarray, int4) anyarray", |args, call| {
         let source = array(args, 0)?;
         let length = slices(source).len();
@@ -47,6 +44,16 @@ pub(super) fn register(r: &mut Registry) {
                 "sample size must be between 0 and {length}"
             ))),
         }
+    });
+    r.volatility(Volatility::Immutable);
+}
+
+/// Apart from the others, because it is older and must keep its OID.
+pub(super) fn register_shuffle(r: &mut Registry) {
+    r.volatility(Volatility::Volatile);
+    r.strict("array_shuffle(anyarray) anyarray", |args, call| {
+        let source = array(args, 0)?;
+        sample(source, slices(source).len(), call.ctx)
     });
     r.volatility(Volatility::Immutable);
 }

@@ -2,5 +2,6 @@
 
 mod aggregates;
 mod expressions;
+mod oids;
 mod printing;
 mod small_parser;
