@@ -17,7 +17,7 @@ use expr::{CallOptions, Expr, FunctionKind, ResolvedCall, Resolver};
 const OWN_FUNCTIONS: [&str; 1] = ["resolve_conflict"];
 
 /// The built-in functions that may be qualified with that schema.
-const OF_INFORMATION_SCHEMA: [&str; 7] = [
+const OF_INFORMATION_SCHEMA: [&str; 9] = [
     "_pg_char_max_length",
     "_pg_char_octet_length",
     "_pg_datetime_precision",
@@ -25,6 +25,8 @@ const OF_INFORMATION_SCHEMA: [&str; 7] = [
     "_pg_numeric_precision",
     "_pg_numeric_precision_radix",
     "_pg_numeric_scale",
+    "_pg_truetypid",
+    "_pg_truetypmod",
 ];
 
 impl Binder<'_> {
@@ -192,10 +194,16 @@ impl Binder<'_> {
             return Err(self.error("42809", message, pos));
         }
         // Under a guard, another role's overload cannot take the place of a built-in function that fits.
-        let yields = call.name.schema().is_none()
+        let is_guarded = call.name.schema().is_none()
             && self.are_untrusted(&routines)
-            && self.finds_extension_function(&call.name) != Some(false)
-            && self.resolver.resolve_function(name, args.clone(), &options).is_ok();
+            && self.finds_extension_function(&call.name) != Some(false);
+        let fits = |binder: &Self, args: &[Expr]| {
+            binder.resolver.resolve_function(name, args.to_vec(), &options).is_ok()
+        };
+        if is_guarded && !fits(self, &args) {
+            args = self.with_implicit_casts(call, &[], args, &options)?;
+        }
+        let yields = is_guarded && fits(self, &args);
         let args =
             if yields { args } else { self.with_implicit_casts(call, &routines, args, &options)? };
         if !routines.is_empty() && !yields {

@@ -278,7 +278,7 @@ impl<'a> Binder<'a> {
 
     /// `None` if the built-in operators and casts decide alone.
     fn chosen_operator(&self, op: &Operator, types: &[SqlType]) -> Result<Option<Chosen<'a>>> {
-        let (operators, casts) = (self.operators_named(op)?, self.implicit_casts(types));
+        let (mut operators, casts) = (self.operators_named(op)?, self.implicit_casts(types));
         if operators.is_empty() && casts.is_empty() {
             return Ok(None);
         }
@@ -287,11 +287,14 @@ impl<'a> Binder<'a> {
             SearchGuard::in_path(&self.search_path, self.context.database, self.context.catalog);
         let is_untrusted =
             |guard: SearchGuard<'_>| operators.iter().any(|own| !guard.trusts(own.owner));
-        if op.schema.is_none()
-            && guard.is_some_and(is_untrusted)
-            && self.resolver.bind_operator(&op.name, types, None).is_ok()
-        {
-            return Ok(None);
+        if op.schema.is_none() && guard.is_some_and(is_untrusted) {
+            if self.resolver.bind_operator(&op.name, types, None).is_ok() {
+                return Ok(None);
+            }
+            let after_casts = Resolver::choose_operator(&op.name, Vec::new(), true, types, &casts);
+            if !matches!(after_casts, Ok(None)) {
+                operators.clear();
+            }
         }
         self.resolver.ctx.charge(operators.len() * expr::work::STEP)?;
         let overloads = operators
