@@ -81,7 +81,11 @@ impl Binder<'_> {
             self.copy_into_clauses(&mut open, returning.as_mut(), None)?;
             rel = self.close_with(open, rel)?;
         }
-        let checked: Vec<Action> = actions.iter().filter_map(checked_action).collect();
+        let mut checked: Vec<Action> = actions.iter().filter_map(checked_action).collect();
+        if returning.is_some() && checked.contains(&Action::MergeInsert) {
+            // A row that is returned must also pass the policies for SELECT.
+            checked.push(Action::Insert);
+        }
         let partition = target.table.covers_others().then(|| joined.key[0]);
         let op = MergeOp {
             rel: Box::new(crate::access::simplify(rel, self.resolver.ctx)?),
