@@ -402,6 +402,18 @@ fn expect_fit(table: &TableDescriptor, parent: &TableDescriptor) -> Result<()> {
         ("42809", format!("cannot inherit from temporary relation \"{name}\""))
     } else if is_temporary(table.oid) && !is_temporary(parent.oid) {
         return Err(CatalogError::unsupported("a temporary child of a permanent table"));
+    } else if let Some(own) = table
+        .triggers
+        .iter()
+        .find(|own| own.for_each_row && (own.old_table.is_some() || own.new_table.is_some()))
+    {
+        let (trigger, table) = (&own.name, &table.name);
+        (
+            "0A000",
+            format!(
+                "trigger \"{trigger}\" prevents table \"{table}\" from becoming an inheritance child"
+            ),
+        )
     } else if table.inheritance.parents.contains(&parent.oid) {
         ("42P07", format!("relation \"{name}\" would be inherited from more than once"))
     } else {

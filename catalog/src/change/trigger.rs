@@ -263,6 +263,8 @@ fn check_transition_tables(relation: &Relation<'_>, new: &TriggerDescriptor) -> 
         .detail(detail));
     } else if new.for_each_row && table.parent().is_some() {
         ("0A000", "ROW triggers with transition tables are not supported on partitions")
+    } else if new.for_each_row && !table.inheritance.parents.is_empty() {
+        ("0A000", "ROW triggers with transition tables are not supported on inheritance children")
     } else if new.timing != TriggerTiming::After {
         ("42P17", "transition table name can only be specified for an AFTER trigger")
     } else if new.events.contains(&TriggerEvent::Truncate) {

@@ -310,17 +310,23 @@ impl Binder<'_> {
 
     /// Makes the Aggregate `rel` group by keys where `orders` has one for a group. The result has the same fields.
     pub(super) fn group_by_keys(&self, mut rel: Rel, orders: &[Option<TextOrder>]) -> Result<Rel> {
-        if orders.iter().all(Option::is_none) {
+        // The groups after those of `orders` depend on a primary key, which is not unique across a table's children.
+        let tables = self.levels.last().into_iter().flat_map(|level| &level.scope.tables);
+        let mut stored = tables.filter_map(|table| table.stored.as_ref());
+        let has_parent = stored.any(|(own, _)| own.covers_others() && !own.is_partitioned());
+        if !has_parent && orders.iter().all(Option::is_none) {
             return Ok(rel);
         }
         let fields = rel.fields.clone();
         let RelNode::Aggregate { groups, calls, sets, .. } = &mut rel.node else { return Ok(rel) };
-        let (calls_end, added) = (groups.len() + calls.len(), orders.iter().flatten().count());
+        let is_replaced = |at: &usize| orders.get(*at).map_or(has_parent, Option::is_some);
+        let replaced: Vec<usize> = (0..groups.len()).filter(is_replaced).collect();
+        let (calls_end, added) = (groups.len() + calls.len(), replaced.len());
         let moved = |(at, field): (usize, &Field)| {
             Expr::column(if at < calls_end { at } else { at + added }, field.ty.clone())
         };
         let mut exprs: Vec<Expr> = fields.iter().enumerate().map(moved).collect();
-        for (at, order) in orders.iter().enumerate().filter(|(_, order)| order.is_some()) {
+        for at in replaced {
             let (value, place) = (groups[at].clone(), groups.len() + calls.len());
             if value.is_volatile() {
                 return Err(not_supported_for("grouping by a volatile expression"));
@@ -330,7 +336,10 @@ impl Binder<'_> {
                 ty: ty.clone(),
                 ..self.built_in_aggregate("any_value", value.clone())?
             });
-            groups[at] = value.sort_key(order.as_ref());
+            groups[at] = match orders.get(at) {
+                Some(order) => value.sort_key(order.as_ref()),
+                None => Expr::bool(true),
+            };
             rel.fields[at] = Field::new("?column?", groups[at].ty().clone());
             rel.fields.insert(place, fields[at].clone());
             exprs[at] = Expr::column(place, ty.clone());
