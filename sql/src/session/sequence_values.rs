@@ -5,6 +5,7 @@
 //! A write under a kept snapshot leaves that to its commit, which then fails after another session's `setval` too.
 //!
 //! In PostgreSQL a restart waits for the transactions that have taken a value. Here it does not, and their commits fail.
+//! A prepared transaction can no longer fail, so the restart does.
 
 use super::facts::Facts;
 use super::{Session, SessionCore};
@@ -12,6 +13,7 @@ use crate::error::SqlResult;
 use crate::exec::host::Host;
 use crate::exec::sequence::resets::{self, Reset};
 use crate::exec::sequence::{Origin, Taken};
+use crate::locks::prepared;
 use crate::server::Server;
 use async_trait::async_trait;
 use catalog::keys::SequenceState;
@@ -33,6 +35,12 @@ pub(crate) struct SequenceUse {
     /// Of the first value that it took from each sequence's blocks.
     origins: Vec<(Oid, Origin)>,
     pub is_provisional: bool,
+}
+
+impl SequenceUse {
+    pub(super) fn sequences(&self) -> impl Iterator<Item = Oid> {
+        self.origins.iter().map(|(oid, _)| *oid)
+    }
 }
 
 impl Facts {
@@ -118,6 +126,18 @@ impl SessionCore {
 impl Session {
     /// Has the commit of `txn` verify the sequences whose values it may have written.
     pub(super) fn check_sequences_at_commit(&self, txn: &dyn KvTransaction) {
+        if !self.txn.at_commit.changed_sequences.is_empty() {
+            // A sequence that this transaction has created has no other users.
+            let committed = self.server.catalog.peek();
+            let is_old =
+                |oid: &Oid| committed.as_ref().is_none_or(|own| own.sequence(*oid).is_some());
+            let changed = self.txn.at_commit.changed_sequences.iter().copied();
+            let sequences: Vec<Oid> = changed.filter(is_old).collect();
+            if !sequences.is_empty() {
+                let server = self.server.clone();
+                txn.check_at_commit(Arc::new(RestartCheck { server, txn: txn.id(), sequences }));
+            }
+        }
         let mut origins = std::mem::take(&mut self.core.sequence_use.lock().origins);
         origins.retain(|(oid, _)| !self.txn.at_commit.changed_sequences.contains(oid));
         if !origins.is_empty()
@@ -167,5 +187,33 @@ impl CommitCheck for SequenceCheck {
             }
         }
         Ok(())
+    }
+}
+
+/// No prepared transaction may have taken a value of the `sequences` that a transaction changes.
+struct RestartCheck {
+    server: Arc<Server>,
+    txn: TxnId,
+    sequences: Vec<Oid>,
+}
+
+#[async_trait]
+impl CommitCheck for RestartCheck {
+    async fn verify(&self, _: Timestamp) -> KvResult<()> {
+        let listed = tokio::time::timeout(CHECK_WAIT_MAX, prepared::list(&*self.server.kv)).await;
+        let Ok(Ok(listed)) = listed else { return Err(KvError::Aborted { txn: self.txn }) };
+        match listed
+            .iter()
+            .find(|own| own.tables.iter().any(|(oid, _)| self.sequences.contains(oid)))
+        {
+            Some(user) => Err(KvError::CheckFailed {
+                cause: "due to a prepared transaction".into(),
+                detail: format!(
+                    "Transaction \"{}\" has taken a value from a sequence that this one changes.",
+                    user.name
+                ),
+            }),
+            None => Ok(()),
+        }
     }
 }

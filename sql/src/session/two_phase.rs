@@ -67,13 +67,17 @@ impl Session {
         }
         let txn = kv.assign_id().await?;
         self.go_by(txn);
+        let mut tables = self.table_locks_held().to_vec();
+        tables.extend(
+            self.core.sequence_use.lock().sequences().map(|oid| (oid, TableLockMode::RowExclusive)),
+        );
         Ok(PreparedTransaction {
             name: name.to_owned(),
             txn,
             owner,
             database: self.database.oid,
             prepared_at: now_micros(),
-            tables: self.table_locks_held().to_vec(),
+            tables,
         })
     }
 

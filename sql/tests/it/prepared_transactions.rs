@@ -116,3 +116,20 @@ async fn a_cluster_prepares_no_write_that_one_lost_node_would_strand() {
     let reader = ["begin", "select * from t", "prepare transaction 'p'", "commit prepared 'p'"];
     succeed(&mut client, &reader).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sequence_cannot_restart_under_a_prepared_transaction() {
+    let mut client = Database::new().connect().await;
+    let setup = [
+        "create table t (id serial)",
+        "begin",
+        "insert into t default values",
+        "prepare transaction 'p'",
+    ];
+    succeed(&mut client, &setup).await;
+    client.run("set lock_timeout = 200").await;
+    let refused = client.run("alter sequence t_id_seq restart").await;
+    assert!(refused.contains("ERROR"), "{refused}");
+    client.expect(&[("select nextval('t_id_seq')", "2\nSELECT 1")]).await;
+    succeed(&mut client, &["commit prepared 'p'", "alter sequence t_id_seq restart"]).await;
+}
