@@ -95,3 +95,16 @@ async fn a_copy_needs_the_same_locale_and_the_right_to_read_it_all() {
         ])
         .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_runs_no_routine_of_the_template() {
+    let mut client = Database::new().connect().await;
+    let setup = [
+        "create function f(int) returns int immutable language plpgsql as 'begin return $1; end'",
+        "create table t (r regclass, a int, b int generated always as (f(a)) stored)",
+        "insert into t values ('t', 1)",
+    ];
+    succeed(&mut client, &setup).await;
+    let answer = client.run("create database copy template shanghai").await;
+    assert!(answer.starts_with("ERROR 0A000"), "{answer}");
+}

@@ -5,7 +5,7 @@
 use super::code_of;
 use super::converted::convert_rows;
 use super::data::insert;
-use crate::error::SqlResult;
+use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::table_code::TableCode;
 use catalog::change::DatabaseCopy;
@@ -35,6 +35,7 @@ pub(super) async fn copy_contents(
         insert(&*code_of(*table, ctx)?, PackedRows::default(), ctx).await?;
     }
     for conversion in restored.conversions {
+        refuse_routines(&*code_of(conversion.table, ctx)?, ctx)?;
         let conversion = Conversion { from: originals[&conversion.from], ..conversion };
         convert_rows(&conversion, &mut restored.identifiers, read_at, ctx).await?;
     }
@@ -44,6 +45,19 @@ pub(super) async fn copy_contents(
         let Some(sequence) = ctx.catalog.sequence(*new) else { continue };
         let state = stored.map(|own| SequenceState::decode(&own)).transpose()?;
         ctx.txn.put(sequence.key(), state.unwrap_or(SequenceState::initial(sequence)).encode())?;
+    }
+    Ok(())
+}
+
+/// A conversion computes generated columns and index entries anew. A routine would run in the session's database, not in the copy.
+fn refuse_routines(code: &TableCode, ctx: &ExecContext) -> SqlResult<()> {
+    if code.indexes.iter().chain(&code.inverted).any(|own| own.calls_routine())
+        || code.parts(&ctx.catalog)?.generated.iter().any(|(_, own)| own.calls_routine())
+    {
+        return Err(SqlError::unsupported(format!(
+            "copying table \"{}\", which has a column of an OID alias type and calls a routine in an index or a generated column,",
+            code.table.name
+        )));
     }
     Ok(())
 }
