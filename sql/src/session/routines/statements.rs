@@ -583,7 +583,7 @@ struct InBody<'a, 's> {
 impl Caller for InBody<'_, '_> {
     fn value(&mut self, expr: &Expr) -> SqlResult<Datum> {
         let has_cast = expr.any(&mut |part| matches!(part, Expr::Cast { .. }));
-        self.body.value(expr, &[], self.values, has_cast)
+        self.body.value(expr, &[], self.values, has_cast || expr.calls_routine())
     }
 
     fn call<'a>(
