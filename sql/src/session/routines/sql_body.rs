@@ -41,7 +41,12 @@ impl SqlBody {
                 continue;
             }
             match self.plan(at, body).await {
-                Ok(plan) => columns = plan.0.planned().columns.as_deref().map(describe),
+                Ok(plan) => {
+                    if plan.0.planned().is_late {
+                        body.session.server.require_feature(core_domain::Feature::LateSql)?;
+                    }
+                    columns = plan.0.planned().columns.as_deref().map(describe);
+                }
                 // The privileges that count are those of a call.
                 Err(error) if error.sqlstate == "42501" => return Ok(()),
                 Err(error) => return Err(self.in_context(error, "")),
