@@ -10,8 +10,11 @@ use super::window_aggregate::FrameAggregate;
 use super::window_frames::{Framing, PeerGroups};
 use crate::error::{SqlError, SqlResult};
 use datum::Datum;
-use expr::{EvalContext, Expr, FunctionKind, WindowFunction as Builtin, WindowInput, WindowValue};
+use expr::{
+    EvalContext, Expr, Frame, FunctionKind, WindowFunction as Builtin, WindowInput, WindowValue,
+};
 use planner::plan::{FrameExclude, WindowCall, WindowFunction};
+use std::ops::Range;
 
 /// Where lag and lead have their default, which is evaluated only for the rows that use it.
 const DEFAULT_ARGUMENT: usize = 2;
@@ -41,11 +44,7 @@ impl Evaluator {
             WindowFunction::Window { args, .. } => {
                 let kind = builtin(call)
                     .ok_or_else(|| SqlError::internal("a window call of no window function"))?;
-                if uses_frame && exclude != FrameExclude::NoOthers {
-                    return Err(SqlError::unsupported(
-                        "frame exclusion with first, last, nth_value",
-                    ));
-                }
+
                 Function::Builtin(BuiltinCall::new(kind, args, partition, context)?)
             }
             WindowFunction::Aggregate(aggregate) => {
@@ -73,15 +72,37 @@ impl Evaluator {
             Function::Builtin(function) => function,
         };
         let number = function.number(input.position, eval)?;
-        Ok(match function.kind.evaluate(input, frame, number)? {
+        let exclude =
+            if function.kind.uses_frame() { call.frame.exclude } else { FrameExclude::NoOthers };
+        // The function sees the frame with its gaps closed.
+        let gaps = gaps(exclude, frame, input);
+        let closed = Frame { end: frame.end - gaps[0].len() - gaps[1].len(), ..frame };
+        Ok(match function.kind.evaluate(input, closed, number)? {
             WindowValue::Computed(value) => value,
-            WindowValue::ArgumentAt(position) => function.arguments.get(position, eval)?[0].clone(),
+            WindowValue::ArgumentAt(position) => {
+                let skip = |at: usize, gap: &Range<usize>| {
+                    if at < gap.start { at } else { at + gap.len() }
+                };
+                function.arguments.get(gaps.iter().fold(position, skip), eval)?[0].clone()
+            }
             WindowValue::Default => match default_of(call) {
                 Some(default) => default.eval(row, eval)?,
                 None => Datum::Null,
             },
         })
     }
+}
+
+/// The rows of `frame` that EXCLUDE leaves out, in order.
+fn gaps(exclude: FrameExclude, frame: Frame, input: &WindowInput) -> [Range<usize>; 2] {
+    let WindowInput { position, peers, .. } = *input;
+    let gaps = match exclude {
+        FrameExclude::NoOthers => [0..0, 0..0],
+        FrameExclude::CurrentRow => [position..position + 1, 0..0],
+        FrameExclude::Group => [peers.start..peers.end, 0..0],
+        FrameExclude::Ties => [peers.start..position, position + 1..peers.end],
+    };
+    gaps.map(|gap| gap.start.max(frame.start)..gap.end.min(frame.end))
 }
 
 /// `None` for an aggregate.
