@@ -209,6 +209,14 @@ impl Binder<'_> {
                 PlanError::unsupported("FOR UPDATE/SHARE in a recursive query").at(self.at(pos))
             );
         }
+        // Earlier releases accepted it, and their views must still open.
+        if !self.in_stored_text()
+            && let Some(place) = super::cte_order::misplaced_reference(right, &name)
+        {
+            let message =
+                format!("recursive reference to query \"{name}\" must not appear {place}");
+            return Err(self.error("42P19", message, pos));
+        }
         let inner_with = query.with.as_ref().map(|with| self.open_with(with)).transpose()?;
         let id = self.fresh_cte();
         let at = self.ctes.len();

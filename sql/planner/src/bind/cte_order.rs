@@ -20,7 +20,7 @@ pub(super) fn binding_order(with: &With) -> Result<Vec<(usize, bool)>> {
     let read = with.ctes.iter().map(|cte| {
         let mut names = Names::default();
         names.body(&cte.body);
-        names.found
+        names.found.into_iter().map(|(name, _)| name).collect()
     });
     let read: Vec<BTreeSet<&str>> = read.collect();
     let mut unbound: HashSet<&str> = open.iter().map(|at| name(*at)).collect();
@@ -39,10 +39,23 @@ pub(super) fn binding_order(with: &With) -> Result<Vec<(usize, bool)>> {
     Ok(order)
 }
 
+/// How the recursive term `step` misuses its query `name`, as the end of "must not appear". A step sees only the rows of the
+/// step before, so a second reference would miss pairs of rows.
+pub(super) fn misplaced_reference(step: &SetExpr, name: &str) -> Option<&'static str> {
+    let mut names = Names::default();
+    names.set_expr(step);
+    let mut uses = names.found.iter().filter(|(own, _)| *own == name);
+    let place = uses.clone().find_map(|(_, place)| *place);
+    place.or_else(|| uses.nth(1).map(|_| "more than once"))
+}
+
 /// Collects the unqualified names in FROM clauses that no inner WITH defines.
 #[derive(Default)]
 struct Names<'q> {
-    found: BTreeSet<&'q str>,
+    /// Each with the `place` that it was found in.
+    found: Vec<(&'q str, Option<&'static str>)>,
+    /// Set where a recursive query must not read itself.
+    place: Option<&'static str>,
     defined: Vec<&'q str>,
 }
 
@@ -158,7 +171,7 @@ impl<'q> Names<'q> {
             match item {
                 FromItem::Table { name, sample, .. } => {
                     if name.parts.len() == 1 && !self.defined.contains(&name.name()) {
-                        self.found.insert(name.name());
+                        self.found.push((name.name(), self.place));
                     }
                     self.exprs(sample.iter().flat_map(|own| own.args.iter().chain(&own.seed)));
                 }
@@ -183,7 +196,9 @@ impl<'q> Names<'q> {
             | ExprKind::Scalar(query)
             | ExprKind::Exists(query) = &expr.kind
             {
+                let around = self.place.replace("within a subquery");
                 self.query(query);
+                self.place = around;
             }
             open.extend(operands(&expr.kind));
         }
