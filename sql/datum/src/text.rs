@@ -60,7 +60,7 @@ fn parse_plain(ty: &SqlType, input: &str, ctx: &TypeContext) -> Result<Datum> {
         | SqlType::Unknown => Datum::text(input),
         SqlType::Void => Datum::void(),
         SqlType::Name => Datum::text(cut_name(input)),
-        SqlType::Char => Datum::Char(input.bytes().next().unwrap_or(0)),
+        SqlType::Char => one_byte(input),
         SqlType::Tid => crate::tid::parse(input)?,
         SqlType::Bytea => Datum::Bytea(parse_bytea(input)?.into()),
         SqlType::Date => Datum::Date(datetime::parse_date(input, ctx)?),
@@ -199,6 +199,7 @@ pub fn format(datum: &Datum, ty: &SqlType, ctx: &TypeContext, out: &mut String) 
         },
         // A zero byte is the empty text.
         Datum::Char(0) => {}
+        Datum::Char(v @ 0x80..) => out.push_str(&format!("\\{v:o}")),
         Datum::Char(v) => out.push(char::from(*v)),
         Datum::Array(v) if !containers::is_container(datum, ty) => {
             array::format_vector(v, ctx, out)
@@ -449,6 +450,14 @@ fn format_uuid(uuid: &[u8; 16], out: &mut String) {
         }
         push_hex(&uuid[part], out);
     }
+}
+
+/// A `"char"`: the byte that `\ooo` stands for, or else the first byte.
+pub fn one_byte(input: &str) -> Datum {
+    let octal =
+        input.strip_prefix('\\').filter(|digits| digits.len() == 3 && !digits.starts_with('+'));
+    let escaped = octal.and_then(|digits| u8::from_str_radix(digits, 8).ok());
+    Datum::Char(escaped.or(input.bytes().next()).unwrap_or(0))
 }
 
 #[cfg(test)]

@@ -230,6 +230,22 @@ impl BoundCast {
         if value.is_null() || self.method == Method::Relabel {
             return Ok(value);
         }
+        if let Datum::Jsonb(json) = &value
+            && matches!(**json, datum::Jsonb::Null)
+            && ctx.types.version == datum::PgVersion::V18
+            && matches!(
+                self.to.ty,
+                SqlType::Bool
+                    | SqlType::Int2
+                    | SqlType::Int4
+                    | SqlType::Int8
+                    | SqlType::Float4
+                    | SqlType::Float8
+                    | SqlType::Numeric
+            )
+        {
+            return Ok(Datum::Null);
+        }
         if self.is_redefinition() {
             return redefine(&value, &self.to.ty, ctx);
         }
@@ -720,7 +736,7 @@ fn to_string_type(value: Datum, from: &SqlType, to: &SqlType, ctx: &EvalContext<
         (value, from) => output_text(&value, from, ctx)?.into(),
     };
     Ok(match to {
-        SqlType::Char => Datum::Char(text.as_bytes().first().copied().unwrap_or(0)),
+        SqlType::Char => datum::text::one_byte(&text),
         SqlType::Citext => Datum::Citext(text),
         SqlType::Name if text.len() > NAME_BYTES_MAX => {
             let mut end = NAME_BYTES_MAX;

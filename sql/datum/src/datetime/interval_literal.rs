@@ -16,6 +16,9 @@ pub fn parse_interval(input: &str, typmod: i32) -> Result<Interval> {
 pub fn parse_interval_in(style: IntervalStyle, input: &str, typmod: i32) -> Result<Interval> {
     let bad = || super::literal::bad_format("interval", input);
     let text = input.trim_blanks();
+    if text.trim_start_matches(['+', '-']).eq_ignore_ascii_case("infinity") {
+        return Err(bad().with_hint("Infinite intervals are not supported."));
+    }
     let sum = if let Some(iso) = text.strip_prefix(['P', 'p']) {
         iso_8601(iso)
     } else {
@@ -167,7 +170,7 @@ fn amount(text: &str) -> Result<Amount, Problem> {
     if !is_number(whole) || !is_number(fraction) || (whole.is_empty() && fraction.is_empty()) {
         return Err(Problem::Syntax);
     }
-    let whole: i64 = match whole {
+    let whole: u64 = match whole {
         "" => 0,
         digits => digits.parse().map_err(|_| Problem::Overflow)?,
     };
@@ -194,7 +197,7 @@ fn unit(word: &str) -> Option<Unit> {
         "y" | "yr" | "yrs" | "year" | "years" => Some(Unit::Months(12)),
         "dec" | "decs" | "decade" | "decades" => Some(Unit::Months(120)),
         "c" | "cent" | "century" | "centuries" => Some(Unit::Months(1200)),
-        "mil" | "mils" | "millennium" | "millennia" => Some(Unit::Months(12_000)),
+        "mil" | "mils" | "millennium" | "millenniums" | "millennia" => Some(Unit::Months(12_000)),
         _ => None,
     }
 }
@@ -306,6 +309,15 @@ fn verbose(text: &str, typmod: i32, style: IntervalStyle) -> Result<Sum, Problem
                     }
                     // `3 4:05:06`
                     Some(Token::Time(_)) => Unit::Days(1),
+                    // `'3 4' day to hour`
+                    Some(Token::Amount(_))
+                        if matches!(
+                            typmod::interval_least_field(typmod),
+                            Some(IntervalField::Hour)
+                        ) =>
+                    {
+                        Unit::Days(1)
+                    }
                     Some(_) => return Err(Problem::Syntax),
                     None => bare_unit(typmod),
                 };
@@ -380,7 +392,11 @@ fn iso_8601(text: &str) -> Result<Sum, Problem> {
         return Err(Problem::Syntax);
     }
     let designated = |s: &str| s.contains(|c: char| c.is_ascii_alphabetic());
-    if !date.is_empty() && !designated(date) {
+    let is_basic =
+        |s: &str, digits: usize| s.len() == digits && s.bytes().all(|b| b.is_ascii_digit());
+    if is_basic(date, 8) {
+        sum = iso_8601(&format!("{}-{}-{}", &date[..4], &date[4..6], &date[6..]))?;
+    } else if !date.is_empty() && !designated(date) {
         let mut units = [Unit::Months(12), Unit::Months(1), Unit::Days(1)].into_iter();
         for part in date.split('-') {
             sum.add(amount(part)?, units.next().ok_or(Problem::Syntax)?);
@@ -397,8 +413,16 @@ fn iso_8601(text: &str) -> Result<Sum, Problem> {
     let Some(time) = time else {
         return Ok(sum);
     };
-    if time.contains(':') {
-        sum.micros += clock(time, -1)?;
+    if !time.is_empty() && !designated(time) {
+        let parts = match is_basic(time, 6) {
+            true => vec![&time[..2], &time[2..4], &time[4..]],
+            false => time.splitn(3, ':').collect(),
+        };
+        for (part, unit) in
+            parts.into_iter().zip([MICROS_PER_HOUR, MICROS_PER_MINUTE, MICROS_PER_SECOND])
+        {
+            sum.add(amount(part)?, Unit::Micros(unit.into()));
+        }
         return Ok(sum);
     }
     designators(time, &mut sum, |letter| match letter {

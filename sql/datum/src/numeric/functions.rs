@@ -35,11 +35,20 @@ impl Numeric {
         }
         let (weight, _) = leading_group(self);
         let scale = clamp_scale(SIGNIFICANT_DIGITS_MIN - ((weight + 1) * 2 - 1), &[self]);
+        Ok(self.root(scale))
+    }
+
+    /// For a finite value that is not negative. A standard deviation has the scale of its variance.
+    pub fn sqrt_in_own_scale(&self) -> Numeric {
+        self.root(clamp_scale(0, &[self]))
+    }
+
+    fn root(&self, scale: u32) -> Numeric {
         // One digit more than shown; the floor of the root decides the rounding, since a root of a
         // decimal never ends exactly in a 5 at twice its input's digits.
         let digits = scale + GUARD_DIGITS;
         let root = (to_fixed(self, 2 * digits)).sqrt();
-        Ok(from_fixed(&root, digits, scale))
+        from_fixed(&root, digits, scale)
     }
 
     pub fn exp(&self) -> Result<Numeric> {

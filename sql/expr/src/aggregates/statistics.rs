@@ -131,7 +131,7 @@ impl Accumulator for Exact {
         let variance = numerator.div(&n.mul(&below)?)?;
         Ok(Datum::Numeric(match self.kind {
             Spread::VarPop | Spread::VarSamp => variance,
-            Spread::StddevPop | Spread::StddevSamp => variance.sqrt()?,
+            Spread::StddevPop | Spread::StddevSamp => variance.sqrt_in_own_scale(),
         }))
     }
 }

@@ -61,19 +61,7 @@ pub(super) fn pieces(template: &str) -> Vec<Piece> {
             continue 'next;
         }
         if first == '"' {
-            let mut literal = String::new();
-            let mut chars = rest[1..].char_indices();
-            let mut end = rest.len();
-            while let Some((at, c)) = chars.next() {
-                match c {
-                    '\\' => literal.extend(chars.next().map(|(_, c)| c)),
-                    '"' => {
-                        end = at + 2;
-                        break;
-                    }
-                    c => literal.push(c),
-                }
-            }
+            let (literal, end) = quoted(rest);
             pieces.push(Piece::Literal(literal));
             rest = &rest[end..];
             continue;
@@ -109,4 +97,17 @@ pub(super) fn is_name(key: &str) -> bool {
             | "RM"
             | "TZ"
     )
+}
+
+/// The text in the double quotes that `rest` begins with, and the bytes that it takes with them.
+pub(super) fn quoted(rest: &str) -> (String, usize) {
+    let (mut literal, mut chars) = (String::new(), rest.char_indices().skip(1));
+    while let Some((at, c)) = chars.next() {
+        match c {
+            '\\' => literal.push(chars.next().map_or(c, |(_, escaped)| escaped)),
+            '"' => return (literal, at + 1),
+            c => literal.push(c),
+        }
+    }
+    (literal, rest.len())
 }

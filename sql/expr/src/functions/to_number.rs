@@ -109,10 +109,13 @@ fn parse(template: &str) -> Result<Template> {
                 // PostgreSQL accepts it and prints nothing different.
                 'B' | 'b' => {}
                 '"' => {
-                    let end = rest[1..].find('"').map_or(rest.len(), |at| at + 2);
-                    let inner = rest[1..end].trim_end_matches('"');
-                    parsed.marks.push(Mark::Literal(inner.to_owned()));
+                    let (literal, end) = super::template::quoted(rest);
+                    parsed.marks.push(Mark::Literal(literal));
                     take = end;
+                }
+                '\\' if rest[1..].starts_with('"') => {
+                    parsed.marks.push(Mark::Literal("\"".to_owned()));
+                    take = 2;
                 }
                 c => parsed.marks.push(Mark::Literal(c.to_string())),
             }

@@ -200,7 +200,12 @@ fn field<'a>(found: &mut Found, key: &str, rest: &'a str, bounded: bool) -> Resu
             found.julian = Some(value);
             after
         }
-        "Q" | "D" | "IDDD" => narrow(key.len().min(3))?.1,
+        "IDDD" => {
+            let (value, after) = narrow(3)?;
+            (found.iso_week, found.iso_day) = (Some(1), Some(value));
+            after
+        }
+        "Q" | "D" => narrow(1)?.1,
         "HH24" => {
             let (value, after) = narrow(2)?;
             found.hour = Some(value);
@@ -353,8 +358,10 @@ impl Found {
             (None, None) => 0,
         };
         if self.bc {
-            year = 1 - year;
+            year = -year;
         }
+        // There is no year zero: -1 is 1 BC.
+        year += i64::from(year < 0);
         if let Some(week) = self.iso_week {
             let iso_year = self.iso_year.unwrap_or(year);
             let fourth = datetime::days_from_civil(iso_year as i32, 1, 4);
@@ -408,7 +415,7 @@ impl Found {
 
     /// Seconds east.
     fn offset(&self) -> Option<i64> {
-        let hours = self.zone_hours?;
+        let hours = self.zone_hours.or((self.zone_minutes != 0).then_some(0))?;
         let minutes = if hours < 0 { -self.zone_minutes } else { self.zone_minutes };
         Some(hours * 3600 + minutes * 60)
     }
