@@ -69,7 +69,10 @@ pub(super) fn functions() -> Arc<[FunctionInfo]> {
         .get_or_init(|| {
             let all = expr::registry::all_functions().into_iter();
             let callable = all.filter(|f| !f.0.is_operator).map(function);
-            callable.chain(expr::routines::type_functions().map(type_function)).collect()
+            let others = expr::routines::type_functions().filter(|own| {
+                expr::registry::functions(own.name).iter().all(|it| it.oid != own.oid)
+            });
+            callable.chain(others.map(type_function)).collect()
         })
         .clone()
 }

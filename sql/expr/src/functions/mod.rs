@@ -19,6 +19,7 @@ mod format;
 mod fuzzy;
 pub(crate) mod geometry;
 pub(crate) mod hstore;
+mod images;
 mod intarray;
 mod json;
 mod json_records;
@@ -131,6 +132,9 @@ pub(crate) fn register_late(r: &mut Registry) {
     pgcrypto::register(r);
     double_metaphone::register(r);
     built_in_routines::register(r);
+    r.volatility(Volatility::Immutable);
+    images::register(r);
+    crate::operators::times::register_late(r);
 }
 
 /// Marks an overload whose kernel calls [`setting`].

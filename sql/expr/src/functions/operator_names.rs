@@ -43,7 +43,7 @@ pub(super) fn register(r: &mut Registry) {
     }
 }
 
-/// The functions behind the operators of multiranges, and the remaining ones of ranges.
+/// The functions behind the operators of multiranges, the remaining ones of ranges, and comparisons.
 pub(super) fn register_late(r: &mut Registry) {
     let mut define = |name: String, left: &str, symbol: &str, right: &str, result: &str| {
         let ty =
@@ -69,5 +69,12 @@ pub(super) fn register_late(r: &mut Registry) {
     }
     for (verb, symbol) in [("union", "+"), ("intersect", "*"), ("minus", "-")] {
         define(format!("multirange_{verb}"), multi, symbol, multi, "anymultirange");
+    }
+    let comparisons =
+        [("eq", "="), ("ne", "<>"), ("lt", "<"), ("le", "<="), ("gt", ">"), ("ge", ">=")];
+    for ty in ["bool", "int2", "int4", "int8"] {
+        for (suffix, symbol) in comparisons {
+            r.operator_function(format!("{ty}{suffix}({ty}, {ty}) bool").leak(), symbol);
+        }
     }
 }

@@ -7,7 +7,7 @@ pub(crate) mod compare;
 mod json;
 mod pattern;
 mod strings;
-mod times;
+pub(crate) mod times;
 
 use crate::registry::Registry;
 

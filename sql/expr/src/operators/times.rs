@@ -174,12 +174,33 @@ fn register_intervals(r: &mut Registry) {
     r.volatility(Volatility::Immutable);
 }
 
-/// `(start, length) OVERLAPS (start, length)`.
+/// OVERLAPS with a length on one side only, and with lengths of times; `timestamptz` of a date and a time.
+pub(crate) fn register_late(r: &mut Registry) {
+    r.operator_function("timestamptz(date, timetz) timestamptz", "+");
+    r.volatility(Volatility::Stable);
+    r.strict("timestamptz(date, time) timestamptz", |args, call| {
+        let local = timestamp(&[join(date(args, 0)?, time(args, 1)?)?], 0)?;
+        Ok(Datum::Timestamptz(datetime::timestamp_to_timestamptz(local, &call.ctx.types.timezone)?))
+    });
+    for ty in ["timestamptz", "timestamp", "time"] {
+        r.volatility(if ty == "timestamptz" { Volatility::Stable } else { Volatility::Immutable });
+        for (left, right) in [(ty, "interval"), ("interval", ty)] {
+            r.lenient(format!("overlaps({ty}, {left}, {ty}, {right}) bool").leak(), spans_overlap);
+        }
+    }
+    r.lenient("overlaps(time, interval, time, interval) bool", spans_overlap);
+}
+
+/// OVERLAPS of spans that have a start, and a length or an end.
 fn spans_overlap(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     let end = |start: &Datum, length: &Datum| match (start, length) {
         (Datum::Timestamp(t), Datum::Interval(i)) => add_to_timestamp(*t, *i),
         (Datum::Timestamptz(t), Datum::Interval(i)) => add_to_timestamptz(*t, *i, call.ctx),
-        _ => Ok(Datum::Null),
+        (Datum::Time(t), Datum::Interval(i)) => {
+            Ok(Datum::Time((t + i.micros % MICROS_PER_DAY).rem_euclid(MICROS_PER_DAY)))
+        }
+        (_, Datum::Interval(_)) => Ok(Datum::Null),
+        (_, end) => Ok(end.clone()),
     };
     Ok(overlaps(&[
         args[0].clone(),

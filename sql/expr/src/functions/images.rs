@@ -1,0 +1,59 @@
+//! The representations of values: the send functions, and `*=` and its kin, to which `1.0` and `1.00` differ.
+
+use crate::args::mismatch;
+use crate::error::{EvalResult, ExprError};
+use crate::registry::{Invocation, Registry};
+use datum::{Datum, binary, codec};
+use std::cmp::Ordering;
+
+pub(super) fn register(r: &mut Registry) {
+    let short = ["bool", "int2", "int4", "int8", "oid", "float4", "float8"].map(|ty| (ty, "send"));
+    let long = ["numeric", "uuid", "date", "time", "timestamp", "timestamptz", "interval"]
+        .map(|ty| (ty, "_send"));
+    for (ty, suffix) in short.into_iter().chain(long) {
+        let function = r.strict(format!("{ty}{suffix}({ty}) bytea").leak(), |args, call| {
+            let mut bytes = Vec::new();
+            binary::encode(&args[0], call.arg_type(0), &mut bytes);
+            Ok(Datum::Bytea(bytes.into()))
+        });
+        // The one that `pg_type.typsend` names.
+        let listed = crate::routines::type_functions().find(|own| own.name == function.name);
+        function.oid = listed.map_or(function.oid, |own| own.oid);
+    }
+    for symbol in ["*=", "*<>", "*<", "*<=", "*>", "*>="] {
+        r.operator(format!("record {symbol} record bool").leak(), compare_records);
+    }
+}
+
+fn compare_records(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
+    let [Datum::Record(left), Datum::Record(right)] = args else { return mismatch(args) };
+    let mut order = Ordering::Equal;
+    for (a, b) in left.fields.iter().zip(&right.fields) {
+        order = a.is_null().cmp(&b.is_null());
+        if order.is_eq() && std::mem::discriminant(a) != std::mem::discriminant(b) {
+            return Err(ExprError::new("42804", "cannot compare dissimilar column types"));
+        }
+        order = order.then_with(|| a.cmp(b)).then_with(|| image(a).cmp(&image(b)));
+        if order.is_ne() {
+            break;
+        }
+    }
+    if order.is_eq() && left.fields.len() != right.fields.len() {
+        return Err(ExprError::new(
+            "42804",
+            "cannot compare record types with different numbers of columns",
+        ));
+    }
+    // An operator's symbol lists the orders for which it holds.
+    Ok(Datum::Bool(call.bound.def.name.contains(match order {
+        Ordering::Less => '<',
+        Ordering::Equal => '=',
+        Ordering::Greater => '>',
+    })))
+}
+
+fn image(value: &Datum) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    codec::write_datum(value, &mut bytes);
+    bytes
+}
