@@ -383,11 +383,17 @@ fn foreign_key_text(
     key: &ForeignKey,
 ) -> Option<String> {
     let referenced = catalog.table(key.referenced_table)?;
+    let list = |table: &TableDescriptor, columns: &[crate::ColumnId]| match columns.split_last() {
+        Some((period, others)) if key.has_period => {
+            format!("{}, PERIOD {}", column_list(table, others), column_list(table, &[*period]))
+        }
+        _ => column_list(table, columns),
+    };
     let mut text = format!(
         "FOREIGN KEY ({}) REFERENCES {}({})",
-        column_list(table, &key.columns),
+        list(table, &key.columns),
         names.relation(catalog, referenced.oid)?,
-        column_list(referenced, &key.referenced_columns)
+        list(referenced, &key.referenced_columns)
     );
     if key.match_type == ForeignKeyMatch::Full {
         text.push_str(" MATCH FULL");

@@ -296,6 +296,9 @@ pub struct ForeignKey {
     /// The list of ON DELETE SET NULL or SET DEFAULT, as positions in `columns`. Empty: all of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub set_on_delete: Vec<usize>,
+    /// The last column is a PERIOD, and the referenced index is that of a key WITHOUT OVERLAPS.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub has_period: bool,
     /// Writes neither check it nor run its actions.
     #[serde(default, skip_serializing_if = "is_default")]
     pub not_enforced: bool,
@@ -378,7 +381,8 @@ impl TableDescriptor {
     /// Ordinals of the columns that a foreign key may refer to: who changes one of them changes the row's keys.
     pub fn key_ordinals(&self) -> Vec<usize> {
         let whole = self.unique_indexes().filter(|index| index.is_plain());
-        let unique = whole.flat_map(|index| self.index_ordinals(index));
+        let temporal = self.indexes.iter().filter(|index| index.temporal.is_some());
+        let unique = whole.chain(temporal).flat_map(|index| self.index_ordinals(index));
         self.row_key_ordinals().into_iter().chain(unique).collect()
     }
 

@@ -96,7 +96,7 @@ impl NewColumn {
     pub fn inherited(parent: &TableDescriptor) -> Vec<Self> {
         let inherit = |column: &crate::ColumnDescriptor| Self {
             not_null: column.not_null,
-            not_null_name: column.not_null_name.clone(),
+            not_null_name: parent.not_null_name(column),
             is_virtual: column.is_virtual(),
             default: column.default.clone(),
             generated: column.generated.as_ref().map(|own| {
@@ -158,6 +158,8 @@ pub struct NewForeignKey {
     pub match_type: ForeignKeyMatch,
     /// The list of ON DELETE SET NULL or SET DEFAULT.
     pub set_on_delete: Vec<String>,
+    /// The last column of both lists is a PERIOD.
+    pub has_period: bool,
     pub deferrable: bool,
     pub initially_deferred: bool,
     pub not_valid: bool,

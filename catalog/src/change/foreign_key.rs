@@ -33,11 +33,12 @@ impl CatalogChange {
             return Err(CatalogError::new("0A000", what));
         }
         let referenced_columns = if new.referenced_columns.is_empty() {
-            if referenced.indexes.iter().any(|own| own.is_declared_primary() && !own.primary) {
+            let primary = referenced.indexes.iter().find(|own| own.is_declared_primary());
+            if primary.is_some_and(|own| own.temporal.is_some()) && !new.has_period {
                 let what = "foreign key must use PERIOD when referencing a primary key using WITHOUT OVERLAPS";
                 return Err(CatalogError::new("42830", what));
             }
-            let primary = referenced.primary_index().ok_or_else(|| {
+            let primary = primary.ok_or_else(|| {
                 let what =
                     format!("there is no primary key for referenced table \"{}\"", referenced.name);
                 CatalogError::new("42704", what)
@@ -50,7 +51,11 @@ impl CatalogChange {
             let what = "number of referencing and referenced columns for foreign key disagree";
             return Err(CatalogError::new("42830", what));
         }
-        let referenced_index = matching_index(&referenced, &referenced_columns)?.oid;
+        let referenced_index = if new.has_period {
+            temporal_index(&referenced, &referenced_columns)?.oid
+        } else {
+            matching_index(&referenced, &referenced_columns)?.oid
+        };
         let name = match new.name {
             Some(name) => name,
             None => {
@@ -72,6 +77,7 @@ impl CatalogChange {
             on_update: new.on_update,
             match_type: new.match_type,
             not_enforced: new.not_enforced,
+            has_period: new.has_period,
         };
         let oid = self.attach_constraint(
             table,
@@ -179,12 +185,31 @@ fn matching_index<'a>(
             );
             return CatalogError::new("55000", what);
         }
-        let what = format!(
-            "there is no unique constraint matching given keys for referenced table \"{}\"",
-            table.name
-        );
-        CatalogError::new("42830", what)
+        no_matching_key(table)
     })
+}
+
+/// The index of the key WITHOUT OVERLAPS over these columns, of which only the last has a fixed place.
+fn temporal_index<'a>(
+    table: &'a TableDescriptor,
+    columns: &[ColumnId],
+) -> Result<&'a IndexDescriptor> {
+    let fits = |index: &&IndexDescriptor| {
+        index.temporal.is_some()
+            && index.columns.len() == columns.len()
+            && index.columns.iter().all(|own| columns.contains(&own.column))
+            && index.columns.last().map(|own| &own.column) == columns.last()
+            && table.constraint_of_index(index.oid).is_some_and(|own| !own.deferrable)
+    };
+    table.indexes.iter().find(fits).ok_or_else(|| no_matching_key(table))
+}
+
+fn no_matching_key(table: &TableDescriptor) -> CatalogError {
+    let what = format!(
+        "there is no unique constraint matching given keys for referenced table \"{}\"",
+        table.name
+    );
+    CatalogError::new("42830", what)
 }
 
 fn check_comparable(

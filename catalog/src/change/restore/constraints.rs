@@ -80,6 +80,7 @@ impl Copier<'_> {
                     on_delete: key.on_delete,
                     on_update: key.on_update,
                     match_type: key.match_type,
+                    has_period: key.has_period,
                     set_on_delete: self.column_names(old, holder.oid, &key.columns_set_on_delete()),
                     deferrable: constraint.deferrable,
                     initially_deferred: constraint.initially_deferred,

@@ -197,6 +197,7 @@ fn constraints() -> Vec<ConstraintDescriptor> {
             on_update,
             match_type,
             set_on_delete: Vec::new(),
+            has_period: false,
             not_enforced: false,
         })
     };

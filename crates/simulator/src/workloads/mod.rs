@@ -17,6 +17,7 @@
 //! | `prepared.rs` | A prepared transaction is finished once, from any node, and never fails for a conflict. |
 //! | `inheritance.rs` | A statement on a parent covers each descendant once, while children come and go. `xmin` prevents lost updates. |
 //! | `cloning.rs` | A copy of a database has its rows of one moment, and complete indexes. |
+//! | `periods.rs` | The parents of a foreign key with PERIOD cover each child. |
 //!
 //! These work on the tables of the others, and must change none of their answers:
 //!
@@ -41,6 +42,7 @@ mod mix;
 mod notifications;
 mod on_call;
 mod outcomes;
+mod periods;
 mod prepared;
 mod provisional;
 mod ranges;
@@ -138,6 +140,7 @@ const OWNERS: &[Kind] = &[
     Kind::of::<prepared::Prepared>(),
     Kind::of::<inheritance::Inheritance>(),
     Kind::of::<cloning::Cloning>(),
+    Kind::of::<periods::Periods>(),
 ];
 
 /// Those that work on the others' tables, and in how many of a hundred seeds.

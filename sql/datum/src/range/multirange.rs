@@ -92,6 +92,14 @@ impl<'a> RangeSet<'a> {
         self.above(lower).parts().next().is_some_and(|own| own.0 <= lower && upper <= own.1)
     }
 
+    /// Whether it is not empty, and within the union of `others`.
+    pub fn is_covered_by<'o>(self, others: impl Iterator<Item = RangeSet<'o>>) -> bool {
+        let Some(first) = self.0.first() else { return false };
+        let union =
+            Multirange::new(first.ty().clone(), others.flat_map(|own| own.0).cloned().collect());
+        self.parts().all(|part| RangeSet(&union.ranges).covers(part))
+    }
+
     pub fn overlaps(self, other: Self) -> bool {
         let meets = |(lower, upper): (&Cut, &Cut)| {
             self.above(lower).parts().next().is_some_and(|own| own.0 < upper)

@@ -116,6 +116,7 @@ pub enum ConstraintClauseKind {
         on_update: ForeignKeyAction,
         match_type: ForeignKeyMatch,
         set_on_delete: Vec<Ident>,
+        has_period: bool,
     },
 }
 

@@ -523,9 +523,11 @@ impl Binder<'_> {
                 on_update,
                 match_type,
                 set_on_delete,
+                has_period,
             } => NewConstraint::ForeignKey(NewForeignKey {
+                has_period: *has_period,
                 set_on_delete: {
-                    self.note_late(!set_on_delete.is_empty());
+                    self.note_late(!set_on_delete.is_empty() || *has_period);
                     names(set_on_delete)
                 },
                 name,

@@ -60,7 +60,7 @@ impl Parser<'_> {
         } else if self.accept_word("check") {
             ConstraintClauseKind::Check(self.parenthesised(|p| p.stored(|p| p.expr()))?)
         } else if self.accept_word("references") {
-            self.references(vec![column.clone()])?
+            self.references(vec![column.clone()], false)?
         } else if name.is_some() {
             return Err(self.unexpected());
         } else {
@@ -95,9 +95,9 @@ impl Parser<'_> {
         } else if self.accept_words(&["not", "null"]) {
             ConstraintClauseKind::NotNull(self.name()?)
         } else if self.accept_words(&["foreign", "key"]) {
-            let columns = self.parenthesised(|p| p.list(|p| p.foreign_key_column()))?;
+            let (columns, has_period) = self.foreign_key_columns()?;
             self.expect_word("references")?;
-            self.references(columns)?
+            self.references(columns, has_period)?
         } else if self.at_word("exclude")
             && (self.peek_at(1) == &Tok::LParen || self.word_at(1, "using"))
         {
@@ -124,11 +124,17 @@ impl Parser<'_> {
         Ok(AlterTableAction::AlterConstraint { name, deferral, enforced })
     }
 
-    fn foreign_key_column(&mut self) -> Result<Ident> {
-        if self.at_word("period") && !matches!(self.peek_at(1), Tok::Comma | Tok::RParen) {
-            return Err(PlanError::unsupported("a foreign key with PERIOD"));
-        }
-        self.name()
+    /// `(a, b)` or `(a, PERIOD b)`, and whether it is the latter.
+    fn foreign_key_columns(&mut self) -> Result<(Vec<Ident>, bool)> {
+        self.parenthesised(|p| {
+            let (mut columns, mut has_period) = (vec![p.name()?], false);
+            while !has_period && p.accept(&Tok::Comma) {
+                has_period =
+                    !matches!(p.peek_at(1), Tok::Comma | Tok::RParen) && p.accept_word("period");
+                columns.push(p.name()?);
+            }
+            Ok((columns, has_period))
+        })
     }
 
     fn exclusion(&mut self, options: &mut Vec<(String, String)>) -> Result<ExclusionClause> {
@@ -190,9 +196,20 @@ impl Parser<'_> {
         found
     }
 
-    fn references(&mut self, columns: Vec<Ident>) -> Result<ConstraintClauseKind> {
+    fn references(
+        &mut self,
+        columns: Vec<Ident>,
+        has_period: bool,
+    ) -> Result<ConstraintClauseKind> {
         let table = self.object_name()?;
-        let referenced = self.optional_name_list()?;
+        let (referenced, references_period) = match self.peek() {
+            Tok::LParen => self.foreign_key_columns()?,
+            _ => (Vec::new(), has_period),
+        };
+        if has_period != references_period {
+            let message = "foreign key must use PERIOD on both tables or on neither";
+            return Err(PlanError::new("42830", message));
+        }
         let mut match_type = ForeignKeyMatch::Simple;
         let mut on_delete = ForeignKeyAction::NoAction;
         let mut on_update = ForeignKeyAction::NoAction;
@@ -228,7 +245,16 @@ impl Parser<'_> {
                 None => return Err(self.unexpected()),
             }
         }
+        for (event, action) in [("UPDATE", on_update), ("DELETE", on_delete)] {
+            if has_period && action != ForeignKeyAction::NoAction {
+                let message = format!(
+                    "unsupported ON {event} action for foreign key constraint using PERIOD"
+                );
+                return Err(PlanError::new("0A000", message));
+            }
+        }
         Ok(ConstraintClauseKind::ForeignKey {
+            has_period,
             columns,
             table,
             referenced,

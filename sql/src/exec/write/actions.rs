@@ -9,13 +9,13 @@ use super::{Change, Effects, Modifier, Rules, routing, violation};
 use crate::error::SqlResult;
 use crate::exec::access::Found;
 use crate::exec::context::ExecContext;
-use crate::exec::relational::Kept;
+
 use crate::exec::table_code::TableCode;
 use crate::settings::{Delegate, Restriction};
 use catalog::trigger::TriggerEvent;
 use catalog::{ConstraintDescriptor, ForeignKey, ForeignKeyAction, TableDescriptor};
 use core_domain::{LockMode, ReadAt};
-use datum::Datum;
+use datum::{Datum, PgVersion};
 use std::sync::Arc;
 
 impl Effects {
@@ -46,8 +46,14 @@ impl Effects {
         });
         // No child can have what its type cannot hold.
         let Some(wanted) = wanted.collect::<Option<Vec<Datum>>>() else { return Ok(()) };
-        let children =
-            Children { code: &child, columns: &columns, values: &wanted, kept: Kept::new() };
+        if key.has_period {
+            let (name, old) = (&constraint.name, &changed.old);
+            let gone =
+                violation::still_referenced(parent, &child, name, &referenced, old, &ctx.types);
+            let reference = Reference { table: table.oid, values: wanted, gone: Some(gone) };
+            return self.note_period(ctx, table, constraint, key, reference);
+        }
+        let children = Children::new(&child, &columns, &wanted);
         let found = children.find(ctx).await?;
         let root = declaring_table(ctx, table, constraint);
         // An action fires statement triggers even if it changes no row.
@@ -90,6 +96,11 @@ impl Effects {
                         let reference =
                             Reference { table: table.oid, values: wanted, gone: Some(error) };
                         ctx.host.deferred().lock().put_off(constraint.oid, parent, reference)
+                    }
+                    _ if action == ForeignKeyAction::Restrict
+                        && ctx.types.version == PgVersion::V18 =>
+                    {
+                        Err(violation::restricted(error, parent, &root, &constraint.name))
                     }
                     _ => Err(error),
                 }

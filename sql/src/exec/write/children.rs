@@ -1,14 +1,15 @@
 //! Finds and locks the rows that refer to one parent by a foreign key.
 
-use super::lock_refused;
+use super::referential::row_with;
+use super::{CHUNK_ROWS, exclusion, lock_refused};
 use crate::error::SqlResult;
 use crate::exec::access::{Cursor, Found};
 use crate::exec::context::ExecContext;
 use crate::exec::relational::{Kept, row_bytes};
-use crate::exec::table_code::TableCode;
+use crate::exec::table_code::{IndexCode, TableCode};
 use catalog::rows::Lineage;
-use core_domain::{Key, LockMode, LockedValue};
-use datum::{Datum, eq_as};
+use core_domain::{Key, LockMode, LockedValue, ReadAt};
+use datum::{Datum, RangeSet, eq_as};
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -17,14 +18,28 @@ pub(super) struct Children<'a> {
     pub code: &'a Arc<TableCode>,
     pub columns: &'a [usize],
     pub values: &'a [Datum],
-    pub kept: Kept,
+    /// The last column need only overlap its value.
+    by_overlap: bool,
+    kept: Kept,
 }
 
-impl Children<'_> {
+impl<'a> Children<'a> {
+    pub fn new(code: &'a Arc<TableCode>, columns: &'a [usize], values: &'a [Datum]) -> Self {
+        Self { code, columns, values, by_overlap: false, kept: Kept::new() }
+    }
+
+    /// For either end of a foreign key with PERIOD.
+    pub fn overlapping(self) -> Self {
+        Self { by_overlap: true, ..self }
+    }
+
     /// As they are at one moment, or one that moves meanwhile might not be met.
     pub async fn find(&self, ctx: &ExecContext) -> SqlResult<Vec<Found>> {
-        let Self { code, columns, .. } = self;
+        let (code, columns) = (self.code, self.equal_columns());
         let now = ctx.read_at_now().await?;
+        if let Some(index) = self.temporal_index() {
+            return Box::pin(self.search(index, now, ctx)).await;
+        }
         // An index whose leading columns are the constraint's, in any order, finds them without a scan.
         let leads = |ordinals: &[usize]| {
             ordinals.len() >= columns.len()
@@ -67,9 +82,56 @@ impl Children<'_> {
         Ok(found)
     }
 
+    fn equal_columns(&self) -> &[usize] {
+        &self.columns[..self.columns.len() - usize::from(self.by_overlap)]
+    }
+
+    /// That of a key WITHOUT OVERLAPS over the columns.
+    fn temporal_index(&self) -> Option<&IndexCode> {
+        self.code.inverted.iter().find(|own| {
+            self.by_overlap
+                && own.index.temporal.is_some()
+                && own.ordinals.last() == self.columns.last()
+                && own.ordinals.iter().all(|ordinal| self.columns.contains(ordinal))
+        })
+    }
+
+    async fn search(
+        &self,
+        index: &IndexCode,
+        at: ReadAt,
+        ctx: &ExecContext,
+    ) -> SqlResult<Vec<Found>> {
+        let sought = row_with(&self.code.table, self.columns, self.values);
+        let Some(sought) = index.exclusion_key(&sought, &ctx.eval())? else {
+            return Ok(Vec::new());
+        };
+        let keys = exclusion::candidates(self.code, index, &sought, at, ctx).await?;
+        let mut found = Vec::new();
+        for keys in keys.chunks(CHUNK_ROWS) {
+            ctx.check_cancel()?;
+            for (key, value) in keys.iter().zip(ctx.txn.multi_get(keys, at).await?) {
+                let row = value.map(|value| self.code.decode_all(&value)).transpose()?;
+                if let Some(row) = row.filter(|row| self.have(row, ctx)) {
+                    self.kept.bytes(key.len() + row_bytes(&row))?;
+                    found.push(Found::new(key.clone(), row));
+                }
+            }
+        }
+        Ok(found)
+    }
+
     /// Whether `row` is one.
     fn have(&self, row: &[Datum], ctx: &ExecContext) -> bool {
-        self.columns.iter().zip(self.values).all(|(column, value)| {
+        if self.by_overlap {
+            let last = self.columns.len() - 1;
+            let periods =
+                RangeSet::of(&row[self.columns[last]]).zip(RangeSet::of(&self.values[last]));
+            if !periods.is_some_and(|(own, sought)| own.overlaps(sought)) {
+                return false;
+            }
+        }
+        self.equal_columns().iter().zip(self.values).all(|(column, value)| {
             let datum = &row[*column];
             let column = &self.code.table.columns[*column];
             let ty = &column.ty.ty;

@@ -5,7 +5,8 @@
 
 use super::children::Children;
 use super::parents::{self, Parent};
-use super::referential::{parent_key, parent_of};
+use super::periods::Coverage;
+use super::referential::{parent_key, parent_of, row_with};
 use super::triggers::deferred::{self as triggers, DeferredTriggers};
 use super::{CHUNK_ROWS, exclusion, violation};
 use crate::error::{SqlError, SqlResult};
@@ -16,7 +17,7 @@ use catalog::ConstraintDescriptor;
 use catalog::keys::IndexEntry;
 use catalog::trigger::TriggerConstraint;
 use core_domain::{Key, LockMode};
-use datum::Datum;
+
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
@@ -194,13 +195,12 @@ pub(crate) async fn check(
         return Ok(());
     };
     let child = ctx.code(table)?;
+    if key.has_period {
+        return Box::pin(Coverage::new(ctx, &child, constraint, key)?.check(references)).await;
+    }
     let parent = parent_of(ctx, key)?;
     let columns = table.ordinals(key.columns.iter().copied());
-    let row_of = |values: &Row| {
-        let mut row = vec![Datum::Null; table.columns.len()];
-        columns.iter().zip(values).for_each(|(column, value)| row[*column] = value.clone());
-        row
-    };
+    let row_of = |values: &Row| row_with(table, &columns, values);
     // Without a key: the parent's type, changed since, cannot hold the value.
     let mut wanted: Vec<(Option<Key>, Reference)> = Vec::with_capacity(references.len());
     for reference in references {
@@ -216,7 +216,7 @@ pub(crate) async fn check(
             if parent_key.is_some() && there.next() == Some(Parent::Held) {
                 continue;
             }
-            let children = Children { code: &child, columns: &columns, values, kept: Kept::new() };
+            let children = Children::new(&child, &columns, values);
             let found = children.find(ctx).await?;
             // Somebody may be about to delete or move them.
             if !found.is_empty()
@@ -236,6 +236,7 @@ pub(crate) async fn check(
 mod tests {
     use super::*;
     use crate::exec::relational::memory::QUERY_BYTES_DEFAULT;
+    use datum::Datum;
 
     #[test]
     fn what_memory_has_refused_can_be_put_off_after_a_return_to_a_savepoint() {

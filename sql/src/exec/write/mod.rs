@@ -36,6 +36,7 @@ mod merge;
 mod modifier;
 mod new_rows;
 mod parents;
+mod periods;
 mod postponed;
 pub(crate) mod provisional;
 mod referential;

@@ -14,8 +14,9 @@
 //! its values are routed to find the parent.
 
 use super::children::Children;
-use super::deferred::Reference;
+use super::deferred::{self, Deferred, Reference};
 use super::parents::{self, Parent};
+use super::periods::Coverage;
 use super::triggers::queue::{Command, Firing};
 use super::writer::Writer;
 use super::{exclusion, violation};
@@ -53,6 +54,8 @@ pub(crate) struct Effects {
     changed: usize,
     pub(super) commands: Vec<Command>,
     pub(super) exclusions: exclusion::Unchecked,
+    /// What foreign keys with PERIOD check at the end of the statement.
+    pub(super) periods: Option<Box<Deferred>>,
     /// Children refuse what would change them, whatever their constraints say.
     pub(super) without_actions: bool,
     /// While a cascade changes the table of an owner that the statement's role does not trust: that owner.
@@ -103,7 +106,7 @@ impl Missing {
     /// Whether some row still refers to it.
     async fn is_wanted(&self, ctx: &ExecContext) -> SqlResult<bool> {
         let Self { child: code, columns, values, .. } = self;
-        let children = Children { code, columns, values, kept: Kept::new() };
+        let children = Children::new(code, columns, values);
         Ok(!children.find(ctx).await?.is_empty())
     }
 }
@@ -175,12 +178,23 @@ impl Effects {
             |old: &Option<&Row>, new: &Row| old.is_none_or(|old| !same(table, &ordinals, old, new));
         let new = rows.iter().enumerate().filter(|(_, (old, new))| is_new(old, new));
         let new = new.map(|(at, (_, new))| (at, *new));
+        let values =
+            |row: &Row| -> Row { ordinals.iter().map(|column| row[*column].clone()).collect() };
+        if key.has_period {
+            for (at, row) in new {
+                if needs_parent(&writer.code, constraint, key, &ordinals, row)
+                    .map_err(|error| writer.blame(at, error))?
+                {
+                    let reference = Reference { table: table.oid, values: values(row), gone: None };
+                    self.note_period(ctx, table, constraint, key, reference)?;
+                }
+            }
+            return Ok(());
+        }
         let wanted = parents_wanted(writer, constraint, key, &parent, new)?;
         if wanted.is_empty() {
             return Ok(());
         }
-        let values =
-            |row: &Row| -> Row { ordinals.iter().map(|column| row[*column].clone()).collect() };
         // Where nothing comes between a statement and its commit, `finish` is late enough.
         if (ctx.host.in_block() || ctx.calls_routines) && self.waits(ctx, constraint) {
             let mut deferred = ctx.host.deferred().lock();
@@ -349,6 +363,9 @@ impl Effects {
             }
         }
         self.exclusions.finish(ctx).await?;
+        for (of, references) in self.periods.take().map(|own| own.of(None)).unwrap_or_default() {
+            Box::pin(deferred::check(ctx, of, references)).await?;
+        }
         self.require_missing(may_have_gone, ctx).await
     }
 
@@ -402,12 +419,9 @@ fn parents_wanted<'r>(
     let ordinals = child.table.ordinals(key.columns.iter().copied());
     let mut wanted = HashMap::new();
     for (at, row) in rows {
-        let nulls = ordinals.iter().filter(|o| row[**o].is_null()).count();
-        if nulls > 0 {
-            if key.match_type == ForeignKeyMatch::Full && nulls < ordinals.len() {
-                let error = violation::partial_null_match(child, &constraint.name);
-                return Err(writer.blame(at, error));
-            }
+        if !needs_parent(child, constraint, key, &ordinals, row)
+            .map_err(|error| writer.blame(at, error))?
+        {
             continue;
         }
         let Some(parent_key) = parent_key(ctx, key, &child.table, &ordinals, parent, row)? else {
@@ -416,6 +430,31 @@ fn parents_wanted<'r>(
         wanted.entry(parent_key).or_insert((at, row));
     }
     Ok(wanted)
+}
+
+/// Whether `row` has no NULL at the `ordinals` of the foreign key.
+///
+/// # Errors
+/// 23503 if MATCH FULL finds some, but not only NULLs.
+pub(super) fn needs_parent(
+    child: &TableCode,
+    constraint: &ConstraintDescriptor,
+    key: &ForeignKey,
+    ordinals: &[usize],
+    row: &[Datum],
+) -> SqlResult<bool> {
+    let nulls = ordinals.iter().filter(|o| row[**o].is_null()).count();
+    if key.match_type == ForeignKeyMatch::Full && (1..ordinals.len()).contains(&nulls) {
+        return Err(violation::partial_null_match(child, &constraint.name));
+    }
+    Ok(nulls == 0)
+}
+
+/// A row of `table` with `values` in `columns`, and NULL in the others.
+pub(super) fn row_with(table: &TableDescriptor, columns: &[usize], values: &[Datum]) -> Row {
+    let mut row = vec![Datum::Null; table.columns.len()];
+    columns.iter().zip(values).for_each(|(column, value)| row[*column] = value.clone());
+    row
 }
 
 fn no_parent(
@@ -447,6 +486,10 @@ pub(crate) async fn check_old_rows(
     let mut met: HashSet<Key> = HashSet::new();
     while let Some(page) = cursor.next(ctx, &columns, usize::MAX).await? {
         ctx.check_cancel()?;
+        if key.has_period {
+            Box::pin(Coverage::new(ctx, child, constraint, key)?.check_rows(&page, None)).await?;
+            continue;
+        }
         let rows = page.iter().map(|found| &found.row).enumerate();
         let wanted = parents_wanted(&writer, constraint, key, &parent, rows)?;
         let wanted = wanted.into_iter().filter(|(key, _)| !met.contains(key));

@@ -306,3 +306,18 @@ pub(super) fn deferrable_arbiter() -> SqlError {
     let message = "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
     SqlError::new("55000", message)
 }
+
+/// Turns an error of [`still_referenced`] into the one that PostgreSQL 18 has for RESTRICT.
+pub(super) fn restricted(
+    mut error: SqlError,
+    parent: &TableCode,
+    child: &TableCode,
+    constraint: &str,
+) -> SqlError {
+    error.sqlstate = "23001".into();
+    error.message = format!(
+        "update or delete on table \"{}\" violates RESTRICT setting of foreign key constraint \"{constraint}\" on table \"{}\"",
+        parent.table.name, child.table.name
+    );
+    error
+}

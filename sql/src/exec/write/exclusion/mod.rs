@@ -211,6 +211,20 @@ pub(crate) async fn validate(
     Ok(())
 }
 
+/// The keys of all rows that conflict with `values`, and of some others.
+pub(super) async fn candidates(
+    code: &TableCode,
+    index: &IndexCode,
+    values: &ExclusionKey,
+    at: ReadAt,
+    ctx: &ExecContext,
+) -> SqlResult<Vec<Key>> {
+    let (spans, kept) = (values.neighbors(code, index), Kept::new());
+    let found = rows_in(spans, at, &kept, &mut Default::default(), ctx).await?;
+    let prefix = code.row_keys.span().start;
+    Ok(found.iter().map(|(suffix, _)| [prefix.as_slice(), suffix].concat().into()).collect())
+}
+
 fn constraint(ctx: &ExecContext, (table, constraint): (Oid, Oid)) -> Option<&ConstraintDescriptor> {
     ctx.catalog.table(table)?.constraint(constraint)
 }
@@ -281,15 +295,9 @@ impl Checker<'_> {
         row: &KeyedRow,
         counts: &(dyn Fn(&Key) -> bool + Sync),
     ) -> SqlResult<Option<KeyedRow>> {
-        let (spans, kept) = (row.values.neighbors(self.code, self.index), Kept::new());
-        let found =
-            rows_in(spans, ReadAt::Latest, &kept, &mut Default::default(), self.ctx).await?;
-        let prefix = self.code.row_keys.span().start;
-        let keys: Vec<Key> = found
-            .iter()
-            .map(|(suffix, _)| [prefix.as_slice(), suffix].concat().into())
-            .filter(counts)
-            .collect();
+        let mut keys =
+            candidates(self.code, self.index, &row.values, ReadAt::Latest, self.ctx).await?;
+        keys.retain(counts);
         for chunk in keys.chunks(CHUNK_ROWS) {
             let mut others = self.read(chunk.to_vec()).await?.into_iter();
             if let Some(other) =
