@@ -181,7 +181,6 @@ async fn wrong_and_unsupported_statements_have_their_sqlstates() {
         ("create statistics x on a, b from missing", "42P01"),
         ("create statistics x on a, b from t, v", "0A000"),
         ("create statistics missing.x on a, b from t", "3F000"),
-        ("create statistics x on a, (b + 1) from t", "0A000"),
         ("alter statistics s rename to s2", "42710"),
         ("alter statistics x rename to y", "42704"),
         ("alter statistics s set statistics 10", "0A000"),

@@ -158,3 +158,17 @@ async fn memberships_warn_of_what_they_do_not_record_or_show() {
     let listed = c.run("select count(*) from pg_auth_members").await;
     assert!(listed.contains("a dump loses them"), "{listed}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_statement_that_only_tunes_is_skipped_with_a_warning() {
+    let mut c = Database::new().connect().await;
+    c.run("create table t (id int unique)").await;
+    for sql in [
+        "create statistics s on (id is null), (id + 1) from t",
+        "update pg_index set indisready = false",
+    ] {
+        let answer = c.run(sql).await;
+        assert!(answer.contains(" is ignored: "), "{sql}: {answer}");
+    }
+    assert!(c.run("insert into t values (1), (1)").await.contains("23505"));
+}

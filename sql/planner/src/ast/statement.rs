@@ -240,6 +240,11 @@ pub enum Stmt {
     },
     /// Understood, but not there: "CREATE RULE", ...
     Unsupported(&'static str),
+    /// It has nothing to do, and says so.
+    Skip {
+        notice: String,
+        tag: &'static str,
+    },
 }
 
 #[derive(Clone, Debug)]

@@ -1,9 +1,10 @@
-//! The one write to a system table that is accepted: `UPDATE pg_constraint SET convalidated = false`.
+//! The two writes to system tables that are accepted.
 //!
-//! Rails follows it with VALIDATE CONSTRAINT, to check fixtures that it has loaded with foreign keys disabled.
+//! Rails follows `UPDATE pg_constraint SET convalidated = false` with VALIDATE CONSTRAINT, to check fixtures that it has loaded with
+//! foreign keys disabled. Migrations turn `pg_index.indisready` off and on around a large write, and then REINDEX. That is ignored.
 
 use super::Binder;
-use super::alter::ddl;
+use super::alter::{ddl, skip};
 use super::from::virtual_scan;
 use super::scope::Clause;
 use crate::ast::{ExprKind, TableAlias, Update};
@@ -13,12 +14,21 @@ use catalog::Relation;
 
 impl Binder<'_> {
     /// `None` for any other UPDATE.
-    pub(super) fn update_of_constraints(&mut self, update: &Update) -> Result<Option<Planned>> {
+    pub(super) fn update_of_catalog(&mut self, update: &Update) -> Result<Option<Planned>> {
         let [assignment] = update.set.as_slice() else { return Ok(None) };
         let is_plain = update.with.is_none()
             && update.from.is_empty()
             && update.returning.items.is_empty()
             && update.current_of.is_none();
+        if is_plain
+            && update.table.name() == "pg_index"
+            && matches!(&assignment.columns[..], [own] if own.name.name == "indisready")
+            && matches!(self.relation(&update.table)?, Relation::Virtual(_))
+            && self.context.rights.is_unrestricted()
+        {
+            self.ignore("a change of pg_index.indisready", "writes always maintain the indexes");
+            return Ok(Some(skip("no index is changed".to_owned(), "UPDATE 0")));
+        }
         if !is_plain
             || update.table.name() != "pg_constraint"
             || !matches!(assignment.value.kind, ExprKind::Bool(false))

@@ -94,6 +94,7 @@ impl Binder<'_> {
                 let target = self.comment_target(target)?;
                 Ok(ddl(DdlPlan::Comment { target, text: text.clone() }, "COMMENT"))
             }
+            Stmt::Skip { notice, tag } => Ok(super::alter::skip(notice.clone(), tag)),
             Stmt::Unsupported(feature) => Err(PlanError::unsupported(feature)),
             other => self.role_statement(other),
         }
@@ -135,8 +136,23 @@ impl Binder<'_> {
             return Err(PlanError::new("42939", message)
                 .detail("The prefix \"pg_\" is reserved for system schemas."));
         }
-        let plan =
-            DdlPlan::CreateSchema { name, if_not_exists, owner, elements: elements.to_vec() };
+        let mut elements = elements.to_vec();
+        for element in &elements {
+            if let (_, Some(other)) = schema_element(&element.ast)
+                && other != name
+                && self.context.catalog.schema_oid(self.context.database, other).is_none()
+            {
+                let message = format!(
+                    "CREATE specifies a schema ({other}) different from the one being created ({name})"
+                );
+                return Err(PlanError::new("42P15", message));
+            }
+        }
+        // PostgreSQL allows no other kinds. With one of them, the elements run as they are written.
+        if elements.iter().all(|own| schema_element(&own.ast).0.is_some()) {
+            elements.sort_by_key(|own| schema_element(&own.ast).0);
+        }
+        let plan = DdlPlan::CreateSchema { name, if_not_exists, owner, elements };
         Ok(ddl(plan, "CREATE SCHEMA"))
     }
 
@@ -353,4 +369,17 @@ pub(super) fn expect_kind(relation: &Relation<'_>, kind: ObjectKind) -> Result<(
         "42809",
         format!("\"{}\" is not {article} {}", relation.name(), kind.word()),
     ))
+}
+
+/// When an element of CREATE SCHEMA runs, so that it may name a later one; and the schema that it names.
+fn schema_element(element: &Stmt) -> (Option<u8>, Option<&str>) {
+    match element {
+        Stmt::CreateSequence(own) => (Some(0), own.name.schema()),
+        Stmt::CreateTable(own) => (Some(0), own.name.schema()),
+        Stmt::CreateView { name, .. } => (Some(1), name.schema()),
+        Stmt::CreateIndex(own) => (Some(2), own.table.schema()),
+        Stmt::Trigger(own, _) => (Some(3), own.table.schema()),
+        Stmt::Grant(_) => (Some(4), None),
+        _ => (None, None),
+    }
 }

@@ -47,7 +47,7 @@ struct Clauses<'s> {
 
 impl Binder<'_> {
     pub(crate) fn update_statement(&mut self, update: &Update) -> Result<Planned> {
-        if let Some(planned) = self.update_of_constraints(update)? {
+        if let Some(planned) = self.update_of_catalog(update)? {
             return Ok(planned);
         }
         let write = self.bind_update(update)?;

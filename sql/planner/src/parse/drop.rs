@@ -79,6 +79,29 @@ impl Parser<'_> {
     }
 
     fn drop_other(&mut self) -> Result<Stmt> {
+        // No object of these kinds can exist, and scripts that clean up name them.
+        let absent: [(&[&str], &str); 7] = [
+            (&["rule"], "DROP RULE"),
+            (&["publication"], "DROP PUBLICATION"),
+            (&["subscription"], "DROP SUBSCRIPTION"),
+            (&["server"], "DROP SERVER"),
+            (&["event", "trigger"], "DROP EVENT TRIGGER"),
+            (&["foreign", "table"], "DROP FOREIGN TABLE"),
+            (&["foreign", "data", "wrapper"], "DROP FOREIGN DATA WRAPPER"),
+        ];
+        for (kind, tag) in absent {
+            if self.accept_words(&[kind, &["if", "exists"]].concat()) {
+                let names = self.object_names()?;
+                if kind == ["rule"] {
+                    self.expect_word("on")?;
+                    self.object_name()?;
+                }
+                self.cascade();
+                let notice =
+                    format!("{} \"{}\" does not exist, skipping", kind.join(" "), names[0]);
+                return Ok(Stmt::Skip { notice, tag });
+            }
+        }
         let known = [
             ("publication", "DROP PUBLICATION"),
             ("rule", "DROP RULE"),

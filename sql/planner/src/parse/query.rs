@@ -292,8 +292,18 @@ impl Parser<'_> {
 
     fn at_select_list_end(&self) -> bool {
         matches!(self.peek(), Tok::End | Tok::Semicolon | Tok::RParen)
-            || self
-                .at_one_of(&["from", "where", "into", "union", "order", "limit", "group", "having"])
+            || self.at_one_of(&[
+                "from",
+                "where",
+                "into",
+                "union",
+                "intersect",
+                "except",
+                "order",
+                "limit",
+                "group",
+                "having",
+            ])
     }
 
     pub(super) fn select_items(&mut self) -> Result<Vec<SelectItem>> {

@@ -13,13 +13,11 @@ impl Parser<'_> {
         let name = has_name.then(|| self.object_name()).transpose()?;
         let kinds = self.optional_name_list()?;
         self.expect_word("on")?;
-        let mut columns = Vec::new();
-        while columns.is_empty() || self.accept(&Tok::Comma) {
-            if self.peek() == &Tok::LParen || matches!(self.peek_at(1), Tok::LParen | Tok::Dot) {
-                return self.unsupported("CREATE STATISTICS on expressions");
-            }
-            columns.push(self.name()?);
-        }
+        let keys = self.list(|p| {
+            let is_expression =
+                p.peek() == &Tok::LParen || matches!(p.peek_at(1), Tok::LParen | Tok::Dot);
+            if is_expression { p.expr().map(|_| None) } else { p.name().map(Some) }
+        })?;
         self.expect_word("from")?;
         let table = self.table_ref()?.name;
         // An alias has no use without expressions.
@@ -33,6 +31,14 @@ impl Parser<'_> {
             let message = "only a single relation is allowed in CREATE STATISTICS";
             return Err(PlanError::new("0A000", message));
         }
+        let Some(columns) = keys.into_iter().collect() else {
+            self.ignore(
+                "CREATE STATISTICS on expressions",
+                "the planner has statistics only of columns",
+            );
+            let notice = "no statistics object is created".to_owned();
+            return Ok(Stmt::Skip { notice, tag: "CREATE STATISTICS" });
+        };
         let create = CreateStatisticsStmt { name, if_not_exists, kinds, columns, table };
         Ok(Stmt::Statistics(StatisticsStmt::Create(create)))
     }
