@@ -5,7 +5,6 @@
 
 use crate::change::name::qualified_calls;
 use crate::deparse::Names;
-use crate::relation::Dependency;
 use crate::routine::RoutineDescriptor;
 use crate::snapshot::references::Reference;
 use crate::table::{ColumnId, ConstraintKind, TableDescriptor};
@@ -261,15 +260,6 @@ impl Catalog {
             Some(table) => Some(&table.columns.get(ordinal)?.name),
             None => Some(&self.view(relation)?.columns.get(ordinal)?.name),
         }
-    }
-
-    /// Every view and materialized view, with the relations that its query uses.
-    pub fn readers(&self) -> impl Iterator<Item = (Oid, &[Dependency])> {
-        let views = self.views.values().map(|view| (view.oid, view.dependencies.as_slice()));
-        let tables = self.tables.values();
-        views.chain(
-            tables.filter_map(|t| Some((t.oid, t.materialized.as_ref()?.dependencies.as_slice()))),
-        )
     }
 
     /// The routines that a definition calls. Without a `finder`, all overloads of each called name.

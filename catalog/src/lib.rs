@@ -66,6 +66,7 @@ pub mod table;
 pub mod temporary;
 pub mod trigger;
 pub mod types;
+pub mod view_shape;
 pub mod virtual_tables;
 pub mod xmin;
 

@@ -4,6 +4,7 @@ use super::CatalogChange;
 use crate::persistence::ObjectKey;
 use crate::privileges::{Acl, AclItem, DefaultAcl, Privileges, Rights, Securable, SecurableKind};
 use crate::{CatalogError, Oid, Result};
+use datum::PgVersion;
 use std::sync::Arc;
 
 /// A GRANT or REVOKE, without its objects.
@@ -15,6 +16,15 @@ pub struct Grant {
     /// WITH GRANT OPTION, or REVOKE GRANT OPTION FOR.
     pub grant_option: bool,
     pub cascade: bool,
+    /// That of the session.
+    pub version: PgVersion,
+}
+
+impl Grant {
+    /// What ALL PRIVILEGES means. A session at version 15 does not grant MAINTAIN unawares, but revokes it.
+    pub fn all_on(&self, kind: SecurableKind) -> Privileges {
+        if self.is_revoke || self.version == PgVersion::V18 { kind.grantable() } else { kind.all() }
+    }
 }
 
 impl CatalogChange {
@@ -29,7 +39,7 @@ impl CatalogChange {
         wanted: Option<Privileges>,
         rights: &Rights,
     ) -> Result<()> {
-        let all = self.catalog.kind_of(object).all();
+        let all = grant.all_on(self.catalog.kind_of(object));
         let asked = wanted.unwrap_or(all);
         let (grantor, possible) = self.best_grantor(object, asked, rights);
         let held =
@@ -69,6 +79,13 @@ impl CatalogChange {
             DefaultAcl { oid, database, role, schema, kind, acl: built_in_acl(role, schema, kind) }
         });
         self.apply(grant, &mut default.acl, role, role, privileges)?;
+        if schema == 0 {
+            // The owner's is implied. If it were stored, the entry would never equal the built-in one again.
+            let privileges = Privileges::MAINTAIN;
+            let implied =
+                AclItem { grantee: role, grantor: role, privileges, grantable: privileges };
+            default.acl.revoke(implied, true, role, &self.catalog)?;
+        }
         self.store_default_acl(default);
         Ok(())
     }

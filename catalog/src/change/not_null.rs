@@ -1,11 +1,12 @@
 //! The names of NOT NULL constraints.
 //!
 //! NOT NULL is a property of a column, not a [`ConstraintDescriptor`](crate::ConstraintDescriptor). The column stores a
-//! name only if a statement gave one. Otherwise the name is `table_column_not_null`, from the present names of both.
+//! name only if a statement or a parent gave one. Otherwise the name is `table_column_not_null`, from the present names of both.
 //! The previous release ignored these names, so another constraint may have the same name. That one is found first.
 
 use super::CatalogChange;
 use super::name::free_name;
+use crate::types::DomainDescriptor;
 use crate::{CatalogError, ColumnDescriptor, Oid, Result, TableDescriptor};
 
 impl TableDescriptor {
@@ -22,6 +23,14 @@ impl TableDescriptor {
     /// The column whose NOT NULL constraint has this name.
     pub(super) fn not_null_named(&self, name: &str) -> Option<&ColumnDescriptor> {
         self.columns.iter().find(|own| self.not_null_name(own).as_deref() == Some(name))
+    }
+}
+
+impl DomainDescriptor {
+    /// The name of the NOT NULL constraint of the domain called `domain`, if it has one.
+    pub(crate) fn not_null_name(&self, domain: &str) -> Option<String> {
+        let is_taken = |name: &str| self.checks.iter().any(|check| check.name == name);
+        self.not_null.then(|| free_name(domain, "", "not_null", is_taken))
     }
 }
 
@@ -86,7 +95,7 @@ impl CatalogChange {
             return Err(CatalogError::new("42P16", message));
         }
         expect_free(&own, &column.name, to)?;
-        self.name_not_null(table, &column.name, column.not_null_name.as_deref(), to).map(|()| true)
+        self.name_not_null(table, &column.name, Some(from), to).map(|()| true)
     }
 
     /// Names the constraint in `table`, and in the covered tables where it is still called `old`.
@@ -98,7 +107,8 @@ impl CatalogChange {
         new: &str,
     ) -> Result<()> {
         self.edit_column(table, column, |own, _| {
-            if own.not_null && own.not_null_name.as_deref() == old {
+            if own.not_null && (own.not_null_name.is_none() || own.not_null_name.as_deref() == old)
+            {
                 own.not_null_name = Some(new.to_owned());
             }
             Ok(())

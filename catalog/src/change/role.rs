@@ -93,6 +93,9 @@ impl CatalogChange {
             let what = "role \"pg_database_owner\" cannot have explicit members or be a member of any role";
             return Err(CatalogError::new("0LP01", what));
         }
+        if self.has_older_nodes && [role, member].contains(&predefined::MAINTAIN) {
+            return Err(CatalogError::new("55000", "pg_maintain needs cluster version 8"));
+        }
         if self.catalog.member_roles(role).contains(&member) {
             let name = |oid| self.catalog.role_name(oid);
             let (role, member) = (name(role), name(member));
@@ -105,6 +108,11 @@ impl CatalogChange {
             match descriptor.member_of.iter_mut().find(|m| m.role == role) {
                 Some(existing) => {
                     let before = existing.clone();
+                    // The creator of a role has only the ADMIN OPTION. Its own grant is a second membership in PostgreSQL.
+                    if grantor == member && existing.grantor != member && existing.admin_option {
+                        (existing.inherit_option, existing.forbids_set) = (None, false);
+                        existing.grantor = member;
+                    }
                     existing.apply(options);
                     was_member = *existing == before;
                 }

@@ -321,6 +321,7 @@ impl CatalogChange {
         domain: &mut DomainDescriptor,
         change: &TypeChange,
     ) -> Result<()> {
+        let not_null = domain.not_null_name(ty);
         let checks = &mut domain.checks;
         let position = |checks: &[DomainCheck], name: &str| {
             checks.iter().position(|check| check.name == name).ok_or_else(|| {
@@ -353,6 +354,9 @@ impl CatalogChange {
                     self.validate_domain(oid, Some(check.oid))?;
                 }
                 checks.push(check);
+            }
+            TypeChange::DropCheck { name, if_exists: false } if Some(name) == not_null.as_ref() => {
+                domain.not_null = false;
             }
             TypeChange::DropCheck { name, if_exists } => match position(checks, name) {
                 Err(error) if *if_exists => self.notice(format!("{}, skipping", error.message)),

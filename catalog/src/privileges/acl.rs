@@ -9,6 +9,7 @@
 
 use crate::{Catalog, CatalogError, Oid, Result};
 use bitflags::bitflags;
+use datum::PgVersion;
 use serde::{Deserialize, Serialize};
 
 /// The grantee that stands for every role.
@@ -33,11 +34,13 @@ bitflags! {
         const CREATE = 1 << 9;
         const TEMPORARY = 1 << 10;
         const CONNECT = 1 << 11;
+        /// From format 8. The owner of a table has it whether or not the list says so.
+        const MAINTAIN = 1 << 14;
     }
 }
 
-/// By bit.
-const LETTERS: &str = "arwdDxtXUCTc";
+/// In the order of the bits.
+const LETTERS: &str = "arwdDxtXUCTcm";
 
 impl Privileges {
     /// One privilege by its keyword, in any case.
@@ -49,7 +52,10 @@ impl Privileges {
     }
 
     pub(super) fn of_letters(letters: &str) -> Self {
-        Self(letters.chars().filter_map(|letter| LETTERS.find(letter)).map(|bit| 1 << bit).sum())
+        let all = LETTERS.chars().zip(Self::all());
+        all.filter(|(letter, _)| letters.contains(*letter))
+            .map(|(_, privilege)| privilege)
+            .collect()
     }
 }
 
@@ -216,6 +222,21 @@ impl Acl {
             }
         }
         acl
+    }
+
+    /// The list as a session at `version` sees it. PostgreSQL 15 has no MAINTAIN, and 18 lists that of a table's owner.
+    pub(crate) fn shown_at(&self, version: PgVersion, table_owner: Option<Oid>) -> Self {
+        let mut shown = Self::default();
+        for mut item in self.items.iter().copied() {
+            if version == PgVersion::V15 {
+                item.privileges -= Privileges::MAINTAIN;
+                item.grantable -= Privileges::MAINTAIN;
+            } else if Some(item.grantee) == table_owner && item.grantor == item.grantee {
+                item.privileges |= Privileges::MAINTAIN;
+            }
+            shown.items.extend((!item.privileges.is_empty()).then_some(item));
+        }
+        shown
     }
 
     /// Each item as `grantee=letters/grantor`.

@@ -101,7 +101,12 @@ impl Securable {
 }
 
 impl SecurableKind {
-    /// What ALL PRIVILEGES means.
+    /// What can be granted on such an object.
+    pub fn grantable(self) -> Privileges {
+        if self == Self::Table { self.all() | Privileges::MAINTAIN } else { self.all() }
+    }
+
+    /// What ALL PRIVILEGES means in PostgreSQL 15.
     pub fn all(self) -> Privileges {
         Privileges::of_letters(match self {
             Self::Database => "CTc",

@@ -13,9 +13,11 @@ pub const CHECKPOINT: Oid = 4544;
 pub const DATABASE_OWNER: Oid = 6171;
 pub const READ_ALL_DATA: Oid = 6181;
 pub const WRITE_ALL_DATA: Oid = 6182;
+/// From format 8.
+pub const MAINTAIN: Oid = 6337;
 
 /// Each with the roles that it is a member of.
-const ROLES: [(Oid, &str, &[Oid]); 9] = [
+const ROLES: [(Oid, &str, &[Oid]); 10] = [
     (MONITOR, "pg_monitor", &[READ_ALL_SETTINGS, READ_ALL_STATS, STAT_SCAN_TABLES]),
     (READ_ALL_SETTINGS, "pg_read_all_settings", &[]),
     (READ_ALL_STATS, "pg_read_all_stats", &[]),
@@ -25,6 +27,7 @@ const ROLES: [(Oid, &str, &[Oid]); 9] = [
     (DATABASE_OWNER, "pg_database_owner", &[]),
     (READ_ALL_DATA, "pg_read_all_data", &[]),
     (WRITE_ALL_DATA, "pg_write_all_data", &[]),
+    (MAINTAIN, "pg_maintain", &[]),
 ];
 
 pub fn is_predefined(role: Oid) -> bool {

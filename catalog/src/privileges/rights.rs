@@ -1,6 +1,6 @@
 //! What one role may do in one database.
 
-use super::predefined::{DATABASE_OWNER, READ_ALL_DATA, READ_ALL_STATS, WRITE_ALL_DATA};
+use super::predefined::{DATABASE_OWNER, MAINTAIN, READ_ALL_DATA, READ_ALL_STATS, WRITE_ALL_DATA};
 use super::{Privileges, Securable, SecurableKind};
 use crate::{Catalog, CatalogError, ColumnId, Oid, Result, RoleDescriptor, RoleMembership, keys};
 use core_domain::Key;
@@ -143,6 +143,9 @@ impl Rights {
             Securable::Relation(_) => {
                 if reads {
                     held |= Privileges::SELECT;
+                }
+                if roles.contains(&MAINTAIN) || roles.contains(&catalog.owner(object)) {
+                    held |= Privileges::MAINTAIN;
                 }
                 if writes {
                     held |= Privileges::INSERT | Privileges::UPDATE | Privileges::DELETE;

@@ -157,7 +157,7 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
     Some(match name {
         "pg_stat_database" => databases,
         "pg_stat_database_conflicts" => recovery_conflicts,
-        "pg_stat_archiver" | "pg_stat_bgwriter" => absent_process,
+        "pg_stat_archiver" | "pg_stat_bgwriter" | "pg_stat_checkpointer" => absent_process,
         "pg_stat_all_tables"
         | "pg_stat_user_tables"
         | "pg_statio_all_tables"

@@ -69,7 +69,8 @@ fn pg_database(
             .put("dattablespace", PG_DEFAULT)
             .put("datcollate", locale.lc_collate.as_deref().unwrap_or(LOCALE))
             .put("datctype", locale.lc_ctype.as_deref().unwrap_or(LOCALE))
-            .put_at_15("daticulocale", locale.icu.as_deref())
+            // Also at 18, so that `\l` works in psql 15.
+            .put("daticulocale", locale.icu.as_deref())
             .put_at_18("datlocale", locale.icu.as_deref())
             .put_at_18("dathasloginevt", false)
             .put("datcollversion", locale.version())

@@ -26,7 +26,7 @@ pub(super) fn pg_collation(
             .put("collencoding", -1i32)
             .put("collcollate", locale.lc_collate.as_deref())
             .put("collctype", locale.lc_ctype.as_deref())
-            .put_at_15("colliculocale", locale.icu.as_deref())
+            .put("colliculocale", locale.icu.as_deref())
             .put_at_18("colllocale", locale.icu.as_deref())
             .put("collversion", locale.version())
             .done()

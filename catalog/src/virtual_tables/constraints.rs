@@ -25,6 +25,9 @@ pub(super) fn pg_constraint(
         }
     }
     for ty in context.defined_types(catalog) {
+        if table.version == PgVersion::V18 {
+            rows.extend(not_null::domain_row(table, ty));
+        }
         rows.extend(ty.domain().iter().flat_map(|domain| &domain.checks).map(|check| {
             plain_row(table, check.oid, &check.name, ty.schema)
                 .put("contype", b'c')
@@ -144,7 +147,10 @@ pub fn constraint_row(
         .put("conislocal", !is_clone && stored.declares(member))
         .put_count("coninhcount", i32::from(is_clone) + parents as i32)
         .put("connoinherit", !is_inheritable)
-        .put_at_18("conperiod", temporal_key(stored, constraint).is_some())
+        .put_at_18(
+            "conperiod",
+            temporal_key(stored, constraint).is_some() || key.is_some_and(|k| k.has_period),
+        )
         .put("conkey", numbers(constrained(stored, constraint)))
         .put("confkey", key.map(|k| numbers(k.referenced_columns.iter().copied())))
         .put("confdelsetcols", with_list.map(|k| numbers(k.columns_set_on_delete())))

@@ -22,6 +22,7 @@ pub struct VirtualContext {
     pub search_path: Vec<String>,
     pub printer: Option<crate::definitions::Printer>,
     pub call_finder: Option<crate::definitions::CallFinder>,
+    pub view_inspector: Option<crate::view_shape::Inspector>,
     /// The start of the transaction, in microseconds since 1970.
     pub now: i64,
     /// The start of the node, in the same unit.

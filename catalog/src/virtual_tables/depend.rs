@@ -1,13 +1,14 @@
 //! pg_depend, by which pg_dump orders what it writes.
 
 use super::constraints::constrained;
-use super::relations::{default_oid, rule_oid, stored};
+use super::relations::{default_oid, holders_of_derived, rule_oid, stored};
 use super::row::Row;
-use super::{VirtualContext, VirtualTable, class, partitions, policies, triggers, types};
+use super::{VirtualContext, VirtualTable, class, partitions, triggers, types};
 use crate::definitions::{Definition, Place};
 use crate::extension::Extension;
 use crate::index_method::operator_classes;
-use crate::{Catalog, ColumnId, Dependency, Oid, Relation, Securable};
+use crate::snapshot::references::Reference;
+use crate::{Catalog, ColumnId, Dependency, Oid, Relation};
 use datum::defined::ARRAY_OID_OFFSET;
 use datum::{ColumnType, Datum};
 use std::collections::BTreeSet;
@@ -24,7 +25,7 @@ pub(super) fn pg_depend(
     context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
     let mut edges: Vec<Depends> = Vec::new();
-    for stored in catalog.tables_of(context.database) {
+    for stored in context.tables(catalog) {
         let column = |id: ColumnId| (class::RELATION, stored.oid, i32::from(id.0));
         for c in &stored.columns {
             for sequence in &c.default_sequences {
@@ -51,27 +52,29 @@ pub(super) fn pg_depend(
             }
         }
     }
-    for sequence in catalog.sequences_of(context.database) {
+    for sequence in context.sequences_in(catalog) {
         let Some((owner, id)) = sequence.owned_by else { continue };
         let identity = catalog.table(owner).and_then(|t| t.column(id)?.identity);
         let how = if identity.is_some_and(|i| i.sequence == sequence.oid) { b'i' } else { b'a' };
         let on = (class::RELATION, owner, i32::from(id.0));
         edges.push(((class::RELATION, sequence.oid, 0), on, how));
     }
-    let is_here = |(view, _): &(Oid, _)| {
-        catalog.database_of(Securable::Relation(*view)) == Some(context.database)
-    };
-    for (view, dependencies) in catalog.readers().filter(is_here) {
+    let materialized = context
+        .tables(catalog)
+        .filter_map(|own| Some((own.oid, &own.materialized.as_ref()?.dependencies)));
+    for (view, dependencies) in
+        context.views(catalog).map(|own| (own.oid, &own.dependencies)).chain(materialized)
+    {
         let rule = (class::REWRITE, rule_oid(view), 0);
         edges.push((rule, (class::RELATION, view, 0), b'i'));
         edges.extend(dependencies.iter().flat_map(read_by).map(|read| (rule, read, b'n')));
     }
-    routine_edges(catalog, context.database, &mut edges);
+    routine_edges(catalog, context, &mut edges);
     call_edges(catalog, context, &mut edges);
     trigger_and_policy_edges(catalog, context, &mut edges);
     partition_edges(catalog, context, &mut edges);
-    type_edges(catalog, context.database, &mut edges);
-    collation_edges(catalog, context.database, &mut edges);
+    type_edges(catalog, context, &mut edges);
+    collation_edges(catalog, context, &mut edges);
     // Operators and casts are routines, but other catalogs list them.
     let listed_in = |class: Oid, oid: Oid| match catalog.routine(oid) {
         Some(routine) if class == class::PROC => routine.class(),
@@ -91,6 +94,47 @@ pub(super) fn pg_depend(
     edges.into_iter().map(row).collect()
 }
 
+/// The descriptors that may give rows whose `objid` is `oid`.
+pub(super) fn holders_of_object(oid: Oid, catalog: &Catalog) -> Vec<Oid> {
+    let own = catalog.index(oid).map_or(oid % ARRAY_OID_OFFSET, |(table, _)| table.oid);
+    catalog
+        .referrers(Reference::Part(oid))
+        .chain([own])
+        .chain(holders_of_derived(oid, catalog))
+        .collect()
+}
+
+/// The same for `refobjid`. `None` for a collation, whose users the catalog does not index.
+pub(super) fn holders_of_dependents(
+    oid: Oid,
+    catalog: &Catalog,
+    database: Oid,
+) -> Option<Vec<Oid>> {
+    if oid >= crate::FIRST_NORMAL_OID && catalog.collation(oid).is_some() {
+        return None;
+    }
+    let mut found = holders_of_object(oid, catalog);
+    for holder in found.clone() {
+        let references =
+            [Reference::Use, Reference::Type, Reference::Owner].map(|kind| kind(holder));
+        found.extend(references.into_iter().flat_map(|own| catalog.referrers(own)));
+        if catalog.table(holder).is_some_and(|own| own.covers_others()) {
+            found.extend(catalog.partition_tree(holder).into_iter().map(|own| own.oid));
+            found.extend(catalog.descendants(holder));
+        }
+    }
+    if catalog.defined_type(oid).is_some() {
+        // A range's multirange.
+        found.extend(catalog.types_of(database).map(|own| own.oid));
+    }
+    let relation = catalog.relation_by_oid(oid);
+    let routine = catalog.routine(oid).map(|own| own.name.as_str());
+    found.extend(
+        catalog.mentioning(database, relation.as_ref().map(|own| own.name()).or(routine)).oids,
+    );
+    Some(found)
+}
+
 /// The columns that are read, or the relation if none is.
 fn read_by(dependency: &Dependency) -> impl Iterator<Item = Address> {
     let columns = dependency.columns.iter().map(|id| i32::from(id.0));
@@ -98,8 +142,8 @@ fn read_by(dependency: &Dependency) -> impl Iterator<Item = Address> {
     columns.chain(whole).map(|column| (class::RELATION, dependency.relation, column))
 }
 
-fn routine_edges(catalog: &Catalog, database: Oid, edges: &mut Vec<Depends>) {
-    for routine in catalog.routines_of(database) {
+fn routine_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<Depends>) {
+    for routine in context.holders(catalog).routines() {
         let mut used = BTreeSet::from([(class::NAMESPACE, routine.schema, 0)]);
         let types = routine.types().filter(|ty| ty.defined_oid().is_some());
         used.extend(types.map(|ty| (class::TYPE, ty.oid(), 0)));
@@ -115,7 +159,7 @@ fn routine_edges(catalog: &Catalog, database: Oid, edges: &mut Vec<Depends>) {
 /// From defaults, checks, views and other stored text to the routines that they call, the keys that they rely on, and the
 /// relations that their constants name.
 fn call_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<Depends>) {
-    for (holder, place, definition) in catalog.definitions_of(context.database) {
+    for (holder, place, definition) in context.holders(catalog).definitions() {
         let (class, caller) = match place {
             Place::Default(_) if catalog.defined_type(holder).is_some() => (class::TYPE, holder),
             Place::Default(id) | Place::Generated(id) => (class::ATTRDEF, default_oid(holder, id)),
@@ -181,7 +225,10 @@ fn trigger_and_policy_edges(catalog: &Catalog, context: &VirtualContext, edges: 
             edges.extend([(this, (class::TRIGGER, parent, 0), b'P'), (this, relation, b'S')]);
         }
     }
-    for (on, policy) in policies::all(catalog, context.database) {
+    let policies = context
+        .tables(catalog)
+        .flat_map(|on| on.row_security.policies.iter().map(move |own| (on, own)));
+    for (on, policy) in policies {
         let this = (class::POLICY, policy.oid, 0);
         edges.push((this, (class::RELATION, on.oid, 0), b'a'));
         edges.extend(policy.dependencies().flat_map(read_by).map(|read| (this, read, b'n')));
@@ -205,11 +252,11 @@ fn partition_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<
     }
 }
 
-fn type_edges(catalog: &Catalog, database: Oid, edges: &mut Vec<Depends>) {
+fn type_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<Depends>) {
     let (ty, relation) =
         (|oid: Oid| (class::TYPE, oid, 0), |oid: Oid, column: i32| (class::RELATION, oid, column));
     let uses = |user, used: &ColumnType| used.defined_oid().map(|_| (user, ty(used.oid()), b'n'));
-    for own in catalog.types_of(database) {
+    for own in context.defined_types(catalog) {
         edges.push((ty(own.oid), (class::NAMESPACE, own.schema, 0), b'n'));
         edges.push((ty(own.oid + ARRAY_OID_OFFSET), ty(own.oid), b'i'));
         edges.extend(own.attributes().first().map(|_| (relation(own.oid, 0), ty(own.oid), b'i')));
@@ -229,25 +276,23 @@ fn type_edges(catalog: &Catalog, database: Oid, edges: &mut Vec<Depends>) {
             );
         }
     }
-    for table in catalog.tables_of(database) {
+    for table in context.tables(catalog) {
         edges.extend(
             table.columns.iter().filter_map(|c| uses(relation(table.oid, c.id.0.into()), &c.ty)),
         );
     }
-    for view in catalog.views_of(database) {
+    for view in context.views(catalog) {
         edges.extend(
             view.columns.iter().zip(1..).filter_map(|(c, n)| uses(relation(view.oid, n), &c.ty)),
         );
     }
-    for oid in
-        catalog.tables_of(database).map(|t| t.oid).chain(catalog.views_of(database).map(|v| v.oid))
-    {
+    for oid in context.tables(catalog).map(|t| t.oid).chain(context.views(catalog).map(|v| v.oid)) {
         edges.extend([
             (ty(oid), relation(oid, 0), b'i'),
             (ty(oid + ARRAY_OID_OFFSET), ty(oid), b'i'),
         ]);
     }
-    for own in catalog.extensions_of(database) {
+    for own in catalog.extensions_of(context.database) {
         let extension = (class::EXTENSION, own.oid, 0);
         edges.push((extension, (class::NAMESPACE, own.schema, 0), b'n'));
         let members = Extension::named(&own.name).into_iter().flat_map(Extension::members);
@@ -260,12 +305,12 @@ fn type_edges(catalog: &Catalog, database: Oid, edges: &mut Vec<Depends>) {
     }
 }
 
-fn collation_edges(catalog: &Catalog, database: Oid, edges: &mut Vec<Depends>) {
+fn collation_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<Depends>) {
     let mut users = Vec::new();
-    for own in catalog.collations_of(database) {
+    for own in catalog.collations_of(context.database) {
         edges.push(((class::COLLATION, own.oid, 0), (class::NAMESPACE, own.schema, 0), b'n'));
     }
-    for table in catalog.tables_of(database) {
+    for table in context.tables(catalog) {
         users.extend(
             table
                 .columns
@@ -278,16 +323,16 @@ fn collation_edges(catalog: &Catalog, database: Oid, edges: &mut Vec<Depends>) {
             );
         }
     }
-    let views = catalog.views_of(database).map(|view| (view.oid, view.columns.as_slice()));
+    let views = context.views(catalog).map(|view| (view.oid, view.columns.as_slice()));
     for (oid, columns) in
-        views.chain(catalog.types_of(database).map(|ty| (ty.oid, ty.attributes())))
+        views.chain(context.defined_types(catalog).map(|ty| (ty.oid, ty.attributes())))
     {
         users
             .extend(columns.iter().zip(1..).map(|(c, n)| ((class::RELATION, oid, n), c.collation)));
     }
     users.extend(
-        catalog
-            .types_of(database)
+        context
+            .defined_types(catalog)
             .filter_map(|ty| Some(((class::TYPE, ty.oid, 0), ty.domain()?.collation))),
     );
     for (user, collation) in users {

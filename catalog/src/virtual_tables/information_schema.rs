@@ -17,6 +17,7 @@ use crate::table::{
     ColumnDescriptor, ConstraintDescriptor, ConstraintKind, ForeignKeyMatch, TableDescriptor,
 };
 use crate::trigger::{TriggerEvent, TriggerTiming};
+use crate::view_shape::Writes;
 use crate::{ColumnId, Oid, Securable};
 use datum::{ColumnType, Datum, PgVersion, SqlType};
 use std::sync::Arc;
@@ -81,9 +82,22 @@ fn tables(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> 
         .tables(catalog)
         .filter(|t| t.materialized.is_none())
         .map(|t| row(schema(catalog, t.schema), &t.name, false, true));
-    let views =
-        context.views(catalog).map(|v| row(schema(catalog, v.schema), &v.name, true, false));
+    let views = context.views(catalog).map(|v| {
+        row(
+            schema(catalog, v.schema),
+            &v.name,
+            true,
+            writes(v.oid, catalog, context).is_insertable(),
+        )
+    });
     system.chain(stored).chain(views).collect()
+}
+
+fn writes(view: Oid, catalog: &Catalog, context: &VirtualContext) -> Writes {
+    context
+        .view_inspector
+        .map(|inspect| Writes::of(view, false, catalog, inspect))
+        .unwrap_or_default()
 }
 
 /// One column of one relation, as `columns` shows it.
@@ -134,7 +148,8 @@ fn columns(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) ->
         }
     }
     for view in context.views(catalog) {
-        let columns = view.columns.iter().enumerate();
+        let (columns, writes) =
+            (view.columns.iter().enumerate(), writes(view.oid, catalog, context));
         for (at, c) in columns.filter(|(at, _)| is_accessible(view.oid, ColumnId(*at as u16 + 1))) {
             let column = Column {
                 schema: schema(catalog, view.schema),
@@ -142,7 +157,7 @@ fn columns(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) ->
                 name: &c.name,
                 position: at as i32 + 1,
                 ty: &c.ty,
-                updatable: false,
+                updatable: writes.is_updatable(Some(at as i16 + 1)),
                 stored: None,
                 collation: c.collation,
             };
@@ -575,8 +590,8 @@ fn constraint_table_usage(
 
 fn views(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
     let database = database(catalog, context);
-    let updates = ["is_updatable", "is_insertable_into"];
     let rows = context.views(catalog).map(|v| {
+        let writes = writes(v.oid, catalog, context);
         let is_owner = context.rights.owns(Securable::Relation(v.oid), catalog);
         let diverts = |event| {
             let mut triggers =
@@ -596,7 +611,8 @@ fn views(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> V
                 "check_option",
                 v.options.check_option.map_or("none", |own| own.name()).to_uppercase(),
             )
-            .all(&updates, "NO")
+            .put("is_updatable", yes_no(writes.is_updatable(None)))
+            .put("is_insertable_into", yes_no(writes.is_insertable()))
             .put("is_trigger_updatable", diverts(TriggerEvent::Update))
             .put("is_trigger_deletable", diverts(TriggerEvent::Delete))
             .put("is_trigger_insertable_into", diverts(TriggerEvent::Insert))

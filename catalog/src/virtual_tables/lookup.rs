@@ -3,16 +3,17 @@
 //! The function that makes a relation's rows iterates over [`VirtualContext::tables`] and its kin. Those give at least the objects
 //! that the sought OIDs or names belong to, and the rows with other keys are dropped afterwards.
 
-use super::{VirtualContext, VirtualTable};
+use super::{VirtualContext, VirtualTable, depend};
+use crate::snapshot::references::Holders;
 use crate::types::TypeDescriptor;
-use crate::{Catalog, Oid, SequenceDescriptor, TableDescriptor, ViewDescriptor};
+use crate::{Catalog, CommentKey, Oid, SequenceDescriptor, TableDescriptor, ViewDescriptor};
 use datum::Datum;
 use datum::defined::ARRAY_OID_OFFSET;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// By relation, best first.
-const KEYS: [(&str, &[&str]); 22] = [
+const KEYS: [(&str, &[&str]); 24] = [
     ("columns", &["table_name"]),
     ("key_column_usage", &["table_name"]),
     ("pg_attrdef", &["adrelid"]),
@@ -20,6 +21,7 @@ const KEYS: [(&str, &[&str]); 22] = [
     ("pg_class", &["oid", "relname"]),
     ("pg_collation", &["oid", "collname"]),
     ("pg_constraint", &["conrelid", "confrelid", "contypid"]),
+    ("pg_depend", &["refobjid", "objid"]),
     ("pg_description", &["objoid"]),
     ("pg_enum", &["enumtypid"]),
     ("pg_index", &["indexrelid", "indrelid"]),
@@ -28,6 +30,7 @@ const KEYS: [(&str, &[&str]); 22] = [
     ("pg_partitioned_table", &["partrelid"]),
     ("pg_policy", &["polrelid"]),
     ("pg_proc", &["oid", "proname"]),
+    ("pg_rewrite", &["ev_class"]),
     ("pg_sequence", &["seqrelid"]),
     ("pg_tables", &["tablename"]),
     ("pg_trigger", &["tgrelid"]),
@@ -88,6 +91,13 @@ impl Sought {
                     .flat_map(|oid| catalog.referenced_by(*oid))
                     .map(|(table, ..)| table.oid),
             );
+        }
+        for oid in &own.oids {
+            match key {
+                "objid" => found.extend(depend::holders_of_object(*oid, catalog)),
+                "refobjid" => found.extend(depend::holders_of_dependents(*oid, catalog, database)?),
+                _ => {}
+            }
         }
         // An array type has the name of its element type after an underscore.
         let names =
@@ -154,6 +164,33 @@ impl VirtualContext {
         self.narrowed(catalog.types_of(self.database), |oid| {
             catalog.defined_type(oid).filter(|own| own.database == self.database)
         })
+    }
+
+    /// The tables, views, types and routines.
+    pub(super) fn holders<'c>(&self, catalog: &'c Catalog) -> Holders<'c> {
+        let routines = self.narrowed(catalog.routines_of(self.database), |oid| {
+            catalog.routine(oid).filter(|own| own.database == self.database)
+        });
+        let relations =
+            self.tables(catalog).map(|own| own.oid).chain(self.views(catalog).map(|own| own.oid));
+        let types = self.defined_types(catalog).map(|own| own.oid);
+        catalog.holders(relations.chain(types).chain(routines.map(|own| own.oid)))
+    }
+
+    pub(super) fn comments<'c>(&self, catalog: &'c Catalog) -> Vec<(&'c CommentKey, &'c str)> {
+        let Some(sought) = &self.sought else { return catalog.comments().collect() };
+        let key = |class, object, sub| CommentKey { class, object, sub };
+        let class_from =
+            |class| Some(catalog.comments.range(key(class, 0, i32::MIN)..).next()?.0.class);
+        let mut found = Vec::new();
+        for class in std::iter::successors(class_from(0), |class| class_from(class + 1)) {
+            for &oid in &sought.oids {
+                let own =
+                    catalog.comments.range(key(class, oid, i32::MIN)..=key(class, oid, i32::MAX));
+                found.extend(own.map(|(key, text)| (key, text.as_str())));
+            }
+        }
+        found
     }
 
     pub(super) fn system_relations(&self) -> impl Iterator<Item = &'static VirtualTable> {

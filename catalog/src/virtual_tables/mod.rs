@@ -168,6 +168,7 @@ const UNFILLED: &[&str] = &[
     "pg_opfamily",
     "pg_shdepend",
     "pg_stat_gssapi",
+    "pg_stat_io",
     "pg_stat_slru",
     "pg_stat_ssl",
     "pg_stat_sys_indexes",

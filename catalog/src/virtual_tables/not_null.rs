@@ -1,11 +1,12 @@
 //! NOT NULL as the rows of pg_constraint that PostgreSQL 18 has.
 //!
 //! NOT NULL is a property of a column and stores no OID. Its OID has the top bit set, which no stored object has, followed by the
-//! low bits of the table's OID and the column's number.
+//! low bits of the table's OID and the column's number. That of a domain has the domain's OID and zero.
 
 use super::VirtualTable;
 use super::constraints::{numbers, plain_row};
 use crate::inheritance::Member;
+use crate::types::TypeDescriptor;
 use crate::{Catalog, ColumnDescriptor, ColumnId, Oid, TableDescriptor};
 use datum::Datum;
 use datum::defined::ARRAY_OID_OFFSET;
@@ -38,12 +39,22 @@ pub(super) fn row(
     Some(row.done())
 }
 
+pub(super) fn domain_row(table: &VirtualTable, ty: &TypeDescriptor) -> Option<Vec<Datum>> {
+    let name = ty.domain()?.not_null_name(&ty.name)?;
+    let row = plain_row(table, MARK | (ty.oid << COLUMN_BITS), &name, ty.schema);
+    Some(row.put("contype", b'n').put("contypid", ty.oid).done())
+}
+
 /// pg_get_constraintdef(oid), if `oid` is that of a NOT NULL constraint in `database`.
 pub(crate) fn definition(catalog: &Catalog, database: Oid, oid: Oid) -> Option<String> {
     let bits = oid.checked_sub(MARK)?;
     let id = ColumnId((bits % (1 << COLUMN_BITS)) as u16);
-    let column = ((bits >> COLUMN_BITS)..ARRAY_OID_OFFSET)
-        .step_by(1 << TABLE_BITS)
+    let mut holders = ((bits >> COLUMN_BITS)..ARRAY_OID_OFFSET).step_by(1 << TABLE_BITS);
+    if id.0 == 0 {
+        let domain = holders.find_map(|ty| catalog.defined_type(ty)?.domain())?;
+        return domain.not_null.then(|| "NOT NULL".to_owned());
+    }
+    let column = holders
         .filter_map(|table| catalog.table(table).filter(|own| own.database == database))
         .find_map(|table| table.column(id).filter(|own| own.not_null))?;
     Some(format!("NOT NULL {}", quote_identifier(&column.name)))

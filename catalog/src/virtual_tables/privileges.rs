@@ -20,9 +20,17 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
     })
 }
 
-/// The value of `relacl` and the like.
+/// The value of `nspacl` and the like.
 pub(super) fn acl_column(object: Securable, catalog: &Catalog) -> Option<Datum> {
     catalog.explicit_acl(object).map(|acl| array(&acl, catalog))
+}
+
+/// The value of `relacl`.
+pub(super) fn relation_acl(oid: Oid, catalog: &Catalog, context: &VirtualContext) -> Option<Datum> {
+    let object = Securable::Relation(oid);
+    let acl = catalog.explicit_acl(object)?;
+    let owner = (catalog.kind_of(object) == SecurableKind::Table).then(|| catalog.owner(object));
+    Some(array(&acl.shown_at(context.types.version, owner), catalog))
 }
 
 fn array(acl: &Acl, catalog: &Catalog) -> Datum {
@@ -34,7 +42,7 @@ pub(super) fn accessible(catalog: &Catalog, context: &VirtualContext) -> Catalog
     let (mut accessible, rights) = (catalog.clone(), &context.rights);
     for oid in stored(catalog, context).map(|relation| relation.oid()) {
         if !rights.owns(Securable::Relation(oid), catalog)
-            && rights.privileges_on_any_column(oid, catalog).is_empty()
+            && (rights.privileges_on_any_column(oid, catalog) - Privileges::MAINTAIN).is_empty()
         {
             accessible.remove_table(oid);
             accessible.remove_view(oid);
@@ -58,12 +66,13 @@ fn pg_default_acl(
             SecurableKind::Schema => b'n',
             SecurableKind::Database => b'd',
         };
+        let owner = (own.kind == SecurableKind::Table && own.schema == 0).then_some(own.role);
         Row::new(table)
             .put("oid", own.oid)
             .put("defaclrole", own.role)
             .put("defaclnamespace", own.schema)
             .put("defaclobjtype", kind)
-            .put("defaclacl", array(&own.acl, catalog))
+            .put("defaclacl", array(&own.acl.shown_at(context.types.version, owner), catalog))
             .done()
     });
     rows.collect()
@@ -135,7 +144,7 @@ fn table_privileges(
     for relation in tables_and_views(catalog, context) {
         let acl = catalog.acl(Securable::Relation(relation.oid()));
         for (privilege, row) in
-            grants(table, (&acl, relation.owner(), Privileges::all()), catalog, context)
+            grants(table, (&acl, relation.owner(), SecurableKind::Table.all()), catalog, context)
         {
             let row = of_relation(row, &relation, catalog, context);
             rows.push(row.put("with_hierarchy", yes_no(privilege == Privileges::SELECT)).done());

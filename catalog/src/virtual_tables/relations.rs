@@ -66,6 +66,16 @@ pub(super) fn rule_oid(view: Oid) -> Oid {
     0x3000_0000u32.wrapping_add(view)
 }
 
+/// The relations for which [`default_oid`] or [`rule_oid`] may give `oid`.
+pub(super) fn holders_of_derived(oid: Oid, catalog: &Catalog) -> impl Iterator<Item = Oid> {
+    let table = oid.wrapping_sub(default_oid(0, ColumnId(0))) / 2048;
+    // The multiplication has dropped the high bits of the table's OID.
+    let high_bits_from = |from: Oid| Some(catalog.tables.range(from..).next()?.0 >> 21 << 21);
+    let in_use =
+        std::iter::successors(high_bits_from(0), move |bits| high_bits_from(bits + (1 << 21)));
+    in_use.map(move |bits| bits | table).chain([view_of_rule(oid)])
+}
+
 /// The view that a rule of this OID would belong to.
 pub(crate) fn view_of_rule(rule: Oid) -> Oid {
     rule.wrapping_sub(rule_oid(0))
@@ -141,7 +151,7 @@ fn pg_class(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -
                 "relispopulated",
                 stored.and_then(|t| t.materialized.as_ref()).is_none_or(|view| view.is_populated),
             )
-            .put("relacl", acl_column(Securable::Relation(oid), catalog))
+            .put("relacl", super::privileges::relation_acl(oid, catalog, context))
             .put("reloptions", options)
             .done()
     };
@@ -498,8 +508,8 @@ fn pg_rewrite(
     catalog: &Catalog,
     context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
-    let views = catalog.readers().filter_map(|(oid, _)| catalog.as_view(oid));
-    let rows = views.filter(|view| view.database == context.database).map(|view| {
+    let materialized = context.tables(catalog).filter_map(|own| catalog.as_view(own.oid));
+    let rows = context.views(catalog).cloned().chain(materialized).map(|view| {
         Row::new(table)
             .put("oid", rule_oid(view.oid))
             .put("rulename", "_RETURN")
@@ -507,7 +517,12 @@ fn pg_rewrite(
             .put("ev_type", b'1')
             .put("ev_enabled", b'O')
             .put("is_instead", true)
-            .put("ev_action", &view.definition)
+            .put(
+                "ev_action",
+                context
+                    .view_inspector
+                    .and_then(|inspect| Some(inspect(catalog, view.oid)?.node_tree())),
+            )
             .done()
     });
     rows.collect()
@@ -531,17 +546,19 @@ fn pg_description(
             .put("description", text)
             .done()
     };
-    let comments = catalog
-        .comments()
-        .filter(|(key, _)| !is_shared(key.class) && context.seeks(key.object, ""));
+    let comments = context.comments(catalog).into_iter().filter(|(key, _)| !is_shared(key.class));
     let initial = catalog.initial_comment(context.database);
     let comments = comments.chain(initial.iter().map(|(key, text)| (key, *text)));
     let comments = comments.map(|(key, text)| row(key.class, key.object, key.sub, text));
-    let functions = context.functions.iter();
+    let functions = context
+        .functions
+        .iter()
+        .filter(|own| own.description.is_some() && context.seeks(own.oid, ""));
     let functions =
         functions.filter_map(|f| Some(row(class::PROC, f.oid, 0, f.description.as_ref()?)));
-    let types =
-        super::type_comments::type_comments().map(|(oid, text)| row(class::TYPE, oid, 0, text));
+    let types = super::type_comments::type_comments()
+        .filter(|(oid, _)| context.seeks(*oid, ""))
+        .map(|(oid, text)| row(class::TYPE, oid, 0, text));
     comments.chain(functions).chain(types).collect()
 }
 

@@ -18,6 +18,9 @@ pub struct Manifest {
     pub job: u64,
     /// A cluster may enforce them by how it was founded, which its stored settings do not say.
     pub are_privileges_enforced: bool,
+    /// The same for `postgresql_version`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub follows_postgresql_18: bool,
     /// The format of keys and values: [`record::FORMAT`] of the writer.
     pub data_format: u32,
     /// An increment has the versions committed after `start` and up to `end`. A full backup has the rows at `end`, and

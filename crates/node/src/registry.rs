@@ -55,13 +55,16 @@ pub struct ClusterRecord {
     pub version: u32,
 }
 
-/// What the cluster was founded with. It decides two defaults for good.
+/// What the cluster was founded with. It decides some defaults for good.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Founding {
     /// A secret or certificates between nodes. Privileges are then enforced.
     pub has_credentials: bool,
     /// An initial password. Privileges are then enforced, and clients need passwords.
     pub has_password: bool,
+    /// Cluster version 8 or later. `postgresql_version` is then 18.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub follows_postgresql_18: bool,
 }
 
 /// Where a node is reached.

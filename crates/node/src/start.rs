@@ -329,6 +329,8 @@ impl Startup {
         let founding = Founding {
             has_credentials: self.config.has_credentials,
             has_password: self.password.is_some(),
+            follows_postgresql_18: self.config.binary_version
+                >= core_domain::Feature::LateSql.since(),
         };
         let (own, version) = (&self.saved.identity, self.config.binary_version);
         loop {
@@ -344,7 +346,7 @@ impl Startup {
     /// Takes on the cluster's id and version, and answers other nodes as a member from now on.
     fn adopt_cluster(&mut self, kv: &KvLayers, record: &ClusterRecord) -> Result<()> {
         let Parts { transport, engine, .. } = &self.parts;
-        let Founding { has_credentials, has_password } = record.founding;
+        let Founding { has_credentials, has_password, follows_postgresql_18 } = record.founding;
         if self.password.is_some() && !has_password && self.config.requires_passwords.is_none() {
             bail!(
                 "this cluster was founded without an initial password, and takes none now. Start the node without it, \
@@ -363,6 +365,9 @@ impl Startup {
         transport.register(HELLO_SERVICE, self.greeter.clone());
         if has_credentials || has_password {
             self.config.settings.defaults.push(("privileges", "enforced".to_owned()));
+        }
+        if !follows_postgresql_18 {
+            self.config.settings.defaults.push(("postgresql_version", "15".to_owned()));
         }
         let join_service = JoinService {
             recovery: self.recovery.clone(),

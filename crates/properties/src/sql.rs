@@ -113,6 +113,7 @@ fn plan(sql: &str) -> Planned {
 fn bind(statement: &Statement, catalog: &Catalog) -> planner::Result<Planned> {
     let context = BindContext {
         row_security: true,
+        privilege_rules: datum::PgVersion::V15,
         catalog,
         database: SHANGHAI_DATABASE,
         search_path: &["public".to_owned()],

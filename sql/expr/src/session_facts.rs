@@ -268,9 +268,9 @@ pub trait SessionFacts: Send + Sync {
     fn relation_filenode(&self, _relation: u32) -> Option<u32> {
         None
     }
-    /// Whether INSERT, UPDATE and DELETE take the relation, and it has that column if one is given.
-    fn is_updatable(&self, _relation: u32, _column: Option<i16>) -> bool {
-        false
+    /// Which of INSERT, UPDATE and DELETE take the relation, or this column of it, in the bits of `pg_relation_is_updatable`.
+    fn write_commands(&self, _relation: u32, _column: Option<i16>, _with_triggers: bool) -> i32 {
+        0
     }
     /// Whether a key column of an index is descending, and whether its NULLs come first.
     fn index_column_order(&self, _index: u32, _column: i32) -> Option<(bool, bool)> {

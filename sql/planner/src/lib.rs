@@ -31,7 +31,7 @@ mod variables;
 
 pub use bind::deparse::{
     bind_trigger_condition, check_definition, domain_check, objects_used, print_definition,
-    respell_definition,
+    respell_definition, view_shape,
 };
 pub use bind::{
     bind, body_statements, bound_routine, column_type, constant, conversion, partition_constraint,
@@ -104,5 +104,8 @@ pub struct BindContext<'a> {
     pub rights: &'a catalog::Rights,
     /// The setting `row_security`. If it is off, a policy that would apply is an error.
     pub row_security: bool,
+    /// The cluster's `postgresql_version`, which decides what CREATEROLE and LOCK allow. The session's must not, since any role
+    /// can choose that.
+    pub privilege_rules: datum::PgVersion,
     pub interrupt: Interrupt<'a>,
 }

@@ -298,6 +298,7 @@ impl Backup<'_> {
             recovery,
             job: run.id,
             are_privileges_enforced: run.server.settings.current().text("privileges") == "enforced",
+            follows_postgresql_18: run.server.settings.current().text("postgresql_version") == "18",
             data_format: run.server.config.cluster_view.cluster_version().active(),
             start: link.start,
             end: link.end,

@@ -44,7 +44,15 @@ impl Publication<'_> {
             txn.put(sequence_key(new), sequences::state_in(snapshot, old)?.encode())?;
         }
         let settings = snapshot.rows.get(&cluster_settings::key());
-        cluster_settings::restore(&*txn, settings, snapshot.are_privileges_enforced).await?;
+        let version = if snapshot.follows_postgresql_18 { "18" } else { "15" };
+        let mut founding = Vec::new();
+        if snapshot.are_privileges_enforced {
+            founding.push(("privileges", "enforced"));
+        }
+        if server.settings.current().text("postgresql_version") != version {
+            founding.push(("postgresql_version", version));
+        }
+        cluster_settings::restore(&*txn, settings, &founding).await?;
         let storage = self.source.storage(self.reservation);
         let moved = |key: Key| relocate(vec![(key, None)], &storage).0.pop().map(|(key, _)| key);
         snapshot

@@ -31,6 +31,7 @@ pub(super) struct Snapshot {
     /// All but the catalog's.
     pub rows: BTreeMap<Key, Value>,
     pub are_privileges_enforced: bool,
+    pub follows_postgresql_18: bool,
     /// As the manifest has it.
     pub cluster: String,
     pub data_format: u32,
@@ -73,9 +74,17 @@ impl Snapshot {
             .copied()
             .find(|link| link.end >= at)
             .unwrap_or(Link::full(chain.start));
-        let Manifest { are_privileges_enforced, cluster, data_format, .. } =
-            Manifest::read(destination, last).await?;
-        Ok(Self { catalog, rows, are_privileges_enforced, cluster, data_format })
+        let Manifest {
+            are_privileges_enforced, follows_postgresql_18, cluster, data_format, ..
+        } = Manifest::read(destination, last).await?;
+        Ok(Self {
+            catalog,
+            rows,
+            are_privileges_enforced,
+            follows_postgresql_18,
+            cluster,
+            data_format,
+        })
     }
 
     pub fn next_row_id(&self) -> SqlResult<i64> {

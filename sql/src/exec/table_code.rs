@@ -397,6 +397,7 @@ pub(crate) fn with_bind_context<T>(
         session_user: "shanghai",
         rights: &catalog::Rights::for_stored_text(table.owner),
         row_security: false,
+        privilege_rules: types.version,
         interrupt: &|| Ok(()),
     };
     bind(&context)

@@ -61,16 +61,16 @@ async fn change_within(
 }
 
 /// Adds the settings that a backup has `stored` to those of a new cluster. That cluster must not begin to write where the old one
-/// may still be writing.
+/// may still be writing. `founding` has the defaults that the old cluster had by how it was founded.
 pub(crate) async fn restore(
     txn: &dyn KvTransaction,
     stored: Option<&Value>,
-    are_privileges_enforced: bool,
+    founding: &[(&str, &str)],
 ) -> SqlResult<()> {
     let mut restored = decode(stored.map(|stored| &stored[..]))?.values;
     restored.remove("backup_destination");
-    if are_privileges_enforced {
-        restored.entry("privileges".to_owned()).or_insert_with(|| "enforced".to_owned());
+    for (name, value) in founding {
+        restored.entry((*name).to_owned()).or_insert_with(|| (*value).to_owned());
     }
     change_within(txn, |values| values.extend(restored)).await.map(drop)
 }

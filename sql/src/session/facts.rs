@@ -508,8 +508,9 @@ impl SessionFacts for Facts {
         }
     }
 
-    fn is_updatable(&self, relation: u32, column: Option<i16>) -> bool {
-        self.catalog.table(relation).is_some() && column.is_none_or(|number| number > 0)
+    fn write_commands(&self, relation: u32, column: Option<i16>, with_triggers: bool) -> i32 {
+        catalog::view_shape::Writes::of(relation, with_triggers, &self.catalog, planner::view_shape)
+            .commands(column)
     }
 
     fn index_column_order(&self, index: u32, column: i32) -> Option<(bool, bool)> {

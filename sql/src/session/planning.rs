@@ -346,6 +346,7 @@ impl Session {
             session_user: role_name(identity.session_actor, &identity.session_user, catalog),
             rights: &rights,
             row_security: self.effective.row_security,
+            privilege_rules: crate::settings::version::of_cluster(&self.server.settings.current()),
             interrupt: &|| limits.check(),
         })
     }

@@ -37,7 +37,7 @@ impl Facts {
                 parse_privileges(privileges, &["set", "alter system"])?;
                 return Ok(Some(rights.is_unrestricted()));
             }
-            ObjectKind::Table => "select insert update delete truncate references trigger",
+            ObjectKind::Table => "select insert update delete truncate references trigger maintain",
             ObjectKind::Column | ObjectKind::AnyColumn => "select insert update references",
             ObjectKind::Sequence => "usage select update",
             ObjectKind::Schema => "create usage",

@@ -89,6 +89,8 @@ pub(super) async fn execute(
             };
             Ok(if planned.tag.0 == "CREATE MATERIALIZED VIEW" {
                 planned.tag.0.to_owned()
+            } else if !with_data {
+                "CREATE TABLE AS".to_owned()
             } else {
                 format!("SELECT {rows}")
             })

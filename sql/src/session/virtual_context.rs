@@ -115,6 +115,7 @@ impl Facts {
         let mut context = VirtualContext {
             printer: Some(planner::print_definition),
             call_finder: Some(planner::objects_used),
+            view_inspector: Some(planner::view_shape),
             prepared: named("pg_prepared_statements").map_or_else(Vec::new, |n| n.prepared.clone()),
             cursors: named("pg_cursors").map_or_else(Vec::new, |n| n.cursors.clone()),
             prepared_transactions,

@@ -2,6 +2,7 @@
 
 use super::Settings;
 use super::registry::{SERVER_VERSION, SERVER_VERSION_NUM, SPECS, position};
+use super::system::SystemSettings;
 use crate::error::{SqlError, SqlResult};
 use core_domain::{ClusterVersion, Feature};
 use datum::PgVersion;
@@ -14,6 +15,11 @@ fn values(version: PgVersion) -> [&'static str; 3] {
         PgVersion::V15 => ["15", SERVER_VERSION, SERVER_VERSION_NUM],
         PgVersion::V18 => ["18", "18.0 (Shanghai 0.1.0)", "180000"],
     }
+}
+
+/// The version of the cluster, whatever a database, a role or a connection chooses.
+pub(crate) fn of_cluster(settings: &SystemSettings) -> PgVersion {
+    if settings.text(NAME) == "18" { PgVersion::V18 } else { PgVersion::V15 }
 }
 
 /// What `version()` answers.

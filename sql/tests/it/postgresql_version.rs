@@ -2,8 +2,8 @@
 
 use crate::harness::{Client, Database};
 
-async fn at_18(db: &Database) -> Client {
-    db.connect_with("shanghai", "-c postgresql_version=18").await.unwrap()
+async fn at_15(db: &Database) -> Client {
+    db.connect_with("shanghai", "-c postgresql_version=15").await.unwrap()
 }
 
 async fn expect_error(client: &mut Client, sql: &str, sqlstate: &str) {
@@ -15,9 +15,12 @@ async fn expect_error(client: &mut Client, sql: &str, sqlstate: &str) {
 async fn a_session_keeps_the_version_that_it_connected_with() {
     const MAJOR: &str = "select substr(version(), 12, 2)";
     let db = Database::new();
+    let first =
+        [(MAJOR, "18\nSELECT 1"), ("alter system set postgresql_version = 15", "ALTER SYSTEM")];
+    db.connect().await.expect(&first).await;
     let mut old = db.connect().await;
     old.expect(&[
-        ("alter system set postgresql_version = 18", "ALTER SYSTEM"),
+        ("alter system reset postgresql_version", "ALTER SYSTEM"),
         ("show postgresql_version", "15\nSHOW"),
         ("show server_version_num", "150008\nSHOW"),
         (MAJOR, "15\nSELECT 1"),
@@ -50,7 +53,7 @@ async fn not_null_is_a_constraint_only_at_18() {
     const LIST: &str = "select concat_ws(' ', conrelid::regclass::text, conislocal::text, coninhcount, \
         pg_get_constraintdef(oid)) from pg_constraint where conname = 'nn' order by 1";
     let db = Database::new();
-    let (mut old, mut new) = (db.connect().await, at_18(&db).await);
+    let (mut old, mut new) = (at_15(&db).await, db.connect().await);
     old.expect(&[
         ("create table p (a int, b int constraint nn not null)", "CREATE TABLE"),
         ("create table c () inherits (p)", "CREATE TABLE"),
@@ -66,7 +69,7 @@ async fn not_null_is_a_constraint_only_at_18() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_view_keeps_the_columns_of_the_version_that_created_it() {
     let db = Database::new();
-    let (mut old, mut new) = (db.connect().await, at_18(&db).await);
+    let (mut old, mut new) = (at_15(&db).await, db.connect().await);
     old.expect(&[("create view v15 as select * from pg_attribute", "CREATE VIEW")]).await;
     new.expect(&[("create view v18 as select * from pg_attribute", "CREATE VIEW")]).await;
     for client in [&mut old, &mut new] {
@@ -83,7 +86,7 @@ async fn a_view_keeps_the_columns_of_the_version_that_created_it() {
 #[tokio::test(flavor = "multi_thread")]
 async fn memberships_show_their_options_at_18() {
     let db = Database::new();
-    let mut c = at_18(&db).await;
+    let mut c = db.connect().await;
     c.expect(&[
         ("create role staff", "CREATE ROLE"),
         ("create role ann", "CREATE ROLE"),
@@ -100,7 +103,7 @@ async fn memberships_show_their_options_at_18() {
 #[tokio::test(flavor = "multi_thread")]
 async fn numbers_take_prefixes_and_underscores_only_at_18() {
     let db = Database::new();
-    let (mut old, mut new) = (db.connect().await, at_18(&db).await);
+    let (mut old, mut new) = (at_15(&db).await, db.connect().await);
     for (sql, value) in [
         ("select '0x_1F'::int", "31"),
         ("select '-0b101'::int2", "-5"),
@@ -115,4 +118,37 @@ async fn numbers_take_prefixes_and_underscores_only_at_18() {
     expect_error(&mut new, "select '1__0'::int", "22P02").await;
     expect_error(&mut new, "select '1_.0'::numeric", "22P02").await;
     expect_error(&mut new, "select '0x8000'::int2", "22003").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_session_at_15_does_not_get_the_wider_createrole() {
+    let db = Database::new();
+    let mut admin = db.connect().await;
+    admin.run("alter system set privileges = 'enforced'").await;
+    admin.run("create role manager createrole").await;
+    let (mut c, grant) = (at_15(&db).await, "grant pg_read_all_data to manager");
+    c.expect(&[("set role manager", "SET")]).await;
+    expect_error(&mut c, grant, "42501").await;
+    admin.run("alter system set postgresql_version = 15").await;
+    c.expect(&[(grant, "GRANT ROLE")]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_session_at_15_does_not_see_maintain_but_revokes_it() {
+    const HELD: &str = "select has_table_privilege('ann', 't', 'maintain')::text";
+    let db = Database::new();
+    let mut c = at_15(&db).await;
+    c.run("alter system set privileges = 'enforced'").await;
+    c.run("create role ann; create table t (); grant maintain on t to ann").await;
+    c.expect(&[
+        (
+            "select relacl::text from pg_class where relname = 't'",
+            "{shanghai=arwdDxt/shanghai}\nSELECT 1",
+        ),
+        (HELD, "true\nSELECT 1"),
+        ("revoke all on t from ann", "REVOKE"),
+        ("grant all on t to ann", "GRANT"),
+        (HELD, "false\nSELECT 1"),
+    ])
+    .await;
 }

@@ -52,6 +52,7 @@ impl Folder {
             recovery: 0,
             job: 1,
             are_privileges_enforced: false,
+            follows_postgresql_18: false,
             data_format: record::FORMAT,
             start,
             end,

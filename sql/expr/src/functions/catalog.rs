@@ -408,13 +408,14 @@ fn register_odds(r: &mut Registry) {
     );
     r.strict("pg_relation_is_publishable(regclass) bool", |_, _| Ok(Datum::Bool(false)));
     r.strict("pg_relation_is_updatable(regclass, bool) int4", |args, call| {
-        const UPDATE_INSERT_DELETE: i32 = 4 | 8 | 16;
-        let is_updatable = call.ctx.facts.is_updatable(oid(args, 0)?, None);
-        Ok(Datum::Int4(if is_updatable { UPDATE_INSERT_DELETE } else { 0 }))
+        Ok(call.ctx.facts.write_commands(oid(args, 0)?, None, args[1] == Datum::Bool(true)).into())
     });
     r.strict("pg_column_is_updatable(regclass, int2, bool) bool", |args, call| {
         let column = args[1].as_i64().map(|number| number as i16);
-        Ok(call.ctx.facts.is_updatable(oid(args, 0)?, column).into())
+        const UPDATE_AND_DELETE: i32 = 4 | 16;
+        let commands =
+            call.ctx.facts.write_commands(oid(args, 0)?, column, args[2] == Datum::Bool(true));
+        Ok((commands & UPDATE_AND_DELETE == UPDATE_AND_DELETE).into())
     });
     r.strict("pg_index_column_has_property(regclass, int4, text) bool", |args, call| {
         let order = call.ctx.facts.index_column_order(oid(args, 0)?, int4(args, 1)?);
@@ -470,6 +471,21 @@ pub(super) fn register_measures(r: &mut Registry) {
             .and_then(|ty| of(&ColumnType::new(ty, modifier)))
             .into())
     }
+    /// A field of a row of pg_attribute, or of its row of pg_type if that is a domain's.
+    fn below_domain(args: &[Datum], of_column: &str, of_domain: &str) -> EvalResult {
+        let field = |at: usize, name: &str| {
+            let Datum::Record(row) = &args[at] else { return None };
+            row.fields.get(row.names.as_ref()?.iter().position(|own| **own == *name)?).cloned()
+        };
+        let is_domain = field(1, "typtype") == Some(Datum::Char(b'd'));
+        Ok(if is_domain { field(1, of_domain) } else { field(0, of_column) }.unwrap_or_default())
+    }
+    r.strict("_pg_truetypid(record, record) oid", |args, _| {
+        Ok(Datum::Oid(oid(&[below_domain(args, "atttypid", "typbasetype")?], 0)?))
+    });
+    r.strict("_pg_truetypmod(record, record) int4", |args, _| {
+        Ok(Datum::Int4(int4(&[below_domain(args, "atttypmod", "typtypmod")?], 0)?))
+    });
     r.strict("_pg_char_max_length(oid, int4) int4", |args, _| {
         measure(args, ColumnType::maximum_length)
     });

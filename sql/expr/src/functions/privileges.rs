@@ -104,6 +104,7 @@ fn default_acl(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
         b'L' => ("", "rw"),
         b'n' => ("", "UC"),
         b'p' => ("", "sA"),
+        b'r' if call.ctx.types.version == datum::PgVersion::V18 => ("", "arwdDxtm"),
         b'r' => ("", "arwdDxt"),
         b's' => ("", "rwU"),
         b't' => ("", "C"),
@@ -120,7 +121,7 @@ fn default_acl(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
 
 /// A row for each letter of each `grantee=letters/grantor`; `*` after a letter is the grant option.
 fn explode_acl(args: &[Datum], call: &Invocation<'_>) -> crate::Result<Vec<Vec<Datum>>> {
-    const PRIVILEGES: [(char, &str); 14] = [
+    const PRIVILEGES: [(char, &str); 15] = [
         ('a', "INSERT"),
         ('r', "SELECT"),
         ('w', "UPDATE"),
@@ -135,6 +136,7 @@ fn explode_acl(args: &[Datum], call: &Invocation<'_>) -> crate::Result<Vec<Vec<D
         ('c', "CONNECT"),
         ('s', "SET"),
         ('A', "ALTER SYSTEM"),
+        ('m', "MAINTAIN"),
     ];
     let role = |name: &str| match name {
         "" => Ok(Datum::Oid(0)),

@@ -9,7 +9,7 @@
 //! roles.rs   CREATE, ALTER and DROP ROLE, and memberships
 //! ```
 //!
-//! The rules and messages are those of PostgreSQL 15. What depends on values is checked when it runs: the sequence
+//! The rules are those of the cluster's PostgreSQL version. What depends on values is checked when it runs: the sequence
 //! functions, signals, SET ROLE. GRANT depends on the ACL that it changes, and the catalog checks it.
 
 mod programs;
@@ -22,6 +22,7 @@ use crate::error::{PlanError, Result};
 use crate::plan::{Plan, TableLockMode, UtilityPlan};
 use catalog::privileges::predefined;
 use catalog::{Catalog, CatalogError, ColumnId, Oid, Privileges, Rights, Securable};
+use datum::PgVersion;
 use std::collections::BTreeSet;
 
 /// One privilege that a statement needs on a relation.
@@ -40,6 +41,7 @@ struct Authorizer<'a> {
     database: Oid,
     rights: &'a Rights,
     needed: &'a BTreeSet<Requirement>,
+    rules: PgVersion,
 }
 
 /// # Errors
@@ -50,7 +52,7 @@ pub(crate) fn authorize(
     context: &BindContext<'_>,
 ) -> Result<()> {
     let BindContext { catalog, database, rights, .. } = *context;
-    Authorizer { catalog, database, rights, needed }.plan(plan)
+    Authorizer { catalog, database, rights, needed, rules: context.privilege_rules }.plan(plan)
 }
 
 fn denied(message: impl Into<String>) -> PlanError {
@@ -121,11 +123,18 @@ impl Authorizer<'_> {
         match plan {
             UtilityPlan::LockTable { tables, mode, .. } => {
                 let changes = Privileges::UPDATE | Privileges::DELETE | Privileges::TRUNCATE;
-                let any_of = match mode {
-                    TableLockMode::AccessShare => Privileges::SELECT,
-                    TableLockMode::RowExclusive => Privileges::INSERT | changes,
-                    _ => changes,
-                };
+                let any_of = Privileges::MAINTAIN
+                    | match mode {
+                        TableLockMode::AccessShare if self.rules == PgVersion::V18 => {
+                            Privileges::SELECT | Privileges::INSERT | changes
+                        }
+                        TableLockMode::AccessShare => Privileges::SELECT,
+                        TableLockMode::RowShare if self.rules == PgVersion::V18 => {
+                            Privileges::INSERT | changes
+                        }
+                        TableLockMode::RowExclusive => Privileges::INSERT | changes,
+                        _ => changes,
+                    };
                 // The privilege on a table covers its partitions and descendants.
                 let is_covered = |oid: Oid| {
                     let mut parents = self
@@ -136,16 +145,28 @@ impl Authorizer<'_> {
                     parents.any(|own| tables.contains(own))
                         || self.catalog.ancestors(oid).any(|own| tables.contains(&own.oid))
                 };
-                tables
-                    .iter()
-                    .filter(|table| !is_covered(**table))
-                    .try_for_each(|table| self.require(any_of, Securable::Relation(*table)))
+                // A view that comes earlier, and so is allowed, lends its owner's privileges on what it reads.
+                let is_lent = |at: usize| {
+                    tables[..at].iter().filter_map(|own| self.catalog.view(*own)).any(|view| {
+                        let owner = Rights::of(view.owner, self.database, self.catalog);
+                        let mut reads = view.dependencies.iter().map(|own| own.relation);
+                        let is_invoker = |oid| {
+                            self.catalog.view(oid).is_some_and(|own| own.options.security_invoker)
+                        };
+                        !reads.clone().chain([view.oid]).any(is_invoker)
+                            && reads.any(|own| own == tables[at])
+                            && owner.has(any_of, Securable::Relation(tables[at]), self.catalog)
+                    })
+                };
+                (0..tables.len())
+                    .filter(|at| !is_covered(tables[*at]) && !is_lent(*at))
+                    .try_for_each(|at| self.require(any_of, Securable::Relation(tables[at])))
             }
             UtilityPlan::Checkpoint if !self.rights.inherits(predefined::CHECKPOINT) => Err(
                 denied("must be superuser or have privileges of pg_checkpoint to do CHECKPOINT"),
             ),
             UtilityPlan::Reindex(object) | UtilityPlan::Cluster(Some(object)) => {
-                self.require_owner(*object)
+                self.require_maintainer(*object)
             }
             // VACUUM and ANALYZE skip the tables of other owners when they run.
             UtilityPlan::Vacuum { .. }
@@ -162,6 +183,17 @@ impl Authorizer<'_> {
 
     fn require_owner(&self, object: Securable) -> Result<()> {
         Ok(self.rights.require_owner(object, self.catalog)?)
+    }
+
+    /// It must own the object, or have MAINTAIN on the table.
+    fn require_maintainer(&self, object: Securable) -> Result<()> {
+        if let Securable::Relation(oid) = object {
+            let table = self.catalog.index(oid).map_or(oid, |(table, _)| table.oid);
+            if self.rights.has(Privileges::MAINTAIN, Securable::Relation(table), self.catalog) {
+                return Ok(());
+            }
+        }
+        self.require_owner(object)
     }
 
     /// It must be able to SET ROLE to `role`.

@@ -1,19 +1,25 @@
-//! Privilege checks for role commands. CREATEROLE manages every role that is no superuser, as in PostgreSQL 15.
+//! Privilege checks for role commands.
+//!
+//! Under the rules of PostgreSQL 15, CREATEROLE manages every role that is no superuser. Under those of 18 it manages only the roles
+//! that it holds WITH ADMIN OPTION, and passes on only the attributes that it has.
 
 use super::{Authorizer, denied};
 use crate::error::Result;
 use crate::plan::RoleOptions;
 use catalog::{Oid, Securable};
+use datum::PgVersion;
 
 impl Authorizer<'_> {
     pub(super) fn create_role(&self, options: &RoleOptions, member_of: &[Oid]) -> Result<()> {
-        let reserved = [
-            (options.superuser, "create superusers"),
-            (options.replication, "create replication users"),
-            (options.bypass_rls, "create bypassrls users"),
-        ];
-        if let Some((_, action)) = reserved.into_iter().find(|(option, _)| *option == Some(true)) {
-            self.rights.require_superuser(action)?;
+        if options.superuser == Some(true) {
+            self.rights.require_superuser("create superusers")?;
+        }
+        if self.rules == PgVersion::V18 {
+            self.require_attributes(options, |option| option == Some(true), "create")?;
+        } else if options.replication == Some(true) {
+            self.rights.require_superuser("create replication users")?;
+        } else if options.bypass_rls == Some(true) {
+            self.rights.require_superuser("create bypassrls users")?;
         }
         self.require_create_role("create")?;
         member_of.iter().try_for_each(|role| self.grant_role(*role))
@@ -23,18 +29,19 @@ impl Authorizer<'_> {
         if self.is_superuser(oid) || options.superuser.is_some() {
             self.rights.require_superuser("alter superuser roles or change superuser attribute")?;
         }
-        if self.catalog.role(oid).is_some_and(|role| role.replication)
+        if self.rules == PgVersion::V18 {
+            self.require_attributes(options, |option| option.is_some(), "alter")?;
+        } else if self.catalog.role(oid).is_some_and(|role| role.replication)
             || options.replication.is_some()
         {
             self.rights
                 .require_superuser("alter replication roles or change replication attribute")?;
-        }
-        if options.bypass_rls.is_some() {
+        } else if options.bypass_rls.is_some() {
             self.rights.require_superuser("change bypassrls attribute")?;
         }
         let is_password_only = *options
             == RoleOptions { password: options.password.clone(), ..RoleOptions::default() };
-        match self.has_create_role() || (oid == self.rights.role() && is_password_only) {
+        match self.manages(oid) || (oid == self.rights.role() && is_password_only) {
             true => Ok(()),
             false => Err(denied("permission denied")),
         }
@@ -45,14 +52,17 @@ impl Authorizer<'_> {
         if self.is_superuser(role) {
             self.rights.require_superuser(&format!("{action} superusers"))?;
         }
-        self.require_create_role(action)
+        match self.manages(role) {
+            true => Ok(()),
+            false => Err(denied(format!("permission denied to {action} role"))),
+        }
     }
 
     pub(super) fn grant_role(&self, role: Oid) -> Result<()> {
         if self.is_superuser(role) {
             self.rights.require_superuser("alter superusers")?;
         }
-        match self.has_create_role() || self.rights.may_administer(role, self.catalog) {
+        match self.manages(role) || self.rights.may_administer(role, self.catalog) {
             true => Ok(()),
             false => Err(denied(format!(
                 "must have admin option on role \"{}\"",
@@ -93,6 +103,35 @@ impl Authorizer<'_> {
             true => Ok(()),
             false => Err(denied(format!("permission denied to {action} role"))),
         }
+    }
+
+    /// It must have each of CREATEDB, REPLICATION and BYPASSRLS whose option `counts`.
+    fn require_attributes(
+        &self,
+        options: &RoleOptions,
+        counts: fn(Option<bool>) -> bool,
+        action: &str,
+    ) -> Result<()> {
+        let (rights, catalog) = (self.rights, self.catalog);
+        let attributes = [
+            ("CREATEDB", options.create_db, rights.has_attribute(|own| own.create_db, catalog)),
+            (
+                "REPLICATION",
+                options.replication,
+                rights.has_attribute(|own| own.replication, catalog),
+            ),
+            ("BYPASSRLS", options.bypass_rls, rights.has_attribute(|own| own.bypass_rls, catalog)),
+        ];
+        match attributes.into_iter().find(|(_, option, has)| counts(*option) && !has) {
+            Some((name, ..)) => Err(denied(format!("permission denied to {action} role"))
+                .detail(format!("Only roles with the {name} attribute may set it."))),
+            None => Ok(()),
+        }
+    }
+
+    fn manages(&self, role: Oid) -> bool {
+        self.has_create_role()
+            && (self.rules == PgVersion::V15 || self.rights.may_administer(role, self.catalog))
     }
 
     fn has_create_role(&self) -> bool {

@@ -76,7 +76,7 @@ impl Authorizer<'_> {
                 }
             }
             DdlPlan::Refresh { table, query } => {
-                self.require_owner(Securable::Relation(*table))?;
+                self.require_maintainer(Securable::Relation(*table))?;
                 if query.is_some() { self.rows() } else { Ok(()) }
             }
             DdlPlan::CreateType(new) => match &new.kind {

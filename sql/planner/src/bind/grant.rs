@@ -25,8 +25,10 @@ impl<'a> Binder<'a> {
             grantees: stmt.roles.iter().map(grantee).collect::<Result<_>>()?,
             grant_option: stmt.grant_option,
             cascade: stmt.cascade,
+            version: self.context.types.version,
         };
         let items = &stmt.privileges;
+        self.note_late(items.iter().any(|item| item.name.name == "maintain"));
         let targets = match &stmt.on {
             GrantOn::Future { kind, roles, schemas } => {
                 return self.default_privileges(grant, items, *kind, roles, schemas);
@@ -103,9 +105,9 @@ impl<'a> Binder<'a> {
             ));
         }
         let plan = DdlPlan::DefaultPrivileges {
+            privileges: of_whole_objects(items, kind)?.unwrap_or(grant.all_on(kind)),
             grant,
             kind,
-            privileges: of_whole_objects(items, kind)?.unwrap_or(kind.all()),
             roles: self.role_list(roles)?,
             schemas: schemas
                 .iter()
@@ -179,7 +181,8 @@ impl<'a> Binder<'a> {
                 _ if of_relation.is_empty() => {}
                 Relation::Sequence(_) => {
                     let valid = SecurableKind::Sequence.all();
-                    let wanted = privileges(items, SecurableKind::Table.all() | valid, "relation")?;
+                    let wanted =
+                        privileges(items, SecurableKind::Table.grantable() | valid, "relation")?;
                     if wanted.is_some_and(|wanted| !valid.contains(wanted)) {
                         let name = relation.name();
                         self.ignored.push(format!(
@@ -188,9 +191,8 @@ impl<'a> Binder<'a> {
                     }
                     targets.push((object, wanted.map(|wanted| wanted & valid)));
                 }
-                _ => {
-                    targets.push((object, privileges(items, SecurableKind::Table.all(), "table")?))
-                }
+                _ => targets
+                    .push((object, privileges(items, SecurableKind::Table.grantable(), "table")?)),
             }
             let columns = relation.columns();
             for item in &of_columns {
@@ -212,7 +214,7 @@ fn of_whole_objects(items: &[PrivilegeItem], kind: SecurableKind) -> Result<Opti
     if items.iter().any(|item| !item.columns.is_empty()) {
         return Err(PlanError::new("0LP01", "column privileges are only valid for relations"));
     }
-    privileges(items, kind.all(), kind.word())
+    privileges(items, kind.grantable(), kind.word())
 }
 
 /// `None` for ALL. `kind` names the object in errors.
@@ -225,9 +227,7 @@ fn privileges<'i>(
     for PrivilegeItem { name: Ident { name, .. }, .. } in items {
         match Privileges::named(name) {
             None if name == "all" => return Ok(None),
-            None if name == "maintain" => {
-                return Err(PlanError::unsupported("the privilege MAINTAIN"));
-            }
+
             None => {
                 return Err(PlanError::syntax(format!("unrecognized privilege type \"{name}\"")));
             }

@@ -60,6 +60,9 @@ impl Binder<'_> {
                     member_of: self.role_list(member_of)?,
                     members: self.role_list(members)?,
                     admins: self.role_list(admins)?,
+                    creator: (self.context.privilege_rules == datum::PgVersion::V18
+                        && !self.context.rights.is_unrestricted())
+                    .then(|| self.context.rights.role()),
                 };
                 Ok(ddl(plan, "CREATE ROLE"))
             }

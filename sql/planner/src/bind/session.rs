@@ -137,10 +137,19 @@ impl Binder<'_> {
         Ok(Some(planned(Plan::Utility(plan), Tag(tag))))
     }
 
-    /// Each table, followed by its partitions or descendants unless it has ONLY.
+    /// Each table, followed by its partitions or descendants unless it has ONLY. A view is followed by all that it reads.
     fn locked_tables(&mut self, named: &[crate::ast::TableRef]) -> Result<Vec<Oid>> {
         let mut tables = Vec::new();
         for table in named {
+            if let Relation::View(view) = self.relation(&table.name)? {
+                let catalog = self.context.catalog;
+                tables.push(view.oid);
+                for read in view.dependencies.iter().map(|own| own.relation) {
+                    tables.extend(catalog.view(read).map(|own| own.oid));
+                    tables.extend(catalog.table_tree(read).iter().map(|own| own.oid));
+                }
+                continue;
+            }
             let oid = self.tables(std::slice::from_ref(&table.name))?[0];
             tables.push(oid);
             if !table.only {

@@ -27,6 +27,7 @@ use expr::Expr;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+const NO_COLUMNS: &str = "Views that have no updatable columns are not automatically updatable.";
 const NOT_ONE_RELATION: &str =
     "Views that do not select from a single table or view are not automatically updatable.";
 
@@ -180,8 +181,15 @@ impl Binder<'_> {
         self.policies.is_off = was_off;
         let (columns, level) = bound?;
         let is_plain = |output: &Output| level.scope.columns.iter().any(|c| c.expr == output.expr);
-        Ok(why_not_rows(&level).or((!columns.iter().any(is_plain))
-            .then_some("Views that have no updatable columns are not automatically updatable.")))
+        Ok(why_not_rows(&level).or((!columns.iter().any(is_plain)).then_some(NO_COLUMNS)))
+    }
+
+    /// The relation that a DELETE on a view of this query would go to.
+    pub(super) fn base_relation(&mut self, query: &Query) -> Result<Option<Oid>> {
+        match (self.simple_select(query)?, self.why_not_updatable(query)?) {
+            (Ok((_, name, _)), None | Some(NO_COLUMNS)) => Ok(Some(self.relation(name)?.oid())),
+            _ => Ok(None),
+        }
     }
 
     /// The names of the target's columns, over the table's row.

@@ -142,6 +142,8 @@ pub enum DdlPlan {
         member_of: Vec<Oid>,
         members: Vec<Oid>,
         admins: Vec<Oid>,
+        /// It gets the ADMIN OPTION, without which it could not manage the new role.
+        creator: Option<Oid>,
     },
     AlterRole {
         role: Oid,

@@ -6,7 +6,8 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use catalog::{CatalogChange, RoleDescriptor};
+use catalog::bootstrap::BOOTSTRAP_ROLE;
+use catalog::{CatalogChange, MembershipOptions, RoleDescriptor};
 use datum::{Datum, SqlType};
 use hmac::{Hmac, KeyInit, Mac};
 use planner::{DdlPlan, RoleOptions};
@@ -26,13 +27,21 @@ pub(super) fn apply(
     ctx: &ExecContext,
 ) -> SqlResult<()> {
     match plan {
-        DdlPlan::CreateRole { name, options, member_of, members, admins } => {
+        DdlPlan::CreateRole { name, options, member_of, members, admins, creator } => {
             let mut role = RoleDescriptor::named(name.clone());
             set_options(&mut role, options, ctx)?;
             role.password = new_password(options, change)?.flatten();
             let oid = change.create_role(role)?;
             for of in member_of {
                 change.grant_role(*of, oid, false)?;
+            }
+            if let Some(creator) = creator {
+                let (admin, inherit, set) = (Some(true), Some(false), Some(false));
+                let mut options = MembershipOptions { admin, inherit, set };
+                if members.contains(creator) || admins.contains(creator) {
+                    options = MembershipOptions { admin, ..MembershipOptions::default() };
+                }
+                change.grant_role_with(oid, *creator, options, Some(BOOTSTRAP_ROLE))?;
             }
             for member in members {
                 change.grant_role(oid, *member, false)?;

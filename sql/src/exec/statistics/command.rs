@@ -52,12 +52,11 @@ pub(crate) async fn analyze(
     Ok(())
 }
 
-/// Whether the role owns the table or the database. If not, the client is warned that the table is skipped.
+/// Whether the role has MAINTAIN on the table, or owns the database. If not, the client is warned that the table is skipped.
 pub(crate) fn may_maintain(table: Oid, action: &str, ctx: &ExecContext) -> bool {
     let (table, rights) = (Securable::Relation(table), ctx.host.rights());
-    let may = [table, Securable::Database(ctx.database)]
-        .into_iter()
-        .any(|object| rights.owns(object, &ctx.catalog));
+    let may = rights.has(catalog::Privileges::MAINTAIN, table, &ctx.catalog)
+        || rights.owns(Securable::Database(ctx.database), &ctx.catalog);
     if !may {
         let (_, name) = ctx.catalog.describe(table);
         ctx.notice(SqlError::warning(

@@ -119,13 +119,18 @@ impl Parser<'_> {
         let first = self.at;
         let name = self.dotted_name();
         if !name.is_empty() && self.accept("%") {
-            if self.accept("rowtype") {
-                return self.row_type(&name);
+            let ty = if self.accept("rowtype") {
+                self.row_type(&name)?
+            } else {
+                self.expect("type")?;
+                self.type_of(&name).ok_or_else(|| {
+                    syntax(format!("invalid type name \"{}\"", self.text_since(first)))
+                })?
+            };
+            if self.accept("[") || self.accept("array") {
+                return Err(crate::error::SqlError::unsupported("an array of %TYPE or %ROWTYPE"));
             }
-            self.expect("type")?;
-            return self.type_of(&name).ok_or_else(|| {
-                syntax(format!("invalid type name \"{}\"", self.text_since(first)))
-            });
+            return Ok(ty);
         }
         self.at = first;
         let ends = [";", ",", ")", "collate", "not", ":=", "=", "default"];

@@ -46,6 +46,7 @@ use ::expr::{EvalContext, ParamTypes, Resolver};
 use catalog::definitions::{Context, Definition};
 use catalog::deparse::Names;
 use catalog::routine::RoutineDescriptor;
+use catalog::view_shape::ViewShape;
 use catalog::{Catalog, Oid, Rights, ViewDescriptor};
 use datum::{ColumnType, TypeContext};
 use std::collections::{BTreeSet, HashMap, HashSet};
@@ -94,6 +95,10 @@ struct Printer<'a> {
     tree: Tree<'a>,
     indent: usize,
     qualifies_columns: bool,
+    /// The names that AS gives in a select list whose columns are not qualified.
+    output_aliases: HashSet<String>,
+    /// The first pass has printed a key of ORDER BY or the like that one of those names would capture.
+    has_captured_key: bool,
     /// Some FROM clause is in scope.
     has_tables: bool,
     /// Literals stay as they are, unless they name objects: those of old stored text may depend on the session.
@@ -232,6 +237,8 @@ impl Binder<'_> {
                 tree,
                 Tree::Query(..) | Tree::Statement(..) | Tree::TriggerCondition(_)
             ),
+            output_aliases: HashSet::new(),
+            has_captured_key: false,
             has_tables: false,
             keeps_values: style == Style::Stored && self.in_stored_text(),
             columns: columns::ColumnNames::default(),
@@ -276,6 +283,7 @@ fn with_binder_of<T>(
         session_user: "",
         rights: &Rights::for_stored_text(owner),
         row_security: false,
+        privilege_rules: types.version,
         interrupt: &|| Ok(()),
     };
     with_context(&context, sql, |binder| {
@@ -420,6 +428,20 @@ pub fn objects_used(
     };
     let all = with_bound(catalog, database, definition, &TypeContext::default(), used).ok()?;
     Some(all.into_iter().flatten().collect())
+}
+
+/// A [`catalog::view_shape::Inspector`].
+pub fn view_shape(catalog: &Catalog, oid: Oid) -> Option<ViewShape> {
+    let view = catalog.as_view(oid)?;
+    let statement = parse_one(&view.definition).ok()?;
+    let Stmt::Query(query) = &*statement.ast else { return None };
+    let inspect = |binder: &mut Binder<'_>| {
+        binder.policies.is_off = true;
+        let origins = binder.top_query(query)?.fields.iter().map(|own| own.origin).collect();
+        Ok(ViewShape { base: binder.base_relation(query)?, origins })
+    };
+    let types = TypeContext::default();
+    with_binder(catalog, view.database, Some(view.clone()), &view.definition, &types, inspect).ok()
 }
 
 /// A trigger's WHEN, over the old row followed by the new one.

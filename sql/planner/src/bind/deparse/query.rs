@@ -6,15 +6,15 @@ use super::notes::StarPart;
 use super::reference::is_star;
 use super::{BREAK, Printer, Style, Tree};
 use crate::ast::{
-    CteBody, CteDef, Distinct, Expr as Ast, ExprKind, GroupItem, Query, Select, SelectItem,
-    SetExpr, With,
+    CteBody, CteDef, Distinct, Expr as Ast, ExprKind, FromItem, GroupItem, Query, Select,
+    SelectItem, SetExpr, With,
 };
 use crate::bind::call::column_name;
 use crate::bind::locking::words;
 use crate::error::{PlanError, Result};
 use crate::plan::{RowLockWait, SetOperator};
-use datum::SqlType;
 use datum::keywords::quote_identifier;
+use datum::{PgVersion, SqlType};
 
 /// What each level of queries is indented by.
 pub(super) const LEVEL: usize = 8;
@@ -35,6 +35,31 @@ impl Printer<'_> {
 
     /// `literals` is the type of bare literals in the select list, unless a set operation decides it.
     pub(super) fn query_within(
+        &mut self,
+        query: &Query,
+        names: &[&str],
+        literals: Option<&SqlType>,
+    ) -> Result<(String, Vec<Output>)> {
+        let qualifies = match self.tree {
+            Tree::Query(view, _) => !(std::ptr::eq(view, query) && self.shows_bare_columns(view)),
+            _ => self.qualifies_columns,
+        };
+        let around = std::mem::replace(&mut self.qualifies_columns, qualifies);
+        let printed = self.clauses(query, names, literals);
+        self.qualifies_columns = around;
+        printed
+    }
+
+    /// PostgreSQL 18 does not qualify the columns of a view that reads one relation, except in its subqueries.
+    fn shows_bare_columns(&self, view: &Query) -> bool {
+        let SetExpr::Select(select) = &view.body else { return false };
+        self.style != Style::Stored
+            && !self.has_captured_key
+            && self.names.types.is_some_and(|types| types.version == PgVersion::V18)
+            && matches!(&select.from[..], [item] if !matches!(item, FromItem::Join { .. }))
+    }
+
+    fn clauses(
         &mut self,
         query: &Query,
         names: &[&str],
@@ -283,6 +308,9 @@ impl Printer<'_> {
                 let name = names.get(outputs.len()).copied().unwrap_or(&output.name);
                 let is_nameless =
                     name == "?column?" && names.is_empty() && self.style != Style::Stored;
+                if !self.qualifies_columns && own_name.as_deref() != Some(name) {
+                    self.output_aliases.insert(quote_identifier(name).into_owned());
+                }
                 texts.push(match is_nameless || own_name.as_deref() == Some(name) {
                     true => sql,
                     false => format!("{sql} AS {}", quote_identifier(name)),
@@ -368,6 +396,12 @@ impl Printer<'_> {
 
     /// An item of ORDER BY, GROUP BY or DISTINCT ON. The binder has noted only those that are no output column.
     fn key(&mut self, ast: &Ast, outputs: &[Output]) -> Result<String> {
+        let sql = self.key_text(ast, outputs)?;
+        self.has_captured_key |= !self.qualifies_columns && self.output_aliases.contains(&sql);
+        Ok(sql)
+    }
+
+    fn key_text(&mut self, ast: &Ast, outputs: &[Output]) -> Result<String> {
         let position = match &ast.kind {
             ExprKind::Int(digits) if self.style == Style::Stored => return Ok(digits.clone()),
             ExprKind::Int(digits) => return Ok(self.numbered(digits, outputs)),

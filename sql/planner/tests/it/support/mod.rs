@@ -79,6 +79,7 @@ impl World {
             session_user: "shanghai",
             rights: &catalog::Rights::unrestricted(catalog::bootstrap::BOOTSTRAP_ROLE),
             row_security: true,
+            privilege_rules: datum::PgVersion::V15,
             interrupt: &|| Ok(()),
         };
         planner::bind(&statement, &context)
