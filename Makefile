@@ -81,7 +81,6 @@ fuzz:
 
 ## soak: the long versions of the process-level tests, optimised
 soak: setup-tests
-	@scripts/setup-tests postgresql-18
 	@SHANGHAI_SOAK=1 cargo nextest run $(OPTIMISED) $(WITH_PLANTED_BUGS) --workspace --tests --profile soak --run-ignored all --no-fail-fast
 
 ## suites: other projects' own tests, on PostgreSQL and on Shanghai. ARGS=rails runs one; ARGS=--help lists the options

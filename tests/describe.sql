@@ -88,3 +88,9 @@ CREATE TABLE part_7 PARTITION OF coded FOR VALUES IN (NULL);
 CREATE TABLE part_8 PARTITION OF coded DEFAULT;
 SELECT relname, pg_get_expr(relpartbound, oid), pg_get_partition_constraintdef(oid) FROM pg_class WHERE relname ~ '^part_' ORDER BY 1;
 ROLLBACK;
+
+-- A look-up by key finds the same rows as a pass over all.
+SELECT count(*) FROM (SELECT objid AS oid, count(*) AS n FROM pg_depend GROUP BY 1) whole
+WHERE n <> cardinality(ARRAY(SELECT 1 FROM pg_depend WHERE objid = whole.oid));
+SELECT count(*) FROM (SELECT refobjid AS oid, count(*) AS n FROM pg_depend GROUP BY 1) whole
+WHERE n <> cardinality(ARRAY(SELECT 1 FROM pg_depend WHERE refobjid = whole.oid));

@@ -22,6 +22,7 @@ from catalog import HOME, PYTHON, SOURCES, SUITES, Suite
 
 # Every name contains the empty string.
 ALL_TESTS = [""]
+POSTGRESQL_18 = "/usr/local/lib/shanghai/postgresql-18/bin"
 
 
 def main() -> int:
@@ -61,7 +62,7 @@ def parse_options() -> argparse.Namespace:
     shanghai("--shanghai", metavar="URL|PORT", help="a running Shanghai")
     reference = parser.add_mutually_exclusive_group().add_argument
     bin_help = "the programs of the PostgreSQL to start (default: %(default)s)"
-    reference("--reference-bin", type=Path, metavar="DIRECTORY", default="/usr/lib/postgresql/15/bin", help=bin_help)
+    reference("--reference-bin", type=Path, metavar="DIRECTORY", default=POSTGRESQL_18, help=bin_help)
     reference("--reference", metavar="URL|PORT", help="a running PostgreSQL")
     add("--refresh", action="store_true", help="run on PostgreSQL even if its outcomes are cached")
     add("--timeout", type=int, default=120, metavar="SECONDS", help="for one test (default: %(default)s)")

@@ -1,6 +1,6 @@
 //! psql and pgbench as child processes: what a user's own tools see.
 
-use crate::postgres::BIN_DIR;
+use crate::postgres::Major;
 use std::path::Path;
 use std::process::{Command, Output};
 
@@ -14,13 +14,19 @@ pub struct Server {
 
 impl Server {
     /// A client program with this server in its environment and nothing of the caller's.
+    /// PostgreSQL's own programs are Debian's.
     pub fn command(&self, program: &str) -> Command {
+        self.command_of(Major::V15, program)
+    }
+
+    /// The same with the programs of one version. pg_dump refuses a server that is newer than itself.
+    pub fn command_of(&self, major: Major, program: &str) -> Command {
         let mut command = Command::new(program);
         for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("PG")) {
             command.env_remove(name);
         }
         // Debian's programs in /usr/bin are a Perl script, which costs several times as much as a query.
-        let path = format!("{BIN_DIR}:{}", std::env::var("PATH").unwrap_or_default());
+        let path = format!("{}:{}", major.bin_dir(), std::env::var("PATH").unwrap_or_default());
         command
             .env("PATH", path)
             .env("PGHOST", "127.0.0.1")

@@ -43,4 +43,4 @@ pub use client::{Server, output_of, pgbench, psql, psql_file};
 pub use disk::{AMPLE_BYTES, Disk};
 pub use network::{Link, Network};
 pub use node_process::NodeProcess;
-pub use postgres::Postgres;
+pub use postgres::{Major, Postgres};

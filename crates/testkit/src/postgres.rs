@@ -1,4 +1,4 @@
-//! A PostgreSQL server of Debian's, in a temporary directory: what Shanghai is compared with.
+//! A PostgreSQL server in a temporary directory: what Shanghai is compared with.
 
 use crate::client::Server;
 use crate::node_process::free_ports;
@@ -8,10 +8,29 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-pub(crate) const BIN_DIR: &str = "/usr/lib/postgresql/15/bin";
+/// A major version of PostgreSQL, and a value of Shanghai's `postgresql_version`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Major {
+    V15 = 15,
+    V18 = 18,
+}
 
-/// Where `scripts/setup-tests postgresql-18` installs it.
-const BIN_DIR_18: &str = "/usr/local/lib/shanghai/postgresql-18/bin";
+impl Major {
+    pub const ALL: [Self; 2] = [Self::V15, Self::V18];
+
+    /// Where `make setup-tests` installs its programs.
+    pub fn bin_dir(self) -> &'static str {
+        match self {
+            Self::V15 => "/usr/lib/postgresql/15/bin",
+            Self::V18 => "/usr/local/lib/shanghai/postgresql-18/bin",
+        }
+    }
+
+    /// For `-c`, ALTER SYSTEM SET and ALTER DATABASE SET.
+    pub fn setting(self) -> String {
+        format!("postgresql_version={}", self as u8)
+    }
+}
 
 /// A running server that never syncs, because only its answers matter. Stopped when dropped.
 pub struct Postgres {
@@ -21,18 +40,20 @@ pub struct Postgres {
 }
 
 impl Postgres {
-    /// # Panics
-    /// If PostgreSQL is not installed (`make setup` does) or does not start.
+    /// The version that a new cluster of Shanghai follows.
     pub fn start() -> Self {
-        Self::start_from(bin_dir(BIN_DIR, "make setup"))
+        Self::start_at(Major::V18)
     }
 
-    /// The same for version 18.
-    pub fn start_18() -> Self {
-        Self::start_from(bin_dir(BIN_DIR_18, "scripts/setup-tests postgresql-18"))
-    }
-
-    fn start_from(bin: PathBuf) -> Self {
+    /// # Panics
+    /// If PostgreSQL is not installed or does not start.
+    pub fn start_at(major: Major) -> Self {
+        let bin = PathBuf::from(major.bin_dir());
+        assert!(
+            bin.join("postgres").exists(),
+            "{} is missing: run make setup-tests",
+            bin.display()
+        );
         let dir = tempfile::tempdir().expect("a temporary directory");
         let data = dir.path().join("data");
         // PostgreSQL refuses to run as root: its own user must reach the directory.
@@ -97,12 +118,6 @@ impl Drop for Postgres {
         crate::node_process::send_signal(self.child.id(), libc::SIGQUIT);
         let _ = self.child.wait();
     }
-}
-
-fn bin_dir(path: &str, installer: &str) -> PathBuf {
-    let dir = PathBuf::from(path);
-    assert!(dir.join("postgres").exists(), "PostgreSQL is missing in {path}: run {installer}");
-    dir
 }
 
 /// The program, run as the user `postgres` when the test runs as root.

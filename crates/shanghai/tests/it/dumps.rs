@@ -1,10 +1,10 @@
 //! pg_dump, pg_dumpall and pg_restore, into Shanghai and out of it.
 
 use crate::backups::{assert_has, run};
-use crate::{file, node};
+use crate::{file, node, node_at};
 use std::path::Path;
 use testkit::simple_client::BlockingClient;
-use testkit::{Postgres, Server, output_of, overtime, psql_file};
+use testkit::{Major, Postgres, Server, output_of, overtime, psql_file};
 
 fn load(server: &Server, script: &Path) {
     let (_, errors) = psql_file(server, script, &["-q"]);
@@ -14,9 +14,13 @@ fn load(server: &Server, script: &Path) {
     assert_eq!(errors.lines().find(is_error), None);
 }
 
+/// Runs the program of the server's own version.
 fn tool(server: &Server, program: &str, arguments: &[&str]) -> String {
-    output_of(server.command(program).args(arguments))
-        .unwrap_or_else(|error| panic!("{program}: {error}"))
+    let is_18 = testkit::psql(server, "SHOW server_version").starts_with("18");
+    output_of(
+        server.command_of(if is_18 { Major::V18 } else { Major::V15 }, program).args(arguments),
+    )
+    .unwrap_or_else(|error| panic!("{program}: {error}"))
 }
 
 /// Without the random key that psql's `\restrict` gets. Rows of a COPY are sorted, since tables keep them in different orders.
@@ -33,7 +37,12 @@ fn plain_dump(database: &Server) -> Vec<String> {
 
 #[test]
 fn a_trip_through_shanghai_leaves_postgresqls_dump_as_it_was() {
-    let (first, node, last) = (Postgres::start(), node(), Postgres::start());
+    Major::ALL.into_iter().for_each(take_a_trip);
+}
+
+fn take_a_trip(major: Major) {
+    let (first, node, last) =
+        (Postgres::start_at(major), node_at(major), Postgres::start_at(major));
     let directory = tempfile::tempdir().unwrap();
     load(&first.server(), &file("examples/chinook/chinook.sql"));
     load(&first.server(), &file("tests/dump.sql"));
@@ -61,14 +70,17 @@ fn a_trip_through_shanghai_leaves_postgresqls_dump_as_it_was() {
 
 #[test]
 fn psql_and_the_catalogs_describe_objects_as_in_postgresql() {
-    let (postgres, node) = (Postgres::start(), node());
+    Major::ALL.into_iter().for_each(compare_descriptions);
+}
+
+fn compare_descriptions(major: Major) {
+    let (postgres, node) = (Postgres::start_at(major), node_at(major));
     run(&node.server(), "ALTER SYSTEM SET privileges = 'enforced'");
     let [expected, got] = [postgres.server(), node.server()].map(|server| {
         load(&server, &file("tests/dump.sql"));
-        let (output, errors) =
-            psql_file(&server.with_database("shop"), &file("tests/describe.sql"), &[]);
-        assert_eq!(errors, "");
-        output
+        let script = file("tests/describe.sql");
+        let arguments = ["-X", "-v", "ON_ERROR_STOP=1", "-f", script.to_str().unwrap()];
+        tool(&server.with_database("shop"), "psql", &arguments)
     });
     for (expected, got) in expected.lines().zip(got.lines()) {
         assert_eq!(expected, got);

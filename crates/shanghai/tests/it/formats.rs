@@ -55,6 +55,10 @@ fn recorded_format(node: &NodeProcess) -> Option<u32> {
 }
 
 fn assert_passes_check(server: &Server, format: u32) {
+    assert_eq!(
+        psql(server, "SHOW postgresql_version").trim(),
+        if format < 8 { "15" } else { "18" }
+    );
     let later = [
         (5, "check-5", "typed"),
         (6, "check-6", "placed"),
@@ -172,7 +176,11 @@ fn a_stored_role_can_do_what_it_could_until_privileges_are_enforced() {
                           SELECT reloptions FROM pg_class WHERE relname = 'own' AND relkind = 'v';
                           SELECT pg_has_role('auditor', 'pg_read_all_stats', 'USAGE')";
             let expected = [
-                "{shanghai=arwdDxt/shanghai,auditor=r*/shanghai}",
+                if format < 8 {
+                    "{shanghai=arwdDxt/shanghai,auditor=r*/shanghai}"
+                } else {
+                    "{shanghai=arwdDxtm/shanghai,auditor=r*/shanghai}"
+                },
                 "{auditor=r/shanghai}",
                 "{=c/shanghai,shanghai=CTc/shanghai}",
                 "{auditor=a/shanghai}",

@@ -86,6 +86,12 @@ fn node() -> NodeProcess {
     NodeProcess::single(binary())
 }
 
+fn node_at(major: testkit::Major) -> NodeProcess {
+    let node = node();
+    testkit::psql(&node.server(), &format!("ALTER SYSTEM SET {}", major.setting()));
+    node
+}
+
 /// A file of the workspace.
 fn file(path: &str) -> PathBuf {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path);

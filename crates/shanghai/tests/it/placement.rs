@@ -102,7 +102,8 @@ fn rules_are_checked_dumped_and_reported_when_they_cannot_be_met() {
         &server,
         "CREATE TABLE t (a int) WITH (replica_localities = 'region=eu; region=us,zone=a', leader_localities = 'region=eu')",
     );
-    let dump = output_of(server.command("pg_dump").arg("--create")).unwrap();
+    let dump =
+        output_of(server.command_of(testkit::Major::V18, "pg_dump").arg("--create")).unwrap();
     for part in [
         "SET replication_factor TO '5'",
         "replica_localities='region=eu; region=us,zone=a'",

@@ -1,11 +1,11 @@
 //! The `.slt` scripts of `tests/slt`, against Shanghai and against PostgreSQL. `SHANGHAI_SLT=query.slt` selects one.
 //!
-//! A script whose first line begins with `# PostgreSQL 18` is replayed on that version, and any other on 15.
+//! A script whose first line begins with `# PostgreSQL 15` runs at that version, and any other at 18.
 
 use crate::{binary, file};
-use testkit::{NodeProcess, Postgres, Server, psql, slt};
+use testkit::{Major, NodeProcess, Postgres, Server, psql, slt};
 
-async fn run_all(server: &Server, server_for_18: &Server) {
+async fn run_all([at_15, at_18]: [Server; 2]) {
     let mut scripts: Vec<_> = std::fs::read_dir(file("tests/slt"))
         .unwrap()
         .map(|entry| entry.unwrap().path())
@@ -19,8 +19,8 @@ async fn run_all(server: &Server, server_for_18: &Server) {
     let mut failures = Vec::new();
     for script in scripts {
         let name = script.file_stem().unwrap().to_string_lossy().into_owned();
-        let needs_18 = std::fs::read_to_string(&script).unwrap().starts_with("# PostgreSQL 18");
-        let server = if needs_18 { server_for_18 } else { server };
+        let needs_15 = std::fs::read_to_string(&script).unwrap().starts_with("# PostgreSQL 15");
+        let server = if needs_15 { &at_15 } else { &at_18 };
         psql(server, &format!("CREATE DATABASE \"slt_{name}\""));
         if let Err(failure) = slt::run(&server.with_database(&format!("slt_{name}")), &script).await
         {
@@ -32,14 +32,18 @@ async fn run_all(server: &Server, server_for_18: &Server) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn scripts_pass_on_shanghai() {
-    let mut node = NodeProcess::new(binary(), Vec::new(), &["-c", "privileges=enforced"]);
-    node.start();
-    node.wait_ready();
-    run_all(&node.server(), &node.server()).await;
+    let nodes = Major::ALL.map(|major| {
+        let flags = ["-c", "privileges=enforced", "-c", &major.setting()];
+        let mut node = NodeProcess::new(binary(), Vec::new(), &flags);
+        node.start();
+        node.wait_ready();
+        node
+    });
+    run_all(nodes.each_ref().map(NodeProcess::server)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn scripts_pass_on_postgresql() {
-    let (postgres, postgres_18) = (Postgres::start(), Postgres::start_18());
-    run_all(&postgres.server(), &postgres_18.server()).await;
+    let servers = Major::ALL.map(Postgres::start_at);
+    run_all(servers.each_ref().map(Postgres::server)).await;
 }

@@ -4,9 +4,9 @@
 //! `SHANGHAI_SEED` is the first seed, in place of 1 or, in the soak, of the current time.
 
 use crate::{file, node, soak};
-use std::process::Command;
+
 use std::time::UNIX_EPOCH;
-use testkit::{Postgres, psql};
+use testkit::{Major, Postgres, psql};
 
 #[test]
 fn random_definitions_keep_their_meaning_through_changes_and_dumps() {
@@ -15,7 +15,9 @@ fn random_definitions_keep_their_meaning_through_changes_and_dumps() {
     let seeds = if soak() { "2000" } else { "20" };
     let default_seed = if soak() { UNIX_EPOCH.elapsed().unwrap().as_secs() } else { 1 };
     let seed = std::env::var("SHANGHAI_SEED").unwrap_or_else(|_| default_seed.to_string());
-    let output = Command::new(file("tests/definitions/run"))
+    let output = node
+        .server()
+        .command_of(Major::V18, file("tests/definitions/run").to_str().unwrap())
         .args(["--reference", &postgres.server().url(), "--shanghai", &node.server().url()])
         .args(["--seed", &seed, "--seeds", seeds])
         .output()

@@ -123,6 +123,8 @@ fn a_node_that_is_down_holds_the_version_back_until_it_counts_as_dead() {
         "CREATE VIEW longer AS SELECT ARRAY[1] + 2 AS n",
         "CREATE EXTENSION fuzzystrmatch",
         "CREATE TABLE keyed (id uuid DEFAULT uuidv7())",
+        "CREATE FUNCTION new_key() RETURNS uuid LANGUAGE sql AS 'SELECT uuidv7()'",
+        "GRANT MAINTAIN ON t TO PUBLIC",
         "CREATE VIEW packed AS SELECT 1::bytea AS n",
         "CREATE VIEW converted AS SELECT '$.integer()'::jsonpath AS n",
         "INSERT INTO paths VALUES ('$.integer()')",

@@ -48,7 +48,8 @@ async fn a_write_only_index_is_maintained_and_not_relied_on() {
         "copy_pkey"
     );
     let (server, folder) = (nodes[1].server(), Folder::new());
-    let dump = output_of(server.command("pg_dump").arg("--schema-only")).unwrap();
+    let dump =
+        output_of(server.command_of(testkit::Major::V18, "pg_dump").arg("--schema-only")).unwrap();
     assert!(
         dump.contains("CREATE TABLE public.t") && !dump.contains("CREATE UNIQUE INDEX"),
         "{dump}"

@@ -12,7 +12,8 @@ fn assert_fails(server: &Server, sql: &str, sqlstate: &str) {
 }
 
 fn dump(server: &Server) -> String {
-    let output = server.command("pg_dump").arg("--schema-only").output().unwrap();
+    let output =
+        server.command_of(testkit::Major::V18, "pg_dump").arg("--schema-only").output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let text = String::from_utf8(output.stdout).unwrap();
     let is_stable = |line: &&str| !line.is_empty() && !line.starts_with('\\');
