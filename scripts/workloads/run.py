@@ -12,6 +12,7 @@ import sys
 
 import applications
 import calls
+import catalogs
 import events
 import mixed
 import overload
@@ -32,6 +33,7 @@ WORKLOADS = {
     "growth": shop.run_growth,
     "applications": applications.run,
     "calls": calls.run,
+    "catalogs": catalogs.run,
     "overload": overload.run,
     "size": size.run,
 }
