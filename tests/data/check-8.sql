@@ -20,3 +20,5 @@ SELECT tableoid::regclass, name FROM animal ORDER BY name;
 INSERT INTO member VALUES ('ANN', 1), ('Bob', 2) ON CONFLICT DO NOTHING;
 SELECT * FROM member ORDER BY name;
 TABLE fits;
+INSERT INTO sublet VALUES ('[1,1]', '[2,4)');
+SELECT relacl FROM pg_class WHERE relname = 'lease';
