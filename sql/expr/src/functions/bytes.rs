@@ -256,9 +256,6 @@ fn register_digests(r: &mut Registry) {
 }
 
 pub(super) fn register_late(r: &mut Registry) {
-    r.strict("reverse(bytea) bytea", |args, _| {
-        Ok(Datum::Bytea(bytes(args, 0)?.iter().rev().copied().collect()))
-    });
     r.strict("crc32(bytea) int8", |args, _| Ok(i64::from(crc32fast::hash(bytes(args, 0)?)).into()));
     r.strict("crc32c(bytea) int8", |args, _| {
         static CASTAGNOLI: crc::Crc<u32> = crc::Crc::<u32>::new(&crc::CRC_32_ISCSI);
