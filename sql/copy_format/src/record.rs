@@ -80,6 +80,10 @@ impl Records {
     pub fn push(&mut self, chunk: &[u8]) {
         self.buffer.drain(..self.at);
         (self.at, self.raw) = (0, 0..0);
+        if self.data_ended && self.buffer.is_empty() {
+            // For `skips_csv_input`.
+            self.buffer.extend(chunk.first());
+        }
         if self.data_ended || self.unconvertible.is_some() {
             return;
         }
@@ -92,6 +96,11 @@ impl Records {
             Ok(incomplete) => self.incomplete = incomplete.to_vec(),
             Err(error) => self.unconvertible = Some(error),
         }
+    }
+
+    /// Whether CSV input goes on after a line `\.`, which has ended the data.
+    pub fn skips_csv_input(&self) -> bool {
+        self.options.format == CopyFormat::Csv && self.data_ended && self.at < self.buffer.len()
     }
 
     /// That of the input. The texts within binary fields are still in it.

@@ -122,3 +122,14 @@ async fn the_default_marker_stands_for_the_default_of_its_column() {
     assert!(got.starts_with("ERROR 22P04: unexpected default marker in COPY data"), "{got}");
     c.expect(&[("select * from t order by id", "1|none|1\n2|\\D|2\n3|D|NULL\nSELECT 3")]).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn csv_rows_after_an_end_marker_are_not_dropped_silently() {
+    let mut c = Database::new().connect().await;
+    c.run("create table t (v text)").await;
+    for chunk in [1, 100] {
+        assert_eq!(c.copy("copy t from stdin csv", "a\n\\.\n", chunk).await, "COPY 1");
+        let answer = c.copy("copy t from stdin csv", "a\n\\.\nb\n", chunk).await;
+        assert!(answer.contains("0A000"), "{answer}");
+    }
+}

@@ -67,7 +67,8 @@ fn compare(servers: &[Server; 2], case: &str, load: impl Fn(&Server) -> String) 
 
 #[test]
 fn csv_and_tsv_files_give_postgresqls_rows_or_its_error_and_line() {
-    let (node, postgres) = (node(), Postgres::start());
+    let (node, postgres) =
+        (crate::node_at(testkit::Major::V15), Postgres::start_at(testkit::Major::V15));
     let servers = [node.server(), postgres.server()];
     servers.iter().for_each(|server| drop(psql(server, TABLE)));
     let csv = "name,id,note\nZoë,1,\"a, \"\"b\"\"\"\n\"Lee\",\"2\",\"two\nlines\"\n,3,\"\"\n";
@@ -112,7 +113,8 @@ fn csv_and_tsv_files_give_postgresqls_rows_or_its_error_and_line() {
 
 #[test]
 fn scripts_give_postgresqls_rows_or_its_error() {
-    let (node, postgres) = (node(), Postgres::start());
+    let (node, postgres) =
+        (crate::node_at(testkit::Major::V15), Postgres::start_at(testkit::Major::V15));
     let servers = [node.server(), postgres.server()];
     servers.iter().for_each(|server| drop(psql(server, TABLE)));
     let script = "insert into t values -- three rows\n('Zoë', 1, 'a' -- continued\n'b'),\n\

@@ -185,6 +185,11 @@ impl CopyInState {
     /// Adds the next record to the batch, unless WHERE or ON_ERROR leaves it out. `false`: there is none yet.
     fn read_row(&mut self, from: &CopyFrom) -> SqlResult<bool> {
         if !self.records.advance().map_err(|error| self.in_line(error.into()))? {
+            // PostgreSQL 18 reads such a line as a value, but psql 15 still ends its input with it.
+            if self.ctx.types.version == datum::PgVersion::V18 && self.records.skips_csv_input() {
+                let error = SqlError::unsupported("an unquoted line \\. within CSV data");
+                return Err(self.in_line(error));
+            }
             return Ok(false);
         }
         let values = match from.fields.is_empty() {
