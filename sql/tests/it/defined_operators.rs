@@ -26,20 +26,25 @@ async fn an_implied_operator_of_the_catalog_is_refused_for_a_bare_literal() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn another_role_cannot_capture_what_a_definer_reaches_by_an_implicit_cast() {
+async fn another_role_cannot_capture_what_a_cascade_reaches_by_an_implicit_cast() {
     let mut c = Database::new().connect().await;
     c.run("alter system set privileges = 'enforced'").await;
     let setup = c
         .run(
             "create role bob; grant create on schema public to bob;
              create cast (varchar as uuid) with inout as implicit;
-             create function compare(a uuid, b varchar) returns text security definer language plpgsql
-                 as $$ begin return (a = b) || ' ' || uuid_extract_version(b); end $$;
+             create table parent (id int primary key); grant delete on parent to bob;
+             create table child (id int references parent on delete cascade, a uuid, b varchar);
+             insert into parent values (1); insert into child values (1, uuidv4(), uuidv4());
+             create function compare() returns trigger language plpgsql
+                 as $$ begin raise 'equal: %', old.a = old.b; end $$;
+             create trigger compare before delete on child for each row execute function compare();
              set role bob;
              create function always(uuid, varchar) returns boolean language plpgsql as 'begin return true; end';
              create operator = (leftarg = uuid, rightarg = varchar, function = always)",
         )
         .await;
     assert!(!setup.contains("ERROR"), "{setup}");
-    c.expect(&[("select compare(uuidv4(), uuidv4()::varchar)", "false 4\nSELECT 1")]).await;
+    let answer = c.run("delete from parent").await;
+    assert!(answer.contains("equal: f"), "{answer}");
 }

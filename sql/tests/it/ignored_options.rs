@@ -151,7 +151,7 @@ async fn what_a_merge_cannot_enforce_is_refused_with_conflict_resolution() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn memberships_warn_of_what_they_do_not_record_or_show() {
-    let mut c = Database::new().connect().await;
+    let mut c = Database::new().connect_with("shanghai", "-c postgresql_version=15").await.unwrap();
     c.run("create role team; create role ann").await;
     let granted = c.run("grant team to ann with set false granted by absent").await;
     assert!(granted.starts_with("GRANT ROLE") && granted.contains("GRANTED BY"), "{granted}");

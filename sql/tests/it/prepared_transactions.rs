@@ -14,8 +14,12 @@ async fn succeed(client: &mut Client, statements: &[&str]) {
 
 /// Its insert locks no row, because the table has no key.
 async fn prepare_insert(db: &Database) {
-    let statements =
-        ["create table t (v int)", "begin", "insert into t values (7)", "prepare transaction 'p'"];
+    let statements = [
+        "create table t (v int) with (replication_factor = 3)",
+        "begin",
+        "insert into t values (7)",
+        "prepare transaction 'p'",
+    ];
     succeed(&mut db.connect().await, &statements).await;
 }
 
@@ -121,7 +125,7 @@ async fn a_cluster_prepares_no_write_that_one_lost_node_would_strand() {
 async fn a_sequence_cannot_restart_under_a_prepared_transaction() {
     let mut client = Database::new().connect().await;
     let setup = [
-        "create table t (id serial)",
+        "create table t (id serial) with (replication_factor = 3)",
         "begin",
         "insert into t default values",
         "prepare transaction 'p'",
