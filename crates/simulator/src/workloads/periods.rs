@@ -17,13 +17,13 @@ const SETUP: [&str; 2] = [
 
 /// Each takes a day.
 const CHANGES: [&str; 6] = [
-    "INSERT INTO leases (term) VALUES (int8range($1, $1 + 3))",
+    "INSERT INTO leases (term) VALUES (int8range($1::int8, $1::int8 + 3))",
     "DELETE FROM leases WHERE term @> $1::int8",
-    "UPDATE leases SET term = int8range($1, upper(term)) WHERE term @> $1::int8",
+    "UPDATE leases SET term = int8range($1::int8, upper(term)) WHERE term @> $1::int8",
     "WITH gone AS (DELETE FROM leases WHERE term @> $1::int8 AND lower(term) < $1 RETURNING term)
-     INSERT INTO leases (term) SELECT unnest(ARRAY[int8range(lower(term), $1), int8range($1, upper(term))]) FROM gone",
-    "INSERT INTO sublets (term) VALUES (int8range($1, $1 + 2))",
-    "DELETE FROM sublets WHERE term && int8range($1, $1 + 4)",
+     INSERT INTO leases (term) SELECT unnest(ARRAY[int8range(lower(term), $1), int8range($1::int8, upper(term))]) FROM gone",
+    "INSERT INTO sublets (term) VALUES (int8range($1::int8, $1::int8 + 2))",
+    "DELETE FROM sublets WHERE term && int8range($1::int8, $1::int8 + 4)",
 ];
 
 #[derive(Serialize, Deserialize)]
