@@ -97,7 +97,7 @@ pub(crate) fn wait_left(request: &RangeRequest, since: Instant) -> Option<Durati
         RangeRequest::Lock { wait: WaitPolicy::Wait(limit), .. }
         | RangeRequest::BulkWrite(BulkPart { wait: WaitPolicy::Wait(limit), .. }) => match limit {
             None => Some(Duration::MAX),
-            Some(limit) => limit.checked_sub(since.elapsed()),
+            Some(limit) => limit.checked_sub(since.elapsed()).filter(|left| !left.is_zero()),
         },
         _ => None,
     }
