@@ -33,6 +33,33 @@ use transactions::{LockedKey, Write};
 const EARLY_FLOOR_WAIT_MAX: Duration = Duration::from_millis(250);
 
 impl Transaction {
+    /// A commit of this transaction for which nothing has been sent yet.
+    pub(super) fn new_commit(
+        &self,
+        primary: Key,
+        writes: Vec<Write>,
+        locked: Vec<LockedKey>,
+        reads: Vec<ReadSpan>,
+        checks: Arc<Checks>,
+    ) -> Commit {
+        Commit {
+            context: self.context.commit.clone(),
+            txn: self.id(),
+            primary,
+            writes: Arc::new(writes),
+            locked: Arc::new(locked),
+            reads: reads.into(),
+            sent: Arc::default(),
+            asynchronous: Arc::default(),
+            prewritten: Arc::default(),
+            by_quorum: self.is_by_quorum(),
+            fence_wait_limit: None,
+            checks,
+            late_locks: None,
+            early_floor: None,
+        }
+    }
+
     /// The commit of every kind of transaction begins here.
     pub(super) async fn commit_by_kind(&self) -> KvResult<CommitReceipt> {
         if let Some(copies) = self.provisional.get() {
@@ -93,20 +120,10 @@ impl Transaction {
         let is_standalone = self.state.lock().is_standalone;
         let early_floor = if is_standalone { Box::pin(self.early_floor()).await } else { None };
         let mut commit = Commit {
-            context: self.context.commit.clone(),
-            txn: self.id(),
-            primary,
-            writes: Arc::new(writes),
-            locked: Arc::new(locked),
-            reads: reads.into(),
-            sent: Arc::default(),
-            asynchronous: Arc::default(),
-            prewritten: Arc::default(),
-            by_quorum: self.is_by_quorum(),
             fence_wait_limit: self.fence_wait_limit.get().cloned(),
-            checks: self.take_checks(),
             late_locks,
             early_floor,
+            ..self.new_commit(primary, writes, locked, reads, self.take_checks())
         };
         let receipt = self.commit_by_parts(&mut commit).await?;
         if is_standalone || commit.late_locks.is_some() {
@@ -344,22 +361,7 @@ impl Transaction {
                 .into_iter()
                 .map(|held| ReadSpan { span: Span::point(held.key), since: since(held.seen) }),
         );
-        let commit = Commit {
-            context: self.context.commit.clone(),
-            txn: self.id(),
-            primary: Key::MIN,
-            writes: Arc::default(),
-            locked: Arc::default(),
-            reads: reads.into(),
-            sent: Arc::default(),
-            asynchronous: Arc::default(),
-            prewritten: Arc::default(),
-            by_quorum: self.is_by_quorum(),
-            fence_wait_limit: None,
-            checks: Arc::default(),
-            late_locks: None,
-            early_floor: None,
-        };
+        let commit = self.new_commit(Key::MIN, Vec::new(), Vec::new(), reads, Arc::default());
         let at = commit.draw().await?;
         match commit.validate(at, 0).await {
             Ok(()) => Ok(at),

@@ -319,20 +319,14 @@ impl Transaction {
                 .collect()
         };
         let commit = Commit {
-            context: self.context.commit.clone(),
-            txn: self.id(),
-            primary: primary.clone(),
-            writes: Arc::default(),
-            locked: Arc::new(locked),
-            reads: self.take_reads().into(),
             fence_wait_limit: self.fence_wait_limit.get().cloned(),
-            sent: Arc::default(),
-            asynchronous: Arc::default(),
-            prewritten: Arc::default(),
-            by_quorum: self.is_by_quorum(),
-            checks: self.take_checks(),
-            late_locks: None,
-            early_floor: None,
+            ..self.new_commit(
+                primary.clone(),
+                Vec::new(),
+                locked,
+                self.take_reads(),
+                self.take_checks(),
+            )
         };
         let bulk = bulk.clone();
         // A client that goes away does not leave a commit half done.

@@ -158,21 +158,9 @@ impl Transaction {
             return Err(KvError::Aborted { txn: self.id() });
         }
         let mut commit = Commit {
-            context: self.context.commit.clone(),
-            txn: self.id(),
-            primary,
-            writes: Arc::new(writes),
-            locked: Arc::new(locked),
-            reads: reads.into(),
-            sent: Arc::default(),
-            asynchronous: Arc::default(),
             // This rules out the protocols that leave no intents.
             prewritten: Arc::new(AtomicBool::new(true)),
-            by_quorum: self.is_by_quorum(),
-            fence_wait_limit: None,
-            checks: self.take_checks(),
-            late_locks: None,
-            early_floor: None,
+            ..self.new_commit(primary, writes, locked, reads, self.take_checks())
         };
         self.commit_by_parts(&mut commit).await
     }
