@@ -16,7 +16,7 @@
 //! copy.rs, session.rs, split.rs    the other statements
 //! table.rs, alter.rs, ddl.rs, index.rs, database.rs, role.rs, grant.rs  schema changes
 //! view.rs, defined_types.rs, extension.rs  more of them            domains.rs  the constraints of domains
-//! defined_collations.rs  CREATE COLLATION
+//! defined_collations.rs  CREATE COLLATION          facts.rs  name lookups for constants
 //! routine_call.rs, inline.rs  calls of user-defined routines       variables.rs  their variables
 //! deparse/    definitions as text
 //! ```
@@ -49,6 +49,7 @@ mod equality;
 mod exists;
 mod expr;
 mod extension;
+mod facts;
 mod failing_constant;
 mod from;
 mod from_function;
@@ -99,10 +100,11 @@ use crate::optimize::Plans;
 use crate::plan::{OutColumn, Plan, Planned, QueryPlan, Rel, RelationUse, Tag};
 use crate::position::Positions;
 use crate::{BindContext, Statement};
-use ::expr::{EvalContext, ParamTypes, Resolver, SessionFacts};
+use ::expr::{EvalContext, ParamTypes, Resolver};
 use catalog::{Oid, Privileges, Relation, Securable, ViewDescriptor};
 use cte::CteBinding;
 use datum::{ColumnType, Datum, SqlType};
+use facts::BindFacts;
 pub(crate) use from::one_row;
 pub use inline::body_statements;
 pub use partitions::{partition_constraint, partition_tree};
@@ -702,92 +704,6 @@ pub(crate) fn out_column(field: &crate::plan::Field) -> OutColumn {
             }
             _ => Vec::new(),
         },
-    }
-}
-
-/// What literals of type regclass and the like may ask while a statement is bound.
-struct BindFacts<'a> {
-    context: &'a BindContext<'a>,
-    /// A view or a default is being bound. Its creator has looked up the names in it.
-    is_stored_text: AtomicBool,
-}
-
-impl SessionFacts for BindFacts<'_> {
-    fn check_cancel(&self) -> ::expr::Result<()> {
-        (self.context.interrupt)().map_err(|e| ::expr::ExprError::new(e.sqlstate, e.message))
-    }
-
-    fn current_user(&self) -> String {
-        self.context.user.to_string()
-    }
-
-    fn current_database(&self) -> String {
-        let own = self.context.catalog.database(self.context.database);
-        own.map_or_else(String::new, |d| d.name.clone())
-    }
-
-    fn authorize_lookup(&self, name: &str) -> ::expr::Result<()> {
-        let parts = crate::parse::identifiers(name).unwrap_or_default();
-        let schema = parts.iter().nth_back(1).and_then(|schema| self.namespace_oid(schema));
-        let Some(schema) = schema.filter(|_| !self.is_stored_text.load(Ordering::Relaxed)) else {
-            return Ok(());
-        };
-        let BindContext { rights, catalog, .. } = self.context;
-        let usable = rights.require(Privileges::USAGE, Securable::Schema(schema), catalog);
-        usable.map_err(|error| ::expr::ExprError::new(error.sqlstate, error.message))
-    }
-
-    fn relation_oid(&self, name: &str) -> Option<u32> {
-        let parts = crate::parse::identifiers(name)?;
-        let (schema, name) = match parts.as_slice() {
-            [name] => (None, name),
-            [.., schema, name] => (Some(schema.as_str()), name),
-            [] => return None,
-        };
-        let context = self.context;
-        let found = context.catalog.resolve(context.database, context.search_path, schema, name)?;
-        Some(found.oid())
-    }
-
-    fn relation_name(&self, oid: u32) -> Option<String> {
-        Some(self.context.catalog.relation_by_oid(oid)?.name().to_string())
-    }
-
-    fn type_oid(&self, name: &str) -> Option<u32> {
-        let BindContext { catalog, database, search_path, .. } = self.context;
-        type_named(catalog, *database, search_path, name)
-    }
-
-    fn type_name(&self, oid: u32) -> Option<String> {
-        let BindContext { catalog, database, search_path, .. } = self.context;
-        catalog::deparse::Names::new(*database, search_path).placed_type(catalog, oid)
-    }
-
-    fn routines_named(&self, name: &str) -> Vec<(u32, Vec<u32>)> {
-        let BindContext { catalog, database, search_path, .. } = self.context;
-        catalog::deparse::Names::new(*database, search_path)
-            .overloads(catalog, &crate::parse::identifiers(name).unwrap_or_default())
-    }
-
-    fn routine_name(&self, oid: u32, with_arguments: bool) -> Option<String> {
-        let BindContext { catalog, database, search_path, .. } = self.context;
-        catalog::deparse::Names::new(*database, search_path).regproc(catalog, oid, with_arguments)
-    }
-
-    fn namespace_oid(&self, name: &str) -> Option<u32> {
-        self.context.catalog.schema_oid(self.context.database, name)
-    }
-
-    fn namespace_name(&self, oid: u32) -> Option<String> {
-        self.context.catalog.schema_name(oid).map(str::to_string)
-    }
-
-    fn role_oid(&self, name: &str) -> Option<u32> {
-        self.context.catalog.role_named(name).map(|r| r.oid)
-    }
-
-    fn role_name(&self, oid: u32) -> Option<String> {
-        self.context.catalog.role(oid).map(|r| r.name.clone())
     }
 }
 

@@ -1,0 +1,93 @@
+//! Looks up names for the constants that the binder evaluates.
+
+use super::type_named;
+use crate::BindContext;
+use ::expr::SessionFacts;
+use catalog::{Privileges, Securable};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// What literals of type regclass and the like may ask while a statement is bound.
+pub(super) struct BindFacts<'a> {
+    pub context: &'a BindContext<'a>,
+    /// A view or a default is being bound. Its creator has looked up the names in it.
+    pub is_stored_text: AtomicBool,
+}
+
+impl SessionFacts for BindFacts<'_> {
+    fn check_cancel(&self) -> ::expr::Result<()> {
+        (self.context.interrupt)().map_err(|e| ::expr::ExprError::new(e.sqlstate, e.message))
+    }
+
+    fn current_user(&self) -> String {
+        self.context.user.to_string()
+    }
+
+    fn current_database(&self) -> String {
+        let own = self.context.catalog.database(self.context.database);
+        own.map_or_else(String::new, |d| d.name.clone())
+    }
+
+    fn authorize_lookup(&self, name: &str) -> ::expr::Result<()> {
+        let parts = crate::parse::identifiers(name).unwrap_or_default();
+        let schema = parts.iter().nth_back(1).and_then(|schema| self.namespace_oid(schema));
+        let Some(schema) = schema.filter(|_| !self.is_stored_text.load(Ordering::Relaxed)) else {
+            return Ok(());
+        };
+        let BindContext { rights, catalog, .. } = self.context;
+        let usable = rights.require(Privileges::USAGE, Securable::Schema(schema), catalog);
+        usable.map_err(|error| ::expr::ExprError::new(error.sqlstate, error.message))
+    }
+
+    fn relation_oid(&self, name: &str) -> Option<u32> {
+        let parts = crate::parse::identifiers(name)?;
+        let (schema, name) = match parts.as_slice() {
+            [name] => (None, name),
+            [.., schema, name] => (Some(schema.as_str()), name),
+            [] => return None,
+        };
+        let context = self.context;
+        let found = context.catalog.resolve(context.database, context.search_path, schema, name)?;
+        Some(found.oid())
+    }
+
+    fn relation_name(&self, oid: u32) -> Option<String> {
+        Some(self.context.catalog.relation_by_oid(oid)?.name().to_string())
+    }
+
+    fn type_oid(&self, name: &str) -> Option<u32> {
+        let BindContext { catalog, database, search_path, .. } = self.context;
+        type_named(catalog, *database, search_path, name)
+    }
+
+    fn type_name(&self, oid: u32) -> Option<String> {
+        let BindContext { catalog, database, search_path, .. } = self.context;
+        catalog::deparse::Names::new(*database, search_path).placed_type(catalog, oid)
+    }
+
+    fn routines_named(&self, name: &str) -> Vec<(u32, Vec<u32>)> {
+        let BindContext { catalog, database, search_path, .. } = self.context;
+        catalog::deparse::Names::new(*database, search_path)
+            .overloads(catalog, &crate::parse::identifiers(name).unwrap_or_default())
+    }
+
+    fn routine_name(&self, oid: u32, with_arguments: bool) -> Option<String> {
+        let BindContext { catalog, database, search_path, .. } = self.context;
+        catalog::deparse::Names::new(*database, search_path).regproc(catalog, oid, with_arguments)
+    }
+
+    fn namespace_oid(&self, name: &str) -> Option<u32> {
+        self.context.catalog.schema_oid(self.context.database, name)
+    }
+
+    fn namespace_name(&self, oid: u32) -> Option<String> {
+        self.context.catalog.schema_name(oid).map(str::to_string)
+    }
+
+    fn role_oid(&self, name: &str) -> Option<u32> {
+        self.context.catalog.role_named(name).map(|r| r.oid)
+    }
+
+    fn role_name(&self, oid: u32) -> Option<String> {
+        self.context.catalog.role(oid).map(|r| r.name.clone())
+    }
+}
