@@ -23,7 +23,11 @@ const GROUPS: [(&str, &str, &str); 4] = [
         "Accepted for compatibility",
         "Setting these changes nothing. Those marked \"Ignored\" warn of a value other than the default.",
     ),
-    ("fixed", "Read-only", "These can only be shown."),
+    (
+        "fixed",
+        "Read-only",
+        "These can only be shown. `server_version` and `server_version_num` follow `postgresql_version`; the table has their values at 15.",
+    ),
 ];
 
 fn code(text: &str) -> String {
