@@ -115,6 +115,21 @@ impl CatalogChange {
     }
 }
 
+impl SequenceDescriptor {
+    /// # Errors
+    /// 22023 if the value of `clause`, START or RESTART, is outside the sequence's bounds.
+    pub fn check_bounds(&self, clause: &str, value: i64) -> Result<()> {
+        let problem = if value < self.min {
+            format!("less than MINVALUE ({})", self.min)
+        } else if value > self.max {
+            format!("greater than MAXVALUE ({})", self.max)
+        } else {
+            return Ok(());
+        };
+        Err(invalid(format!("{clause} value ({value}) cannot be {problem}")))
+    }
+}
+
 fn limits(ty: &SqlType) -> Result<(i64, i64)> {
     match ty {
         SqlType::Int2 => Ok((i64::from(i16::MIN), i64::from(i16::MAX))),
@@ -173,14 +188,7 @@ fn apply_options(
     if let Some(start) = options.start {
         sequence.start = start;
     }
-    let start = sequence.start;
-    if start < min {
-        return Err(invalid(format!("START value ({start}) cannot be less than MINVALUE ({min})")));
-    }
-    if start > max {
-        let what = format!("START value ({start}) cannot be greater than MAXVALUE ({max})");
-        return Err(invalid(what));
-    }
+    sequence.check_bounds("START", sequence.start)?;
     if let Some(cache) = options.cache {
         if cache <= 0 {
             return Err(invalid(format!("CACHE ({cache}) must be greater than zero")));

@@ -383,9 +383,11 @@ fn alter_sequence(
             change.set_sequence_owner(sequence, Some((*table, column)))?;
         }
     }
-    if let Some(restart) = alter.restart {
-        let start = change.catalog().sequence(sequence).map_or(1, |s| s.start);
-        let last_value = restart.unwrap_or(start);
+    if let Some(restart) = alter.restart
+        && let Some(altered) = change.catalog().sequence(sequence)
+    {
+        let last_value = restart.unwrap_or(altered.start);
+        altered.check_bounds("RESTART", last_value)?;
         let state = SequenceState { last_value, is_called: false };
         more.sequence_values.push((sequence, state));
     }
