@@ -22,7 +22,8 @@ pub enum TimeZone {
     Named(#[serde(with = "crate::portable::zone_name")] Tz),
     /// Seconds east of UTC.
     Fixed(i32),
-    /// The standard time of a zone, also while it has daylight saving time.
+    /// The abbreviation of a zone that has no daylight saving time today: the zone's offset at the times when it went by that
+    /// abbreviation, and today's offset at all others.
     Standard(#[serde(with = "crate::portable::zone_name")] Tz),
     Posix(Arc<PosixZone>),
 }
@@ -151,7 +152,10 @@ impl TimeZone {
             TimeZone::Posix(zone) => zone.offset_at_utc(utc_micros),
             TimeZone::Standard(tz) => {
                 let offset = tz.offset_from_utc_datetime(&chrono_utc(utc_micros));
-                offset.base_utc_offset().num_seconds() as i32
+                let latest = tz.offset_from_utc_datetime(&chrono_utc(CHRONO_MICROS_MAX));
+                let meant =
+                    if offset.abbreviation() == latest.abbreviation() { offset } else { latest };
+                meant.fix().local_minus_utc()
             }
             TimeZone::Named(tz) => {
                 tz.offset_from_utc_datetime(&chrono_utc(utc_micros)).fix().local_minus_utc()
@@ -164,6 +168,10 @@ impl TimeZone {
     pub fn offset_at_local(&self, local_micros: i64) -> i32 {
         if matches!(self, TimeZone::Fixed(_) | TimeZone::Named(Tz::UTC)) {
             return self.offset_at_utc(local_micros);
+        }
+        // The zone decides which instant is meant, so in a hole the abbreviation has its new meaning.
+        if let TimeZone::Standard(tz) = self {
+            return self.offset_at_utc(TimeZone::Named(*tz).to_utc(local_micros));
         }
         const DAY: i64 = 86_400 * MICROS_PER_SECOND;
         let before = self.offset_at_utc(local_micros.saturating_sub(DAY));
