@@ -353,7 +353,8 @@ impl BoundFunction {
         }
         match last {
             Datum::Array(array) => Ok(Some(first.iter().chain(&array.items).cloned().collect())),
-            // concat(VARIADIC null) and friends answer null.
+            // format() takes a null array for an empty one. concat() and the others answer null.
+            Datum::Null if self.def.name == "format" => Ok(Some(first.to_vec())),
             Datum::Null => Ok(None),
             _ => Err(ExprError::datatype_mismatch("VARIADIC argument must be an array")),
         }

@@ -5,7 +5,7 @@ use super::{Accumulator, foreign_state};
 use crate::context::EvalContext;
 use crate::error::{EvalResult, ExprError, Result};
 use crate::registry::{FunctionKind, Registry};
-use datum::{Datum, Interval, SqlType};
+use datum::{ArrayValue, Datum, Interval, SqlType};
 
 pub(super) fn register(r: &mut Registry) {
     for signature in [
@@ -163,7 +163,7 @@ impl Accumulator for Sorted {
                     })
                     .collect::<Result<_>>()?;
                 let element = self.result.element_type().unwrap_or(SqlType::Float8);
-                Ok(Datum::array(element, items))
+                Ok(Datum::Array(ArrayValue { element, dims: fractions.dims.clone(), items }.into()))
             }
             _ => Ok(Datum::Null),
         }

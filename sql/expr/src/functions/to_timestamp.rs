@@ -11,7 +11,7 @@ use crate::error::{ExprError, Result};
 use crate::registry::{Registry, Volatility};
 use datum::blanks::{TrimBlanks, is_blank};
 use datum::datetime::{self, MICROS_PER_SECOND};
-use datum::{Datum, TimeZone};
+use datum::{ColumnType, Datum, TimeZone};
 
 const ABBREVIATION_BYTES_MAX: usize = 10;
 
@@ -21,7 +21,7 @@ pub(super) fn register(r: &mut Registry) {
         let read = read(text(args, 0)?, text(args, 1)?)?;
         let (date, time) = (read.date(text(args, 0)?)?, read.time(text(args, 0)?)?);
         let local = datetime::date_to_timestamp(date)?.saturating_add(time);
-        Ok(Datum::Timestamptz(match (&read.zone, read.offset()) {
+        read.rounded(Datum::Timestamptz(match (&read.zone, read.offset()) {
             (Some(zone), _) => datetime::timestamp_to_timestamptz(local, zone)?,
             (None, Some(offset)) => local - offset * MICROS_PER_SECOND,
             (None, None) => local_to_utc(local, call.ctx),
@@ -54,6 +54,8 @@ struct Found {
     minute: i64,
     second: i64,
     micros: i64,
+    /// The digits of a second that FF1 to FF6 keep.
+    precision: Option<i32>,
     seconds_of_day: Option<i64>,
     bc: bool,
     zone_hours: Option<i64>,
@@ -244,10 +246,14 @@ fn field<'a>(found: &mut Found, key: &str, rest: &'a str, bounded: bool) -> Resu
                 "US" => 6,
                 other => other[2..].parse().unwrap_or(6),
             };
+            let rounds = key.starts_with("FF");
+            if rounds {
+                found.precision = Some(width as i32);
+            }
             // As digits after the point: "5" of MS is 500 ms.
-            let available = rest.bytes().take_while(u8::is_ascii_digit).count().min(width);
-            let (value, after) = number(rest, key, width, true)?;
-            found.micros += value * 10i64.pow(6 - available.min(6) as u32);
+            let (value, after) = number(rest, key, width, bounded || !rounds)?;
+            let digits = (rest.len() - after.len()).min(6) as u32;
+            found.micros = found.micros.saturating_add(value * 10i64.pow(6 - digits));
             after
         }
         "MONTH" | "Month" | "month" | "MON" | "Mon" | "mon" => {
@@ -392,6 +398,9 @@ impl Found {
     }
 
     fn time(&self, input: &str) -> Result<i64> {
+        if !(0..MICROS_PER_SECOND).contains(&self.micros) {
+            return Err(Self::out_of_range(input));
+        }
         if let Some(seconds) = self.seconds_of_day {
             if !(0..86_400).contains(&seconds) {
                 return Err(Self::out_of_range(input));
@@ -411,6 +420,12 @@ impl Found {
             return Err(Self::out_of_range(input));
         }
         Ok((hour * 3600 + self.minute * 60 + self.second) * MICROS_PER_SECOND + self.micros)
+    }
+
+    fn rounded(&self, value: Datum) -> Result<Datum> {
+        let Some(precision) = self.precision else { return Ok(value) };
+        let ty = ColumnType::new(value.natural_type(), precision);
+        Ok(datum::typmod::apply(value, &ty, true)?)
     }
 
     /// Seconds east.

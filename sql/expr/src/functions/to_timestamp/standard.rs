@@ -63,7 +63,7 @@ impl StandardTemplate {
             (true, false, true) => return Err(invalid("datetime format is zoned but not timed")),
             (false, false, _) => return Err(invalid("datetime format is not dated and not timed")),
         };
-        Ok((value, offset))
+        Ok((found.rounded(value)?, offset))
     }
 
     fn fields(&self, input: &str) -> Result<Found> {
