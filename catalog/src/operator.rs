@@ -15,6 +15,7 @@ use crate::deparse::Names;
 use crate::routine::{FunctionRef, RoutineDescriptor, RoutineKind};
 use crate::virtual_tables::class;
 use crate::{Catalog, Oid};
+use datum::SqlType;
 use datum::keywords::quote_identifier;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -91,15 +92,24 @@ impl RoutineDescriptor {
 
     /// As messages name it: `function f(integer)`, `operator ===(integer,text)` or `cast from text to mood`.
     pub fn description(&self, catalog: &Catalog, names: Names<'_>) -> String {
-        let types = Vec::from_iter(self.inputs().map(|own| own.ty.name(catalog, names))).join(",");
         if self.cast().is_some() {
+            let types = self.operand_list(catalog, names);
             return format!("cast from {types} to {}", self.returns.name(catalog, names));
         }
         if self.operator().is_none() {
             return format!("function {}", self.signature(catalog, names));
         }
+        format!("operator {}", self.operator_signature(catalog, names))
+    }
+
+    fn operand_list(&self, catalog: &Catalog, names: Names<'_>) -> String {
+        Vec::from_iter(self.inputs().map(|own| own.ty.name(catalog, names))).join(",")
+    }
+
+    fn operator_signature(&self, catalog: &Catalog, names: Names<'_>) -> String {
+        let types = self.operand_list(catalog, names);
         let left = if self.parameters.len() == 1 { "NONE," } else { "" };
-        format!("operator {}({left}{types})", self.qualified_symbol(catalog, names))
+        format!("{}({left}{types})", self.qualified_symbol(catalog, names))
     }
 
     /// An operator's symbol, after its schema unless the search path finds it.
@@ -109,6 +119,30 @@ impl RoutineDescriptor {
             Some(schema) => format!("{}.{}", quote_identifier(schema), self.name),
             None => self.name.clone(),
         }
+    }
+}
+
+impl Names<'_> {
+    /// The output of `regoperator`, or of `regoper`, which qualifies an overloaded symbol.
+    /// `is_built_in` tells whether a built-in operator has a symbol.
+    pub fn regoper(
+        &self,
+        catalog: &Catalog,
+        ty: &SqlType,
+        oid: Oid,
+        is_built_in: fn(&str) -> bool,
+    ) -> Option<String> {
+        let own = catalog
+            .routine(oid)
+            .filter(|own| own.database == self.database && own.operator().is_some())?;
+        if *ty == SqlType::Regoperator {
+            return Some(own.operator_signature(catalog, *self));
+        }
+        let overloads = catalog.resolve_routines(self.database, self.search_path, None, &own.name);
+        if overloads.len() == 1 && !is_built_in(&own.name) {
+            return Some(own.qualified_symbol(catalog, *self));
+        }
+        Some(format!("{}.{}", quote_identifier(catalog.schema_name(own.schema)?), own.name))
     }
 }
 

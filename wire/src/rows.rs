@@ -263,6 +263,8 @@ fn text_parameter(
         | SqlType::Regtype
         | SqlType::Regproc
         | SqlType::Regprocedure
+        | SqlType::Regoper
+        | SqlType::Regoperator
         | SqlType::Regnamespace
         | SqlType::Regrole => session.reg_value(ty, text),
         ty => {

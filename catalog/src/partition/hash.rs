@@ -16,7 +16,7 @@ const SEED: u64 = 0x7a5b_2236_7996_dcfd;
 /// Which types hash as in PostgreSQL.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum HashVersion {
-    /// Numbers, OIDs, text, `bytea`, `uuid`, booleans, dates, `time` and timestamps.
+    /// Numbers, OIDs, text, `bytea`, `uuid`, `pg_lsn`, booleans, dates, `time` and timestamps.
     #[default]
     Scalars,
     /// All that PostgreSQL can hash, except enums. It needs [`core_domain::Feature::CompositeHashes`].
@@ -171,6 +171,7 @@ fn hash_scalar(ty: &SqlType, value: &Datum) -> u64 {
         Datum::Int4(v) => hash_integer((*v).into()),
         Datum::Oid(v) => hash_integer((*v).into()),
         Datum::Int8(v) | Datum::Time(v) => hash_integer(*v),
+        Datum::Lsn(v) => hash_integer(v.0.cast_signed()),
         Datum::Float4(v) => hash_float((*v).into()),
         Datum::Float8(v) => hash_float(*v),
         // The wire form counts from PostgreSQL's epoch.

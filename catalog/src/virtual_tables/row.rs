@@ -1,7 +1,7 @@
 //! Builds a system relation's row by column names, so that definitions may grow columns.
 
 use super::VirtualTable;
-use datum::{Datum, Numeric, PgVersion, SqlType};
+use datum::{Datum, Lsn, Numeric, PgVersion, SqlType};
 use std::sync::Arc;
 
 pub(super) struct Row<'a> {
@@ -97,6 +97,7 @@ into_value! {
     f32 => Datum::Float4,
     f64 => Datum::Float8,
     u32 => Datum::Oid,
+    Lsn => Datum::Lsn,
     &str => |v: &str| Datum::Text(Arc::from(v)),
     &String => |v: &String| Datum::Text(Arc::from(v.as_str())),
     String => |v: String| Datum::Text(Arc::from(v)),

@@ -17,7 +17,7 @@ pub const TARGET: Target = Target { name: "literals", check, seeds, dictionary }
 const DIGITS_MAX: u64 = 2_000;
 
 /// Literals by the name of their type, `|` between them.
-const SAMPLES: [(&str, &str); 44] = [
+const SAMPLES: [(&str, &str); 45] = [
     ("bool", "t|off| YES "),
     ("int2", "-32768| +7"),
     ("int4", "2147483647|0"),
@@ -51,6 +51,7 @@ const SAMPLES: [(&str, &str); 44] = [
     ("daterange", "[2024-02-29,infinity]|(\"0044-03-15 BC\",)"),
     ("nummultirange", "{}|{[1,2.5],(2,3), empty,(4,)}"),
     ("macaddr8", "08:00:2b:01:02:03:04:05|0800.2b01.0203"),
+    ("pg_lsn", "16/B374D848|ffffffff/0"),
     ("point", "(1.5,-2)|1e300,NaN"),
     ("line", "{1,-1,0}|[(0,0),(1,2)]"),
     ("lseg", "[(0,0),(1,2)]|0,0,1,2"),

@@ -12,6 +12,7 @@
 //! | jsonb, jsonpath, ltree, lquery, ltxtquery | version 1, then text |
 //! | inet, cidr | as in [`Inet::write`] |
 //! | macaddr; macaddr8; money | 6; 8; cents i64 |
+//! | pg_lsn | u64 |
 //! | bit, bit varying | the number of bits i32, then the bits from the highest of each byte |
 //! | range | flags u8, then per bound that exists length i32 and bytes |
 //! | multirange | ranges i32, then per range length i32 and bytes |
@@ -109,6 +110,7 @@ pub fn encode(datum: &Datum, ty: &SqlType, out: &mut Vec<u8>) {
             v.ranges().iter().for_each(|own| encode_with_length(&own.clone().into(), &part, out));
         }
         Datum::Macaddr8(v) => out.extend_from_slice(v),
+        Datum::Lsn(v) => out.extend_from_slice(&v.0.to_be_bytes()),
         Datum::Figure(v) => out.extend(v.bytes()),
         Datum::Cube(v) => v.write(out),
         Datum::Oid(v) => out.extend_from_slice(&v.to_be_bytes()),
@@ -356,6 +358,7 @@ fn read(ty: &SqlType, r: &mut Reader<'_>) -> Result<Datum> {
             BitString::read(std::mem::take(&mut r.rest)).ok_or_else(bad_format)?.into()
         }
         SqlType::Money => Datum::Money(r.i64()?),
+        SqlType::PgLsn => crate::Lsn(r.i64()?.cast_unsigned()).into(),
         SqlType::Range(range) => {
             let ([flags], element) = (r.array()?, ColumnType::plain(range.element()));
             Range::from_flags(range.clone(), flags, || {
@@ -397,6 +400,8 @@ fn read(ty: &SqlType, r: &mut Reader<'_>) -> Result<Datum> {
         | SqlType::Regtype
         | SqlType::Regproc
         | SqlType::Regprocedure
+        | SqlType::Regoper
+        | SqlType::Regoperator
         | SqlType::Regnamespace
         | SqlType::Regconfig
         | SqlType::Regdictionary
@@ -645,6 +650,7 @@ mod tests {
         assert_eq!(round_trip(SqlType::Cidr, "10.0.0.0/8"), [2, 8, 1, 4, 10, 0, 0, 0]);
         assert_eq!(round_trip(SqlType::Varbit, "101"), [0, 0, 0, 3, 0xa0]);
         assert_eq!(round_trip(SqlType::Money, "$2.56"), [0, 0, 0, 0, 0, 0, 1, 0]);
+        assert_eq!(round_trip(SqlType::PgLsn, "FF000001/2"), [255, 0, 0, 1, 0, 0, 0, 2]);
         assert_eq!(
             round_trip(SqlType::Range(crate::RangeType::Int4), "[7,)"),
             [18, 0, 0, 0, 4, 0, 0, 0, 7]

@@ -8,6 +8,7 @@
 //! | float4, float8 | 4, 8, little endian |
 //! | numeric | scale u8 (252: a u16 follows; 253, 254, 255: -infinity, infinity, NaN), then the mantissa as an integer |
 //! | text, citext, json, jsonpath, xml, ltree and its patterns, query_int, bytea, uuid, macaddr, macaddr8 | as they are |
+//! | pg_lsn | as the int8 with the same bits |
 //! | inet, cidr | family (2 or 3), prefix length, 0, the number of octets, the octets |
 //! | bit, bit varying | the number of bits u32 big endian, then the bits from the highest of each byte |
 //! | range | flags u8 as on the wire, then the bounds that exist as items |
@@ -98,6 +99,7 @@ pub fn write_datum(datum: &Datum, out: &mut Vec<u8>) {
             v.ranges().iter().for_each(|own| push_sized_item(|out| push_range(own, out), out))
         }
         Datum::Macaddr8(v) => out.extend_from_slice(v),
+        Datum::Lsn(v) => push_int(v.0.cast_signed(), out),
         Datum::Figure(v) => out.extend(v.bytes()),
         Datum::Cube(v) => v.write(out),
         Datum::Char(v) => out.push(*v),
@@ -290,6 +292,7 @@ pub fn read_datum(ty: &SqlType, input: &[u8]) -> Result<Datum> {
         SqlType::Macaddr => Datum::Macaddr(input.try_into().map_err(|_| damaged())?),
         SqlType::Bit | SqlType::Varbit => BitString::read(input).ok_or_else(damaged)?.into(),
         SqlType::Money => Datum::Money(int()?),
+        SqlType::PgLsn => crate::Lsn(int()?.cast_unsigned()).into(),
         SqlType::Range(range) => {
             let (flags, mut rest) = input.split_first().ok_or_else(damaged)?;
             let bound = || read_item(&range.element(), &mut rest)?.ok_or_else(damaged);
@@ -320,6 +323,8 @@ pub fn read_datum(ty: &SqlType, input: &[u8]) -> Result<Datum> {
         | SqlType::Regtype
         | SqlType::Regproc
         | SqlType::Regprocedure
+        | SqlType::Regoper
+        | SqlType::Regoperator
         | SqlType::Regnamespace
         | SqlType::Regconfig
         | SqlType::Regdictionary
@@ -530,6 +535,7 @@ mod tests {
             (SqlType::Macaddr, "08:00:2b:01:02:03", "08002b010203"),
             (SqlType::Varbit, "101", "00000003 a0"),
             (SqlType::Money, "$2.56", "0001"),
+            (SqlType::PgLsn, "0/100", "0001"),
             (SqlType::Range(crate::RangeType::Int4), "[0,7)", "02 01 0207"),
             (SqlType::Citext, "Ab", "4162"),
             (SqlType::Hstore, r#""a"=>NULL"#, "00000001 0000000161 ffffffff"),

@@ -78,6 +78,7 @@ impl Datum {
             (Datum::Range(a), Datum::Range(b)) => a.cmp(b),
             (Datum::Multirange(a), Datum::Multirange(b)) => a.cmp(b),
             (Datum::Macaddr8(a), Datum::Macaddr8(b)) => a.cmp(b),
+            (Datum::Lsn(a), Datum::Lsn(b)) => a.cmp(b),
             (Datum::Figure(a), Datum::Figure(b)) => (a.ty(), a.bytes()).cmp(&(b.ty(), b.bytes())),
             (Datum::Ltree(a), Datum::Ltree(b)) => ltree::sort_key(a).cmp(ltree::sort_key(b)),
             (Datum::Cube(a), Datum::Cube(b)) => a.sort_key().cmp(&b.sort_key()),
@@ -153,6 +154,7 @@ fn tag(datum: &Datum) -> u8 {
         Datum::Figure(_) => 32,
         Datum::Ltree(_) => 33,
         Datum::Cube(_) => 34,
+        Datum::Lsn(_) => 35,
     }
 }
 
@@ -204,6 +206,7 @@ impl Hash for Datum {
             Datum::Range(v) => v.hash(state),
             Datum::Multirange(v) => v.hash(state),
             Datum::Macaddr8(v) => v.hash(state),
+            Datum::Lsn(v) => v.hash(state),
             Datum::Figure(v) => v.bytes().hash(state),
             Datum::Cube(v) => v.sort_key().hash(state),
             Datum::Citext(v) => citext::fold(v).hash(state),

@@ -15,6 +15,7 @@
 //! | text, bytea | bytes with 00 written 00 ff, then 00 01 |
 //! | citext | as text, in lower case |
 //! | uuid, macaddr, macaddr8 | 16 bytes, 6 bytes, 8 bytes |
+//! | pg_lsn | 8 bytes, big-endian |
 //! | ltree | as text, with 01 for each dot |
 //! | inet, cidr | 04 or 06, the network's octets, the prefix length, the address's octets |
 //! | bit, bit varying | the bits as bytea, then their number as u32 |
@@ -204,6 +205,7 @@ fn encode_value(datum: &Datum, ty: &SqlType, out: &mut Vec<u8>) -> Result<()> {
         (_, Datum::Range(v)) => range::encode(v, out)?,
         (_, Datum::Multirange(v)) => range::encode_all(v, out)?,
         (_, Datum::Macaddr8(v)) => out.extend_from_slice(v),
+        (_, Datum::Lsn(v)) => out.extend_from_slice(&v.0.to_be_bytes()),
         (_, Datum::Ltree(v)) => push_bytes(&Vec::from_iter(ltree::sort_key(v)), out),
         (_, Datum::Cube(v)) => push_with_payload(&v.sort_key(), &v.normalized().into(), out),
         (_, Datum::Hstore(v)) => push_with_payload(&v.sort_key(), datum, out),
@@ -372,6 +374,8 @@ fn decode_value(ty: &SqlType, r: &mut Reader<'_>) -> Option<Datum> {
         | SqlType::Regtype
         | SqlType::Regproc
         | SqlType::Regprocedure
+        | SqlType::Regoper
+        | SqlType::Regoperator
         | SqlType::Regnamespace
         | SqlType::Regconfig
         | SqlType::Regdictionary
@@ -416,6 +420,7 @@ fn decode_value(ty: &SqlType, r: &mut Reader<'_>) -> Option<Datum> {
         SqlType::Range(ty) => range::decode(ty, r)?.into(),
         SqlType::Multirange(ty) => range::decode_all(ty, r)?.into(),
         SqlType::Macaddr8 => Datum::Macaddr8(r.array()?),
+        SqlType::PgLsn => crate::Lsn(u64::from_be_bytes(r.array()?)).into(),
         SqlType::Ltree => Datum::Ltree(ltree::from_sort_key(&r.bytes()?)?.into()),
         SqlType::Xml | SqlType::Lquery | SqlType::Ltxtquery | SqlType::QueryInt => r.text()?,
         SqlType::Jsonb => Datum::Jsonb(Arc::new(jsonb::decode(r)?)),

@@ -89,6 +89,7 @@ fn parse_plain(ty: &SqlType, input: &str, ctx: &TypeContext) -> Result<Datum> {
         SqlType::Range(range) => Range::parse(range, input, ctx)?.into(),
         SqlType::Multirange(range) => Multirange::parse(range, input, ctx)?.into(),
         SqlType::Macaddr8 => Datum::Macaddr8(macaddr::parse_wide(input)?),
+        SqlType::PgLsn => Datum::Lsn(input.parse()?),
         SqlType::Figure(figure) => Figure::parse(*figure, input)?.into(),
         SqlType::Xml => xml::check(input, ctx.is_xml_document).map(|()| Datum::text(input))?,
         SqlType::Ltree => ltree::check(input).map(|()| Datum::Ltree(input.into()))?,
@@ -111,9 +112,11 @@ fn parse_plain(ty: &SqlType, input: &str, ctx: &TypeContext) -> Result<Datum> {
         SqlType::Regclass
         | SqlType::Regproc
         | SqlType::Regprocedure
+        | SqlType::Regoper
+        | SqlType::Regoperator
         | SqlType::Regnamespace
         | SqlType::Regrole => Datum::Oid(match input.trim_blanks() {
-            "-" => 0,
+            "-" if !ty.names_operator() => 0,
             _ => parse_oid(input, ty.sql_name())?,
         }),
         SqlType::Int2Vector => array::parse_vector(&SqlType::Int2, input, ctx)?,
@@ -175,6 +178,7 @@ pub fn format(datum: &Datum, ty: &SqlType, ctx: &TypeContext, out: &mut String) 
         Datum::Inet(v) => out.push_str(&v.to_string()),
         Datum::Macaddr(v) => macaddr::format(v, out),
         Datum::Macaddr8(v) => macaddr::format(v, out),
+        Datum::Lsn(v) => out.push_str(&v.to_string()),
         Datum::Bits(v) => out.push_str(&v.to_string()),
         Datum::Money(v) => money::format(*v, out),
         Datum::Range(v) => v.format(ctx, out),
@@ -192,7 +196,7 @@ pub fn format(datum: &Datum, ty: &SqlType, ctx: &TypeContext, out: &mut String) 
             (SqlType::Regdictionary, _) if let Ok(own) = Dictionary::from_oid(*v) => {
                 out.push_str(&own.name())
             }
-            _ if *v == 0 && ty.is_oid_alias() => {
+            _ if *v == 0 && ty.is_oid_alias() && !ty.names_operator() => {
                 out.push('-');
             }
             _ => push_int(i64::from(*v), out),

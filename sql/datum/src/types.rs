@@ -42,6 +42,7 @@ pub enum SqlType {
     Range(RangeType),
     Multirange(RangeType),
     Macaddr8,
+    PgLsn,
     /// Its values are `Datum::Bytea`.
     Tid,
     Figure(FigureType),
@@ -67,6 +68,8 @@ pub enum SqlType {
     Regtype,
     Regproc,
     Regprocedure,
+    Regoper,
+    Regoperator,
     Regnamespace,
     Regrole,
     Xid,
@@ -137,7 +140,7 @@ impl Category {
 
 impl SqlType {
     /// Every built-in type that is not an array.
-    pub const SCALARS: [SqlType; 77] = [
+    pub const SCALARS: [SqlType; 80] = [
         SqlType::Bool,
         SqlType::Int2,
         SqlType::Int4,
@@ -215,6 +218,9 @@ impl SqlType {
         SqlType::Cube,
         SqlType::Earth,
         SqlType::QueryInt,
+        SqlType::PgLsn,
+        SqlType::Regoper,
+        SqlType::Regoperator,
     ];
 
     pub fn array_of(element: SqlType) -> SqlType {
@@ -264,9 +270,16 @@ impl SqlType {
                 | SqlType::Regtype
                 | SqlType::Regproc
                 | SqlType::Regprocedure
+                | SqlType::Regoper
+                | SqlType::Regoperator
                 | SqlType::Regnamespace
                 | SqlType::Regrole
         )
+    }
+
+    /// An alias of oid for operators. It prints zero as `0`, since `-` is an operator.
+    pub fn names_operator(&self) -> bool {
+        matches!(self, SqlType::Regoper | SqlType::Regoperator)
     }
 
     /// Whether values can be compared with `=`, and so be grouped.
@@ -288,6 +301,7 @@ impl SqlType {
             SqlType::Range(range) => matches!(range, RangeType::Defined(_)),
             SqlType::Multirange(_) | SqlType::Macaddr8 | SqlType::Figure(_) | SqlType::Xml => true,
             SqlType::Ltree | SqlType::Lquery | SqlType::Ltxtquery | SqlType::QueryInt => true,
+            SqlType::PgLsn | SqlType::Regoper | SqlType::Regoperator => true,
             other => matches!(other, SqlType::Cube | SqlType::Earth | SqlType::Tid),
         }
     }
@@ -368,6 +382,9 @@ impl SqlType {
             SqlType::Regconfig => (3734, 3735),
             SqlType::Regdictionary => (3769, 3770),
             SqlType::Macaddr8 => (774, 775),
+            SqlType::PgLsn => (3220, 3221),
+            SqlType::Regoper => (2203, 2208),
+            SqlType::Regoperator => (2204, 2209),
             SqlType::Tid => (27, 1010),
             SqlType::Xml => (142, 143),
             SqlType::Figure(figure) => figure.oids(),
@@ -497,6 +514,9 @@ impl SqlType {
             SqlType::Regdictionary => "regdictionary",
             SqlType::Hstore => "hstore",
             SqlType::Macaddr8 => "macaddr8",
+            SqlType::PgLsn => "pg_lsn",
+            SqlType::Regoper => "regoper",
+            SqlType::Regoperator => "regoperator",
             SqlType::Tid => "tid",
             SqlType::Xml => "xml",
             SqlType::Ltree => "ltree",
@@ -548,7 +568,7 @@ impl SqlType {
             | SqlType::Timestamp
             | SqlType::Timestamptz => 8,
             SqlType::Macaddr | SqlType::Tid => 6,
-            SqlType::Money | SqlType::Macaddr8 => 8,
+            SqlType::Money | SqlType::Macaddr8 | SqlType::PgLsn => 8,
             SqlType::Figure(figure) => figure.typlen(),
             SqlType::Timetz => 12,
             SqlType::Interval | SqlType::Uuid => 16,
@@ -575,6 +595,8 @@ impl SqlType {
             | SqlType::Regnamespace
             | SqlType::Regrole
             | SqlType::Regprocedure
+            | SqlType::Regoper
+            | SqlType::Regoperator
             | SqlType::Regconfig
             | SqlType::Regdictionary
             | SqlType::Money => Category::Numeric,
@@ -601,6 +623,7 @@ impl SqlType {
             | SqlType::Jsonpath
             | SqlType::Macaddr
             | SqlType::Macaddr8
+            | SqlType::PgLsn
             | SqlType::Tid
             | SqlType::Xml
             | SqlType::Ltree

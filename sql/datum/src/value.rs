@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use crate::defined::{DefinedType, EnumValue};
 use crate::{
-    BitString, Cube, Figure, Hstore, Inet, Interval, JsonPath, Jsonb, Multirange, Numeric, Range,
-    SqlType, TsQuery, TsVector,
+    BitString, Cube, Figure, Hstore, Inet, Interval, JsonPath, Jsonb, Lsn, Multirange, Numeric,
+    Range, SqlType, TsQuery, TsVector,
 };
 
 #[derive(Debug, Clone, Default)]
@@ -51,6 +51,7 @@ pub enum Datum {
     Range(Arc<Range>),
     Multirange(Arc<Multirange>),
     Macaddr8([u8; 8]),
+    Lsn(Lsn),
     Figure(Arc<Figure>),
     Ltree(Arc<str>),
     Cube(Arc<Cube>),
@@ -217,6 +218,13 @@ impl Datum {
         }
     }
 
+    pub fn as_lsn(&self) -> Option<Lsn> {
+        match self {
+            Datum::Lsn(lsn) => Some(*lsn),
+            _ => None,
+        }
+    }
+
     pub fn as_array(&self) -> Option<&Arc<ArrayValue>> {
         match self {
             Datum::Array(a) => Some(a),
@@ -258,6 +266,7 @@ impl Datum {
             Datum::Range(range) => SqlType::Range(range.ty().clone()),
             Datum::Multirange(set) => SqlType::Multirange(set.ty().clone()),
             Datum::Macaddr8(_) => SqlType::Macaddr8,
+            Datum::Lsn(_) => SqlType::PgLsn,
             Datum::Figure(figure) => SqlType::Figure(figure.ty()),
             Datum::Ltree(_) => SqlType::Ltree,
             Datum::Cube(_) => SqlType::Cube,
@@ -308,7 +317,7 @@ macro_rules! datum_from {
 datum_from! {
     bool => Bool, i16 => Int2, i32 => Int4, i64 => Int8, f32 => Float4, f64 => Float8,
     Numeric => Numeric, Interval => Interval, u32 => Oid, Arc<str> => Text, Inet => Inet,
-    TsVector => Tsvector,
+    TsVector => Tsvector, Lsn => Lsn,
 }
 
 impl From<BitString> for Datum {

@@ -3,7 +3,7 @@
 
 use crate::error::{ExprError, Result};
 use datum::{
-    ArrayValue, BitString, Cube, Datum, Figure, Hstore, Inet, Interval, JsonPath, Jsonb,
+    ArrayValue, BitString, Cube, Datum, Figure, Hstore, Inet, Interval, JsonPath, Jsonb, Lsn,
     Multirange, Numeric, Range, RangeSet, SqlType, TsQuery, TsVector,
 };
 use std::sync::Arc;
@@ -28,7 +28,7 @@ take! {
     boolean: bool = Bool, int4: i32 = Int4, int8: i64 = Int8, float8: f64 = Float8,
     date: i32 = Date, time: i64 = Time, timestamp: i64 = Timestamp, timestamptz: i64 = Timestamptz,
     interval: Interval = Interval, oid: u32 = Oid, inet: Inet = Inet, macaddr: [u8; 6] = Macaddr,
-    money: i64 = Money, macaddr8: [u8; 8] = Macaddr8,
+    money: i64 = Money, macaddr8: [u8; 8] = Macaddr8, lsn: Lsn = Lsn,
 }
 
 pub(crate) fn text(args: &[Datum], index: usize) -> Result<&str> {

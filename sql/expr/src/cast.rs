@@ -63,6 +63,7 @@ pub fn declared(from: &SqlType, to: &SqlType) -> Option<CoercionContext> {
         (from, Oid) if from.is_oid_alias() => Some(Implicit),
         (from, Int4 | Int8) if *from == Oid || from.is_oid_alias() => Some(Assignment),
         (Regproc, Regprocedure) | (Regprocedure, Regproc) => Some(Implicit),
+        (Regoper, Regoperator) | (Regoperator, Regoper) => Some(Implicit),
         (Cidr, Inet) | (Bit, Varbit) | (Varbit, Bit) | (Citext, Text | Varchar) => Some(Implicit),
         (Inet, Cidr) | (Int4 | Int8 | Numeric, Money) | (Money, Numeric) => Some(Assignment),
         (Int2 | Int4 | Int8, Bytea) | (Bytea, Int2 | Int4 | Int8) => Some(Explicit),
@@ -340,7 +341,7 @@ pub fn write_output(
     match (ty, value) {
         (_, Datum::Oid(oid)) if ty.is_reg() => match reg_name(ty, *oid, ctx) {
             Some(name) => out.push_str(&name),
-            None if *oid == 0 => out.push('-'),
+            None if *oid == 0 && !ty.names_operator() => out.push('-'),
             None => out.push_str(&oid.to_string()),
         },
         (Array(element), Datum::Array(array)) if element.is_reg() => {
@@ -367,7 +368,7 @@ pub fn write_output(
 
 fn parse_reg(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> EvalResult {
     let name = text.trim_blanks();
-    if name == "-" {
+    if name == "-" && !ty.names_operator() {
         return Ok(Datum::Oid(0));
     }
     if let Ok(oid) = name.parse::<u32>() {
@@ -384,6 +385,7 @@ fn parse_reg(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> EvalResult {
         SqlType::Regtype => type_oid(name, ctx)
             .ok_or_else(|| ExprError::new("42704", format!("type \"{name}\" does not exist"))),
         SqlType::Regproc | SqlType::Regprocedure => routines::parse(ty, name, ctx),
+        SqlType::Regoper | SqlType::Regoperator => crate::regoper::parse(ty, name, ctx),
         SqlType::Regnamespace => ctx.facts.namespace_oid(&unquoted()).ok_or_else(|| {
             ExprError::new("3F000", format!("schema \"{}\" does not exist", unquoted()))
         }),
@@ -436,6 +438,9 @@ pub(crate) fn reg_name(ty: &SqlType, oid: u32, ctx: &EvalContext<'_>) -> Option<
         SqlType::Regtype => ctx.facts.type_name(oid).or_else(|| routines::type_name(oid)),
         SqlType::Regproc | SqlType::Regprocedure => routines::name(ty, oid)
             .or_else(|| ctx.facts.routine_name(oid, *ty == SqlType::Regprocedure)),
+        SqlType::Regoper | SqlType::Regoperator => {
+            crate::regoper::name(ty, oid).or_else(|| ctx.facts.operator_name(ty, oid))
+        }
         SqlType::Regnamespace => ctx.facts.namespace_name(oid),
         SqlType::Regrole => ctx.facts.role_name(oid),
         _ => None,

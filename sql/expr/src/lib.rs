@@ -49,6 +49,7 @@ mod portable;
 pub mod print;
 mod regex;
 pub mod registry;
+pub mod regoper;
 pub mod resolve;
 mod routine_call;
 pub mod routines;

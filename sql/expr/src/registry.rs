@@ -392,6 +392,9 @@ static TABLE: LazyLock<Table> = LazyLock::new(|| {
     crate::operators::compare::register_late(&mut registry);
     crate::functions::register_late(&mut registry);
     crate::aggregates::register_late(&mut registry);
+    registry.volatility(Volatility::Immutable);
+    crate::functions::lsn::register(&mut registry);
+    crate::regoper::register(&mut registry);
     Table { functions: registry.functions, operators: registry.operators }
 });
 

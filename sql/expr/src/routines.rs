@@ -149,6 +149,10 @@ pub(crate) fn parse(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> Result<u
 
 /// `text` follows the opening parenthesis.
 fn argument_types(text: &str, ctx: &EvalContext<'_>) -> Result<Vec<u32>> {
+    argument_names(text)?.into_iter().map(|name| argument_type(name, ctx)).collect()
+}
+
+pub(crate) fn argument_names(text: &str) -> Result<Vec<&str>> {
     let list = text.strip_suffix(')');
     let list = list.ok_or_else(|| ExprError::new("22P02", "expected a right parenthesis"))?;
     if list.trim_blanks().is_empty() {
@@ -159,10 +163,11 @@ fn argument_types(text: &str, ctx: &EvalContext<'_>) -> Result<Vec<u32>> {
         is_in_modifier = c == '(' || (is_in_modifier && c != ')');
         c == ',' && !is_in_modifier
     };
-    let oid = |name: &str| {
-        ctx.charge(SqlType::SCALARS.len() * crate::work::STEP)?;
-        cast::type_oid(name, ctx)
-            .ok_or_else(|| ExprError::new("42704", format!("type \"{name}\" does not exist")))
-    };
-    list.split(ends_type).map(str::trim).map(oid).collect()
+    Ok(list.split(ends_type).map(str::trim).collect())
+}
+
+pub(crate) fn argument_type(name: &str, ctx: &EvalContext<'_>) -> Result<u32> {
+    ctx.charge(SqlType::SCALARS.len() * crate::work::STEP)?;
+    cast::type_oid(name, ctx)
+        .ok_or_else(|| ExprError::new("42704", format!("type \"{name}\" does not exist")))
 }

@@ -190,6 +190,10 @@ pub trait SessionFacts: Send + Sync {
     fn routine_name(&self, _oid: u32, _with_arguments: bool) -> Option<String> {
         None
     }
+    /// An operator of the catalog, as `ty` prints it: `regoper` or `regoperator`.
+    fn operator_name(&self, _ty: &datum::SqlType, _oid: u32) -> Option<String> {
+        None
+    }
 
     /// `pg_get_indexdef(oid, column, pretty)`; column 0 is the whole statement.
     fn index_definition(

@@ -405,6 +405,10 @@ impl SessionFacts for Facts {
         self.spelling().regproc(&self.catalog, oid, with_arguments)
     }
 
+    fn operator_name(&self, ty: &datum::SqlType, oid: u32) -> Option<String> {
+        self.spelling().regoper(&self.catalog, ty, oid, expr::regoper::is_built_in)
+    }
+
     fn definition(
         &self,
         of: DefinitionOf,

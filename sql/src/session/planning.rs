@@ -439,7 +439,7 @@ fn may_be_stale(error: &planner::PlanError) -> bool {
 /// The name behind the OID of a reg* value.
 pub(super) fn reg_name(session: &Session, ty: &SqlType, oid: u32) -> Option<String> {
     let catalog = session.known_catalog()?;
-    if oid == 0 {
+    if oid == 0 && !ty.names_operator() {
         return Some("-".to_owned());
     }
     match ty {
@@ -453,6 +453,10 @@ pub(super) fn reg_name(session: &Session, ty: &SqlType, oid: u32) -> Option<Stri
             let names = Names::new(session.database.oid, &session.effective.schemas);
             names.placed_type(&catalog, oid).or_else(|| expr::routines::type_name(oid))
         }
+        SqlType::Regoper | SqlType::Regoperator => expr::regoper::name(ty, oid).or_else(|| {
+            let names = Names::new(session.database.oid, &session.effective.schemas);
+            names.regoper(&catalog, ty, oid, expr::regoper::is_built_in)
+        }),
         SqlType::Regproc | SqlType::Regprocedure => expr::routines::name(ty, oid).or_else(|| {
             Names::new(session.database.oid, &session.effective.schemas).regproc(
                 &catalog,

@@ -17,8 +17,16 @@ const NAMES_NOTHING: Oid = 1 << 31;
 /// A warning names so many objects.
 const NAMED_MAX: usize = 20;
 /// The types that [`kind_of`] knows.
-const OID_TYPES: [&str; 6] =
-    ["regclass", "regtype", "regproc", "regprocedure", "regnamespace", "regrole"];
+const OID_TYPES: [&str; 8] = [
+    "regclass",
+    "regtype",
+    "regproc",
+    "regprocedure",
+    "regoper",
+    "regoperator",
+    "regnamespace",
+    "regrole",
+];
 
 /// A restored table whose rows must be converted.
 #[derive(Clone, Debug)]
@@ -230,6 +238,7 @@ fn kind_of(ty: &SqlType) -> Option<Kind> {
         SqlType::Regclass => Some(Kind::Relation),
         SqlType::Regtype => Some(Kind::Type),
         SqlType::Regproc | SqlType::Regprocedure => Some(Kind::Routine),
+        SqlType::Regoper | SqlType::Regoperator => Some(Kind::Routine),
         SqlType::Regnamespace => Some(Kind::Schema),
         SqlType::Regrole => Some(Kind::Role),
         _ => None,

@@ -113,6 +113,7 @@ fn bytes_order_as_the_values_do() {
         (SqlType::Macaddr, &["0000.0000.00ff", "0100.0000.0000"]),
         (SqlType::Varbit, &["", "0", "00000000", "000000000", "000000001", "01", "1", "10"]),
         (SqlType::Money, &["-1", "0", "0.01"]),
+        (SqlType::PgLsn, &["0/0", "0/9", "0/10", "1/0", "80000000/0"]),
         (SqlType::Hstore, &["", "a=>NULL", "a=>1", "a=>1, b=>2", "b=>0"]),
         (SqlType::Tsvector, &["", "a", "b", "a:2", "a:1A", "a:1", "a b"]),
         (SqlType::Tsquery, &["", "a", "a:*", "!a", "a <-> b", "a | b", "a & b"]),

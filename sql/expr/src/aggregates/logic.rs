@@ -39,12 +39,14 @@ pub(super) fn register(r: &mut Registry) {
 pub(super) fn register_late(r: &mut Registry) {
     let signature = "range_intersect_agg(anymultirange) anymultirange";
     unordered(r.aggregate(signature, |_| fold(multiranges::intersection)));
-    unordered(r.aggregate("min(tid) tid", MIN));
-    unordered(r.aggregate("max(tid) tid", MAX));
-    unordered(r.aggregate("min(bytea) bytea", MIN));
-    unordered(r.aggregate("max(bytea) bytea", MAX));
-    unordered(r.aggregate("min(record) record", MIN));
-    unordered(r.aggregate("max(record) record", MAX));
+    register_extremes(r, "min(tid) tid", "max(tid) tid");
+    register_extremes(r, "min(bytea) bytea", "max(bytea) bytea");
+    register_extremes(r, "min(record) record", "max(record) record");
+}
+
+pub(crate) fn register_extremes(r: &mut Registry, min: &'static str, max: &'static str) {
+    unordered(r.aggregate(min, MIN));
+    unordered(r.aggregate(max, MAX));
 }
 
 const MIN: New = |bound| Box::new(Extreme::new(bound, false));

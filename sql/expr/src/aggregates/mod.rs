@@ -8,6 +8,8 @@ mod range_union;
 mod statistics;
 mod sum;
 
+pub(crate) use logic::register_extremes;
+
 use crate::context::EvalContext;
 use crate::error::{EvalResult, ExprError, Result};
 use crate::registry::{BoundFunction, Registry};

@@ -263,18 +263,19 @@ fn register_names(r: &mut Registry) {
         "to_regnamespace(text) regnamespace",
         "to_regrole(text) regrole",
     ] {
-        r.strict(signature, |args, call| {
-            let to = ColumnType::plain(call.result_type().clone());
-            let found = cast::parse_input(&to, text(args, 0)?, call.ctx);
-            found.or_else(
-                |error| if error.sqlstate == "42501" { Err(error) } else { Ok(Datum::Null) },
-            )
-        });
+        r.strict(signature, find_object);
     }
     // `'x'::regclass` is resolved with a literal; this is for values.
     r.strict("regclass(text) regclass", |args, call| {
         cast::parse_input(&ColumnType::plain(SqlType::Regclass), text(args, 0)?, call.ctx)
     });
+}
+
+/// `to_regclass` and its kin.
+pub(crate) fn find_object(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
+    let to = ColumnType::plain(call.result_type().clone());
+    let found = cast::parse_input(&to, text(args, 0)?, call.ctx);
+    found.or_else(|error| if error.sqlstate == "42501" { Err(error) } else { Ok(Datum::Null) })
 }
 
 fn size(args: &[Datum], which: RelationSize, call: &Invocation<'_>) -> EvalResult {

@@ -1,10 +1,11 @@
 //! Functions that monitoring tools call: resets of statistics, and positions in PostgreSQL's write-ahead log.
 
+use super::lsn::distance;
 use crate::args::text;
-use crate::error::{ExprError, Result};
+use crate::error::ExprError;
 use crate::registry::{Registry, Volatility};
 use crate::session_facts::StatisticsReset;
-use datum::{Datum, Numeric};
+use datum::Datum;
 
 pub(super) fn register(r: &mut Registry) {
     r.volatility(Volatility::Volatile);
@@ -29,28 +30,14 @@ pub(super) fn register(r: &mut Registry) {
         r.strict(signature, |_, _| Ok(Datum::void()));
     }
     // Tools call it for each row of pg_stat_replication and pg_replication_slots, which are empty.
-    r.strict("pg_current_wal_lsn() text", |_, _| {
+    r.strict("pg_current_wal_lsn() pg_lsn", |_, _| {
         Err(ExprError::unsupported("pg_current_wal_lsn()")
             .with_hint("Each range has a log of its own."))
     });
     r.volatility(Volatility::Immutable);
-    // There is no type pg_lsn: positions are text.
-    r.strict("pg_lsn(text) text", |args, _| {
-        let position = log_position(text(args, 0)?)?;
-        Ok(format!("{:X}/{:X}", position >> 32, position & 0xFFFF_FFFF).into())
-    });
+    // Format 7 had positions as text.
+    r.strict("pg_lsn(text) pg_lsn", |args, _| Ok(Datum::Lsn(text(args, 0)?.parse()?)));
     r.strict("pg_wal_lsn_diff(text, text) numeric", |args, _| {
-        let (left, right) = (log_position(text(args, 0)?)?, log_position(text(args, 1)?)?);
-        Ok(Numeric::from(i128::from(left) - i128::from(right)).into())
+        Ok(distance(text(args, 0)?.parse()?, text(args, 1)?.parse()?))
     });
-}
-
-/// `16/B374D848`
-fn log_position(text: &str) -> Result<u64> {
-    let half = |half: &str| u32::from_str_radix(half, 16).ok().map(u64::from);
-    let position =
-        text.split_once('/').and_then(|(high, low)| Some(half(high)? << 32 | half(low)?));
-    position.ok_or_else(|| {
-        ExprError::new("22P02", format!("invalid input syntax for type pg_lsn: \"{text}\""))
-    })
 }

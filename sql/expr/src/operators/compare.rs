@@ -67,10 +67,14 @@ pub(super) fn register(r: &mut Registry) {
 }
 
 pub(crate) fn register_late(r: &mut Registry) {
-    let plain: Six = six!(plain_order);
     for ty in ["anymultirange", "macaddr8", "ltree", "cube", "tid"] {
-        six_operators(r, ty, ty, &plain);
+        register_type(r, ty);
     }
+}
+
+pub(crate) fn register_type(r: &mut Registry, ty: &str) {
+    let plain: Six = six!(plain_order);
+    six_operators(r, ty, ty, &plain);
 }
 
 const SAME: &[&str] = &[

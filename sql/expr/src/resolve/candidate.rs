@@ -58,7 +58,26 @@ pub(super) fn choose<D: Clone>(
     choose_with_casts(candidates, types, assume_same, &[])
 }
 
-/// The same with more implicit casts than the built-in ones.
+/// The same among built-in overloads. SQL for format 7 has text in place of `pg_lsn`, so where nothing else fits, text is
+/// read as a position, or else the position as text.
+pub(super) fn choose_built_in(
+    candidates: Vec<Candidate>,
+    types: &[SqlType],
+    assume_same: bool,
+) -> Choice<&'static FunctionDef> {
+    if !types.contains(&SqlType::PgLsn) {
+        return choose(candidates, types, assume_same);
+    }
+    let (lsn, text, varchar) = (SqlType::PgLsn.oid(), SqlType::Text.oid(), SqlType::Varchar.oid());
+    let attempts: [&[ImplicitCast]; 3] = [&[], &[(text, lsn), (varchar, lsn)], &[(lsn, text)]];
+    attempts
+        .into_iter()
+        .map(|casts| choose_with_casts(candidates.clone(), types, assume_same, casts))
+        .find(|choice| !matches!(choice, Choice::None))
+        .unwrap_or(Choice::None)
+}
+
+/// [`choose`] with more implicit casts than the built-in ones.
 pub(super) fn choose_with_casts<D: Clone>(
     candidates: Vec<Candidate<D>>,
     types: &[SqlType],

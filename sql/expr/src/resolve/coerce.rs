@@ -75,7 +75,13 @@ impl Resolver<'_> {
         if from == to || (*from != SqlType::Unknown && cast::is_relabel(from, to)) {
             return Ok(expr);
         }
-        self.coerce(expr, &ColumnType::plain(to.clone()), CoercionContext::Implicit)
+        let context = match (from, to) {
+            // `choose_built_in` allows these.
+            (SqlType::PgLsn, SqlType::Text)
+            | (SqlType::Text | SqlType::Varchar, SqlType::PgLsn) => CoercionContext::Explicit,
+            _ => CoercionContext::Implicit,
+        };
+        self.coerce(expr, &ColumnType::plain(to.clone()), context)
     }
 
     /// Whether `coerce` would find a way (literals may still turn out invalid).

@@ -1,6 +1,6 @@
 //! Functions, aggregates, window and set functions by name and arguments.
 
-use super::candidate::{Candidate, Choice, choose};
+use super::candidate::{Candidate, Choice, choose_built_in};
 use super::operator::undetermined;
 use super::{
     AggregateCall, CallOptions, CoercionContext, ResolvedCall, Resolver, SetCall, WindowCall,
@@ -37,7 +37,7 @@ impl Resolver<'_> {
         {
             return Ok(ResolvedCall::Scalar(cast));
         }
-        let candidate = match choose(candidates, &types, false) {
+        let candidate = match choose_built_in(candidates, &types, false) {
             Choice::One(candidate) => candidate,
             Choice::None => return Err(self.missing(name, &given, options)),
             Choice::Ambiguous => return Err(not_unique(name, &given, options)),

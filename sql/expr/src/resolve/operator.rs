@@ -1,6 +1,6 @@
 //! Operators by symbol and operand types.
 
-use super::candidate::{Candidate, Choice, choose, is_exact};
+use super::candidate::{Candidate, Choice, choose_built_in, is_exact};
 use super::{Resolver, polymorphic};
 use crate::error::{ExprError, Result};
 use crate::registry::{self, BoundFunction, FuncRef};
@@ -58,7 +58,7 @@ impl Resolver<'_> {
             [right] => format!("{symbol} {}", right.name()),
             _ => symbol.to_owned(),
         };
-        let candidate = match choose(candidates, types, true) {
+        let candidate = match choose_built_in(candidates, types, true) {
             Choice::One(candidate) => candidate,
             Choice::None => {
                 return Err(ExprError::new(

@@ -221,6 +221,7 @@ impl Binder<'_> {
         }
         match self.resolver.resolve_function(name, args, &options) {
             Ok(mut resolved) => {
+                self.settle_position(call, &mut resolved)?;
                 self.note_late(is_late(&resolved));
                 if let ResolvedCall::Scalar(call) = &mut resolved {
                     self.compare_by_keys(call, &collation)?;

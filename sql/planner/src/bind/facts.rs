@@ -75,6 +75,12 @@ impl SessionFacts for BindFacts<'_> {
         catalog::deparse::Names::new(*database, search_path).regproc(catalog, oid, with_arguments)
     }
 
+    fn operator_name(&self, ty: &datum::SqlType, oid: u32) -> Option<String> {
+        let BindContext { catalog, database, search_path, .. } = self.context;
+        let names = catalog::deparse::Names::new(*database, search_path);
+        names.regoper(catalog, ty, oid, ::expr::regoper::is_built_in)
+    }
+
     fn namespace_oid(&self, name: &str) -> Option<u32> {
         self.context.catalog.schema_oid(self.context.database, name)
     }

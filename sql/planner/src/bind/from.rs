@@ -39,6 +39,11 @@ pub(super) fn virtual_scan(table: &'static VirtualTable) -> Rel {
     Rel::new(RelNode::VirtualScan { table: VirtualTableRef(table), columns }, fields)
 }
 
+pub(super) fn depends_on(view: &ViewDescriptor, table: &VirtualTable, ordinal: usize) -> bool {
+    let column = ColumnId(ordinal as u16 + 1);
+    view.dependencies.iter().any(|own| own.relation == table.oid && own.columns.contains(&column))
+}
+
 impl Binder<'_> {
     /// The whole FROM clause; one row of nothing if it is empty.
     pub(crate) fn from(&mut self, items: &[FromItem]) -> Result<Source> {
@@ -184,7 +189,8 @@ impl Binder<'_> {
             }
             Relation::Virtual(table) => {
                 let table = self.system_table(table);
-                let mut source = self.named(virtual_scan(table), name, alias)?;
+                let rows = self.system_rows(table)?;
+                let mut source = self.named(rows, name, alias)?;
                 source.scope.tables[0].relation = Some(table.oid);
                 Ok(source)
             }
@@ -197,11 +203,10 @@ impl Binder<'_> {
 
     /// `table` with the columns of the session's version or, in a view, of the version that created the view.
     ///
-    /// A query over the columns of 18 records that by depending on the first of them. At 15, it depends on no column.
+    /// A query over the columns of 18 records that by depending on the first of them.
     fn system_table(&mut self, table: &'static VirtualTable) -> &'static VirtualTable {
         if let Some(view) = self.view_of_text() {
-            let mut used = view.dependencies.iter();
-            let is_18 = used.any(|own| own.relation == table.oid && !own.columns.is_empty());
+            let is_18 = depends_on(view, table, 0);
             return table.at(if is_18 { PgVersion::V18 } else { PgVersion::V15 });
         }
         let table = table.at(self.context.types.version);

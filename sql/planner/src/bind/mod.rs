@@ -66,6 +66,7 @@ mod jobs;
 mod join;
 mod keys;
 mod locking;
+mod log_positions;
 mod merge;
 mod outer_join;
 mod partitions;

@@ -87,7 +87,7 @@ impl Binder<'_> {
 
     fn no_type(&self, name: &TypeName) -> PlanError {
         let word = name.name.name();
-        let known = ["pg_lsn", "txid_snapshot", "regoper", "regoperator", "regcollation", "cid"];
+        let known = ["txid_snapshot", "regcollation", "cid"];
         if known.contains(&word) {
             return PlanError::unsupported(format!("type {word}")).at(self.at(name.pos));
         }

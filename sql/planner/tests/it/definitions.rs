@@ -30,3 +30,24 @@ fn a_body_that_was_stored_as_typed_is_printed_anew_when_a_column_would_capture_a
     let expected = "BEGIN ATOMIC\n DELETE FROM public.t\n   WHERE ((t.a = $1) AND (t.ts < 'now'::timestamp without time zone));\nEND";
     assert_eq!(after_renaming_to("who").as_deref(), Some(expected));
 }
+
+#[test]
+fn a_view_of_format_7_keeps_log_positions_as_text() {
+    let mut world = World::bare();
+    let create = "create view old as select ''::text a, ''::text b, ''::text c";
+    let Plan::Ddl(ddl) = world.plan(create).unwrap().plan else { panic!("not DDL") };
+    let DdlPlan::CreateView { mut view, .. } = *ddl else { panic!("not CREATE VIEW") };
+    let query = "SELECT restart_lsn AS a, pg_current_wal_lsn() AS b, pg_lsn('0/1') AS c FROM pg_replication_slots";
+    view.definition = query.to_owned();
+    let database = world.catalog.database_named("postgres").unwrap().oid;
+    let mut change = world.catalog.change(database, catalog::bootstrap::BOOTSTRAP_ROLE, &[]);
+    change.create_view(view).unwrap();
+    world.catalog = change.finish().catalog;
+    world.run(&format!("create view recent as {query}"));
+
+    world.plan("select coalesce(a, b, c, 'none'::text) from old").unwrap();
+    world.plan("select coalesce(a, b, c, '0/0'::pg_lsn) from recent").unwrap();
+    // Built-in functions and operators take either type.
+    world.plan("select length(r.a), r.a like '0/%', r.a < o.a, pg_wal_lsn_diff(r.a, o.a) from recent r, old o").unwrap();
+    assert!(world.plan("create view gated as select pg_current_wal_lsn()").unwrap().is_late);
+}

@@ -49,6 +49,8 @@ pub fn arrow_type(ty: &SqlType) -> DataType {
         | SqlType::Regtype
         | SqlType::Regproc
         | SqlType::Regprocedure
+        | SqlType::Regoper
+        | SqlType::Regoperator
         | SqlType::Regnamespace
         | SqlType::Regrole
         | SqlType::Regconfig
@@ -73,6 +75,7 @@ pub fn arrow_type(ty: &SqlType) -> DataType {
         | SqlType::Range(_)
         | SqlType::Multirange(_)
         | SqlType::Macaddr8
+        | SqlType::PgLsn
         | SqlType::Tid
         | SqlType::Figure(_)
         | SqlType::Xml

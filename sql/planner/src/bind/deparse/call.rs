@@ -96,6 +96,9 @@ impl Printer<'_> {
         if self.style != Style::Stored {
             return None;
         }
+        if self.notes.log_positions.contains(&call.name.pos()) {
+            return Some(BUILT_IN_MARK);
+        }
         let (catalog, database) = (self.catalog, self.names.database);
         let noted = self.notes.routines.get(&call.name.pos());
         let routine = noted.and_then(|(oid, _)| catalog.routine(*oid));

@@ -186,6 +186,11 @@ impl Printer<'_> {
             (SqlType::Regproc | SqlType::Regprocedure, Datum::Oid(oid)) => {
                 self.names.regproc(self.catalog, *oid, *ty == SqlType::Regprocedure)
             }
+            (SqlType::Regoper | SqlType::Regoperator, Datum::Oid(oid)) => {
+                let defined =
+                    self.names.regoper(self.catalog, ty, *oid, expr::regoper::is_built_in);
+                defined.or_else(|| expr::regoper::name(ty, *oid))
+            }
             (SqlType::Regconfig | SqlType::Regdictionary, _) => {
                 Some(datum::text::to_string(value, ty, types))
             }

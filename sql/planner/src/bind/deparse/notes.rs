@@ -20,6 +20,8 @@ pub(in crate::bind) struct Notes {
     /// The values that a cast of the catalog converts, with its target type.
     casts: HashMap<NodeKey, (Oid, datum::SqlType)>,
     pub collations: HashMap<Pos, Oid>,
+    /// The calls that return `pg_lsn`, and would return text if they were stored without a mark.
+    pub log_positions: HashSet<Pos>,
     /// Those that ON CONFLICT names, and the primary keys that GROUP BY relies on.
     pub constraints: Vec<Oid>,
     /// The objects that constants of `regclass` and the like name. The printer adds them.
