@@ -523,6 +523,11 @@ pub fn describe_object(
         class::POLICY => policies::all(catalog, names.database)
             .find(|(_, own)| own.oid == oid)
             .and_then(|(on, own)| within(format!("policy {} on", own.name), on.oid)),
+        class::OPFAMILY => crate::virtual_tables::describe_family(catalog, names.database, oid),
+        class::COLLATION => catalog.collation(oid).map(|own| format!("collation {}", own.name)),
+        class::STATISTICS => {
+            catalog.statistics_object(oid).map(|(_, own)| format!("statistics object {}", own.name))
+        }
         class::OPCLASS => operator_classes()
             .iter()
             .find(|own| own.oid == oid)

@@ -55,7 +55,7 @@ pub struct OperatorClass {
     pub is_default: bool,
     /// The extension that provides it.
     pub extension: Option<&'static str>,
-    terms: TermClass,
+    pub terms: TermClass,
 }
 
 const ANYARRAY: Oid = 2277;

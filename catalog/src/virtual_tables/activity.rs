@@ -166,6 +166,8 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
         | "pg_stat_user_indexes"
         | "pg_statio_all_indexes"
         | "pg_statio_user_indexes" => indexes,
+        "pg_statio_all_sequences" | "pg_statio_user_sequences" => sequences,
+        "pg_stat_gssapi" => gssapi,
         "pg_prepared_xacts" => prepared_transactions,
         "pg_stat_statements" => statements,
         "pg_stat_statements_info" => statements_info,
@@ -271,6 +273,29 @@ fn indexes(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) ->
         rows.push(row.done());
     }
     rows
+}
+
+fn sequences(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
+    let rows = catalog.sequences_of(context.database).map(|own| {
+        Row::new(table)
+            .put("relid", own.oid)
+            .put("schemaname", catalog.schema_name(own.schema))
+            .put("relname", &own.name)
+            .done()
+    });
+    rows.collect()
+}
+
+/// No session uses GSSAPI.
+fn gssapi(table: &VirtualTable, _: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
+    let rows = context.sessions.iter().map(|session| {
+        Row::new(table)
+            .put("pid", session.pid)
+            .all(&["gss_authenticated", "encrypted"], false)
+            .put_at_18("credentials_delegated", false)
+            .done()
+    });
+    rows.collect()
 }
 
 /// There are no shared buffers, no WAL records and no JIT: their columns are zero, as tools calculate with them.

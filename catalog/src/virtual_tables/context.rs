@@ -23,6 +23,7 @@ pub struct VirtualContext {
     pub printer: Option<crate::definitions::Printer>,
     pub call_finder: Option<crate::definitions::CallFinder>,
     pub view_inspector: Option<crate::view_shape::Inspector>,
+    pub token_mapper: Option<TokenMapper>,
     /// The start of the transaction, in microseconds since 1970.
     pub now: i64,
     /// The start of the node, in the same unit.
@@ -57,6 +58,9 @@ pub struct VirtualContext {
     /// How the session prints values.
     pub types: Arc<TypeContext>,
 }
+
+/// The token types that a text search configuration indexes, each with the OID of its dictionary.
+type TokenMapper = fn(datum::search::Config) -> Vec<(i32, Oid)>;
 
 impl VirtualContext {
     pub fn names(&self) -> Names<'_> {

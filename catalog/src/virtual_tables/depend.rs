@@ -301,7 +301,11 @@ fn type_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<Depen
         edges.extend(members.map(|oid| (ty(oid), extension, b'e')));
         let classes =
             operator_classes().iter().filter(|class| class.extension == Some(own.name.as_str()));
-        edges.extend(classes.map(|member| ((class::OPCLASS, member.oid, 0), extension, b'e')));
+        // Each has a family with the same OID, which pg_dump would otherwise write.
+        for member in classes {
+            let parts = [class::OPCLASS, class::OPFAMILY];
+            edges.extend(parts.map(|class| ((class, member.oid, 0), extension, b'e')));
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! information_schema: the standard's views.
 
 mod data_types;
+mod dependencies;
 mod routines;
 mod usage;
 
@@ -43,6 +44,7 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
         _ => {
             return data_types::rows_of(name)
                 .or_else(|| usage::rows_of(name))
+                .or_else(|| dependencies::rows_of(name))
                 .or_else(|| routines::rows_of(name));
         }
     })

@@ -21,6 +21,7 @@
 //! activity.rs             pg_stat_statements, pg_stat_database, pg_stat_*_tables, shanghai.last_trace
 //! operations.rs           shanghai.jobs, shanghai.versions, shanghai.check_ranges()
 //! programs.rs             pg_am, pg_opclass                         text_search.rs  pg_ts_*
+//! families.rs             pg_opfamily, pg_amop                      shared_depend.rs  pg_shdepend
 //! routines.rs             pg_proc, pg_aggregate, pg_language
 //! triggers.rs             pg_trigger                                policies.rs  pg_policy
 //! partitions.rs           pg_partitioned_table, pg_inherits         constraints.rs  pg_constraint
@@ -40,6 +41,7 @@ mod context;
 mod defined_types;
 mod depend;
 mod extensions;
+mod families;
 mod information_schema;
 mod listings;
 mod lookup;
@@ -54,6 +56,7 @@ mod programs;
 mod relations;
 mod routines;
 mod row;
+mod shared_depend;
 mod statistics;
 mod text_search;
 mod triggers;
@@ -69,6 +72,7 @@ pub use context::{
     ConflictInfo, CursorInfo, EventInfo, FunctionInfo, LockInfo, NodeInfo, PreparedInfo,
     ProvisionalInfo, RangeInfo, SessionInfo, SettingInfo, VirtualContext,
 };
+pub(crate) use families::describe_family;
 pub use lookup::Sought;
 pub use operations::{JobInfo, RangeCheckInfo, VersionInfo};
 pub use operators::{CastInfo, OperatorInfo};
@@ -90,6 +94,7 @@ pub const HIDDEN_TEXT: &str = "<insufficient privilege>";
 pub mod class {
     use crate::Oid;
 
+    pub const DEFAULT_ACL: Oid = 826;
     pub const TYPE: Oid = 1247;
     pub const ATTRIBUTE: Oid = 1249;
     pub const PROC: Oid = 1255;
@@ -104,8 +109,10 @@ pub mod class {
     pub const OPERATOR: Oid = 2617;
     pub const REWRITE: Oid = 2618;
     pub const TRIGGER: Oid = 2620;
+    pub const OPFAMILY: Oid = 2753;
     pub const EXTENSION: Oid = 3079;
     pub const POLICY: Oid = 3256;
+    pub const STATISTICS: Oid = 3381;
     pub const COLLATION: Oid = 3456;
 }
 
@@ -161,32 +168,13 @@ impl SystemSchema {
 
 /// Relations that are empty although what they describe exists.
 const UNFILLED: &[&str] = &[
-    "check_constraint_routine_usage",
-    "data_type_privileges",
-    "pg_amop",
     "pg_amproc",
-    "pg_opfamily",
-    "pg_shdepend",
-    "pg_stat_gssapi",
     "pg_stat_io",
     "pg_stat_slru",
     "pg_stat_ssl",
-    "pg_stat_sys_indexes",
     "pg_stat_sys_tables",
     "pg_stat_wal",
-    "pg_statio_all_sequences",
-    "pg_statio_sys_indexes",
     "pg_statio_sys_tables",
-    "pg_statio_user_sequences",
-    "pg_ts_config_map",
-    "role_udt_grants",
-    "routine_column_usage",
-    "routine_routine_usage",
-    "routine_sequence_usage",
-    "routine_table_usage",
-    "udt_privileges",
-    "view_column_usage",
-    "view_routine_usage",
 ];
 
 /// A system relation.
@@ -245,9 +233,12 @@ impl VirtualTable {
 
     /// The rows that `context` seeks, each as wide as `columns`.
     pub fn rows(&self, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
-        // A routine may take or return the row type of a table that the role cannot read.
+        // A role may use the row type of a table that it cannot read, and a routine may take or return it.
         let hides_relations = self.schema == SystemSchema::InformationSchema
-            && !matches!(self.name, "routines" | "parameters");
+            && !matches!(
+                self.name,
+                "routines" | "parameters" | "udt_privileges" | "role_udt_grants"
+            );
         let mut rows = match hides_relations && !context.rights.is_unrestricted() {
             true => (self.rows)(self, &privileges::accessible(catalog, context), context),
             false => (self.rows)(self, catalog, context),

@@ -44,7 +44,7 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
     })
 }
 
-fn are_available(types: &[Oid], catalog: &Catalog, context: &VirtualContext) -> bool {
+pub(super) fn are_available(types: &[Oid], catalog: &Catalog, context: &VirtualContext) -> bool {
     let scalar = |oid: &Oid| SqlType::from_oid(*oid).map(|ty| ty.element_type().unwrap_or(ty));
     let mut of_extensions = types.iter().filter_map(scalar).filter(SqlType::is_of_extension);
     of_extensions.all(|ty| catalog.type_place(context.database, ty.oid()).is_some())

@@ -5,12 +5,15 @@ use super::relations::stored;
 use super::row::Row;
 use super::{Rows, VirtualContext, VirtualTable};
 use crate::privileges::{Acl, AclItem, PUBLIC, Privileges, Securable, SecurableKind};
+use crate::types::TypeKind;
 use crate::{Catalog, Oid, Relation};
 use datum::{Datum, SqlType};
 
 pub(super) fn rows_of(name: &str) -> Option<Rows> {
     Some(match name {
         "pg_default_acl" => pg_default_acl,
+        "pg_shdepend" => super::shared_depend::pg_shdepend,
+        "udt_privileges" | "role_udt_grants" => udt_privileges,
         "table_privileges" | "role_table_grants" => table_privileges,
         "column_privileges" | "role_column_grants" => column_privileges,
         "usage_privileges" | "role_usage_grants" => usage_privileges,
@@ -192,6 +195,33 @@ fn usage_privileges(
                 .put("object_schema", catalog.schema_name(sequence.schema))
                 .put("object_name", &sequence.name)
                 .put("object_type", "SEQUENCE");
+            rows.push(row.done());
+        }
+    }
+    rows
+}
+
+/// Of composite types and row types. A type always has the default ACL.
+fn udt_privileges(
+    table: &VirtualTable,
+    catalog: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let composites = catalog
+        .types_of(context.database)
+        .filter(|own| matches!(own.kind, TypeKind::Composite(_)))
+        .map(|own| (own.schema, own.name.clone(), own.owner));
+    let row_types = tables_and_views(catalog, context)
+        .map(|own| (own.schema(), own.name().to_owned(), own.owner()));
+    let mut rows = Vec::new();
+    for (schema, name, owner) in composites.chain(row_types) {
+        let acl = SecurableKind::Type.default_acl(owner);
+        for (_, row) in grants(table, (&acl, owner, Privileges::USAGE), catalog, context) {
+            let row = row
+                .put("udt_catalog", database(catalog, context))
+                .put("udt_schema", catalog.schema_name(schema))
+                .put("udt_name", &name)
+                .put("privilege_type", "TYPE USAGE");
             rows.push(row.done());
         }
     }

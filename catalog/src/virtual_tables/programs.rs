@@ -1,7 +1,7 @@
 //! Access methods and operator classes: pg_am and pg_opclass.
 
 use super::row::Row;
-use super::{Rows, SystemSchema, VirtualContext, VirtualTable};
+use super::{Rows, SystemSchema, VirtualContext, VirtualTable, families};
 use crate::Oid;
 use crate::bootstrap::BOOTSTRAP_ROLE;
 use crate::index_method::{self, OperatorClass, method_oid};
@@ -11,7 +11,7 @@ use datum::{Datum, SqlType};
 const ANYENUM: Oid = 3500;
 
 /// (OID, name, family, input type OID, default) of btree operator classes; PostgreSQL's numbers.
-const BTREE_CLASSES: &[(Oid, &str, Oid, Oid, bool)] = &[
+pub(super) const BTREE_CLASSES: &[(Oid, &str, Oid, Oid, bool)] = &[
     (1978, "int4_ops", 1976, 23, true),
     (1979, "int2_ops", 1976, 21, true),
     (1981, "oid_ops", 1989, 26, true),
@@ -48,6 +48,7 @@ const BTREE_CLASSES: &[(Oid, &str, Oid, Oid, bool)] = &[
     (10044, "varchar_ops", 1994, 25, false),
     (10047, "money_ops", 2099, 790, true),
     (10065, "uuid_ops", 2968, 2950, true),
+    (10067, "pg_lsn_ops", 3253, 3220, true),
     (10069, "enum_ops", 3522, ANYENUM, true),
     (10071, "tsvector_ops", 3626, 3614, true),
     (10074, "tsquery_ops", 3683, 3615, true),
@@ -61,6 +62,8 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
         "pg_range" => super::types::pg_range,
         "pg_am" => pg_am,
         "pg_opclass" => pg_opclass,
+        "pg_opfamily" => families::pg_opfamily,
+        "pg_amop" => families::pg_amop,
         "pg_collation" => super::collations::pg_collation,
         _ => return None,
     })
@@ -152,24 +155,21 @@ fn pg_opclass(
     catalog: &Catalog,
     context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
-    let row =
-        |(oid, name, family, input, default): (Oid, &str, Oid, Oid, bool), method, schema: Oid| {
+    let mut rows = Vec::new();
+    for family in families::all(catalog, context.database) {
+        rows.extend(family.classes.iter().map(|class| {
             Row::new(table)
-                .put("oid", oid)
-                .put("opcmethod", method_oid(method))
-                .put("opcname", name)
-                .put("opcnamespace", schema)
+                .put("oid", class.oid)
+                .put("opcmethod", method_oid(family.method))
+                .put("opcname", class.name)
+                .put("opcnamespace", family.schema)
                 .put("opcowner", BOOTSTRAP_ROLE)
-                .put("opcfamily", family)
-                .put("opcintype", input)
-                .put("opcdefault", default)
+                .put("opcfamily", family.oid)
+                .put("opcintype", class.input)
+                .put("opcdefault", class.is_default)
                 .put("opckeytype", 0u32)
                 .done()
-        };
-    let btree = BTREE_CLASSES.iter().map(|own| row(*own, "btree", SystemSchema::PgCatalog.oid()));
-    let others = index_method::operator_classes().iter().filter_map(|own| {
-        let schema = class_schema(own, catalog, context.database)?;
-        Some(row((own.oid, &own.name, 0, own.input, own.is_default), own.method, schema))
-    });
-    btree.chain(others).collect()
+        }));
+    }
+    rows
 }

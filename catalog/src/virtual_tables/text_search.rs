@@ -1,4 +1,4 @@
-//! pg_ts_config, pg_ts_dict and pg_ts_parser. All of them are built in.
+//! pg_ts_config, pg_ts_config_map, pg_ts_dict and pg_ts_parser. All of them are built in.
 
 use super::row::Row;
 use super::{Rows, SystemSchema, VirtualContext, VirtualTable};
@@ -12,6 +12,7 @@ const DEFAULT_PARSER: Oid = 3722;
 pub(super) fn rows_of(name: &str) -> Option<Rows> {
     Some(match name {
         "pg_ts_config" => pg_ts_config,
+        "pg_ts_config_map" => pg_ts_config_map,
         "pg_ts_dict" => pg_ts_dict,
         "pg_ts_parser" => pg_ts_parser,
         _ => return None,
@@ -27,6 +28,25 @@ fn pg_ts_config(table: &VirtualTable, _: &Catalog, _: &VirtualContext) -> Vec<Ve
             .put("cfgowner", BOOTSTRAP_ROLE)
             .put("cfgparser", DEFAULT_PARSER)
             .done()
+    });
+    rows.collect()
+}
+
+fn pg_ts_config_map(
+    table: &VirtualTable,
+    _: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let Some(dictionaries) = context.token_mapper else { return Vec::new() };
+    let rows = Config::all().flat_map(|config| {
+        dictionaries(config).into_iter().map(move |(token_type, dictionary)| {
+            Row::new(table)
+                .put("mapcfg", config.oid)
+                .put("maptokentype", token_type)
+                .put("mapseqno", 1i32)
+                .put("mapdict", dictionary)
+                .done()
+        })
     });
     rows.collect()
 }

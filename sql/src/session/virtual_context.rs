@@ -31,7 +31,7 @@ impl Facts {
         sought: Option<Sought>,
     ) -> SqlResult<VirtualContext> {
         let locks = match table.name {
-            "pg_locks" | "pg_stat_activity" | "pg_stat_database" => {
+            "pg_locks" | "pg_stat_activity" | "pg_stat_database" | "pg_stat_gssapi" => {
                 Some(self.locks.get(&self.server, &self.core).await?)
             }
             _ => None,
@@ -116,6 +116,7 @@ impl Facts {
             printer: Some(planner::print_definition),
             call_finder: Some(planner::objects_used),
             view_inspector: Some(planner::view_shape),
+            token_mapper: Some(expr::search::token_dictionaries),
             prepared: named("pg_prepared_statements").map_or_else(Vec::new, |n| n.prepared.clone()),
             cursors: named("pg_cursors").map_or_else(Vec::new, |n| n.cursors.clone()),
             prepared_transactions,

@@ -87,8 +87,8 @@ async fn a_catalog_that_is_not_filled_in_warns() {
     let mut c = Database::new().connect().await;
     c.expect(&[
         (
-            "select count(*) from pg_amop a, pg_amop b",
-            "0\nSELECT 1\nWARNING: pg_amop is not filled in: it shows no rows",
+            "select count(*) from pg_amproc a, pg_amproc b",
+            "0\nSELECT 1\nWARNING: pg_amproc is not filled in: it shows no rows",
         ),
         ("select count(*) from pg_trigger", "0\nSELECT 1"),
         ("show wal_level", "replica\nSHOW"),

@@ -15,6 +15,7 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
             |table, catalog, context| type_usage(table, "domains", catalog, context)
         }
         "column_column_usage" => column_column_usage,
+        "data_type_privileges" => data_type_privileges,
         _ => return None,
     })
 }
@@ -61,6 +62,29 @@ fn column_column_usage(
                     .put("dependent_column", &dependent.name)
                     .done()
             }));
+        }
+    }
+    rows
+}
+
+/// The type descriptors of other views, whose first three columns name the object.
+fn data_type_privileges(
+    _: &VirtualTable,
+    catalog: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let mut rows = Vec::new();
+    for (source, kind) in [
+        ("attributes", "USER-DEFINED TYPE"),
+        ("columns", "TABLE"),
+        ("domains", "DOMAIN"),
+        ("parameters", "ROUTINE"),
+        ("routines", "ROUTINE"),
+    ] {
+        let source = lookup("information_schema", source).expect("definitions.txt has the view");
+        let identifier = source.column_index("dtd_identifier").expect("the view describes types");
+        for row in (source.rows)(source, catalog, context) {
+            rows.push([&row[..3], &[Datum::from(kind), row[identifier].clone()]].concat());
         }
     }
     rows

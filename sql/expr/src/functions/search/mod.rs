@@ -30,6 +30,14 @@ use datum::Datum;
 use datum::search::Config;
 use token::TokenKind;
 
+/// The token types that `config` indexes, each with the oid of its dictionary.
+pub fn token_dictionaries(config: Config) -> Vec<(i32, u32)> {
+    TokenKind::ALL
+        .iter()
+        .filter_map(|kind| Some((kind.id(), kind.dictionary(config)?.oid())))
+        .collect()
+}
+
 pub(super) fn register(r: &mut Registry) {
     vectors::register(r);
     json::register(r);
