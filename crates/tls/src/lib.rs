@@ -5,12 +5,14 @@
 //!   secret.rs              authority.rs └─▶ server certificate  SQL port and HTTP port   server.rs
 //! an operator's PEM files (files.rs) can take the place of either certificate
 //! end_point.rs hashes the server certificate for channel binding
+//! client.rs connects to a server outside the cluster
 //! ```
 //!
 //! Invariants, as absences: no cryptography is implemented here, only put together from ring, rustls, rcgen, p256 and sha2; no
 //! secret or derived key is written to disk or to the log; nothing here knows a protocol above TLS.
 
 mod authority;
+mod client;
 mod end_point;
 mod files;
 mod nodes;
@@ -19,6 +21,7 @@ mod secret;
 mod server;
 
 pub use authority::Authority;
+pub use client::{ClientTls, Verification};
 pub use nodes::{NodeSource, NodeTls};
 pub use secret::{new_secret, read_authorities};
 pub use server::{Presented, Requirement, ServerSource, ServerTls};
