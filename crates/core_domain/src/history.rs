@@ -119,6 +119,10 @@ pub fn hold_key(name: &str) -> Key {
     Key::system(&format!("{HOLDS}{name}"))
 }
 
+/// The hold of a replication slot. With an empty name, the prefix of all those.
+pub fn slot_hold_key(slot: &str) -> Key {
+    hold_key(&format!("slot/{slot}"))
+}
 pub fn encode_hold(at: Timestamp) -> Value {
     record::encode(&at).into()
 }

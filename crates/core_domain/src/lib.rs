@@ -37,6 +37,7 @@
 //! elsewhere.
 
 pub mod blocking;
+pub mod change_log;
 pub mod consistency;
 pub mod dropped;
 pub mod error;

@@ -53,6 +53,8 @@ pub enum Feature {
     LateSql,
     /// The records of prepared transactions, and lock intents that stay after their commit.
     PreparedTransactions,
+    /// Publications, change logs, replication slots and subscriptions.
+    Feeds,
 }
 
 impl Feature {
@@ -73,6 +75,7 @@ impl Feature {
             | Self::ChangeLists
             | Self::DistributedQueries
             | Self::PreparedTransactions
+            | Self::Feeds
             | Self::LateSql => 8,
         }
     }
@@ -95,6 +98,7 @@ impl fmt::Display for Feature {
             Self::ChangeLists => "scans of the column cache",
             Self::DistributedQueries => "distributed queries",
             Self::PreparedTransactions => "prepared transactions",
+Self::Feeds => "publications, replication slots and subscriptions",
             Self::LateSql => "definitions with the types, functions and clauses of this release",
         })
     }

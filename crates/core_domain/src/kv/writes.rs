@@ -15,6 +15,12 @@ pub trait KvWrites: Send + Sync {
     fn put(&self, key: Key, value: Value) -> KvResult<()>;
     fn delete(&self, key: Key) -> KvResult<()>;
 
+    /// Adds bytes to the transaction's entry in a [change log](crate::change_log). Savepoints undo it like any write.
+    ///
+    /// # Errors
+    /// Those of [`put`](Self::put); `Internal` if the transaction has only a virtual id.
+    fn append(&self, log: crate::TableId, bytes: &[u8]) -> KvResult<()>;
+
     /// Has `span` erased after the commit, once no snapshot needs it. Its keys must never be used again, as those of a
     /// dropped table or index.
     ///

@@ -46,6 +46,8 @@ pub struct GcTuning {
 
 /// For how long old versions stay readable unless told otherwise.
 pub const GC_RETENTION: Duration = Duration::from_secs(10 * 60);
+/// A nearly full disk ends the replication slots that lag more. SQL enforces their ordinary maximum age.
+const SLOT_LAG_MAX_WHEN_FULL: Duration = Duration::from_secs(5 * 60);
 
 impl Default for GcTuning {
     fn default() -> Self {
@@ -166,7 +168,9 @@ impl GarbageCollector {
         };
         let now = self.coordinator.now().await?;
         let rewind = |age| self.node.evaluator.rewind(now, age);
-        let threshold = rewind(retention).min(self.expire_holds(rewind(hold_max)).await?);
+        let of_slots =
+            if self.lacks_room() { rewind(SLOT_LAG_MAX_WHEN_FULL) } else { Timestamp::ZERO };
+        let threshold = rewind(retention).min(self.expire_holds(rewind(hold_max), of_slots).await?);
         assert!(threshold <= now, "rule 16: the threshold {threshold} is above the oracle's {now}");
         let silence_max = tuning.silence_max;
         let wanted = Marks { threshold, records: Timestamp::ZERO };

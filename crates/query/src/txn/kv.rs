@@ -205,6 +205,9 @@ impl KvLocks for Transaction {
 
 #[async_trait]
 impl KvWrites for Transaction {
+    fn append(&self, log: core_domain::TableId, bytes: &[u8]) -> KvResult<()> {
+        self.append_to_log(log, bytes)
+    }
     fn put(&self, key: Key, value: Value) -> KvResult<()> {
         self.write(key, Some(value))
     }

@@ -35,6 +35,8 @@ pub(crate) struct TxnState {
     /// See [`core_domain::KvStatements::pin_statement`].
     pub pinned: Option<SavepointId>,
     pub buffer: WriteBuffer,
+    /// The number of its last chunk in a change log. It never falls.
+    pub last_chunk: u64,
     pub locked: HashMap<Key, HeldLock>,
     pub locking: Locking,
     pub expected: Option<Box<ExpectedLocks>>,
@@ -93,6 +95,7 @@ pub(crate) struct TxnState {
 impl TxnState {
     pub fn new(options: TxnOptions, held: Arc<Epoch>) -> Self {
         Self {
+            last_chunk: 0,
             snapshot: options.as_of,
             pinned: None,
             buffer: WriteBuffer::default(),

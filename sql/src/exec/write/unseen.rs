@@ -204,6 +204,9 @@ impl KvWrites for Unseen {
         self.inner.delete(key)
     }
 
+    fn append(&self, log: core_domain::TableId, bytes: &[u8]) -> KvResult<()> {
+        self.inner.append(log, bytes)
+    }
     /// Not forwarded: the rows must go through `put`, so that they can be hidden.
     async fn insert(
         &self,
