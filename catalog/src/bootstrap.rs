@@ -38,6 +38,8 @@ pub fn catalog() -> Catalog {
         allow_connections,
         connection_limit: -1,
         locale: None,
+        publications: Vec::new(),
+        change_log: None,
     };
     let databases = [
         database(SHANGHAI_DATABASE, "shanghai", false, true),

@@ -19,6 +19,12 @@ pub struct DatabaseDescriptor {
     /// Of its default collation. `None` is C.UTF-8.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub locale: Option<crate::collation::Locale>,
+    /// In the order of their OIDs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub publications: Vec<crate::publication::Publication>,
+    /// Where transactions log their changes of published tables. It exists only while the database has a replication slot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub change_log: Option<core_domain::TableId>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

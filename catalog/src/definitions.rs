@@ -66,6 +66,8 @@ pub(crate) enum Place {
     /// By the policy's OID.
     Using(Oid),
     WithCheck(Oid),
+    /// By the publication's OID.
+    RowFilter(Oid),
     /// By the position in the key.
     PartitionKey(usize),
     /// A default, by the parameter's position.
@@ -85,6 +87,11 @@ impl TableDescriptor {
             all.extend(column.generated.iter().map(|g| (Place::Generated(column.id), row(&g.sql))));
         }
         all.extend(self.checks().map(|(own, check)| (Place::Check(own.oid), row(&check.sql))));
+        for listing in &self.publishing.listings {
+            all.extend(
+                listing.filter.iter().map(|sql| (Place::RowFilter(listing.publication), row(sql))),
+            );
+        }
         for index in &self.indexes {
             all.extend(index.predicate.iter().map(|sql| (Place::Predicate(index.oid), row(sql))));
             let keys = index.expressions.iter().enumerate();
@@ -118,6 +125,13 @@ impl TableDescriptor {
                     _ => None,
                 }
             }
+            Place::RowFilter(oid) => self
+                .publishing
+                .listings
+                .iter_mut()
+                .find(|own| own.publication == oid)?
+                .filter
+                .as_mut(),
             Place::Predicate(oid) => {
                 self.indexes.iter_mut().find(|i| i.oid == oid)?.predicate.as_mut()
             }

@@ -7,6 +7,7 @@
 //! types/          enums, domains, composite types and row types        extension.rs  extensions
 //! routine.rs      functions, procedures and aggregates      trigger.rs, policy.rs  parts of tables
 //! partition/      partition keys and bounds, and the routing of rows
+//! publication.rs  what change feeds carry                  feeds.rs  the records of slots and subscriptions
 //! definitions.rs  the SQL text that descriptors keep
 //! snapshot.rs     Catalog: one immutable version of everything, with its look-ups and reverse index
 //! maps.rs         the persistent maps of the look-ups      difference.rs  what differs between two catalogs
@@ -44,6 +45,7 @@ pub mod deparse;
 pub mod difference;
 pub mod error;
 pub mod extension;
+pub mod feeds;
 pub mod index_method;
 pub mod inheritance;
 pub mod keys;
@@ -56,6 +58,7 @@ pub mod placement;
 pub mod policy;
 pub mod private;
 pub mod privileges;
+pub mod publication;
 pub mod relation;
 pub mod routine;
 pub mod rows;

@@ -75,6 +75,8 @@ pub struct TableDescriptor {
     pub statistics: Vec<StatisticsObject>,
     #[serde(default, skip_serializing_if = "Inheritance::is_empty")]
     pub inheritance: Inheritance,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub publishing: crate::publication::Publishing,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

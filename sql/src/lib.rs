@@ -10,6 +10,8 @@
 //! jobs/      long work that outlives its statement and its node
 //! backups/   backup and restore, as jobs
 //! online_index/  CREATE and DROP INDEX CONCURRENTLY, as jobs
+//! feeds/     replication slots and their streams
+//! subscriptions/  applies the streams of other servers, as jobs
 //! notify/    LISTEN and NOTIFY, events of the cluster
 //! monitor/   metrics, statement statistics and kept traces
 //! settings/  the settings that exist, and one session's values
@@ -41,13 +43,14 @@
 //!
 //! Execute a second time on the same portal = `RowStream::next` again: the stream is the portal.
 //!
-//! Invariants, as absences: nothing here knows ranges, replicas or sockets; no statement is retried
+//! Invariants, as absences: nothing here knows ranges, replicas or its clients' sockets; no statement is retried
 //! after a row or a notice of it has left; no plan outlives the catalog version that it was made for.
 
 mod backups;
 mod cpu;
 pub mod error;
 mod exec;
+mod feeds;
 mod handoff;
 #[cfg(test)]
 #[path = "../../crates/query/tests/it/support/mod.rs"]
@@ -61,6 +64,7 @@ mod plpgsql;
 pub mod server;
 pub mod session;
 pub mod settings;
+mod subscriptions;
 
 pub use backup::Bucket;
 pub use backups::schedule::BackupStatus;
@@ -72,12 +76,16 @@ pub use exec::outcome::{
 };
 pub use exec::relational::{QUERY_BYTES_DEFAULT, SpillSpace};
 pub use exec::stored_row::{Field, StoredRow};
+pub use feeds::stream::ChangeStream;
+pub use feeds::upkeep::FeedStatus;
 pub use monitor::{Metrics, Totals, TraceSink};
 pub use notify::Notification;
+pub use pgstream::Dialer;
 pub use server::catalog_copy::CatalogCopy;
 pub use server::guarantees::{StatementCount, WaitCount};
 pub use server::{
     ClusterView, ConnectParams, NoCluster, Server, ServerConfig, TRANSACTION_BYTES_DEFAULT,
 };
 pub use session::prepared::{Prepared, Statement};
+pub use session::replication::Reply;
 pub use session::{Answer, Measurement, Session, Start, TransactionStatus};

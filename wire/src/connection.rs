@@ -286,6 +286,9 @@ impl Connection {
     }
 
     async fn simple_statements(&mut self, sql: &str) -> Result<(), Failure> {
+        if self.session.is_for_replication() && Box::pin(self.replication_command(sql)).await? {
+            return Ok(());
+        }
         let (mut began, parent) = (Instant::now(), TraceParent::of_sql(sql));
         if let Some((prepared, values)) = self.session.plan_lifted(sql).await? {
             self.session.planned(&prepared, parent, began);

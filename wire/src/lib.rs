@@ -24,6 +24,9 @@
 //! panic or allocate more than it has sent; no byte is flushed before Sync, Flush, a full buffer or a
 //! COPY's beginning; nothing that happens to one session is felt by another.
 
+// The futures of statements nest deeply, and the check that they are `Send` follows them all.
+#![recursion_limit = "256"]
+
 mod channel;
 pub mod config;
 mod connection;
@@ -36,6 +39,7 @@ mod limits;
 mod listeners;
 mod outgoing;
 mod pipeline;
+mod replication;
 mod rows;
 mod scram;
 mod sending;

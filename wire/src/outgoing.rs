@@ -178,6 +178,9 @@ impl Outgoing {
         self.copy_response(b'H', format, columns);
     }
 
+    pub fn copy_both_response(&mut self) {
+        self.copy_response(b'W', CopyFormat::Text, 0);
+    }
     fn copy_response(&mut self, tag: u8, format: CopyFormat, columns: usize) {
         let binary = format.is_binary();
         let mark = self.begin(tag);

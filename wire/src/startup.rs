@@ -324,8 +324,9 @@ impl Startup {
                 "options" => params.options = value,
                 "replication" => match value.as_str() {
                     "false" | "off" | "no" | "0" => {}
+                    "database" => params.is_for_replication = true,
                     _ => {
-                        let mut error = SqlError::unsupported("a replication connection");
+                        let mut error = SqlError::unsupported("physical replication");
                         error.severity = sql::Severity::Fatal;
                         return Err(error);
                     }

@@ -166,6 +166,13 @@ impl CatalogChange {
             let what = format!("column \"{column}\" is in a primary key");
             return Err(CatalogError::new("42P16", what));
         }
+        if edited
+            .replica_identity_index()
+            .is_some_and(|index| index.key_columns().any(|own| own == id))
+        {
+            let what = format!("column \"{column}\" is in index used as replica identity");
+            return Err(CatalogError::new("42P16", what));
+        }
         self.edit_column(table, column, |column, relation| {
             if column.identity.is_some() {
                 let what = format!(
@@ -319,6 +326,7 @@ impl CatalogChange {
         let (place, prefix) = match user {
             Object::Trigger(..) => ("in a trigger definition", ""),
             Object::Policy(..) => ("in a policy definition", ""),
+            Object::Listing(..) => ("by a publication WHERE clause", ""),
             Object::Routine(_) => ("by a function or procedure", ""),
             _ => ("by a view or rule", "rule _RETURN on "),
         };

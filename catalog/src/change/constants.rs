@@ -47,6 +47,7 @@ impl Constants<'_> {
             | Object::Collation(_)
             | Object::Trigger(..)
             | Object::Statistics(..)
+            | Object::Listing(..)
             | Object::Policy(..) => None,
         };
         users.unwrap_or_default()

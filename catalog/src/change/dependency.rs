@@ -66,6 +66,8 @@ pub(super) enum Object {
     Policy(Oid, Oid),
     /// The table and its statistics object.
     Statistics(Oid, Oid),
+    /// The table, and a publication that names it.
+    Listing(Oid, Oid),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -394,6 +396,7 @@ impl CatalogChange {
             | Object::Constraint(table, _)
             | Object::Trigger(table, _)
             | Object::Statistics(table, _)
+            | Object::Listing(table, _)
             | Object::Policy(table, _) => !found.contains_key(&Object::Relation(*table)),
             Object::Attribute(ty, _) | Object::DomainCheck(ty, _) => {
                 !found.contains_key(&Object::Type(*ty))
@@ -416,6 +419,7 @@ impl CatalogChange {
     fn remove(&mut self, object: Object) -> Result<()> {
         match object {
             Object::Schema(oid) => {
+                self.unpublish_schema(oid)?;
                 self.catalog.remove_schema(oid);
                 self.touched.insert(ObjectKey::Schema(oid));
                 self.drop_comments(class::NAMESPACE, oid, None);
@@ -430,6 +434,7 @@ impl CatalogChange {
             Object::Trigger(relation, oid) => self.remove_trigger(relation, oid)?,
             Object::Policy(table, oid) => self.remove_policy(table, oid),
             Object::Statistics(_, oid) => self.remove_statistics(oid)?,
+            Object::Listing(table, publication) => self.remove_listing(table, publication),
             Object::Type(oid) => self.remove_type(oid),
             Object::Extension(oid) => self.remove_extension(oid),
             Object::Collation(oid) => self.remove_collation(oid),
@@ -581,6 +586,10 @@ impl CatalogChange {
                     found.map_or("", |(_, own)| &own.name),
                     table(relation)
                 )
+            }
+            Object::Listing(relation, publication) => {
+                let name = self.publication(publication).map(|own| own.name).unwrap_or_default();
+                format!("publication of table {} in publication {name}", table(relation))
             }
             Object::Statistics(_, oid) => {
                 format!("statistics object {}", self.shown_statistics(oid).unwrap_or_default())

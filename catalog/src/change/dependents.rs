@@ -72,6 +72,7 @@ pub(super) fn dependents(
         | Object::Attribute(..)
         | Object::DomainCheck(..)
         | Object::Statistics(..)
+        | Object::Listing(..)
         | Object::Policy(..) => {}
     }
     let constants = Constants { catalog, database, finder };
@@ -187,6 +188,9 @@ fn column_dependents(
             add(Object::Constraint(holder.oid, constraint.oid), Edge::Normal);
         }
     }
+    for listing in table.publishing.listings.iter().filter(|own| own.columns.contains(&id)) {
+        add(Object::Listing(oid, listing.publication), Edge::Normal);
+    }
     for column in &table.columns {
         if column.generated.as_ref().is_some_and(|g| g.uses.contains(&id)) {
             add(Object::Column(oid, column.id), Edge::Normal);
@@ -203,13 +207,16 @@ fn column_dependents(
     }
 }
 
-/// The views, policies, routines and triggers whose definitions name a column.
+/// The views, policies, routines, triggers and row filters whose definitions name a column.
 pub(super) fn column_readers(
     catalog: &Catalog,
     table: &TableDescriptor,
     column: &ColumnDescriptor,
 ) -> Vec<Object> {
     let mut all = readers(catalog, table.oid, Some(column.id));
+    let filtering =
+        table.publishing.listings.iter().filter(|own| own.filter_columns.contains(&column.id));
+    all.extend(filtering.map(|own| Object::Listing(table.oid, own.publication)));
     let names_it =
         |sql: &String| ["old", "new"].iter().any(|row| mentions_column(sql, row, &column.name));
     for trigger in &table.triggers {

@@ -36,6 +36,7 @@ mod not_null;
 mod owned;
 mod partition;
 mod policy;
+mod publication;
 mod range_types;
 pub mod restore;
 mod role;
@@ -59,6 +60,9 @@ pub use definition::{
 };
 pub use dependency::{DropBehavior, DropKind, relation_comment};
 pub use grant::Grant;
+pub use publication::{
+    ListEdit, NewListing, PublicationChange, PublicationObjects, boolean_option,
+};
 pub use range_types::NewRange;
 pub use statistics::{AlterStatistics, NewStatistics, StatisticsChange};
 pub use template::DatabaseCopy;

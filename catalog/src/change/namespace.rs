@@ -26,6 +26,8 @@ impl CatalogChange {
             allow_connections: true,
             connection_limit: -1,
             locale: None,
+            publications: Vec::new(),
+            change_log: None,
         });
         self.put_schema(SchemaDescriptor {
             oid: schema,
@@ -76,6 +78,10 @@ impl CatalogChange {
             self.catalog.settings.remove(&scope);
             self.touched.insert(ObjectKey::Setting(scope));
         }
+        database
+            .publications
+            .iter()
+            .for_each(|own| self.drop_comments(class::PUBLICATION, own.oid, None));
         self.catalog.databases.remove(&oid);
         self.touched.insert(ObjectKey::Database(oid));
         self.drop_comments(class::DATABASE, oid, None);

@@ -31,6 +31,11 @@ impl CatalogChange {
         for collation in before.collations_of(self.database).filter(|own| own.owner == role) {
             self.change_collation(&super::CollationChange::Owner(collation.oid, to))?;
         }
+        for publication in
+            before.publications_of(self.database).iter().filter(|own| own.owner == role)
+        {
+            self.change_publication(&super::PublicationChange::Owner(publication.oid, to))?;
+        }
         for extension in before.extensions_of(self.database).filter(|own| own.owner == role) {
             self.put_extension(ExtensionDescriptor {
                 owner: to,
@@ -58,6 +63,12 @@ impl CatalogChange {
             self.remove_from_policies(role, rights)?;
             owned
                 .extend(self.owned_by(role).into_iter().filter(|object| self.is_in_reach(*object)));
+        }
+        let before = self.catalog.clone();
+        for publication in
+            before.publications_of(self.database).iter().filter(|own| roles.contains(&own.owner))
+        {
+            self.remove_publication(publication.oid)?;
         }
         self.drop_securables(&owned, roles, behavior)
     }
@@ -99,10 +110,14 @@ impl CatalogChange {
                 .into_iter()
                 .map(|user| (database.oid, format!("named in {}", self.describe(user))))
         });
-        for (database, line) in types
-            .chain(policies)
-            .chain(constants)
-            .chain(extensions.map(|own| (own.database, format!("owner of extension {}", own.name))))
+        let publications = self.catalog.databases().flat_map(|database| {
+            let owned = database.publications.iter().filter(|own| own.owner == role);
+            owned.map(|own| (database.oid, format!("owner of publication {}", own.name)))
+        });
+        for (database, line) in
+            types.chain(publications).chain(policies).chain(constants).chain(
+                extensions.map(|own| (own.database, format!("owner of extension {}", own.name))),
+            )
         {
             if database == self.database { lines.push(line) } else { elsewhere += 1 }
         }

@@ -53,6 +53,7 @@ impl CatalogChange {
             triggers: Vec::new(),
             foreign_keys_disabled: false,
             row_security: Default::default(),
+            publishing: Default::default(),
             statistics: Vec::new(),
             partition_key: None,
             partition_of: None,

@@ -30,6 +30,7 @@ impl Catalog {
             || self.routines_of(database).next().is_some()
             || self.collations_of(database).next().is_some()
             || self.extensions_of(database).next().is_some()
+            || !self.publications_of(database).is_empty()
             || self.default_acls().any(|own| own.database == database)
     }
 }

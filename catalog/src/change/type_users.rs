@@ -110,6 +110,7 @@ pub(super) fn definition_owner(catalog: &Catalog, oid: Oid, place: Place) -> Obj
         (Place::Generated(column), None) => Object::Column(oid, column),
         (Place::Check(check), None) => Object::Constraint(oid, check),
         (Place::Predicate(index) | Place::IndexKey(index, _), None) => index_owner(catalog, index),
+        (Place::RowFilter(publication), None) => Object::Listing(oid, publication),
         (Place::When(trigger), None) => Object::Trigger(oid, trigger),
         (Place::Using(policy) | Place::WithCheck(policy), None) => Object::Policy(oid, policy),
         (Place::Parameter(_) | Place::Body, None) => Object::Routine(oid),

@@ -39,7 +39,7 @@ impl Catalog {
     }
 
     /// The objects whose stored records differ in `new`, with their values there.
-    pub(crate) fn changed_records(&self, new: &Self) -> Vec<(ObjectKey, Option<Value>)> {
+    pub fn changed_records(&self, new: &Self) -> Vec<(ObjectKey, Option<Value>)> {
         let records = self.changed_objects(new).map(|object| (object, object.value(new)));
         records.filter(|(object, value)| object.value(self) != *value).collect()
     }

@@ -338,9 +338,9 @@ fn names(object: ObjectKey, catalog: &Catalog) -> BTreeSet<Resource> {
     of().into_iter().flatten().collect()
 }
 
-/// The indexes, constraints, triggers and policies in the record of a relation or type. Comments refer to them.
+/// The indexes, constraints, triggers, policies and publications in a record. Comments refer to them.
 fn parts(catalog: &Catalog, oid: Oid) -> BTreeSet<Oid> {
-    let mut parts = BTreeSet::new();
+    let mut parts: BTreeSet<Oid> = catalog.publications_of(oid).iter().map(|own| own.oid).collect();
     for trigger in catalog.triggers_on(oid) {
         parts.extend(trigger.constraint.map(|own| own.oid).into_iter().chain([trigger.oid]));
     }

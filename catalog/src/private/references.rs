@@ -122,7 +122,12 @@ impl<'a> Record<'a> {
 
     fn read(&mut self, object: ObjectKey, catalog: &'a Catalog) -> Option<()> {
         match object {
-            ObjectKey::Database(oid) => self.oids.extend([catalog.database(oid)?.owner]),
+            ObjectKey::Database(oid) => {
+                self.oids.insert(catalog.database(oid)?.owner);
+                for own in catalog.publications_of(oid) {
+                    self.oids.extend(own.schemas.iter().map(|it| it.schema).chain([own.owner]));
+                }
+            }
             ObjectKey::Schema(oid) => {
                 let own = catalog.schema(oid)?;
                 self.oids.extend([own.database, own.owner]);
@@ -199,6 +204,7 @@ impl<'a> Record<'a> {
                 .map(|(own, key)| (own.oid, key.referenced_table, key.not_enforced)),
         );
         self.oids.extend(table.statistics.iter().map(|own| own.schema));
+        self.oids.extend(table.publishing.listings.iter().map(|own| own.publication));
         for policy in &table.row_security.policies {
             self.oids.extend(&policy.roles);
             self.reads(policy.dependencies());

@@ -15,9 +15,11 @@ pub const READ_ALL_DATA: Oid = 6181;
 pub const WRITE_ALL_DATA: Oid = 6182;
 /// From format 8.
 pub const MAINTAIN: Oid = 6337;
+/// From format 8.
+pub const CREATE_SUBSCRIPTION: Oid = 6304;
 
 /// Each with the roles that it is a member of.
-const ROLES: [(Oid, &str, &[Oid]); 10] = [
+const ROLES: [(Oid, &str, &[Oid]); 11] = [
     (MONITOR, "pg_monitor", &[READ_ALL_SETTINGS, READ_ALL_STATS, STAT_SCAN_TABLES]),
     (READ_ALL_SETTINGS, "pg_read_all_settings", &[]),
     (READ_ALL_STATS, "pg_read_all_stats", &[]),
@@ -28,6 +30,7 @@ const ROLES: [(Oid, &str, &[Oid]); 10] = [
     (READ_ALL_DATA, "pg_read_all_data", &[]),
     (WRITE_ALL_DATA, "pg_write_all_data", &[]),
     (MAINTAIN, "pg_maintain", &[]),
+    (CREATE_SUBSCRIPTION, "pg_create_subscription", &[]),
 ];
 
 pub fn is_predefined(role: Oid) -> bool {

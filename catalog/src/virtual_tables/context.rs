@@ -46,6 +46,9 @@ pub struct VirtualContext {
     pub conflicts: Vec<ConflictInfo>,
     pub events: Vec<EventInfo>,
     pub jobs: Vec<JobInfo>,
+    pub slots: Vec<crate::feeds::SlotInfo>,
+    /// Their connection strings have only what the role may see.
+    pub subscriptions: Vec<crate::feeds::SubscriptionInfo>,
     pub range_checks: Vec<RangeCheckInfo>,
     pub versions: Vec<VersionInfo>,
     pub usage: UsageInfo,

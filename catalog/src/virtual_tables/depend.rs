@@ -168,6 +168,7 @@ fn call_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<Depen
             Place::Query => (class::REWRITE, rule_oid(holder)),
             Place::When(oid) => (class::TRIGGER, oid),
             Place::Using(oid) | Place::WithCheck(oid) => (class::POLICY, oid),
+            Place::RowFilter(oid) => (class::PUBLICATION, oid),
             Place::PartitionKey(_) => (class::RELATION, holder),
             Place::Parameter(_) | Place::Body => (class::PROC, holder),
         };

@@ -4,7 +4,7 @@
 //! OID, relkind, columns with types), the same in every database. Kind `f` is a function without
 //! arguments, which only FROM can call. A relation without a function
 //! for its rows is empty. That is the truth for most, since there are no foreign tables,
-//! publications, ...; the others are listed in `UNFILLED`, and reading one warns the client.
+//! event triggers, ...; the others are listed in `UNFILLED`, and reading one warns the client.
 //!
 //! Those definitions follow PostgreSQL 15. `definitions_18.txt` repeats the relations that have other columns in 18. Names and
 //! OIDs resolve to the former, and [`VirtualTable::at`] gives the latter.
@@ -27,6 +27,7 @@
 //! partitions.rs           pg_partitioned_table, pg_inherits         constraints.rs  pg_constraint
 //! collations.rs           pg_collation                              not_null.rs  NOT NULL in pg_constraint
 //! memberships.rs          pg_auth_members
+//! publications.rs         pg_publication*                           feeds.rs  slots and subscriptions
 //! listings.rs             pg_tables, pg_views, pg_indexes, pg_sequences, pg_timezone_*
 //! statistics.rs           pg_stats, pg_statistic_ext
 //! privileges.rs           ACL columns, pg_default_acl, the standard's views of grants
@@ -42,6 +43,7 @@ mod defined_types;
 mod depend;
 mod extensions;
 mod families;
+mod feeds;
 mod information_schema;
 mod listings;
 mod lookup;
@@ -53,6 +55,7 @@ pub mod partitions;
 pub(crate) mod policies;
 mod privileges;
 mod programs;
+mod publications;
 mod relations;
 mod routines;
 mod row;
@@ -78,6 +81,7 @@ pub use operations::{JobInfo, RangeCheckInfo, VersionInfo};
 pub use operators::{CastInfo, OperatorInfo};
 pub(crate) use programs::{class_schema, has_btree_class};
 pub use programs::{is_default_operator_class, operator_class_accepts};
+pub use publications::column_numbers;
 pub(crate) use relations::view_of_rule;
 pub use routines::LANGUAGES;
 
@@ -114,6 +118,7 @@ pub mod class {
     pub const POLICY: Oid = 3256;
     pub const STATISTICS: Oid = 3381;
     pub const COLLATION: Oid = 3456;
+    pub const PUBLICATION: Oid = 6104;
 }
 
 /// The schemas that exist in every database and hold nothing stored.
@@ -326,6 +331,7 @@ fn rows_of(schema: SystemSchema, name: &str) -> Rows {
             .or_else(|| routines::rows_of(name))
             .or_else(|| triggers::rows_of(name))
             .or_else(|| policies::rows_of(name))
+            .or_else(|| publications::rows_of(name))
             .or_else(|| partitions::rows_of(name))
             .or_else(|| text_search::rows_of(name))
             .or_else(|| defined_types::rows_of(name))
@@ -341,5 +347,6 @@ fn rows_of(schema: SystemSchema, name: &str) -> Rows {
         SystemSchema::Shanghai => cluster::shanghai_rows_of(name),
         SystemSchema::PgToast => None,
     }
+    .or_else(|| feeds::of_slots(name).or(feeds::of_subscriptions(name)))
     .unwrap_or(|_, _, _| Vec::new())
 }

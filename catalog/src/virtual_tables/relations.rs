@@ -142,6 +142,7 @@ fn pg_class(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -
             )
             .put("relrowsecurity", stored.is_some_and(|t| t.row_security.enabled))
             .put("relforcerowsecurity", stored.is_some_and(|t| t.row_security.forced))
+            .put("relreplident", stored.map_or(b'n', |t| t.publishing.identity.letter()))
             .put("relispartition", partitions::parent(&relation).is_some())
             .put(
                 "relpartbound",
@@ -185,7 +186,7 @@ fn class_row(table: &VirtualTable, oid: Oid, kind: u8) -> Row<'_> {
         .put("relhasrules", matches!(kind, b'v' | b'm'))
         .all(&["relhastriggers", "relhassubclass", "relrowsecurity", "relforcerowsecurity"], false)
         .put("relispopulated", true)
-        .put("relreplident", if matches!(kind, b'r' | b'm' | b'p') { b'd' } else { b'n' })
+        .put("relreplident", b'n')
         .put("relispartition", false)
         .all(&["relrewrite", "relfrozenxid", "relminmxid"], 0u32)
 }
@@ -442,7 +443,10 @@ fn index_row(
         .put("indcheckxmin", false)
         .put("indisready", index.state != IndexState::DeleteOnly)
         .put("indislive", true)
-        .put("indisreplident", false)
+        .put(
+            "indisreplident",
+            stored.publishing.identity == crate::publication::ReplicaIdentity::Index(index.oid),
+        )
         .put("indkey", vector(SqlType::Int2, keys))
         .put("indcollation", vector(SqlType::Oid, collations.collect()))
         .put("indclass", vector(SqlType::Oid, classes.collect()))

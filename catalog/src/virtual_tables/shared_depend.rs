@@ -68,6 +68,12 @@ fn owners(catalog: &Catalog, database: Oid, version: PgVersion) -> Vec<(Oid, Oid
     all.extend(catalog.sequences_of(database).map(|own| (class::RELATION, own.oid, own.owner)));
     all.extend(catalog.routines_of(database).map(|own| (own.class(), own.oid, own.owner)));
     all.extend(catalog.collations_of(database).map(|own| (class::COLLATION, own.oid, own.owner)));
+    all.extend(
+        catalog
+            .publications_of(database)
+            .iter()
+            .map(|own| (class::PUBLICATION, own.oid, own.owner)),
+    );
     all.extend(catalog.extensions_of(database).map(|own| (class::EXTENSION, own.oid, own.owner)));
     // In PostgreSQL 18 a multirange type is a part of its range type.
     let types = catalog

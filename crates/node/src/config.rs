@@ -51,6 +51,10 @@ pub trait Host: Send + Sync + 'static {
         None
     }
 
+    /// How subscriptions reach their publishers. `None`: through the operating system.
+    fn dialer(&self) -> Option<sql::Dialer> {
+        None
+    }
     /// Kills the node, because an older copy of it is running.
     fn kill_node(&self);
 }

@@ -452,6 +452,7 @@ impl Startup {
             spill: self.parts.host.prepare_spill_space(),
             traces: self.config.traces.clone(),
             bucket: self.parts.host.bucket(),
+            dialer: self.parts.host.dialer(),
         };
         let server = sql::Server::new(kv.coordinator.clone(), config);
         catalog_copy::start(&server, kv.coordinator.clone(), kv.store.clone());

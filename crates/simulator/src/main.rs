@@ -19,6 +19,9 @@
 //! Invariants, as absences: a run starts no thread, opens no socket, and reads no real clock or random byte. No code of a node is
 //! replaced but its transport, its engine and its threads.
 
+// The futures of statements nest deeply, and the check that they are `Send` follows them all.
+#![recursion_limit = "256"]
+
 mod child;
 mod dice;
 mod faults;

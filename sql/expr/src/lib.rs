@@ -68,6 +68,7 @@ pub use context::{EvalContext, OwnedContext};
 pub use ctype::Ctype;
 pub use error::{EvalResult, ExprError, Result};
 pub use evaluate::number_key;
+pub use functions::replication::ReplicationCall;
 pub use functions::sets::Integers;
 pub use functions::{search, trigram};
 pub use registry::{

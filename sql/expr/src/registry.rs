@@ -333,6 +333,10 @@ impl BoundFunction {
             return Ok(Vec::new());
         }
         ctx.charge_for(args)?;
+        if self.variadic_array {
+            let Some(args) = self.expand_variadic(args)? else { return Ok(Vec::new()) };
+            return kernel(&args, &Invocation { ctx, bound: self });
+        }
         kernel(args, &Invocation { ctx, bound: self })
     }
 
@@ -395,6 +399,7 @@ static TABLE: LazyLock<Table> = LazyLock::new(|| {
     registry.volatility(Volatility::Immutable);
     crate::functions::lsn::register(&mut registry);
     crate::regoper::register(&mut registry);
+    crate::functions::replication::register(&mut registry);
     Table { functions: registry.functions, operators: registry.operators }
 });
 

@@ -366,6 +366,10 @@ pub trait SessionFacts: Send + Sync {
     fn reload_configuration(&self) -> Result<()> {
         Ok(())
     }
+    /// The rows of the function's result.
+    fn replication(&self, _call: crate::ReplicationCall<'_>) -> Result<Vec<Vec<datum::Datum>>> {
+        Err(ExprError::unsupported("a function of logical replication in this place"))
+    }
     /// On all nodes.
     fn reset_statistics(&self, _reset: StatisticsReset) -> Result<()> {
         Err(ExprError::unsupported("resetting statistics"))

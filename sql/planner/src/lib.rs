@@ -31,7 +31,7 @@ mod variables;
 
 pub use bind::deparse::{
     bind_trigger_condition, check_definition, domain_check, objects_used, print_definition,
-    respell_definition, view_shape,
+    respell_definition, row_filter, view_shape,
 };
 pub use bind::{
     bind, body_statements, bound_routine, column_type, constant, conversion, partition_constraint,

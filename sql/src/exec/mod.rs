@@ -44,6 +44,7 @@
 pub(crate) mod access;
 pub(crate) mod built_in_routines;
 pub(crate) mod calls;
+pub(crate) mod change_log;
 pub(crate) mod columns;
 pub(crate) mod context;
 pub(crate) mod copy;

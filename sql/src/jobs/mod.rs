@@ -14,7 +14,7 @@
 //! A job commits its work in transactions that also lock its row ([`Run::lock`]). A node that has lost its claim therefore
 //! commits nothing more. A new kind of job is a variant of [`Task`].
 //!
-//! May import `server`, `backups` and `online_index`.
+//! May import `server`, `backups`, `online_index` and `subscriptions`.
 
 mod pacer;
 mod run;
@@ -63,6 +63,7 @@ pub(crate) enum Task {
     Backup(BackupTask),
     Restore(RestoreTask),
     Index(IndexTask),
+    Subscription(crate::subscriptions::SubscriptionTask),
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -97,6 +98,7 @@ impl Task {
             Self::Backup(backup) => backup.kind(),
             Self::Restore(_) => "restore",
             Self::Index(index) => index.kind(),
+            Self::Subscription(_) => "subscription",
         }
     }
 
@@ -105,7 +107,7 @@ impl Task {
         match self {
             Self::Backup(backup) => backup.finished.map(|link| link.end),
             Self::Restore(restore) => Some(restore.at),
-            Self::Index(_) => None,
+            Self::Index(_) | Self::Subscription(_) => None,
         }
     }
 
@@ -113,22 +115,24 @@ impl Task {
     pub fn queue(&self) -> Option<&str> {
         match self {
             Self::Backup(backup) => Some(&backup.url),
-            Self::Restore(_) | Self::Index(_) => None,
+            Self::Restore(_) | Self::Index(_) | Self::Subscription(_) => None,
         }
     }
 
     /// Goes on from where the task has got. On success it has called [`Run::succeed`].
-    async fn carry_out(self, run: &Run) -> SqlResult<()> {
+    async fn carry_out(self, run: &std::sync::Arc<Run>) -> SqlResult<()> {
         match self {
             Self::Backup(backup) => backup.carry_out(run).await,
             Self::Restore(restore) => restore.carry_out(run).await,
             Self::Index(index) => index.carry_out(run).await,
+            Self::Subscription(subscription) => subscription.carry_out(run).await,
         }
     }
 
     /// Runs in the transaction that marks the job as failed or cancelled.
     async fn clean_up(
         &self,
+        job: u64,
         server: &Server,
         txn: &dyn KvTransaction,
         error: &SqlError,
@@ -137,6 +141,7 @@ impl Task {
             Self::Backup(backup) => backup.clean_up(server, txn, error).await,
             Self::Restore(restore) => restore.clean_up(txn),
             Self::Index(index) => index.clean_up(server, txn).await,
+            Self::Subscription(subscription) => subscription.clean_up(job, txn, error).await,
         }
     }
 }

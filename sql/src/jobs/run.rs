@@ -169,7 +169,7 @@ impl Run {
         let is_cancelled = job.status == Status::Cancelling;
         let description =
             format!("job {} ({}) has failed: {}", job.id, job.description, error.message);
-        job.task.clean_up(&self.server, &*txn, error).await?;
+        job.task.clean_up(self.id, &self.server, &*txn, error).await?;
         store::finish(
             &*txn,
             job,

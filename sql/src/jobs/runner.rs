@@ -44,12 +44,13 @@ struct Runner {
 }
 
 impl Server {
-    /// From now on this node runs jobs and scheduled backups, until it shuts down.
+    /// From now on this node runs jobs, scheduled backups and the upkeep of slots, until it shuts down.
     pub fn start_jobs(self: &Arc<Self>) {
         if !self.jobs.is_started.swap(true, Ordering::AcqRel) {
             self.background_tasks
                 .lock()
                 .spawn(follow(Arc::downgrade(self), self.jobs.wake.clone()));
+            self.background_tasks.lock().spawn(crate::feeds::upkeep::follow(Arc::downgrade(self)));
         }
     }
 

@@ -103,11 +103,14 @@ fn key(list: &str, id: u64) -> Key {
 }
 
 async fn list(txn: &dyn KvTransaction, list: &str) -> SqlResult<Vec<Job>> {
-    scan(txn, Span::prefix(Key::system(list)))
-        .await?
-        .iter()
-        .map(|(key, value)| decode(key, value))
-        .collect()
+    records(txn, Span::prefix(Key::system(list))).await
+}
+
+pub(crate) async fn records<T: DeserializeOwned>(
+    txn: &dyn KvReads,
+    span: Span,
+) -> SqlResult<Vec<T>> {
+    scan(txn, span).await?.iter().map(|(key, value)| decode(key, value)).collect()
 }
 
 /// Returns its id.
@@ -155,6 +158,7 @@ fn limited_as(task: &Task, is_scheduled: bool) -> &'static str {
         Task::Backup(_) if is_scheduled => "continuous backups",
         Task::Backup(_) => "backups",
         Task::Restore(_) => "restores",
+        Task::Subscription(_) => "subscriptions",
         Task::Index(_) => "concurrent index changes",
     }
 }

@@ -119,7 +119,7 @@ pub(crate) async fn outwait_writers(
     }
 }
 
-async fn until_none(
+pub(crate) async fn until_none(
     kv: &dyn KvStore,
     is_awaited: impl Fn(&PreparedTransaction) -> bool,
 ) -> SqlResult<()> {

@@ -18,7 +18,7 @@
 //! May import `jobs`, `server` and `exec`.
 
 mod backfill;
-mod older_writers;
+pub(crate) mod older_writers;
 mod validate;
 
 use crate::error::{SqlError, SqlResult};

@@ -1,4 +1,5 @@
-//! Makes sure that no transaction commits any more under an index's previous state.
+//! Makes sure that no transaction commits any more under an index's previous state. A new replication slot needs the same
+//! for its whole database.
 //!
 //! A transaction that gets its id after a step learns of the step with that id. Each node reports the older ones:
 //!
@@ -84,6 +85,21 @@ impl Server {
         others.retain(|txn| *txn != 0 && !holders.contains(txn));
         OpenTransactions { node: self.config.node.0, catalog_version, holders, others }
     }
+
+    /// Every transaction in the database counts as a holder, except that of the session `asker`.
+    pub(crate) fn open_in_database(&self, database: Oid, asker: i32) -> OpenTransactions {
+        self.kv.discard_early_ids();
+        let mut sessions = self.sessions();
+        sessions.retain(|core| core.database_oid == database && core.pid != asker);
+        let ids = sessions.iter().flat_map(|core| [&core.txn_id, &core.assigned_id]);
+        let holders = ids.map(|id| id.load(Ordering::Relaxed)).filter(|id| *id != 0).collect();
+        OpenTransactions {
+            node: self.config.node.0,
+            catalog_version: 0,
+            holders,
+            others: Vec::new(),
+        }
+    }
 }
 
 /// Returns once every transaction that may not know `catalog` has ended, or cannot commit in the index's table.
@@ -101,17 +117,9 @@ pub(super) async fn end(task: &IndexTask, catalog: &Catalog, server: &Server) ->
     };
     let shown = ShownWaits { server, index: task.index };
     loop {
-        // Also before the first question: a session needs a moment to publish an id that it has just got.
-        tokio::time::sleep(POLL_INTERVAL).await;
-        let (mut reports, unheard) =
-            server.ask_all(&Question::OpenTransactions { table: table.oid }).await;
-        reports.push(server.open_transactions(table.oid));
-        let mut silent = unheard.nodes();
-        let nodes = server.config.cluster_view.nodes();
-        silent.retain(|id| {
-            !nodes.iter().any(|node| node.id == *id && node.state == NodeState::Dead.to_string())
-        });
-        let (writers, is_heard) = wait.note(&reports, silent, Instant::now());
+        let question = Question::OpenTransactions { table: table.oid };
+        let (writers, is_heard) =
+            wait.poll(server, &question, || server.open_transactions(table.oid)).await;
         shown.set(task.advisory_holder, &writers);
         match writers.first() {
             None if is_heard => break,
@@ -137,7 +145,47 @@ pub(super) async fn end(task: &IndexTask, catalog: &Catalog, server: &Server) ->
     prepared::outwait_writers(&*server.kv, table.oid, before, task.lock_timeout).await
 }
 
+/// Returns once every transaction that has an id by now has ended, or cannot commit in the database of the session `core`.
+/// `group` is the table group of that database.
+pub(crate) async fn end_in_database(
+    server: &Server,
+    core: &crate::session::SessionCore,
+    group: u32,
+) -> SqlResult<()> {
+    let (before, database, asker) = (server.kv.now().await?, core.database_oid, core.pid);
+    let mut wait =
+        Wait { before, catalog_version: 0, exempt: BTreeSet::new(), silent: HashMap::new() };
+    let question = Question::OpenInDatabase { database, asker };
+    loop {
+        let (writers, is_heard) =
+            wait.poll(server, &question, || server.open_in_database(database, asker)).await;
+        if writers.is_empty() && is_heard {
+            break;
+        }
+    }
+    let spans = vec![Span::new(Key::group_start(group), Key::group_start(group + 1))];
+    server.kv.cut_off(&Cutoff { before, exempt: Vec::new(), spans, abandoned: None }).await?;
+    prepared::until_none(&*server.kv, |own| own.database == database && own.txn.0 < before.0).await
+}
+
 impl Wait {
+    /// Asks all nodes once, and returns what [`note`](Self::note) does.
+    async fn poll(
+        &mut self,
+        server: &Server,
+        question: &Question,
+        own_report: impl FnOnce() -> OpenTransactions,
+    ) -> (Vec<u64>, bool) {
+        // Also before the first question: a session needs a moment to publish an id that it has just got.
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let (mut reports, unheard) = server.ask_all(question).await;
+        reports.push(own_report());
+        let (mut silent, nodes) = (unheard.nodes(), server.config.cluster_view.nodes());
+        silent.retain(|id| {
+            !nodes.iter().any(|node| node.id == *id && node.state == NodeState::Dead.to_string())
+        });
+        self.note(&reports, silent, Instant::now())
+    }
     /// Returns the transactions to wait for, and whether every node has reported or been given up.
     fn note(
         &mut self,

@@ -110,6 +110,8 @@ pub struct ServerConfig {
     pub traces: Option<TraceSink>,
     /// The store behind every `s3:` URL. `None`: the server that the environment names.
     pub bucket: Option<backup::Bucket>,
+    /// How subscriptions reach their publishers. `None`: through the operating system.
+    pub dialer: Option<pgstream::Dialer>,
 }
 
 impl ServerConfig {
@@ -129,6 +131,7 @@ impl ServerConfig {
             spill: None,
             traces: None,
             bucket: None,
+            dialer: None,
         }
     }
 }
@@ -236,6 +239,8 @@ pub struct ConnectParams {
     /// `None`: the server itself, or a client on the Unix socket.
     pub peer: Option<SocketAddr>,
     pub is_on_unix_socket: bool,
+    /// `replication=database`.
+    pub is_for_replication: bool,
     /// How the client has proved its identity, as `pg_hba.conf` names it. `None` under trust.
     pub auth_method: Option<&'static str>,
 }
@@ -260,6 +265,7 @@ pub struct Server {
     pub(crate) settings: Arc<SettingsService>,
     pub(crate) background_tasks: Mutex<JoinSet<()>>,
     pub(crate) jobs: Jobs,
+    pub(crate) feeds: Mutex<Vec<crate::FeedStatus>>,
     pub(crate) sequences: Sequences,
     pub(crate) temporary: Arc<temporary::TemporaryStorage>,
     pub(crate) table_locks: TableLocks,
@@ -327,6 +333,7 @@ impl Server {
             shared,
             background_tasks: Mutex::new(tasks),
             jobs: Jobs::default(),
+            feeds: Mutex::default(),
             settings,
             statistics,
             sequences: Sequences::new(kv.clone()),
@@ -424,6 +431,11 @@ impl Server {
         let actor = settings.effective().identity.actor;
         if !is_system {
             login::authorize(&params.user, actor, &database, &catalog)?;
+        }
+        if params.is_for_replication {
+            let rights = actor.rights(database.oid, &catalog);
+            crate::session::replication::require_replication(&rights, &catalog, "start WAL sender")
+                .map_err(fatal)?;
         }
         let core = Arc::new(SessionCore::new(
             self.new_pid(),

@@ -76,6 +76,11 @@ pub(crate) enum Question {
     OpenTransactions {
         table: Oid,
     },
+    /// Answered in the same way. It needs [`core_domain::Feature::Feeds`].
+    OpenInDatabase {
+        database: Oid,
+        asker: i32,
+    },
 }
 
 /// The nodes that did not answer, and why.
@@ -227,6 +232,9 @@ impl Server {
                 encode(&true)
             }
             Question::StatementCount => encode(&self.statement_count()),
+            Question::OpenInDatabase { database, asker } => {
+                encode(&self.open_in_database(database, asker))
+            }
             Question::OpenTransactions { table } => encode(&self.open_transactions(table)),
             Question::TableLocks(question) => self.answer_about_locks(&question),
             Question::Usage => encode(&self.usage()),

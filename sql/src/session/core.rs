@@ -37,6 +37,10 @@ pub struct SessionCore {
     pub peer: Option<SocketAddr>,
     /// False for the server's own sessions.
     pub(crate) is_client: bool,
+    pub(super) is_for_replication: bool,
+    /// By their names. They are dropped with their claims.
+    pub(crate) temporary_slots:
+        Mutex<std::collections::BTreeMap<String, Arc<crate::feeds::claim::Claim>>>,
     /// Microseconds since 1970.
     pub connected_at: i64,
     pub(crate) settings: Mutex<Settings>,
@@ -166,6 +170,8 @@ impl SessionCore {
             notices: Mutex::default(),
             has_notices: AtomicBool::new(false),
             notices_sent: AtomicU64::new(0),
+            is_for_replication: params.is_for_replication,
+            temporary_slots: Mutex::default(),
             notices_kept: Kept::new(),
             current_rows: CurrentRows::default(),
             lent: Mutex::default(),
@@ -219,6 +225,10 @@ impl SessionCore {
         Timestamp(self.seen_beside.load(Ordering::Relaxed))
     }
 
+    /// For a statement with an effect that a rollback does not undo, as that of a notice which was sent.
+    pub(super) fn forbid_retry(&self) {
+        self.notices_sent.fetch_add(1, Ordering::Relaxed);
+    }
     pub fn effective(&self) -> Arc<Effective> {
         self.settings.lock().effective().clone()
     }

@@ -78,7 +78,7 @@ impl Facts {
         limits.reached(&self.core).await
     }
 
-    fn refuse_if_read_only(&self, function: &str) -> expr::Result<()> {
+    pub(super) fn refuse_if_read_only(&self, function: &str) -> expr::Result<()> {
         match self.txn.options().read_only {
             true => {
                 let message = format!("cannot execute {function} in a read-only transaction");
@@ -712,6 +712,9 @@ impl SessionFacts for Facts {
         Ok(allowed.map_err(SqlError::from)?)
     }
 
+    fn replication(&self, call: expr::ReplicationCall<'_>) -> expr::Result<Vec<Vec<datum::Datum>>> {
+        Ok(self.call_replication(call)?)
+    }
     fn reset_statistics(&self, reset: StatisticsReset) -> expr::Result<()> {
         if !self.actor().is_superuser(&self.catalog) {
             return Err(ExprError::new("42501", "must be superuser to reset statistics"));

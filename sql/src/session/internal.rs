@@ -2,13 +2,14 @@
 //!
 //! Such work needs no privilege of the session. Its expressions run as the table's owner.
 
-use super::prepared::Statement;
+use super::prepared::{Statement, VersionedPlan};
 use super::{Session, now_micros};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::table_code::TableCode;
 use crate::settings::Effective;
 use core_domain::{KvTransaction, StatementMode};
+use futures::future::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -41,24 +42,41 @@ impl Session {
         code: &TableCode,
         sql: &str,
     ) -> SqlResult<Arc<ExecContext>> {
-        // Only the planner reads this copy. Routines take their role from the session's settings.
-        let mut unchecked = Effective::clone(&self.effective);
-        unchecked.identity.actor.is_enforced = false;
-        let own = std::mem::replace(&mut self.effective, Arc::new(unchecked));
-        let begun = self.begin_like(sql).await;
-        self.effective = own;
-        let ctx = begun?;
+        let ctx = self.begin_unchecked(sql).await?.1;
         let table = ctx.catalog.table(code.table.oid).unwrap_or(&code.table);
         Ok(ctx.acting_for(ctx.owner_of(table)))
     }
 
     /// Begins a statement as `sql` would, which is not run, and holds the tables that it would hold.
     pub(super) async fn begin_like(&mut self, sql: &str) -> SqlResult<Arc<ExecContext>> {
-        let parsed = Arc::new(planner::parse_one(sql)?);
-        let statement = Statement { text: parsed.text.clone(), offset: 0, parsed };
-        let prepared = self.plan_cached(&statement, &[]).await?;
-        let begun = self.hold_and_begin(&prepared.plan(), &prepared, &Arc::from([])).await?;
-        Ok(begun.1)
+        Ok(self.plan_and_begin(sql).await?.1)
+    }
+
+    /// The same without privilege checks.
+    pub(super) async fn begin_unchecked(
+        &mut self,
+        sql: &str,
+    ) -> SqlResult<(Arc<VersionedPlan>, Arc<ExecContext>)> {
+        // Only the planner reads this copy. Routines take their role from the session's settings.
+        let mut unchecked = Effective::clone(&self.effective);
+        unchecked.identity.actor.is_enforced = false;
+        let own = std::mem::replace(&mut self.effective, Arc::new(unchecked));
+        let begun = self.plan_and_begin(sql).await;
+        self.effective = own;
+        begun
+    }
+
+    /// The future's type is erased, because it is too deep for the compiler's check of `Send` in callers.
+    fn plan_and_begin<'a>(
+        &'a mut self,
+        sql: &'a str,
+    ) -> BoxFuture<'a, SqlResult<(Arc<VersionedPlan>, Arc<ExecContext>)>> {
+        Box::pin(async move {
+            let parsed = Arc::new(planner::parse_one(sql)?);
+            let statement = Statement { text: parsed.text.clone(), offset: 0, parsed };
+            let prepared = self.plan_cached(&statement, &[]).await?;
+            self.hold_and_begin(&prepared.plan(), &prepared, &Arc::from([])).await
+        })
     }
 
     /// Runs `work`, which may call routines, and then all that it has deferred, for at most `timeout`: it cannot fail the

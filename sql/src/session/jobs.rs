@@ -27,6 +27,16 @@ impl Session {
         tag: Tag,
         columns: Option<&Arc<[ColumnDesc]>>,
     ) -> SqlResult<Outcome> {
+        if let JobPlan::Subscription { name, action, options } = plan {
+            self.subscription_command(
+                name,
+                action,
+                crate::subscriptions::options::Options(options.clone()),
+                tag,
+            )
+            .await?;
+            return Ok(Outcome::Complete { tag: tag.0.to_owned() });
+        }
         let is_listing = matches!(plan, JobPlan::ShowBackups { .. });
         let command = if is_listing { "SHOW BACKUPS" } else { tag.0 };
         if !self.effective.identity.actor.is_superuser(&*self.catalog_for_checks().await?) {
@@ -47,6 +57,7 @@ impl Session {
             ));
         }
         let rows = match plan {
+            JobPlan::Subscription { .. } => unreachable!("it has returned above"),
             JobPlan::ShowBackups { url } => {
                 self.within_limits(show_backups(&self.server, url)).await?
             }

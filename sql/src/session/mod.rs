@@ -22,6 +22,8 @@
 //! command.rs      SET, SHOW, PREPARE, DISCARD, ...
 //! alter_system.rs ALTER SYSTEM
 //! jobs.rs         BACKUP, RESTORE, SHOW BACKUPS, CANCEL JOB
+//! replication.rs  the commands of a replication connection; replication_functions.rs has the SQL functions
+//! subscriptions.rs  CREATE, ALTER and DROP SUBSCRIPTION; replicated.rs has the session that applies one
 //! identity.rs     SET ROLE; what a role may do while its statement runs
 //! measure.rs      metrics, statistics and traces of statements
 //! constraints.rs  SET CONSTRAINTS, and what waits for COMMIT
@@ -87,6 +89,9 @@ mod privileges;
 pub(crate) mod provisional;
 mod ranges;
 mod recent;
+mod replicated;
+pub(crate) mod replication;
+mod replication_functions;
 mod retry;
 mod routines;
 mod schema;
@@ -95,6 +100,7 @@ mod sequence_values;
 mod set_config;
 pub(crate) mod statement;
 mod statistics;
+mod subscriptions;
 mod suspended;
 mod tables;
 mod templates;
@@ -109,6 +115,7 @@ pub(crate) mod worker;
 pub(crate) use admit::shown_state;
 pub use core::{Activity, SessionCore};
 pub use measure::{Measurement, Start};
+pub(crate) use planning::reg_name_in;
 pub use point::Answer;
 pub(crate) use point::PointPlan;
 pub(crate) use point_write::PointWrite;
@@ -189,6 +196,8 @@ pub struct Session {
     /// The job that the running statement creates if it commits.
     index_job: Option<u64>,
     routines: routines::Routines,
+    /// It applies a subscription.
+    is_subscriber: bool,
     /// Takes the session's place while that is lent to routines.
     stand_in: Option<Box<Session>>,
     is_stand_in: bool,
@@ -250,6 +259,7 @@ impl Session {
             retries: 0,
             bets: recent::Bets::default(),
             index_job: None,
+            is_subscriber: false,
             routines: routines::Routines::default(),
             stand_in: None,
             is_stand_in,
@@ -415,6 +425,7 @@ impl Drop for Session {
             return;
         }
         self.stop_listening();
+        self.core.temporary_slots.lock().clear();
         self.temporary = None;
         self.free_temporary();
         self.server.forget(self.core.pid);

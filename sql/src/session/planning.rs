@@ -438,32 +438,37 @@ fn may_be_stale(error: &planner::PlanError) -> bool {
 
 /// The name behind the OID of a reg* value.
 pub(super) fn reg_name(session: &Session, ty: &SqlType, oid: u32) -> Option<String> {
-    let catalog = session.known_catalog()?;
+    reg_name_in(
+        &*session.known_catalog()?,
+        session.database.oid,
+        &session.effective.schemas,
+        ty,
+        oid,
+    )
+}
+
+pub(crate) fn reg_name_in(
+    catalog: &Catalog,
+    database: u32,
+    search_path: &[String],
+    ty: &SqlType,
+    oid: u32,
+) -> Option<String> {
     if oid == 0 && !ty.names_operator() {
         return Some("-".to_owned());
     }
+    let names = Names::new(database, search_path);
     match ty {
-        SqlType::Regclass => {
-            let search_path = &session.effective.schemas;
-            Names::new(session.database.oid, search_path).relation(&catalog, oid)
-        }
+        SqlType::Regclass => names.relation(catalog, oid),
         SqlType::Regnamespace => catalog.schema_name(oid).map(|n| quote_identifier(n).to_string()),
         SqlType::Regrole => catalog.role(oid).map(|r| quote_identifier(&r.name).to_string()),
         SqlType::Regtype => {
-            let names = Names::new(session.database.oid, &session.effective.schemas);
-            names.placed_type(&catalog, oid).or_else(|| expr::routines::type_name(oid))
+            names.placed_type(catalog, oid).or_else(|| expr::routines::type_name(oid))
         }
-        SqlType::Regoper | SqlType::Regoperator => expr::regoper::name(ty, oid).or_else(|| {
-            let names = Names::new(session.database.oid, &session.effective.schemas);
-            names.regoper(&catalog, ty, oid, expr::regoper::is_built_in)
-        }),
-        SqlType::Regproc | SqlType::Regprocedure => expr::routines::name(ty, oid).or_else(|| {
-            Names::new(session.database.oid, &session.effective.schemas).regproc(
-                &catalog,
-                oid,
-                *ty == SqlType::Regprocedure,
-            )
-        }),
+        SqlType::Regoper | SqlType::Regoperator => expr::regoper::name(ty, oid)
+            .or_else(|| names.regoper(catalog, ty, oid, expr::regoper::is_built_in)),
+        SqlType::Regproc | SqlType::Regprocedure => expr::routines::name(ty, oid)
+            .or_else(|| names.regproc(catalog, oid, *ty == SqlType::Regprocedure)),
         _ => None,
     }
 }

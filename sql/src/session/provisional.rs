@@ -57,6 +57,7 @@ impl Session {
                     && self.txn.locked_at.is_none()
                     && !self.core.advisory.is_in_use()
                     && !self.core.pending.lock().has_messages()
+                    && !kv.may_have_written(&core_domain::Span::all())
                     && takes_hints(&plan.planned, &plan.catalog)?;
                 let mode = match wanted {
                     true => kv.write_provisionally(self.effective.handoff_copies),

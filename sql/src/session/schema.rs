@@ -48,7 +48,8 @@ pub(super) async fn execute(
         ctx.refuse_if_restricted(Restriction::AllowsDeferral, "create temporary table")?;
     }
     refuse_pending_events(planned.tag.0, &changed, ctx)?;
-    let truncated = truncated_tables(plan, &named, &changed, ctx);
+    let mut truncated = truncated_tables(plan, &named, &changed, ctx);
+    truncated.iter_mut().for_each(|table| table.is_trusted &= !session.is_subscriber);
     let updated_rows = change.updated_rows();
     let (created_routine, job_index) = (change.created_routine(), change.job_index());
     if session.txn.locks_catalog_first && !keys.is_empty() {
@@ -57,6 +58,7 @@ pub(super) async fn execute(
         ctx.txn.put(persistence::version_key(), Value::copy_from_slice(&version))?;
     }
     let work = session.carry_out(change, &truncated, ctx).await?;
+    crate::exec::change_log::log_schema_change(plan, &changed, ctx)?;
     ctx.warn_of_ignored(planned);
     session.txn.at_commit.append(work);
     let shared = session.note_change(&ctx.catalog, &changed);

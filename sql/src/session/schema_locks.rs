@@ -241,6 +241,8 @@ impl Session {
             true => base.catalog().next_oid(),
             false => self.server.expected_oid(base.committed()),
         };
+        Box::pin(crate::subscriptions::store::refuse_drop(&*self.server.kv, statement, ctx))
+            .await?;
         let to_terminate = self.await_sessions_of_dropped(statement, ctx).await?;
         super::two_phase::refuse_drop_of_database(&*self.server.kv, statement, ctx).await?;
         let mut change = match work_out(first_oid) {

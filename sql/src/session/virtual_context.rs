@@ -9,7 +9,9 @@ use crate::locks::lock_view::Locks;
 use crate::locks::prepared;
 use crate::monitor::span_infos;
 use crate::server::peers::Unheard;
+use crate::subscriptions;
 use catalog::VirtualContext;
+use catalog::feeds::SubscriptionInfo;
 use catalog::keys::SequenceState;
 use catalog::statistics::Analysis;
 use catalog::virtual_tables::{
@@ -63,6 +65,9 @@ impl Facts {
             "pg_prepared_xacts" => self.prepared_transactions().await?,
             _ => Vec::new(),
         };
+        let slots = if table.shows_slots() { self.server.slot_infos().await? } else { Vec::new() };
+        let subscriptions =
+            if table.shows_subscriptions() { self.subscriptions(table).await? } else { Vec::new() };
         let range_checks = match table.name {
             "check_ranges" => {
                 self.authority.rights.require_superuser("check ranges")?;
@@ -122,6 +127,8 @@ impl Facts {
             prepared_transactions,
             events,
             jobs,
+            slots,
+            subscriptions,
             range_checks,
             versions,
             usage,
@@ -157,6 +164,26 @@ impl Facts {
         Ok(context)
     }
 
+    /// Only its author sees a subscription's password, and only superusers the rest of its connection string.
+    async fn subscriptions(&self, table: &VirtualTable) -> SqlResult<Vec<SubscriptionInfo>> {
+        let (rights, mut infos) = (&self.authority.rights, Vec::new());
+        for mut subscription in subscriptions::store::all(&*self.txn).await? {
+            let connection = &mut subscription.connection.0;
+            match connection.parse::<pgstream::ConnInfo>() {
+                _ if rights.role() != 0 && rights.role() == subscription.connection_author => {}
+                Ok(info) if rights.is_unrestricted() && info.get("password").is_none() => {}
+                Ok(info) if rights.is_unrestricted() && table.name == "pg_subscription" => {
+                    self.core.warn_once("pg_subscription does not show the passwords of other roles: a dump loses them");
+                    *connection = info.with("password", "").to_secret_string();
+                }
+                _ => catalog::virtual_tables::HIDDEN_TEXT.clone_into(connection),
+            }
+            let mut tables = subscriptions::store::tables(&*self.txn, subscription.oid).await?;
+            tables.retain(|own| self.catalog.table(own.table).is_some());
+            infos.push(SubscriptionInfo { subscription, tables });
+        }
+        Ok(infos)
+    }
     async fn prepared_transactions(&self) -> SqlResult<Vec<PreparedTransactionInfo>> {
         let listed = prepared::list(&*self.server.kv).await?;
         let infos = listed.into_iter().map(|own| PreparedTransactionInfo {

@@ -234,7 +234,7 @@ pub static SPECS: &[Spec] = &[
     ),
     fixed("max_function_args", "100", "Shows the maximum number of function arguments."),
     fixed("data_checksums", "on", "Shows whether data checksums are turned on."),
-    fixed("wal_level", "replica", "Sets the level of information written to the log."),
+    fixed("wal_level", "logical", "Shows that logical replication is available."),
     fixed("fsync", "on", "Forces synchronization of updates to disk."),
     unused(
         "synchronous_commit",
@@ -569,6 +569,35 @@ pub static SPECS: &[Spec] = &[
         "90000000",
         Domain::Int { min: 1000, max: (1 << 45) - 1, unit: Unit::Milliseconds },
         "Sets how long garbage collection waits for the next incremental backup.",
+    ),
+    node(
+        "slot_lag_max",
+        "86400000",
+        Domain::Int { min: 5000, max: (1 << 45) - 1, unit: Unit::Milliseconds },
+        "Sets how long a replication slot keeps a change that its consumer has not confirmed.",
+    ),
+    user(
+        "wal_sender_timeout",
+        "60000",
+        MS,
+        "Sets how long a change feed waits for a sign of its consumer.",
+    ),
+    fixed(
+        "max_replication_slots",
+        "100",
+        "Shows the maximum number of replication slots in the cluster.",
+    ),
+    fixed("max_wal_senders", "100", "Shows the maximum number of change feeds that run at once."),
+    fixed(
+        "max_slot_wal_keep_size",
+        "-1",
+        "Shows that slots have no limit in bytes. They have slot_lag_max.",
+    ),
+    fixed("wal_segment_size", "16MB", "Shows PostgreSQL's default, for its replication clients."),
+    fixed(
+        "data_directory_mode",
+        "0700",
+        "Shows the mode that replication clients give their files.",
     ),
     node(
         "backup_alert_delay",

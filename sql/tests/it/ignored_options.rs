@@ -23,7 +23,6 @@ async fn an_option_without_effect_is_named_in_one_warning() {
         ("alter table t set tablespace fast", "TABLESPACE \"fast\""),
         ("alter table t set (parallel_workers = 2)", "storage parameter \"parallel_workers\""),
         ("alter table t cluster on t_pkey", "CLUSTER ON"),
-        ("alter table t replica identity full", "REPLICA IDENTITY"),
         ("alter table t alter s set statistics 500", "SET STATISTICS"),
         ("alter table t alter s set storage external", "STORAGE"),
         ("alter table t alter s set (n_distinct = 5)", "column option \"n_distinct\""),
@@ -91,7 +90,7 @@ async fn a_catalog_that_is_not_filled_in_warns() {
             "0\nSELECT 1\nWARNING: pg_amproc is not filled in: it shows no rows",
         ),
         ("select count(*) from pg_trigger", "0\nSELECT 1"),
-        ("show wal_level", "replica\nSHOW"),
+        ("show wal_level", "logical\nSHOW"),
     ])
     .await;
 }

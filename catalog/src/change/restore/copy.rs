@@ -7,6 +7,7 @@ use crate::change::name::{free_name, rename_table, requalified};
 use crate::inheritance::Inheritance;
 use crate::privileges::predefined::DATABASE_OWNER;
 use crate::privileges::{DefaultAcl, PUBLIC, is_initial_schema};
+use crate::publication::{Publishing, ReplicaIdentity};
 use crate::virtual_tables::class;
 use crate::{
     Catalog, CatalogError, CommentKey, ConstraintKind, DatabaseDescriptor, Oid, Result,
@@ -96,6 +97,7 @@ impl<'a> Copier<'a> {
             };
             self.change.put_schema(copy);
         }
+        self.publications(old, oid)?;
         self.allocate_tables(&tables);
         for view in source.views_of(old) {
             self.allocate(view.oid);
@@ -362,6 +364,7 @@ impl<'a> Copier<'a> {
         self.triggers(&mut table.triggers, table.partition_of.is_some());
         self.policies(&mut table.row_security.policies)?;
         self.statistics_objects(&mut table);
+        self.publishing(&mut table.publishing);
         (table.oid, table.owner) = (self.current(table.oid), self.owner(table.owner));
         table.indexes.iter_mut().for_each(|index| index.oid = self.current(index.oid));
         table.types_mut().for_each(|ty| *ty = self.retyped(ty));
@@ -413,6 +416,31 @@ impl<'a> Copier<'a> {
         }
     }
 
+    /// Those of the database `old`, whose schemas have their copies in `new`.
+    fn publications(&mut self, old: Oid, new: Oid) -> Result<()> {
+        let mut publications = self.source.publications_of(old).to_vec();
+        for own in &mut publications {
+            (own.oid, own.owner) = (self.allocate(own.oid), self.owner(own.owner));
+            for listed in &mut own.schemas {
+                (listed.oid, listed.schema) =
+                    (self.allocate(listed.oid), self.current(listed.schema));
+            }
+        }
+        self.change.alter_database(new, |database| {
+            (database.publications, database.change_log) = (publications, None)
+        })
+    }
+
+    /// A table stays only in the publications that are restored with it.
+    fn publishing(&mut self, publishing: &mut Publishing) {
+        if let ReplicaIdentity::Index(index) = &mut publishing.identity {
+            *index = self.copies.get(index).copied().unwrap_or_default();
+        }
+        publishing.listings.retain(|own| self.copies.contains_key(&own.publication));
+        for own in &mut publishing.listings {
+            (own.oid, own.publication) = (self.allocate(own.oid), self.current(own.publication));
+        }
+    }
     /// A partition that is restored without its parent becomes a table of its own.
     fn partition_links(&mut self, table: &mut TableDescriptor) {
         table.partition_of.take_if(|link| !self.copies.contains_key(&link.parent));

@@ -161,6 +161,8 @@ impl Copier<'_> {
             // It comes with its table.
             Object::Statistics(holder, _) if self.copies.contains_key(&holder) => Ok(()),
             Object::Statistics(..) => Err(exists_without_it()),
+            // A consumer would get the changes of restored rows, and not the rows.
+            Object::Listing(..) => Ok(()),
             Object::Index(_)
             | Object::Column(..)
             | Object::Attribute(..)

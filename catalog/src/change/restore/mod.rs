@@ -306,7 +306,7 @@ impl CatalogChange {
         (self.catalog.version, self.catalog.next_oid) = (before.version, before.next_oid);
         for database in &source.databases {
             self.alter_database(database.oid, |database| {
-                database.group = reservation.groups[&database.group]
+                (database.group, database.change_log) = (reservation.groups[&database.group], None);
             })?;
         }
         tables.into_iter().for_each(|table| self.put_table(table));

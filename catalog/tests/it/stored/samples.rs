@@ -20,6 +20,8 @@ pub fn database() -> DatabaseDescriptor {
         allow_connections: true,
         connection_limit: -1,
         locale: None,
+        publications: Vec::new(),
+        change_log: None,
     }
 }
 
@@ -95,6 +97,7 @@ pub fn table() -> TableDescriptor {
         triggers: Vec::new(),
         foreign_keys_disabled: false,
         row_security: Default::default(),
+        publishing: Default::default(),
         statistics: Vec::new(),
         partition_key: None,
         partition_of: None,

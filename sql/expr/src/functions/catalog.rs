@@ -407,7 +407,9 @@ fn register_odds(r: &mut Registry) {
                 .collect())
         },
     );
-    r.strict("pg_relation_is_publishable(regclass) bool", |_, _| Ok(Datum::Bool(false)));
+    r.strict("pg_relation_is_publishable(regclass) bool", |args, call| {
+        super::replication::value(crate::ReplicationCall::IsPublishable(oid(args, 0)?), call)
+    });
     r.strict("pg_relation_is_updatable(regclass, bool) int4", |args, call| {
         Ok(call.ctx.facts.write_commands(oid(args, 0)?, None, args[1] == Datum::Bool(true)).into())
     });

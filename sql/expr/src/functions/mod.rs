@@ -38,6 +38,7 @@ mod privileges;
 mod random;
 pub(crate) mod ranges;
 mod regex;
+pub(crate) mod replication;
 pub mod search;
 mod sequences;
 mod session;

@@ -2,7 +2,6 @@
 
 use super::lsn::distance;
 use crate::args::text;
-use crate::error::ExprError;
 use crate::registry::{Registry, Volatility};
 use crate::session_facts::StatisticsReset;
 use datum::Datum;
@@ -29,10 +28,8 @@ pub(super) fn register(r: &mut Registry) {
     for signature in ["pg_stat_clear_snapshot() void", "pg_stat_force_next_flush() void"] {
         r.strict(signature, |_, _| Ok(Datum::void()));
     }
-    // Tools call it for each row of pg_stat_replication and pg_replication_slots, which are empty.
-    r.strict("pg_current_wal_lsn() pg_lsn", |_, _| {
-        Err(ExprError::unsupported("pg_current_wal_lsn()")
-            .with_hint("Each range has a log of its own."))
+    r.strict("pg_current_wal_lsn() pg_lsn", |_, call| {
+        super::replication::value(crate::ReplicationCall::CurrentPosition, call)
     });
     r.volatility(Volatility::Immutable);
     // Format 7 had positions as text.

@@ -232,6 +232,7 @@ pub enum AlterTableAction {
     EnableTriggers(TriggerSelector, TriggerEnabled),
     EnableRowSecurity(bool),
     ForceRowSecurity(bool),
+    ReplicaIdentity(catalog::publication::ReplicaIdentity<String>),
     AttachPartition(ObjectName, PartitionBound<Expr>),
     DetachPartition {
         partition: ObjectName,
@@ -239,7 +240,7 @@ pub enum AlterTableAction {
     },
     Inherit(ObjectName),
     NoInherit(ObjectName),
-    /// Accepted without effect: SET STATISTICS, CLUSTER ON, REPLICA IDENTITY, SET LOGGED, ...
+    /// Accepted without effect: SET STATISTICS, CLUSTER ON, SET LOGGED, ...
     Nothing,
     Unsupported(&'static str),
 }

@@ -4,6 +4,7 @@
 
 mod ddl;
 mod expr;
+mod publications;
 mod query;
 mod routines;
 mod sql_json;
@@ -14,6 +15,7 @@ mod types;
 
 pub use ddl::*;
 pub use expr::*;
+pub use publications::*;
 pub use query::*;
 pub use routines::*;
 pub use sql_json::*;

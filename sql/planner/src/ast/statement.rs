@@ -175,6 +175,9 @@ pub enum Stmt {
         points: SplitPoints,
     },
     Job(crate::plan::JobPlan),
+    Publication(super::PublicationStmt),
+    /// The only statement on a subscription that needs binding.
+    SubscriptionOwner(String, RoleSpec),
     Restore(Box<RestoreStmt>),
     TransferLeader {
         range: i64,
@@ -341,6 +344,7 @@ pub enum CommentOn {
     Type { name: ObjectName, is_domain: bool },
     DomainConstraint { name: Ident, domain: ObjectName },
     Extension(Ident),
+    Publication(Ident),
     Collation(ObjectName),
     Routine(super::RoutineRef),
     Trigger(super::NameOnTable),

@@ -13,6 +13,7 @@
 //! functions, signals, SET ROLE. GRANT depends on the ACL that it changes, and the catalog checks it.
 
 mod programs;
+mod publications;
 mod roles;
 mod schema;
 mod statistics;

@@ -41,6 +41,7 @@ impl Authorizer<'_> {
             DdlPlan::Trigger(relation, change) => self.change_trigger(*relation, change),
             DdlPlan::Policy(table, _) => self.require_owner(Securable::Relation(*table)),
             DdlPlan::Statistics(change) => self.change_statistics(change),
+            DdlPlan::Publication(change) => self.change_publication(change),
             DdlPlan::AttachIndex { parent, index } => [parent, index]
                 .into_iter()
                 .try_for_each(|own| self.require_owner(Securable::Relation(*own))),
@@ -403,6 +404,7 @@ impl Authorizer<'_> {
                 return self.require_type_owner(ty.oid);
             }
             CommentTarget::Collation(oid) => return self.require_collation_owner(oid),
+            CommentTarget::Publication(oid) => return self.require_publication_owner(oid),
             CommentTarget::Extension(oid) => return self.require_extension_owner(oid),
             CommentTarget::Database(oid) => Securable::Database(oid),
             CommentTarget::Schema(oid) => Securable::Schema(oid),

@@ -294,6 +294,7 @@ impl Binder<'_> {
                 AlterTable::EnableTriggers(selector.clone(), *enabled)
             }
             A::EnableRowSecurity(on) => AlterTable::EnableRowSecurity(*on),
+            A::ReplicaIdentity(identity) => AlterTable::ReplicaIdentity(identity.clone()),
             A::ForceRowSecurity(on) => AlterTable::ForceRowSecurity(*on),
             A::AttachPartition(partition, bound) => {
                 let bound = self.new_bound(bound, table)?;

@@ -152,6 +152,7 @@ impl Binder<'_> {
         self.acts_until_end |= matches!(
             name,
             "pg_notify"
+                | "pg_logical_emit_message"
                 | "set_config"
                 | "pg_advisory_xact_lock"
                 | "pg_advisory_xact_lock_shared"

@@ -5,6 +5,7 @@ mod like;
 mod operator;
 pub(super) mod partition;
 mod policy;
+mod publication;
 mod routine;
 mod signature;
 mod statistics;
@@ -66,6 +67,7 @@ impl Binder<'_> {
             Stmt::Trigger(on, action) => self.trigger_statement(on, action),
             Stmt::Policy(on, action) => self.policy_statement(on, action),
             Stmt::Statistics(stmt) => self.statistics_statement(stmt),
+            Stmt::Publication(stmt) => self.publication_statement(stmt),
             Stmt::AttachIndex { parent, index } => self.attach_index(parent, index),
             Stmt::Type(stmt) => self.type_statement(stmt),
             Stmt::Collation(stmt) => self.collation_statement(stmt),
@@ -345,6 +347,7 @@ impl Binder<'_> {
                 CommentTarget::Constraint(check.oid)
             }
             CommentOn::Collation(name) => CommentTarget::Collation(self.find_collation(name)?.oid),
+            CommentOn::Publication(name) => CommentTarget::Publication(self.publication(name)?),
             CommentOn::Extension(name) => CommentTarget::Extension(self.extension(name)?),
             CommentOn::Routine(routine) => {
                 CommentTarget::Routine(self.existing_routine(routine)?.oid)

@@ -53,6 +53,7 @@ pub(crate) fn view_as_table(view: &ViewDescriptor) -> TableDescriptor {
         triggers: view.triggers.clone(),
         foreign_keys_disabled: false,
         row_security: catalog::policy::RowSecurity::default(),
+        publishing: Default::default(),
         statistics: Vec::new(),
         partition_key: None,
         partition_of: None,

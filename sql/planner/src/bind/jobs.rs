@@ -3,7 +3,7 @@
 use super::{Binder, planned};
 use crate::ast::{ObjectName, RestoreStmt, RestoreTarget};
 use crate::error::Result;
-use crate::plan::{JobPlan, OutColumn, Plan, Planned, Tag};
+use crate::plan::{JobPlan, OutColumn, Plan, Planned, SubscriptionAction, Tag};
 use catalog::change::restore::{Selection, TableName};
 use datum::{ColumnType, SqlType};
 
@@ -29,6 +29,13 @@ pub(super) fn job(plan: JobPlan) -> Planned {
         JobPlan::Restore { is_detached, .. } => ("RESTORE", of_job(is_detached)),
         JobPlan::ShowBackups { .. } => ("SHOW", Some(OF_CHAIN)),
         JobPlan::Cancel { .. } => ("CANCEL JOB", None),
+        JobPlan::Subscription { action: SubscriptionAction::Create { .. }, .. } => {
+            ("CREATE SUBSCRIPTION", None)
+        }
+        JobPlan::Subscription { action: SubscriptionAction::Drop { .. }, .. } => {
+            ("DROP SUBSCRIPTION", None)
+        }
+        JobPlan::Subscription { .. } => ("ALTER SUBSCRIPTION", None),
     };
     let column = |(name, ty): &(&str, SqlType)| OutColumn {
         name: (*name).to_owned(),

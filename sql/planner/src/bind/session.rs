@@ -101,6 +101,11 @@ impl Binder<'_> {
             }
             Stmt::TransferLeader { range, node } => self.transfer_leader(*range, *node)?,
             Stmt::Job(plan) => super::jobs::job(plan.clone()),
+            Stmt::SubscriptionOwner(name, role) => super::jobs::job(crate::JobPlan::Subscription {
+                name: name.clone(),
+                action: crate::SubscriptionAction::Owner(self.role(role)?),
+                options: Vec::new(),
+            }),
             Stmt::Restore(statement) => self.restore(statement)?,
             _ => return self.maintenance(stmt),
         }))

@@ -414,6 +414,18 @@ impl Binder<'_> {
     ) -> Result<(String, Vec<String>)> {
         let (bound, notes) = self.noting(|b| b.row_expr(&text.expr, table, row, clause))?;
         let is_immutable = bound.volatility() == expr::Volatility::Immutable;
+        if clause == Clause::PublicationFilter && (!is_immutable || bound.calls_routine()) {
+            return Err(PlanError::new("0A000", "invalid publication WHERE expression")
+                .detail("User-defined or built-in mutable functions are not allowed."));
+        }
+        // A domain may get a check with a routine later.
+        let mut makes_domain = |own: &expr::Expr| {
+            !matches!(own, expr::Expr::Column { .. }) && own.ty().domain.is_some()
+        };
+        if clause == Clause::PublicationFilter && bound.any(&mut makes_domain) {
+            return Err(PlanError::new("0A000", "invalid publication WHERE expression")
+                .detail("User-defined types are not allowed."));
+        }
         if clause == Clause::IndexPredicate && !is_immutable {
             let message = "functions in index predicate must be marked IMMUTABLE";
             return Err(PlanError::new("42P17", message));
@@ -744,6 +756,7 @@ fn clause_word(clause: Clause) -> &'static str {
     match clause {
         Clause::Check => "CHECK",
         Clause::IndexPredicate => "WHERE",
+        Clause::PublicationFilter => "PUBLICATION WHERE",
         other => other.name(),
     }
 }

@@ -38,8 +38,8 @@ impl Parser<'_> {
             "extension" => self.unsupported("ALTER EXTENSION"),
             "trigger" => self.alter_trigger(),
             "policy" => self.alter_policy(),
-            "publication" => self.unsupported("ALTER PUBLICATION"),
-            "subscription" => self.unsupported("ALTER SUBSCRIPTION"),
+            "publication" => self.alter_publication(),
+            "subscription" => self.alter_subscription(),
             "language" => self.unsupported("ALTER LANGUAGE"),
             "large" => self.unsupported("ALTER LARGE OBJECT"),
             "operator" => self.alter_operator(),
@@ -147,6 +147,9 @@ impl Parser<'_> {
         if self.accept_words(&["no", "inherit"]) {
             return Ok(A::NoInherit(self.object_name()?));
         }
+        if self.accept_words(&["replica", "identity"]) {
+            return self.replica_identity().map(A::ReplicaIdentity);
+        }
         if self.storage_action()? {
             return Ok(A::Nothing);
         }
@@ -179,13 +182,6 @@ impl Parser<'_> {
         } else if self.accept_words(&["cluster", "on"]) {
             self.name()?;
             self.ignore("CLUSTER ON", KEY_ORDER);
-        } else if self.accept_words(&["replica", "identity"]) {
-            if self.accept_words(&["using", "index"]) {
-                self.name()?;
-            } else if self.accept_one_of(&["full", "nothing"]).is_none() {
-                return self.expect_word("default").map(|()| true);
-            }
-            self.ignore("REPLICA IDENTITY", "there is no logical replication");
         } else {
             return Ok(self.accept_words(&["set", "logged"]));
         }

@@ -20,6 +20,8 @@ impl Parser<'_> {
             CommentOn::Type { name: self.object_name()?, is_domain: which == 1 }
         } else if self.accept_word("extension") {
             CommentOn::Extension(self.name()?)
+        } else if self.accept_word("publication") {
+            CommentOn::Publication(self.name()?)
         } else if self.accept_word("collation") {
             CommentOn::Collation(self.object_name()?)
         } else if let Some(class) = self.routine_class() {

@@ -35,6 +35,12 @@ impl Parser<'_> {
         if self.accept_word("statistics") {
             return self.drop_statistics();
         }
+        if self.accept_word("publication") {
+            return self.drop_publications();
+        }
+        if self.accept_word("subscription") {
+            return self.drop_subscription();
+        }
         if self.at_word("owned") {
             return self.drop_owned();
         }
@@ -80,10 +86,8 @@ impl Parser<'_> {
 
     fn drop_other(&mut self) -> Result<Stmt> {
         // No object of these kinds can exist, and scripts that clean up name them.
-        let absent: [(&[&str], &str); 7] = [
+        let absent: [(&[&str], &str); 5] = [
             (&["rule"], "DROP RULE"),
-            (&["publication"], "DROP PUBLICATION"),
-            (&["subscription"], "DROP SUBSCRIPTION"),
             (&["server"], "DROP SERVER"),
             (&["event", "trigger"], "DROP EVENT TRIGGER"),
             (&["foreign", "table"], "DROP FOREIGN TABLE"),
@@ -103,7 +107,6 @@ impl Parser<'_> {
             }
         }
         let known = [
-            ("publication", "DROP PUBLICATION"),
             ("rule", "DROP RULE"),
             ("tablespace", "DROP TABLESPACE"),
             ("access", "DROP ACCESS METHOD"),
@@ -112,7 +115,6 @@ impl Parser<'_> {
             ("foreign", "DROP FOREIGN TABLE"),
             ("language", "DROP LANGUAGE"),
             ("server", "DROP SERVER"),
-            ("subscription", "DROP SUBSCRIPTION"),
             ("text", "DROP TEXT SEARCH"),
         ];
         if self.at_words(&["foreign", "data"]) {

@@ -45,6 +45,7 @@ mod operators;
 mod options;
 mod partitions;
 mod query;
+mod replication;
 mod role;
 mod routines;
 mod scanner;

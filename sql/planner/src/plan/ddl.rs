@@ -106,6 +106,7 @@ pub enum DdlPlan {
     Trigger(Oid, TriggerChange),
     Policy(Oid, PolicyChange),
     Statistics(StatisticsChange),
+    Publication(catalog::change::PublicationChange),
     AttachIndex {
         parent: Oid,
         index: Oid,
@@ -440,6 +441,7 @@ pub enum AlterTable {
     EnableTriggers(TriggerSelector, TriggerEnabled),
     EnableRowSecurity(bool),
     ForceRowSecurity(bool),
+    ReplicaIdentity(catalog::publication::ReplicaIdentity<String>),
     AttachPartition(Oid, PartitionBound<expr::Expr>),
     DetachPartition(Oid),
     /// These two name the parent.
@@ -543,6 +545,7 @@ pub enum CommentTarget {
     Role(Oid),
     Type(Oid),
     Extension(Oid),
+    Publication(Oid),
     Collation(Oid),
     Routine(Oid),
     Trigger {

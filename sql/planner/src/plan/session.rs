@@ -162,6 +162,11 @@ pub enum RangesPlan {
 /// Backups and their jobs. Outside any transaction, and for superusers also while privileges are open.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum JobPlan {
+    Subscription {
+        name: String,
+        action: SubscriptionAction,
+        options: Vec<(String, String)>,
+    },
     Backup {
         url: String,
         is_full: bool,
@@ -262,4 +267,19 @@ mod tests {
         ];
         assert_eq!(modes.map(row), table);
     }
+}
+
+/// What CREATE, ALTER or DROP SUBSCRIPTION does. The session checks names, options and privileges.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SubscriptionAction {
+    Create { connection: catalog::feeds::Secret, publications: Vec<String> },
+    Connection(catalog::feeds::Secret),
+    Publications(catalog::change::ListEdit, Vec<String>),
+    Refresh,
+    Enable(bool),
+    Set,
+    Skip,
+    Owner(catalog::Oid),
+    Rename(String),
+    Drop { if_exists: bool },
 }

@@ -131,6 +131,12 @@ pub(super) fn apply(
         DdlPlan::Routine(own) => more.created_routine = programs::change_routine(own, change, ctx)?,
         DdlPlan::Trigger(relation, own) => programs::change_trigger(*relation, own, change)?,
         DdlPlan::Policy(table, own) => programs::change_policy(*table, own, change)?,
+        DdlPlan::Publication(own) => {
+            if matches!(own, catalog::change::PublicationChange::Create { .. }) {
+                ctx.host.require_feature(Feature::Feeds)?;
+            }
+            change.change_publication(own)?;
+        }
         DdlPlan::Statistics(own) => {
             if matches!(own, StatisticsChange::Create(_)) {
                 ctx.host.require_feature(Feature::StatisticsObjects)?;
@@ -485,6 +491,7 @@ fn alter_table(
                 warn_if_open("row-level security is enabled", more, ctx);
             }
         }
+        AlterTable::ReplicaIdentity(identity) => change.set_replica_identity(table, identity)?,
         AlterTable::ForceRowSecurity(on) => change.set_row_security(table, None, Some(*on))?,
         AlterTable::AttachPartition(partition, bound) => {
             change.attach_partition(table, *partition, evaluated(bound, ctx)?)?
@@ -613,6 +620,7 @@ fn comment_key(target: &CommentTarget) -> CommentKey {
         CommentTarget::Constraint(oid) => (2606, *oid, 0),
         CommentTarget::Role(oid) => (1260, *oid, 0),
         CommentTarget::Type(oid) => (1247, *oid, 0),
+        CommentTarget::Publication(oid) => (catalog::virtual_tables::class::PUBLICATION, *oid, 0),
         CommentTarget::Extension(oid) => (3079, *oid, 0),
         CommentTarget::Collation(oid) => (3456, *oid, 0),
         CommentTarget::Routine(oid) => (1255, *oid, 0),

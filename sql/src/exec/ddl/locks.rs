@@ -227,6 +227,11 @@ fn named_tables(plan: &DdlPlan, catalog: &Catalog) -> Vec<(u32, TableLockMode)> 
         DdlPlan::Trigger(table, TriggerChange::Create { .. }) => {
             vec![(*table, TableLockMode::ShareRowExclusive)]
         }
+        DdlPlan::Publication(change) => change
+            .tables(catalog)
+            .into_iter()
+            .map(|table| (table, TableLockMode::ShareUpdateExclusive))
+            .collect(),
         DdlPlan::Statistics(change) => {
             let tables = change.tables(catalog).into_iter();
             tables.map(|table| (table, TableLockMode::ShareUpdateExclusive)).collect()

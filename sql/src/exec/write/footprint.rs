@@ -55,6 +55,8 @@ fn table_is_local(table: &TableDescriptor, op: &WriteOp) -> bool {
         foreign_keys_disabled: _,
         // The rows of a parent are found by a query, and a child is like any table.
         inheritance: _,
+        // Both writers append to the change log.
+        publishing: _,
         // Only ANALYZE and the planner read them.
         statistics: _,
         // Names and counters.

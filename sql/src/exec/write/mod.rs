@@ -7,6 +7,7 @@
 //! each row (row.rs)          generated columns, NOT NULL, CHECK; its key and index entries
 //! change them (writer.rs)    claim what must be unique (unique.rs) ─▶ put row and index entries
 //!   ON CONFLICT (conflict.rs), UNIQUE … DEFERRABLE (postponed.rs, deferred_unique.rs)
+//!   of published tables: into the change log (logging.rs); for subscriptions (replicated.rs)
 //! MERGE (merge.rs)           chooses between these steps for each row
 //! afterwards (referential.rs) parents exist (parents.rs); children of changed parents follow
 //!                            or at COMMIT, if their constraints say so (deferred.rs)
@@ -32,6 +33,7 @@ mod footprint;
 mod inverted;
 mod key_changes;
 pub(crate) mod lines;
+mod logging;
 mod merge;
 mod modifier;
 mod new_rows;
@@ -40,6 +42,7 @@ mod periods;
 mod postponed;
 pub(crate) mod provisional;
 mod referential;
+pub(crate) mod replicated;
 mod routing;
 mod row;
 pub(crate) mod single_row;

@@ -7,11 +7,13 @@
 
 use super::footprint;
 use super::row::{self, EntryChange, Placed, Rules};
+use crate::exec::change_log::{Record, log_for};
 use crate::exec::oltp::project;
 use crate::exec::outcome::Row;
 use crate::exec::point::{PointKey, is_self_contained_or_generated};
 use crate::exec::statistics::activity::Changes;
 use crate::exec::table_code::TableCode;
+use catalog::publication::{self, ReplicaIdentity};
 use catalog::rows::Lineage;
 use catalog::{Catalog, TableDescriptor};
 use core_domain::{Key, KvTransaction, LockMode, Timestamp, Value};
@@ -29,6 +31,8 @@ pub(crate) struct SingleRow {
     output: Option<Vec<Expr>>,
     /// The ordinals that its expressions read of the stored row.
     columns: Vec<usize>,
+    /// The change log that takes the write.
+    log: Option<(core_domain::TableId, publication::Action)>,
 }
 
 enum Action {
@@ -99,6 +103,7 @@ impl SingleRow {
             table: plan.table.clone()?,
             action,
             output: Some(plan.project.clone()),
+            log: None,
             columns: Vec::new(),
         })
     }
@@ -129,7 +134,13 @@ impl SingleRow {
             WriteOp::Insert(_) | WriteOp::Merge(_) => return None,
         };
         let output = returning.as_ref().map(|returning| returning.exprs.clone());
-        Some(Self { table: table.clone(), action, output, columns: Vec::new() })
+        let logged = match op {
+            WriteOp::Update(_) => publication::Action::Update,
+            WriteOp::Delete(_) => publication::Action::Delete,
+            WriteOp::Insert(_) | WriteOp::Merge(_) => publication::Action::Insert,
+        };
+        let log = log_for(table, logged, catalog).ok()?.map(|log| (log, logged));
+        Some(Self { table: table.clone(), action, output, columns: Vec::new(), log })
     }
 
     /// Whether it finds its row by the primary key.
@@ -153,25 +164,45 @@ impl SingleRow {
 
     /// The statement's row, if it returns one. `None`: nothing was written.
     pub fn run(&self, with: &Execution<'_>) -> Option<Option<Row>> {
-        let mut writes = Writes::new();
+        let (mut writes, mut old) = (Writes::new(), None);
+        let mut lock = |key, mode| {
+            with.lock(key, mode).inspect(|(_, stored)| old = self.log.map(|_| stored.clone()))
+        };
         let row = match &self.action {
             Action::Lock { key, mode } => {
                 with.code.decode(&with.lock(key, *mode)?.1, &self.columns).ok()?
             }
-            Action::Update { key, set, checks } => {
-                with.update(key, set, checks, &self.columns, &mut writes)?
-            }
-            Action::Delete { key } => with.delete(key, &mut writes)?,
+            Action::Update { key, set, checks } => with.update(
+                lock(key, LockMode::NoKeyExclusive)?,
+                set,
+                checks,
+                &self.columns,
+                &mut writes,
+            )?,
+            Action::Delete { key } => with.delete(lock(key, LockMode::Exclusive)?, &mut writes)?,
             Action::Insert { values, checks } => with.insert(values, checks, &mut writes)?,
         };
         let output = self.output.as_ref().map(|exprs| project(exprs, &row, with.eval));
         let output = output.transpose().ok()?;
         let bytes =
             writes.iter().map(|(key, value)| key.len() + value.as_ref().map_or(0, Value::len));
-        if bytes.sum::<usize>() > with.bytes_max {
+        if bytes.sum::<usize>() + old.as_ref().map_or(0, Value::len) > with.bytes_max {
             return None;
         }
         // Only a transaction that has ended refuses these, and it refuses the ordinary way as well.
+        if let Some((log, action)) = self.log {
+            let new = writes
+                .iter()
+                .find(|(key, _)| key.index() == Some(catalog::table::ROWS_INDEX))
+                .and_then(|(_, row)| row.clone());
+            // An update here changes no unique value.
+            let old = old.filter(|_| {
+                new.is_none() || self.table.publishing.identity == ReplicaIdentity::Full
+            });
+            Record::Row { table: self.table.oid, action, old, new }
+                .append_to(log, with.txn)
+                .ok()?;
+        }
         for (key, value) in writes {
             match value {
                 Some(value) => with.txn.put(key, value).ok()?,
@@ -192,13 +223,12 @@ impl Execution<'_> {
     /// The new row has values only in the assigned columns and in `columns`.
     fn update(
         &self,
-        key: &PointKey,
+        (key, stored): (Key, Value),
         set: &[(usize, Expr)],
         checks: &[planner::Check],
         columns: &[usize],
         writes: &mut Writes,
     ) -> Option<Row> {
-        let (key, stored) = self.lock(key, LockMode::NoKeyExclusive)?;
         let is_assigned = |ordinal: usize| set.iter().any(|(at, _)| *at == ordinal);
         let indexes = self.code.indexes.iter().filter(|index| {
             !index.index.is_plain() || index.ordinals.iter().copied().any(is_assigned)
@@ -243,8 +273,7 @@ impl Execution<'_> {
         Lineage { xmin: self.stores_xmin.then(|| catalog::xmin::of(self.txn.id())), ..lineage }
     }
 
-    fn delete(&self, key: &PointKey, writes: &mut Writes) -> Option<Row> {
-        let (key, stored) = self.lock(key, LockMode::Exclusive)?;
+    fn delete(&self, (key, stored): (Key, Value), writes: &mut Writes) -> Option<Row> {
         let old = self.code.decode_all(&stored).ok()?;
         let entries = self.code.indexes.iter();
         let entries = entries.map(|index| index.entry_to_remove(&old, &key, self.eval));

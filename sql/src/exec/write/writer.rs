@@ -163,6 +163,7 @@ impl<'a> Writer<'a> {
                 self.ctx.txn.put(key.clone(), value).map_err(|error| self.blame(at, error))
             };
             self.write_inverted(None, Some((key, row))).map_err(|error| self.blame(at, error))?;
+            self.log(None, Some(row))?;
             value.clear();
             self.code.encoder.append(row, lineage, &mut value);
             if !is_hidden {
@@ -331,6 +332,7 @@ impl<'a> Writer<'a> {
                 occupied.set(change.key.clone(), None);
                 self.ctx.host.current_rows().note_move(&change.key, Some(new_key), &*self.ctx.txn);
             }
+            self.log(Some(&change.old), Some(&change.new))?;
             let value = self.code.encoder.encode_with(&change.new, lineage);
             let key = moved.unwrap_or_else(|| change.key.clone());
             self.write_inverted(Some((&change.key, &change.old)), Some((&key, &change.new)))?;
@@ -382,6 +384,11 @@ impl<'a> Writer<'a> {
 
     /// Removes rows whose keys are locked.
     pub async fn delete(&self, rows: &[(Key, Row)], effects: &mut Effects) -> SqlResult<()> {
+        rows.iter().try_for_each(|(_, row)| self.log(Some(row), None))?;
+        self.delete_unlogged(rows, effects).await
+    }
+
+    async fn delete_unlogged(&self, rows: &[(Key, Row)], effects: &mut Effects) -> SqlResult<()> {
         let mut removed = Vec::with_capacity(rows.len());
         let (mut to_lock, mut unique) = (Vec::new(), Vec::new());
         for (key, row) in rows {
@@ -461,7 +468,8 @@ impl<'a> Writer<'a> {
         }
         self.delete(&gone, effects).await?;
         // What becomes of their relatives is asked when the new rows are there.
-        self.delete(&changed, &mut Effects::default()).await?;
+        self.delete_unlogged(&changed, &mut Effects::default()).await?;
+        self.log_replaced(&changed, &placed)?;
         let new = self.insert_placed(placed, &mut Effects::default()).await?;
         effects.rows_written(self, before.iter().map(Option::as_ref).zip(&new)).await?;
         for (old, new) in before.iter().zip(&new) {
@@ -508,6 +516,9 @@ impl<'a> Writer<'a> {
         let born = || row::inserted_lineage(&*self.ctx.txn, occupied.was_used(&place.key));
         let lineage = self.stamped(place.heritage.unwrap_or_else(born));
         self.write_inverted(None, Some((&place.key, &place.row)))?;
+        if place.heritage.is_none() {
+            self.log(None, Some(&place.row))?;
+        }
         let (row, writes) = place.into_writes(lineage, &self.code);
         for IndexEntry { key, value, exclusive } in writes {
             if exclusive {

@@ -460,6 +460,25 @@ pub fn bind_trigger_condition(
     })
 }
 
+/// A publication's filter, over the row of `table`.
+///
+/// # Errors
+/// Those of binding its text.
+pub fn row_filter(
+    catalog: &Catalog,
+    table: &catalog::TableDescriptor,
+    sql: &str,
+) -> Result<::expr::Expr> {
+    let bind = |binder: &mut Binder<'_>| {
+        let bound = binder.stored_expr(
+            sql,
+            Binder::row_scope(table, &table.name, 0),
+            Clause::PublicationFilter,
+        )?;
+        Ok(binder.resolver.coerce_to_boolean(bound, "argument of PUBLICATION WHERE")?)
+    };
+    with_binder_of(table.owner, catalog, table.database, None, sql, &TypeContext::default(), bind)
+}
 /// A check of a domain, over column zero.
 ///
 /// # Errors

@@ -1,0 +1,452 @@
+//! CREATE, ALTER and DROP PUBLICATION, REPLICA IDENTITY, and the storage of a database's change log.
+
+use super::CatalogChange;
+use crate::definitions::{Context, Definition};
+use crate::publication::{Action, Listing, Publication, PublishedSchema, ReplicaIdentity};
+use crate::virtual_tables::class;
+use crate::{Catalog, ColumnId, Oid, TableDescriptor};
+use crate::{CatalogError, Result};
+use core_domain::{Key, Span};
+use std::collections::BTreeSet;
+
+/// Existing publications are named by their OIDs.
+#[derive(Clone, Debug)]
+pub enum PublicationChange {
+    Create {
+        name: String,
+        has_all_tables: bool,
+        objects: PublicationObjects,
+        options: Vec<(String, String)>,
+    },
+    Objects(Oid, ListEdit, PublicationObjects),
+    Options(Oid, Vec<(String, String)>),
+    Rename(Oid, String),
+    Owner(Oid, Oid),
+    /// `missing` has a message for each that IF EXISTS did not find.
+    Drop {
+        publications: Vec<Oid>,
+        missing: Vec<String>,
+    },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ListEdit {
+    Add,
+    Set,
+    Drop,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct PublicationObjects {
+    /// Each at most once.
+    pub tables: Vec<NewListing>,
+    pub schemas: BTreeSet<Oid>,
+}
+
+#[derive(Clone, Debug)]
+pub struct NewListing {
+    pub table: Oid,
+    pub columns: Vec<String>,
+    /// Its stored text, and the columns that it reads.
+    pub filter: Option<(String, Vec<String>)>,
+}
+
+impl PublicationChange {
+    /// The tables whose descriptors it changes.
+    pub fn tables(&self, catalog: &Catalog) -> Vec<Oid> {
+        let (emptied, named): (&[Oid], &[NewListing]) = match self {
+            Self::Objects(oid, ListEdit::Set, objects) => {
+                (std::slice::from_ref(oid), &objects.tables)
+            }
+            Self::Create { objects, .. } | Self::Objects(_, _, objects) => (&[], &objects.tables),
+            Self::Drop { publications, .. } => (publications, &[]),
+            Self::Options(..) | Self::Rename(..) | Self::Owner(..) => (&[], &[]),
+        };
+        emptied
+            .iter()
+            .flat_map(|oid| listed_tables(catalog, *oid))
+            .chain(named.iter().map(|own| own.table))
+            .collect()
+    }
+}
+
+impl CatalogChange {
+    /// # Errors
+    /// PostgreSQL's.
+    pub fn change_publication(&mut self, change: &PublicationChange) -> Result<()> {
+        let changed = match change {
+            PublicationChange::Create { name, has_all_tables, objects, options } => {
+                let empty = Publication {
+                    oid: self.allocate_oid(),
+                    name: self.free_publication_name(name)?,
+                    owner: self.role,
+                    has_all_tables: *has_all_tables,
+                    schemas: Vec::new(),
+                    actions: Action::ALL.into(),
+                    via_root: false,
+                    has_generated_columns: false,
+                };
+                self.add_objects(with_options(empty, options)?, objects)?
+            }
+            PublicationChange::Objects(oid, edit, objects) => {
+                self.edit_objects(self.publication(*oid)?, *edit, objects)?
+            }
+            PublicationChange::Options(oid, options) => {
+                with_options(self.publication(*oid)?, options)?
+            }
+            PublicationChange::Rename(oid, name) => {
+                Publication { name: self.free_publication_name(name)?, ..self.publication(*oid)? }
+            }
+            PublicationChange::Owner(oid, owner) => {
+                Publication { owner: *owner, ..self.publication(*oid)? }
+            }
+            PublicationChange::Drop { publications, missing } => {
+                missing.iter().for_each(|message| self.notice(format!("{message}, skipping")));
+                return publications.iter().try_for_each(|oid| self.remove_publication(*oid));
+            }
+        };
+        self.check_listings(&changed)?;
+        self.alter_database(self.database, |database| {
+            database.publications.retain(|own| own.oid != changed.oid);
+            database.publications.push(changed);
+            database.publications.sort_by_key(|own| own.oid);
+        })
+    }
+
+    /// # Errors
+    /// 42704, 42809 or 0A000 for an index that does not tell all rows apart.
+    pub fn set_replica_identity(
+        &mut self,
+        table: Oid,
+        identity: &ReplicaIdentity<String>,
+    ) -> Result<()> {
+        let mut table = self.edit_table(table)?;
+        table.publishing.identity = match identity {
+            ReplicaIdentity::Default => ReplicaIdentity::Default,
+            _ if self.has_older_nodes => {
+                let message = "REPLICA IDENTITY is ignored: change feeds need cluster version 8";
+                self.notices_push("01000", message.to_owned(), None);
+                return Ok(());
+            }
+            ReplicaIdentity::Nothing => ReplicaIdentity::Nothing,
+            ReplicaIdentity::Full => ReplicaIdentity::Full,
+            ReplicaIdentity::Index(name) => ReplicaIdentity::Index(identity_index(&table, name)?),
+        };
+        self.put_table(table);
+        Ok(())
+    }
+
+    /// Gives the database a change log in new storage, or drops the one that it has.
+    ///
+    /// # Errors
+    /// 3D000.
+    pub fn set_change_log(&mut self, is_wanted: bool) -> Result<()> {
+        let new = match (
+            self.catalog.database(self.database).and_then(|own| own.change_log),
+            is_wanted,
+        ) {
+            (None, true) => Some(self.allocate_storage(self.database, 0)?),
+            (Some(old), false) => {
+                self.update.dropped_spans.push(Span::prefix(Key::table_prefix(old)));
+                None
+            }
+            (unchanged, _) => unchanged,
+        };
+        self.alter_database(self.database, |database| database.change_log = new)
+    }
+
+    pub(super) fn remove_publication(&mut self, oid: Oid) -> Result<()> {
+        listed_tables(&self.catalog, oid)
+            .into_iter()
+            .for_each(|table| self.remove_listing(table, oid));
+        self.drop_comments(class::PUBLICATION, oid, None);
+        self.alter_database(self.database, |database| {
+            database.publications.retain(|own| own.oid != oid)
+        })
+    }
+
+    pub(super) fn remove_listing(&mut self, table: Oid, publication: Oid) {
+        let Ok(mut table) = self.edit_table(table) else { return };
+        table.publishing.listings.retain(|own| own.publication != publication);
+        self.put_table(table);
+    }
+
+    /// For a schema that is dropped.
+    pub(super) fn unpublish_schema(&mut self, schema: Oid) -> Result<()> {
+        let publications = self.catalog.publications_of(self.database);
+        if publications.iter().flat_map(|own| &own.schemas).all(|own| own.schema != schema) {
+            return Ok(());
+        }
+        self.alter_database(self.database, |database| {
+            database
+                .publications
+                .iter_mut()
+                .for_each(|own| own.schemas.retain(|it| it.schema != schema));
+        })
+    }
+
+    pub(super) fn publication(&self, oid: Oid) -> Result<Publication> {
+        let found = self.catalog.publications_of(self.database).iter().find(|own| own.oid == oid);
+        found.cloned().ok_or_else(|| {
+            CatalogError::new("42704", format!("publication with OID {oid} does not exist"))
+        })
+    }
+
+    fn free_publication_name(&self, name: &str) -> Result<String> {
+        match self.catalog.publication_named(self.database, name) {
+            Ok(_) => {
+                Err(CatalogError::new("42710", format!("publication \"{name}\" already exists")))
+            }
+            Err(_) => Ok(name.to_owned()),
+        }
+    }
+
+    fn edit_objects(
+        &mut self,
+        mut publication: Publication,
+        edit: ListEdit,
+        objects: &PublicationObjects,
+    ) -> Result<Publication> {
+        if publication.has_all_tables {
+            let message =
+                format!("publication \"{}\" is defined as FOR ALL TABLES", publication.name);
+            return Err(CatalogError::new("55000", message));
+        }
+        match edit {
+            ListEdit::Add => self.add_objects(publication, objects),
+            ListEdit::Set => {
+                publication.schemas.clear();
+                for table in listed_tables(&self.catalog, publication.oid) {
+                    self.remove_listing(table, publication.oid);
+                }
+                self.add_objects(publication, objects)
+            }
+            ListEdit::Drop => self.remove_objects(publication, objects),
+        }
+    }
+
+    fn add_objects(
+        &mut self,
+        mut publication: Publication,
+        objects: &PublicationObjects,
+    ) -> Result<Publication> {
+        let duplicate = |kind: &str, name: &str| {
+            let message = format!(
+                "{kind} \"{name}\" is already member of publication \"{}\"",
+                publication.name
+            );
+            Err(CatalogError::new("42710", message))
+        };
+        for new in &objects.tables {
+            let mut table = self.edit_table(new.table)?;
+            if table.listing(publication.oid).is_some() {
+                return duplicate("relation", &table.name);
+            }
+            let (filter, read) = new.filter.clone().unzip();
+            filter.iter().try_for_each(|sql| self.refuse_routines(&table, sql))?;
+            let (columns, filter_columns) =
+                (column_ids(&table, &new.columns)?, column_ids(&table, &read.unwrap_or_default())?);
+            let oid = self.allocate_oid();
+            table.publishing.listings.push(Listing {
+                oid,
+                publication: publication.oid,
+                columns,
+                filter,
+                filter_columns,
+            });
+            self.put_table(table);
+        }
+        for &schema in &objects.schemas {
+            let name = self.catalog.schema_name(schema).unwrap_or_default();
+            if self.catalog.schema(schema).is_none() || crate::temporary::is_temporary(schema) {
+                return Err(CatalogError::new(
+                    "22023",
+                    format!("cannot add schema \"{name}\" to publication"),
+                ));
+            }
+            if publication.schemas.iter().any(|own| own.schema == schema) {
+                return duplicate("schema", name);
+            }
+            publication.schemas.push(PublishedSchema { oid: self.allocate_oid(), schema });
+        }
+        Ok(publication)
+    }
+
+    fn remove_objects(
+        &mut self,
+        mut publication: Publication,
+        objects: &PublicationObjects,
+    ) -> Result<Publication> {
+        for old in &objects.tables {
+            if old.filter.is_some() || !old.columns.is_empty() {
+                let message = "cannot use a WHERE clause or a column list when removing a table from a publication";
+                return Err(CatalogError::new("42601", message));
+            }
+            let table = self.table(old.table)?;
+            if table.listing(publication.oid).is_none() {
+                return Err(CatalogError::new(
+                    "42704",
+                    format!("relation \"{}\" is not part of the publication", table.name),
+                ));
+            }
+            self.remove_listing(old.table, publication.oid);
+        }
+        for &schema in &objects.schemas {
+            let Some(at) = publication.schemas.iter().position(|own| own.schema == schema) else {
+                let name = self.catalog.schema_name(schema).unwrap_or_default();
+                return Err(CatalogError::new(
+                    "42704",
+                    format!("tables from schema \"{name}\" are not part of the publication"),
+                ));
+            };
+            publication.schemas.remove(at);
+        }
+        Ok(publication)
+    }
+
+    /// A filter runs in the session of the slot's reader, which must not run the code of the table's owner.
+    fn refuse_routines(&self, table: &TableDescriptor, sql: &str) -> Result<()> {
+        let definition = Definition { sql, context: Context::Row(Some(table)) };
+        let used = self.catalog.objects_used(table.database, definition, self.call_finder);
+        if used.iter().any(|oid| self.catalog.routine(*oid).is_some()) {
+            return Err(CatalogError::new("0A000", "invalid publication WHERE expression")
+                .detail("User-defined or built-in mutable functions are not allowed."));
+        }
+        Ok(())
+    }
+
+    /// Refuses the filters and column lists that would have no effect.
+    fn check_listings(&self, publication: &Publication) -> Result<()> {
+        for table in self.catalog.tables_of(self.database) {
+            let Some(listing) = table.listing(publication.oid) else { continue };
+            let has_list = !listing.columns.is_empty();
+            let why = if table.is_partitioned()
+                && !publication.via_root
+                && (has_list || listing.filter.is_some())
+            {
+                "A partitioned table can have one only with publish_via_partition_root."
+            } else if has_list && !publication.schemas.is_empty() {
+                "Column lists cannot be specified in publications containing FOR TABLES IN SCHEMA elements."
+            } else {
+                continue;
+            };
+            let what = if has_list { "column list" } else { "publication WHERE clause" };
+            return Err(CatalogError::new(
+                "22023",
+                format!("cannot use {what} for relation \"{}\"", table.name),
+            )
+            .detail(why));
+        }
+        Ok(())
+    }
+}
+
+/// The value of an option of a publication, a subscription or a stream.
+///
+/// # Errors
+/// 42601.
+pub fn boolean_option(name: &str, value: &str) -> Result<bool> {
+    match value.to_ascii_lowercase().as_str() {
+        "true" | "on" | "1" => Ok(true),
+        "false" | "off" | "0" => Ok(false),
+        _ => Err(CatalogError::new("42601", format!("{name} requires a Boolean value"))),
+    }
+}
+
+fn listed_tables(catalog: &Catalog, publication: Oid) -> Vec<Oid> {
+    catalog
+        .tables()
+        .filter(|table| table.listing(publication).is_some())
+        .map(|table| table.oid)
+        .collect()
+}
+
+fn with_options(mut publication: Publication, options: &[(String, String)]) -> Result<Publication> {
+    for (name, value) in options {
+        let invalid = |value: &str| {
+            CatalogError::new(
+                "42601",
+                format!("unrecognized value for publication option \"{name}\": \"{value}\""),
+            )
+        };
+        match (name.as_str(), value.to_ascii_lowercase().as_str()) {
+            ("publish", list) => {
+                let words: Vec<&str> = list.split_terminator(',').map(str::trim).collect();
+                if let Some(word) =
+                    words.iter().find(|word| Action::ALL.iter().all(|own| own.word() != **word))
+                {
+                    return Err(invalid(word));
+                }
+                publication.actions =
+                    Action::ALL.into_iter().filter(|own| words.contains(&own.word())).collect();
+            }
+            ("publish_via_partition_root", _) => {
+                publication.via_root = boolean_option(name, value)?
+            }
+            ("publish_generated_columns", kind @ ("none" | "stored")) => {
+                publication.has_generated_columns = kind == "stored"
+            }
+            ("publish_generated_columns", _) => return Err(invalid(value)),
+            _ => {
+                return Err(CatalogError::new(
+                    "42601",
+                    format!("unrecognized publication parameter: \"{name}\""),
+                ));
+            }
+        }
+    }
+    Ok(publication)
+}
+
+fn column_ids(table: &TableDescriptor, names: &[String]) -> Result<Vec<ColumnId>> {
+    let mut ids = BTreeSet::new();
+    for name in names {
+        let (_, column) =
+            table.column_named(name).ok_or_else(|| CatalogError::no_column(name, &table.name))?;
+        if column.is_virtual() {
+            return Err(CatalogError::new(
+                "42P10",
+                format!("cannot use virtual generated column \"{name}\" in a publication"),
+            ));
+        }
+        if !ids.insert(column.id) {
+            return Err(CatalogError::new(
+                "42710",
+                format!("duplicate column \"{name}\" in publication column list"),
+            ));
+        }
+    }
+    Ok(ids.into_iter().collect())
+}
+
+fn identity_index(table: &TableDescriptor, name: &str) -> Result<Oid> {
+    let Some(index) = table.indexes.iter().find(|own| own.name == name) else {
+        return Err(CatalogError::new(
+            "42704",
+            format!("index \"{name}\" for table \"{}\" does not exist", table.name),
+        ));
+    };
+    let flaws = [
+        (!index.is_declared_unique(), "42809", "non-unique"),
+        (table.is_deferrable(index), "0A000", "non-immediate"),
+        (!index.expressions.is_empty(), "0A000", "expression"),
+        (index.predicate.is_some(), "0A000", "partial"),
+        (!index.is_valid(), "0A000", "invalid"),
+    ];
+    if let Some((_, sqlstate, kind)) = flaws.into_iter().find(|(applies, ..)| *applies) {
+        return Err(CatalogError::new(
+            sqlstate,
+            format!("cannot use {kind} index \"{name}\" as replica identity"),
+        ));
+    }
+    match index.key_columns().filter_map(|id| table.column(id)).find(|column| !column.not_null) {
+        Some(column) => Err(CatalogError::new(
+            "42809",
+            format!(
+                "index \"{name}\" cannot be used as replica identity because column \"{}\" is nullable",
+                column.name
+            ),
+        )),
+        None => Ok(index.oid),
+    }
+}

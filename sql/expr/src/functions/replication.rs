@@ -1,0 +1,153 @@
+//! The functions of logical replication (manual, 9.28.6). The session carries them out.
+
+use crate::args::{oid, text};
+use crate::error::{EvalResult, ExprError, Result};
+use crate::registry::{Invocation, Registry, SetKernel, Volatility};
+use datum::{Datum, Lsn};
+
+/// A call, with its arguments.
+#[derive(Clone, Debug)]
+pub enum ReplicationCall<'a> {
+    CurrentPosition,
+    CreateSlot {
+        name: &'a str,
+        plugin: &'a str,
+        is_temporary: bool,
+    },
+    DropSlot(&'a str),
+    AdvanceSlot(&'a str, Lsn),
+    /// Stops after the transaction that reaches `count` messages.
+    Changes {
+        slot: &'a str,
+        upto: Option<Lsn>,
+        count: Option<i64>,
+        options: Vec<(String, String)>,
+        consumes: bool,
+    },
+    Emit {
+        is_transactional: bool,
+        prefix: &'a str,
+        content: &'a [u8],
+    },
+    PublishedTables(Vec<&'a str>),
+    IsPublishable(u32),
+    IdentityIndex(u32),
+}
+
+pub(crate) fn register(r: &mut Registry) {
+    r.volatility(Volatility::Stable);
+    let columns = "pubid oid, relid oid, attrs int2vector, qual text";
+    r.set_of("pg_get_publication_tables(text...) record", columns, |args, call| {
+        call.ctx.facts.replication(ReplicationCall::PublishedTables(
+            args.iter().filter_map(Datum::as_str).collect(),
+        ))
+    });
+    r.strict("pg_get_replica_identity_index(regclass) regclass", |args, call| {
+        value(ReplicationCall::IdentityIndex(oid(args, 0)?), call)
+    });
+    r.volatility(Volatility::Volatile);
+    for signature in ["pg_current_wal_flush_lsn() pg_lsn", "pg_current_wal_insert_lsn() pg_lsn"] {
+        r.strict(signature, |_, call| value(ReplicationCall::CurrentPosition, call));
+    }
+    // No node is a standby.
+    for signature in ["pg_last_wal_receive_lsn() pg_lsn", "pg_last_wal_replay_lsn() pg_lsn"] {
+        r.strict(signature, |_, _| Ok(Datum::Null));
+    }
+    for signature in [
+        "pg_logical_emit_message(transactional bool, prefix text, message text, flush bool=false) pg_lsn",
+        "pg_logical_emit_message(transactional bool, prefix text, message bytea, flush bool=false) pg_lsn",
+    ] {
+        r.strict(signature, |args, call| {
+            let content = match &args[2] {
+                Datum::Bytea(bytes) => bytes,
+                _ => text(args, 2)?.as_bytes(),
+            };
+            value(
+                ReplicationCall::Emit {
+                    is_transactional: is_true(args, 0),
+                    prefix: text(args, 1)?,
+                    content,
+                },
+                call,
+            )
+        });
+    }
+    register_slots(r);
+}
+
+fn register_slots(r: &mut Registry) {
+    r.set_of(
+        "pg_create_logical_replication_slot(slot_name name, plugin name, temporary bool=false, twophase bool=false, failover bool=false) record",
+        "slot_name name, lsn pg_lsn",
+        |args, call| {
+            if is_true(args, 3) {
+                return Err(ExprError::unsupported("two-phase decoding"));
+            }
+            let (name, plugin) = (text(args, 0)?, text(args, 1)?);
+            call.ctx.facts.replication(ReplicationCall::CreateSlot { name, plugin, is_temporary: is_true(args, 2) })
+        },
+    );
+    r.strict("pg_drop_replication_slot(name) void", |args, call| {
+        value(ReplicationCall::DropSlot(text(args, 0)?), call).map(|_| Datum::void())
+    });
+    r.set_of(
+        "pg_replication_slot_advance(slot_name name, upto_lsn pg_lsn) record",
+        "slot_name name, end_lsn pg_lsn",
+        |args, call| {
+            call.ctx.facts.replication(ReplicationCall::AdvanceSlot(
+                text(args, 0)?,
+                args[1].as_lsn().unwrap_or_default(),
+            ))
+        },
+    );
+    let textual: SetKernel = |_, _| {
+        let message = "logical decoding output plugin \"pgoutput\" produces binary output, but the function expects textual data";
+        Err(ExprError::new("0A000", message).with_hint(
+            "Use pg_logical_slot_peek_binary_changes() or pg_logical_slot_get_binary_changes().",
+        ))
+    };
+    for signature in [
+        "pg_logical_slot_get_changes(name, pg_lsn, int4) record",
+        "pg_logical_slot_get_changes(name, pg_lsn, int4, text...) record",
+        "pg_logical_slot_peek_changes(name, pg_lsn, int4) record",
+        "pg_logical_slot_peek_changes(name, pg_lsn, int4, text...) record",
+    ] {
+        r.set_of(signature, "lsn pg_lsn, xid xid, data text", textual).strict = false;
+    }
+    let columns = "lsn pg_lsn, xid xid, data bytea";
+    r.set_of(
+        "pg_logical_slot_get_binary_changes(name, pg_lsn, int4, text...) record",
+        columns,
+        |args, call| changes(true, args, call),
+    )
+    .strict = false;
+    r.set_of(
+        "pg_logical_slot_peek_binary_changes(name, pg_lsn, int4, text...) record",
+        columns,
+        |args, call| changes(false, args, call),
+    )
+    .strict = false;
+}
+
+/// The result of a call that has at most one value.
+pub(super) fn value(request: ReplicationCall<'_>, call: &Invocation<'_>) -> EvalResult {
+    Ok(call.ctx.facts.replication(request)?.into_iter().flatten().next().unwrap_or_default())
+}
+
+fn changes(consumes: bool, args: &[Datum], call: &Invocation<'_>) -> Result<Vec<Vec<Datum>>> {
+    let slot =
+        args[0].as_str().ok_or_else(|| ExprError::new("22004", "slot name must not be null"))?;
+    let options = args[3..]
+        .chunks(2)
+        .map(|pair| Some((pair[0].as_str()?.to_owned(), pair.get(1)?.as_str()?.to_owned())));
+    let options = options
+        .collect::<Option<_>>()
+        .ok_or_else(|| ExprError::new("22023", "options must be pairs of a name and a value"))?;
+    let (upto, count) =
+        (args[1].as_lsn().filter(|upto| upto.0 > 0), args[2].as_i64().filter(|count| *count > 0));
+    call.ctx.facts.replication(ReplicationCall::Changes { slot, upto, count, options, consumes })
+}
+
+fn is_true(args: &[Datum], at: usize) -> bool {
+    args.get(at).and_then(Datum::as_bool) == Some(true)
+}

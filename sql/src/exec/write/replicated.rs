@@ -1,0 +1,337 @@
+//! Writes the rows that a subscription receives. Only row triggers fire, and each change must find its row.
+
+use super::modifier::Modifier;
+use super::referential::{Effects, is_same, row_with};
+use super::{Change, Rules, routing};
+use crate::error::{SqlError, SqlResult};
+use crate::exec::access::Cursor;
+use crate::exec::context::ExecContext;
+use crate::exec::outcome::Row;
+use crate::exec::table_code::TableCode;
+use catalog::rows::Lineage;
+use catalog::trigger::TriggerEvent;
+use core_domain::{Key, LockMode, LockedValue};
+use datum::Datum;
+use futures::future::BoxFuture;
+use pgstream::pgoutput::{Field, Relation, Tuple};
+use planner::CopyFrom;
+use std::collections::HashSet;
+use std::sync::Arc;
+
+/// The SQLSTATE of an update or a deletion whose row is not there.
+pub(crate) const MISSING_ROW: &str = "P0002";
+
+/// A subscribed table, which the transaction holds.
+pub(crate) struct Destination {
+    ctx: Arc<ExecContext>,
+    root: Arc<TableCode>,
+    /// Of a COPY with the publisher's columns. It has the defaults of the others, and the checks.
+    plan: CopyFrom,
+    /// The positions of the replica identity among the publisher's columns.
+    identity: Vec<usize>,
+    is_identity_full: bool,
+}
+
+pub(crate) struct RowChange {
+    pub operation: TriggerEvent,
+    /// If it is missing, `new` has the row's identity.
+    pub old: Option<Tuple>,
+    /// Empty for a deletion.
+    pub new: Tuple,
+}
+
+/// Some columns of a stored row, by their ordinals in the root.
+struct Sought {
+    ordinals: Vec<usize>,
+    values: Row,
+}
+
+impl Destination {
+    pub fn new(ctx: Arc<ExecContext>, plan: CopyFrom, relation: &Relation) -> SqlResult<Self> {
+        let identity =
+            (0..relation.columns.len()).filter(|at| relation.columns[*at].is_key).collect();
+        Ok(Self {
+            root: ctx.code(&plan.table)?,
+            ctx,
+            plan,
+            identity,
+            is_identity_full: relation.identity == b'f',
+        })
+    }
+
+    /// Tables with different families have no rows in common.
+    pub fn family(&self) -> catalog::Oid {
+        self.ctx.catalog.ancestors(self.root.table.oid).last().unwrap_or(&self.root.table).oid
+    }
+
+    /// Whether a trigger or a consumer would notice if its changes overtook those of other tables.
+    pub fn is_order_visible(&self) -> bool {
+        let catalog = &self.ctx.catalog;
+        catalog.partition_tree(self.root.table.oid).into_iter().any(|table| {
+            table.triggers.iter().any(|trigger| trigger.enabled.fires(true))
+                || catalog.routes(table).next().is_some()
+        })
+    }
+
+    /// `changes` all have the same operation.
+    ///
+    /// # Errors
+    /// [`MISSING_ROW`], and those of any write.
+    pub fn apply<'a>(&'a self, changes: &'a [&'a RowChange]) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            let mut rest = changes;
+            while let Some(first) = rest.first() {
+                self.ctx.check_cancel()?;
+                let (mut effects, operations) = (Effects::default(), [first.operation]);
+                let rules = Rules { checks: &self.plan.checks, generated: &self.plan.generated };
+                let mut modifier =
+                    Modifier::new(&self.ctx, self.root.clone(), rules, &operations, &mut effects);
+                let batch = &rest[..if modifier.has_triggers {
+                    1
+                } else {
+                    modifier.batch_rows().min(rest.len())
+                }];
+                let done = match first.operation {
+                    TriggerEvent::Insert => self.insert(batch, &mut modifier).await?,
+                    _ => self.change(batch, &mut modifier).await?,
+                };
+                modifier.put_postponed().await?;
+                effects.finish(&self.ctx).await?;
+                rest = &rest[done..];
+                tokio::task::consume_budget().await;
+            }
+            Ok(())
+        })
+    }
+
+    async fn insert(&self, batch: &[&RowChange], modifier: &mut Modifier<'_>) -> SqlResult<usize> {
+        let mut rows = Vec::with_capacity(batch.len());
+        for change in batch {
+            if change.new.contains(&Field::Unchanged) {
+                return Err(SqlError::new(
+                    "55000",
+                    "the publisher has not sent a large value of a new row",
+                )
+                .with_hint("A table with a row filter needs REPLICA IDENTITY FULL for that."));
+            }
+            rows.push(
+                super::project(&self.plan.project, &self.values(&change.new)?, &self.ctx).await?,
+            );
+        }
+        modifier.insert(rows).await.map(|_| batch.len())
+    }
+
+    /// Updates or deletes the first rows of `batch` that are independent of each other. Returns how many.
+    async fn change(&self, batch: &[&RowChange], modifier: &mut Modifier<'_>) -> SqlResult<usize> {
+        let (leaf, keys) = self.locate(batch).await?;
+        let is_update = batch[0].operation == TriggerEvent::Update;
+        // The writer strengthens the lock if a key changes.
+        let mode = if is_update { LockMode::NoKeyExclusive } else { LockMode::Exclusive };
+        let locked = self.ctx.txn.lock(&keys, mode, self.ctx.wait()).await?;
+        let mut changes = Vec::with_capacity(keys.len());
+        for ((key, locked), change) in keys.into_iter().zip(locked).zip(batch) {
+            let LockedValue::Locked { value: Some(stored), .. } = locked else {
+                return Err(self.missing(change)?);
+            };
+            let old = routing::convert(leaf.decode_all(&stored)?, &leaf, &self.root);
+            let new = if is_update { self.updated(&old, &change.new).await? } else { Row::new() };
+            changes.push(Change { key, old, lineage: Lineage::of(&stored)?, new });
+        }
+        let count = changes.len();
+        if is_update {
+            if modifier.has_triggers {
+                modifier.assigns(&self.root.table, self.plan.columns.iter().copied());
+            }
+            modifier.update(&leaf, changes).await?;
+        } else {
+            modifier
+                .delete(&leaf, changes.into_iter().map(|own| (own.key, own.old)).collect())
+                .await?;
+        }
+        Ok(count)
+    }
+
+    /// The keys of one or more of the first rows.
+    async fn locate(&self, batch: &[&RowChange]) -> SqlResult<(Arc<TableCode>, Vec<Key>)> {
+        let (mut keys, mut seen) = (Vec::new(), HashSet::new());
+        for change in batch.iter().take_while(|_| !self.root.table.is_partitioned()) {
+            let key = self.sought(change)?.primary_key(&self.root)?;
+            let Some(key) = key.filter(|key| seen.insert(key.clone())) else { break };
+            keys.push(key);
+            // The next change may mean this row, under its new key.
+            if change.operation == TriggerEvent::Update && change.old.is_some() {
+                break;
+            }
+        }
+        if !keys.is_empty() {
+            return Ok((self.root.clone(), keys));
+        }
+        let sought = self.sought(batch[0])?;
+        // The identity usually includes the partition key.
+        if let Ok(leaf) = routing::route(
+            &self.ctx,
+            &self.root,
+            &row_with(&self.root.table, &sought.ordinals, &sought.values),
+        ) && let Some(key) = self.search(&leaf, &sought).await?
+        {
+            return Ok((leaf, vec![key]));
+        }
+        for leaf in self.ctx.catalog.leaf_partitions(self.root.table.oid) {
+            let leaf = self.ctx.code(leaf)?;
+            if let Some(key) = self.search(&leaf, &sought).await? {
+                return Ok((leaf, vec![key]));
+            }
+        }
+        Err(self.missing(batch[0])?)
+    }
+
+    /// Locks a row with these values. It uses the index that begins with most of the columns.
+    async fn search(&self, leaf: &Arc<TableCode>, sought: &Sought) -> SqlResult<Option<Key>> {
+        let (ctx, in_leaf) = (&self.ctx, self.root.table.ordinals_in(&leaf.table));
+        let sought = Sought {
+            ordinals: sought.ordinals.iter().map(|at| in_leaf[*at]).collect(),
+            values: sought.values.clone(),
+        };
+        let usable = leaf
+            .indexes
+            .iter()
+            .enumerate()
+            .filter(|(_, index)| index.is_public() && index.predicate.is_none());
+        let best = usable
+            .map(|(at, index)| (at, sought.prefix(&index.ordinals)))
+            .max_by_key(|(_, prefix)| prefix.len());
+        let (of_rows, now) =
+            (sought.prefix(&leaf.table.row_key_ordinals()), ctx.read_at_now().await?);
+        let mut cursor = match best.filter(|(_, prefix)| prefix.len() > of_rows.len()) {
+            Some((index, prefix)) => Cursor::by_index_prefix(leaf, index, &prefix, now)?,
+            None => Cursor::by_key_prefix(leaf, &of_rows, now)?,
+        };
+        let matches = |row: &[Datum]| {
+            sought.ordinals.iter().zip(&sought.values).all(|(at, value)| {
+                match self.is_identity_full {
+                    true => is_identical(&row[*at], value),
+                    false => is_same(&leaf.table.columns[*at].ty.ty, &row[*at], value),
+                }
+            })
+        };
+        let all: Vec<usize> = (0..leaf.width()).collect();
+        while let Some(page) = cursor.next(ctx, &all, usize::MAX).await? {
+            ctx.check_cancel()?;
+            tokio::task::yield_now().await;
+            for found in page {
+                if matches(&found.row)
+                    && let [LockedValue::Locked { value: Some(stored), .. }] = &ctx
+                        .txn
+                        .lock(
+                            std::slice::from_ref(&found.key),
+                            LockMode::NoKeyExclusive,
+                            ctx.wait(),
+                        )
+                        .await?[..]
+                    && matches(&leaf.decode_all(stored)?)
+                {
+                    return Ok(Some(found.key));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    async fn updated(&self, old: &Row, fields: &Tuple) -> SqlResult<Row> {
+        let (mut new, values) = (old.clone(), self.values(fields)?);
+        for (ordinal, field) in self.plan.columns.iter().zip(fields) {
+            if *field != Field::Unchanged {
+                let assigned = std::slice::from_ref(&self.plan.project[*ordinal]);
+                new[*ordinal] = super::project(assigned, &values, &self.ctx).await?.remove(0);
+            }
+        }
+        Ok(new)
+    }
+
+    fn sought(&self, change: &RowChange) -> SqlResult<Sought> {
+        let fields = change.old.as_ref().unwrap_or(&change.new);
+        if self.identity.is_empty()
+            || self.identity.iter().any(|at| fields.get(*at) == Some(&Field::Unchanged))
+        {
+            return Err(SqlError::new(
+                "55000",
+                "the publisher has not sent the replica identity of a row",
+            ));
+        }
+        let values =
+            self.identity.iter().map(|at| self.value(fields, *at)).collect::<SqlResult<_>>()?;
+        Ok(Sought {
+            ordinals: self.identity.iter().map(|at| self.plan.columns[*at]).collect(),
+            values,
+        })
+    }
+
+    fn values(&self, fields: &Tuple) -> SqlResult<Row> {
+        (0..self.plan.columns.len()).map(|at| self.value(fields, at)).collect()
+    }
+
+    fn value(&self, fields: &Tuple, at: usize) -> SqlResult<Datum> {
+        let ty = &self.root.table.columns[self.plan.columns[at]].ty;
+        Ok(match fields.get(at) {
+            None => {
+                return Err(SqlError::new(
+                    "08P01",
+                    "the publisher has sent a row with too few columns",
+                ));
+            }
+            Some(Field::Null | Field::Unchanged) => Datum::Null,
+            Some(Field::Text(text)) => {
+                expr::cast::parse_input(ty, datum::binary::text_of(text)?, &self.ctx.eval())?
+            }
+            Some(Field::Binary(bytes)) => datum::binary::decode(ty, bytes)?,
+        })
+    }
+
+    fn missing(&self, change: &RowChange) -> SqlResult<SqlError> {
+        let Sought { ordinals, values } = self.sought(change)?;
+        let shown = ordinals.iter().map(|at| &self.root.table.columns[*at]).zip(&values).map(
+            |(column, value)| match value {
+                Datum::Null => format!("{} is null", column.name),
+                value => format!(
+                    "{} = {:.64}",
+                    column.name,
+                    datum::text::to_string(value, &column.ty.ty, &self.ctx.types)
+                ),
+            },
+        );
+        let verb = if change.operation == TriggerEvent::Update { "updated" } else { "deleted" };
+        let message =
+            format!("could not find the row to be {verb} in table \"{}\"", self.root.table.name);
+        Ok(SqlError::new(MISSING_ROW, message)
+            .with_detail(format!("Its replica identity is {}.", Vec::from_iter(shown).join(", "))))
+    }
+}
+
+impl Sought {
+    /// Its values for the leading columns of a key, up to the first that it lacks or that is NULL.
+    fn prefix(&self, key: &[usize]) -> Row {
+        let value =
+            |ordinal: &usize| self.values.get(self.ordinals.iter().position(|own| own == ordinal)?);
+        key.iter()
+            .map_while(|ordinal| value(ordinal).filter(|own| !own.is_null()))
+            .cloned()
+            .collect()
+    }
+
+    fn primary_key(&self, code: &TableCode) -> SqlResult<Option<Key>> {
+        let key = code.table.row_key_ordinals();
+        let values = self.prefix(&key);
+        Ok((!key.is_empty() && values.len() == key.len())
+            .then(|| code.row_keys.of_values(&values))
+            .transpose()?)
+    }
+}
+
+/// Rows without a key may differ only in values that compare as equal, such as 1.0 and 1.00, or in types without equality.
+fn is_identical(a: &Datum, b: &Datum) -> bool {
+    let [a, b] = [a, b].map(|value| {
+        let mut bytes = Vec::new();
+        (!value.is_null()).then(|| datum::codec::write_datum(value, &mut bytes)).map(|()| bytes)
+    });
+    a == b
+}

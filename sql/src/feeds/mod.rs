@@ -1,0 +1,35 @@
+//! Change feeds: Shanghai as the publisher of PostgreSQL's logical replication. docs/design/feeds.md has the reasons.
+//!
+//! ```text
+//! a writer     appends its changes to the database's change log            exec/change_log.rs
+//! reader.rs    exports the log, and sorts its entries by commit            position.rs  numbers them
+//! decoder.rs   turns entries into messages, with the catalog of their time
+//! output.rs    what the publications send of one table                     options.rs   what the consumer asks for
+//! stream.rs    START_REPLICATION
+//!
+//! slots.rs     the rows of slots, and their holds on garbage collection    claim.rs     a slot's one reader
+//! creation.rs  finds a new slot's start
+//! upkeep.rs    ends forgotten slots, trims the logs, and reports to health
+//! ```
+//!
+//! Invariants, as absences: no position depends on the node, the slot or the publications; no stream has a gap, because a slot
+//! without its hold is not read.
+
+pub(crate) mod claim;
+pub(crate) mod creation;
+pub(crate) mod decoder;
+pub(crate) mod options;
+mod output;
+pub(crate) mod position;
+mod reader;
+pub(crate) mod slots;
+pub(crate) mod stream;
+pub(crate) mod upkeep;
+
+use crate::error::SqlError;
+
+impl From<pgstream::Error> for SqlError {
+    fn from(error: pgstream::Error) -> Self {
+        Self::new(error.sqlstate, error.message)
+    }
+}

@@ -1,0 +1,243 @@
+//! Background work on slots and change logs. Every node reads their state for its health and metrics. The live node with the
+//! lowest id also does the rest, which is safe for several nodes at once.
+
+use super::reader::LogReader;
+use super::{position, slots};
+use crate::error::SqlResult;
+use crate::jobs::store;
+use crate::server::Server;
+use crate::session::now_micros;
+use crate::subscriptions;
+use catalog::Oid;
+use catalog::feeds::{Slot, SlotInfo};
+use core_domain::change_log::entries;
+use core_domain::history::slot_hold_key;
+use core_domain::{Feature, NodeState, ScanOptions, TableId, Timestamp, TxnId};
+use datum::Lsn;
+use serde::Serialize;
+use std::collections::HashMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use tokio::time::Instant;
+
+const INTERVAL: Duration = Duration::from_secs(2);
+/// A temporary slot is dropped when its holder has been silent for so long.
+const ABANDONED_AFTER: Duration = Duration::from_secs(30);
+const TRIMMED_AT_ONCE: usize = 1000;
+/// Of a round, so that a long backlog does not delay the other work.
+const TRIM_TIME_MAX: Duration = Duration::from_secs(1);
+/// Trimming then starts over, for the entries of transactions that were still open when it passed their ids.
+const TRIM_RESTART_INTERVAL: Duration = Duration::from_secs(60 * 60);
+
+/// A slot or a subscription, as health, metrics and the dashboard show it.
+#[derive(Clone, Debug, Serialize)]
+pub struct FeedStatus {
+    /// `slot` or `subscription`.
+    pub kind: &'static str,
+    pub name: String,
+    pub database: String,
+    /// As in `shanghai.slots` and `shanghai.subscriptions`.
+    pub status: &'static str,
+    pub is_active: bool,
+    pub lag_ms: Option<u64>,
+}
+
+#[derive(Default)]
+struct Upkeep {
+    /// The slots whose holds are just before a transaction that they need, with their confirmed positions.
+    blocked: HashMap<String, Lsn>,
+    /// Where trimming goes on in each log, and when it began at the start.
+    trimmed: HashMap<TableId, (core_domain::Key, Instant)>,
+}
+
+impl Server {
+    /// As of a few seconds ago.
+    pub fn feed_statuses(&self) -> Vec<FeedStatus> {
+        self.feeds.lock().clone()
+    }
+}
+
+pub(crate) async fn follow(server: Weak<Server>) {
+    let mut upkeep = Upkeep::default();
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        let Some(server) = server.upgrade() else { return };
+        if server.require_feature(Feature::Feeds).is_ok()
+            && let Err(error) = upkeep.round(&server).await
+        {
+            tracing::debug!(%error, "failed to look after the replication slots");
+        }
+    }
+}
+
+impl Upkeep {
+    async fn round(&mut self, server: &Arc<Server>) -> SqlResult<()> {
+        let infos = server.slot_infos().await?;
+        report(server, &infos).await?;
+        let nodes = server.config.cluster_view.nodes();
+        if nodes
+            .iter()
+            .any(|node| node.id < server.config.node.0 && node.state == NodeState::Live.to_string())
+        {
+            return Ok(());
+        }
+        self.blocked.retain(|name, _| infos.iter().any(|info| info.slot.name == *name));
+        self.trimmed.retain(|log, (_, began)| {
+            began.elapsed() < TRIM_RESTART_INTERVAL
+                && infos.iter().any(|info| info.slot.log == *log)
+        });
+        for info in &infos {
+            if let Err(error) = self.skip_idle_time(server, info).await {
+                tracing::debug!(slot = info.slot.name, %error, "failed to read a slot's change log");
+            }
+            expire(server, &info.slot.name).await?;
+        }
+        let Some(catalog) = server.catalog.known() else { return Ok(()) };
+        let logs: Vec<(Oid, TableId)> =
+            catalog.databases().filter_map(|own| Some((own.oid, own.change_log?))).collect();
+        for (database, log) in logs {
+            let lag =
+                infos.iter().filter(|info| info.slot.log == log).filter_map(|info| info.lag).max();
+            match lag {
+                Some(lag) => {
+                    self.trim(server, log, server.kv.now().await?.minus(lag + INTERVAL)).await?
+                }
+                None => drop_unused_log(server, database).await?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Moves the hold up to the first transaction that the slot needs. So a slot does not age while nothing is published.
+    async fn skip_idle_time(
+        &mut self,
+        server: &Server,
+        SlotInfo { slot, lag, .. }: &SlotInfo,
+    ) -> SqlResult<()> {
+        let Some(confirmed) = slot
+            .confirmed
+            .filter(|own| *lag > Some(INTERVAL) && self.blocked.get(&slot.name) != Some(own))
+        else {
+            return Ok(());
+        };
+        let txn = store::begin(&*server.kv).await?;
+        let Some(hold) = server.hold_of(slot, &*txn).await? else { return Ok(()) };
+        let mut reader =
+            LogReader::new(slot.log, hold, position::boundary_before(Timestamp(txn.id().0)));
+        let needed = loop {
+            match reader.next(&*server.kv).await? {
+                Some(entry) if entry.positions.commit < confirmed => {}
+                first => break first.map(|entry| position::boundary_before(entry.commit)),
+            }
+        };
+        // The name may be another slot's by now.
+        if slots::lock(&*txn, &slot.name).await?.log == slot.log {
+            slots::raise_hold(&*txn, &slot.name, needed.unwrap_or(reader.upto)).await?;
+            txn.commit().await?;
+            self.blocked.extend(needed.map(|_| (slot.name.clone(), confirmed)));
+        }
+        Ok(())
+    }
+
+    /// Deletes the entries of transactions that began before `before`. That is safe at any time: readers export versions, and the
+    /// holds keep those.
+    async fn trim(&mut self, server: &Server, log: TableId, before: Timestamp) -> SqlResult<()> {
+        let (mut span, began) = (entries(log, TxnId(0), TxnId(before.0)), Instant::now());
+        let (start, _) = self.trimmed.entry(log).or_insert((span.start.clone(), began));
+        while *start < span.end && began.elapsed() < TRIM_TIME_MAX {
+            span.start = start.clone();
+            let txn = store::begin(&*server.kv).await?;
+            let page = txn
+                .scan(&span, ScanOptions { rows_max: TRIMMED_AT_ONCE, ..ScanOptions::default() })
+                .await?;
+            page.rows.into_iter().try_for_each(|(key, _)| txn.delete(key))?;
+            txn.commit().await?;
+            *start = page.rest.map_or(span.end.clone(), |rest| rest.start);
+        }
+        Ok(())
+    }
+}
+
+async fn report(server: &Arc<Server>, slots: &[SlotInfo]) -> SqlResult<()> {
+    let subscriptions =
+        subscriptions::store::all(&*store::begin_reading(&*server.kv).await?).await?;
+    let catalog = server.catalog.peek().unwrap_or_default();
+    let status =
+        |kind, name: &str, database: Oid, status, is_active, lag: Option<Duration>| FeedStatus {
+            kind,
+            name: name.to_owned(),
+            database: catalog
+                .database(database)
+                .map_or_else(|| database.to_string(), |own| own.name.clone()),
+            status,
+            is_active,
+            lag_ms: lag.map(|lag| lag.as_millis() as u64),
+        };
+    let slots = slots.iter().map(|own| {
+        status(
+            "slot",
+            &own.slot.name,
+            own.slot.database,
+            own.status(),
+            own.slot.holder.is_some(),
+            own.lag,
+        )
+    });
+    let subscriptions = subscriptions.iter().map(|own| {
+        status(
+            "subscription",
+            &own.name,
+            own.database,
+            own.status(),
+            own.activity.pid.is_some(),
+            own.lag(now_micros()),
+        )
+    });
+    *server.feeds.lock() = slots.chain(subscriptions).collect();
+    Ok(())
+}
+
+/// Drops a slot whose session or database is gone, and takes the hold from one that lags too much.
+async fn expire(server: &Server, name: &str) -> SqlResult<()> {
+    let txn = store::begin(&*server.kv).await?;
+    let Some(slot): Option<Slot> = store::lock_record(&*txn, &slots::key(name)).await? else {
+        return Ok(());
+    };
+    let hold = slots::raise_hold(&*txn, name, Timestamp::ZERO).await?;
+    let ago = |age: Duration| server.timeline().rewind(Timestamp(txn.id().0), age);
+    let is_recovered = slot.recovery != server.config.cluster_view.recovery();
+    if slot.is_temporary && slot.heartbeat < ago(ABANDONED_AFTER)
+        || server.catalog.refresh().await?.database(slot.database).is_none()
+    {
+        slots::remove(&*txn, name).await?;
+    } else if hold.is_some_and(|hold| {
+        is_recovered || hold < ago(server.settings.current().duration("slot_lag_max"))
+    }) {
+        txn.delete(slot_hold_key(name))?;
+        tracing::warn!(
+            slot = name,
+            "a replication slot is lost: it lags by more than slot_lag_max, or the cluster was recovered"
+        );
+    }
+    Ok(txn.commit().await.map(drop)?)
+}
+
+async fn drop_unused_log(server: &Server, database: Oid) -> SqlResult<()> {
+    let txn = store::begin(&*server.kv).await?;
+    slots::lock_logs(&*txn).await?;
+    for slot in slots::all(&*txn).await? {
+        if slot.database == database
+            && store::read_record::<Timestamp>(&*txn, &slot_hold_key(&slot.name)).await?.is_some()
+        {
+            return Ok(());
+        }
+    }
+    // An open schema change of the database must not hold up the next round.
+    if let Ok(changed) =
+        tokio::time::timeout(INTERVAL, server.set_change_log(&*txn, database, false)).await
+    {
+        changed?;
+        txn.commit().await?;
+    }
+    Ok(())
+}

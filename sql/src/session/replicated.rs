@@ -1,0 +1,212 @@
+//! The session in which a subscription's job writes. It is the subscription owner's, in the replication role `replica`.
+//!
+//! A table's own code, such as its triggers, runs as the table's owner. Otherwise that role could act as the subscription's owner.
+
+use super::Session;
+use super::transaction::Block;
+use crate::error::{SqlError, SqlResult};
+use crate::exec::change_log::{Record, log_of};
+use crate::exec::context::ExecContext;
+use crate::server::{ConnectParams, Server};
+use crate::settings::Delegate;
+use catalog::deparse::qualified;
+use catalog::feeds::Subscription;
+use catalog::{Catalog, Oid, Privileges, Rights, Securable, TableDescriptor};
+use core_domain::KvTransaction;
+use futures::future::BoxFuture;
+use planner::{CopyPlan, Plan};
+use std::sync::Arc;
+
+/// Whatever the role and the database were given.
+const SETTINGS: [(&str, &str); 13] = [
+    ("session_replication_role", "replica"),
+    ("consistency", "strong"),
+    ("locking", "pessimistic"),
+    ("default_transaction_isolation", "read committed"),
+    ("default_transaction_read_only", "off"),
+    ("statement_timeout", "0"),
+    ("lock_timeout", "0"),
+    ("transaction_timeout", "0"),
+    ("client_encoding", "UTF8"),
+    ("datestyle", "ISO, MDY"),
+    ("intervalstyle", "postgres"),
+    ("xmloption", "content"),
+    ("search_path", ""),
+];
+
+impl Session {
+    pub(crate) fn for_subscription<'a>(
+        server: &'a Arc<Server>,
+        subscription: &'a Subscription,
+    ) -> BoxFuture<'a, SqlResult<Self>> {
+        Box::pin(async move {
+            let catalog = server.catalog.refresh().await?;
+            let Some((owner, database)) =
+                catalog.role(subscription.owner).zip(catalog.database(subscription.database))
+            else {
+                return Err(SqlError::new(
+                    "55000",
+                    "the subscription's owner or database was dropped",
+                ));
+            };
+            let settings = vec![(
+                "application_name".to_owned(),
+                format!("subscription {}", subscription.name),
+            )];
+            let params = ConnectParams {
+                user: owner.name.clone(),
+                database: database.name.clone(),
+                settings,
+                ..ConnectParams::default()
+            };
+            let mut session = server.connect_as(params, true).await?;
+            SETTINGS.iter().try_for_each(|(name, value)| {
+                session.core.settings.lock().set_reset_value(name, value)
+            })?;
+            // The later version reads the values of both, such as infinite intervals.
+            session.core.settings.lock().pin_version(datum::PgVersion::V18);
+            session.is_subscriber = true;
+            session.renew_effective();
+            Ok(session)
+        })
+    }
+
+    /// Returns the open transaction, if there is one. The publisher has checked deferrable constraints only later, too.
+    pub(crate) async fn begin_replicated(&mut self) -> SqlResult<Arc<dyn KvTransaction>> {
+        if let Some(txn) = &self.txn.kv {
+            return Ok(txn.clone());
+        }
+        self.refuse_if_shut_down()?;
+        self.follow_system_settings();
+        let txn = self.begin_internal().await?;
+        self.go_by(txn.id());
+        // A retry begins a block again only before its first snapshot.
+        (self.txn.block, self.txn.snapshot_catalog) =
+            (Block::Explicit, Some(self.catalog().await?));
+        self.core.in_transaction.store(true, std::sync::atomic::Ordering::Release);
+        self.core.deferred.lock().timing.set(None, true);
+        Ok(txn)
+    }
+
+    pub(crate) fn commit_replicated(&mut self) -> BoxFuture<'_, SqlResult<()>> {
+        // No client reads the notices of triggers.
+        self.take_notices();
+        Box::pin(self.commit())
+    }
+
+    /// Holds a table, and plans a COPY into its quoted `columns`.
+    ///
+    /// # Errors
+    /// 42501; 0A000 under row security; 42703 for a column that the table lacks.
+    pub(crate) fn hold_subscribed<'a>(
+        &'a mut self,
+        subscription: &'a Subscription,
+        table: Oid,
+        columns: &'a str,
+    ) -> BoxFuture<'a, SqlResult<(CopyPlan, Arc<ExecContext>)>> {
+        Box::pin(async move {
+            let catalog = self.catalog().await?;
+            let known = subscribed(&catalog, table)?;
+            let sql = format!(
+                "COPY {} ({columns}) FROM STDIN",
+                qualified(&catalog, known.schema, &known.name)
+            );
+            let (plan, ctx) = self.begin_unchecked(&sql).await?;
+            let held = subscribed(&ctx.catalog, table)?;
+            let (Plan::Copy(copy), true) = (
+                &plan.planned.plan,
+                qualified(&ctx.catalog, held.schema, &held.name)
+                    == qualified(&catalog, known.schema, &known.name),
+            ) else {
+                return Err(SqlError::new("40001", "a subscribed table was renamed"));
+            };
+            self.authorize_subscriber(subscription, held, &ctx.catalog)?;
+            self.mark_replicated(held, &ctx.catalog)?;
+            let owner = ctx.owner_of(held);
+            let role =
+                if subscription.options.runs_as_owner { subscription.owner } else { owner.role };
+            Ok((CopyPlan::clone(copy), ctx.acting_for(Delegate { role, ..owner })))
+        })
+    }
+
+    pub(crate) fn truncate_subscribed<'a>(
+        &'a mut self,
+        subscription: &'a Subscription,
+        tables: &'a [Oid],
+        restarts: bool,
+    ) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            let (catalog, mut names) = (self.catalog().await?, Vec::new());
+            for oid in tables {
+                let table = subscribed(&catalog, *oid)?;
+                self.authorize_subscriber(subscription, table, &catalog)?;
+                self.mark_replicated(table, &catalog)?;
+                let only = if table.is_partitioned() { "" } else { "ONLY" };
+                names.push(format!("{only} {}", qualified(&catalog, table.schema, &table.name)));
+            }
+            if names.is_empty() {
+                return Ok(());
+            }
+
+            let sql = format!(
+                "TRUNCATE {} {}",
+                names.join(", "),
+                if restarts { "RESTART IDENTITY" } else { "" }
+            );
+            let prepared = self.prepare(&sql, &[]).await?;
+            self.execute(&prepared, Vec::new()).await.map(drop)
+        })
+    }
+
+    fn authorize_subscriber(
+        &self,
+        subscription: &Subscription,
+        table: &TableDescriptor,
+        catalog: &Catalog,
+    ) -> SqlResult<()> {
+        if !self.effective.identity.actor.is_enforced {
+            return Ok(());
+        }
+        let mut rights = Rights::of(subscription.owner, table.database, catalog);
+        let is_superuser = rights.is_unrestricted();
+        if !subscription.options.runs_as_owner {
+            if !rights.may_become(table.owner, catalog) {
+                let [from, to] =
+                    [subscription.owner, table.owner].map(|role| catalog.role_name(role));
+                return Err(SqlError::new(
+                    "42501",
+                    format!("role \"{from}\" cannot SET ROLE to \"{to}\""),
+                ));
+            }
+            rights = Rights::of(table.owner, table.database, catalog);
+        }
+        if is_superuser {
+            return Ok(());
+        }
+        if rights.is_bound_by_policies(table, catalog) {
+            let message = format!(
+                "cannot replicate into relation with row-level security enabled: \"{}\"",
+                table.name
+            );
+            return Err(SqlError::new("0A000", message));
+        }
+        // SELECT, because errors show the values of rows.
+        let needed =
+            [Privileges::SELECT, Privileges::INSERT, Privileges::UPDATE, Privileges::DELETE];
+        Ok(needed
+            .into_iter()
+            .try_for_each(|own| rights.require(own, Securable::Relation(table.oid), catalog))?)
+    }
+
+    /// For consumers with `origin = none`. A trigger may write to any published table.
+    fn mark_replicated(&self, table: &TableDescriptor, catalog: &Catalog) -> SqlResult<()> {
+        match log_of(table.database, catalog).zip(self.txn.kv.as_deref()) {
+            Some((log, txn)) => Record::Replicated.append_to(log, txn),
+            None => Ok(()),
+        }
+    }
+}
+
+fn subscribed(catalog: &Catalog, table: Oid) -> SqlResult<&Arc<TableDescriptor>> {
+    catalog.table(table).ok_or_else(|| SqlError::new("42P01", "a subscribed table was dropped"))
+}

@@ -1,0 +1,237 @@
+//! Reads the publisher's stream. Whole transactions are applied in batches, each of which commits with its last position.
+
+use super::apply::Applier;
+use super::publisher::Publisher;
+use super::{Attempts, done_already, lock_own, store};
+use crate::error::{SqlError, SqlResult};
+use crate::jobs::Run;
+use crate::session::{Session, now_micros};
+use catalog::feeds::{SubscribedTable, Subscription, SubscriptionActivity};
+use datum::Lsn;
+use pgstream::pgoutput::Message;
+use pgstream::{Feedback, Frame, Mode};
+use std::convert::Infallible;
+use std::time::Duration;
+use tokio::time::{Instant, timeout};
+
+/// A batch ends when nothing has come for the first time, or when it is as old as the second.
+const BATCH_GAP: Duration = Duration::from_millis(5);
+const BATCH_AGE_MAX: Duration = Duration::from_millis(200);
+/// For feedback, and for commits that have only a position.
+const REPORT_INTERVAL: Duration = Duration::from_millis(500);
+const SILENCE_MAX: Duration = Duration::from_secs(60);
+
+struct Stream<'a> {
+    run: &'a Run,
+    attempts: &'a mut Attempts,
+    publisher: Publisher,
+    applier: Applier,
+    /// Its `received` is the position that the next commit stores.
+    activity: SubscriptionActivity,
+    /// The commit position of the last transaction that has begun, and whether more of it is to come.
+    commit: Lsn,
+    is_in_transaction: bool,
+    /// The transactions in the open batch.
+    batched: usize,
+    began: Instant,
+    reported: Instant,
+    heard: Instant,
+}
+
+pub(super) async fn follow(
+    run: &Run,
+    subscription: Subscription,
+    tables: Vec<SubscribedTable>,
+    attempts: &mut Attempts,
+) -> SqlResult<Infallible> {
+    let session = Session::for_subscription(&run.server, &subscription).await?;
+    let mut publisher = Publisher::connect(&run.server, &subscription, Mode::Replication).await?;
+    publisher.start(&subscription).await?;
+    run.progress.lock().fraction = 1.0;
+    let (pid, now) = (Some(session.core().pid), Instant::now());
+    let mut stream = Stream {
+        run,
+        attempts,
+        publisher,
+        activity: SubscriptionActivity {
+            pid,
+            received: subscription.applied,
+            error: None,
+            ..subscription.activity.clone()
+        },
+        applier: Applier::new(session, subscription, tables),
+        commit: Lsn(0),
+        is_in_transaction: false,
+        batched: 0,
+        began: now,
+        reported: now,
+        heard: now,
+    };
+    loop {
+        if let Err(error) = stream.step().await {
+            return Err(stream.explain(error));
+        }
+    }
+}
+
+impl Stream<'_> {
+    async fn step(&mut self) -> SqlResult<()> {
+        let wait =
+            if self.batched > 0 && !self.is_in_transaction { BATCH_GAP } else { REPORT_INTERVAL };
+        let frame = timeout(wait, self.publisher.client.frame()).await.ok().transpose()?;
+        let is_quiet = frame.is_none();
+        if let Some(warning) = self.publisher.client.warning.take() {
+            tracing::warn!(subscription = ?self.applier.subscription.name, ?warning, "the publisher warns");
+            self.run.update(|job| job.warnings = vec![warning]).await?;
+        }
+        match frame {
+            Some(frame) => self.take(frame).await?,
+            None if self.heard.elapsed() > SILENCE_MAX => {
+                return Err(SqlError::new("08006", "the publisher has stopped answering"));
+            }
+            None => {}
+        }
+        let stop = self.applier.subscription.options.stop_at;
+        let has_stopped = stop.is_some_and(|stop| self.activity.received >= stop);
+        let is_due = match self.batched {
+            _ if self.is_in_transaction => false,
+            _ if has_stopped => true,
+            // An error stays on record until its transaction is past.
+            0 => {
+                self.began.elapsed() >= REPORT_INTERVAL
+                    && self.activity.received >= self.attempts.singly_until
+            }
+            _ => {
+                is_quiet
+                    || self.began.elapsed() >= BATCH_AGE_MAX
+                    || self.commit <= self.attempts.singly_until
+            }
+        };
+        if is_due {
+            Box::pin(self.commit_batch()).await?;
+        }
+        if is_due || self.reported.elapsed() >= REPORT_INTERVAL {
+            let (written, applied) = (self.activity.received, self.applier.subscription.applied);
+            let wants_reply = self.heard.elapsed() >= REPORT_INTERVAL;
+            self.publisher
+                .client
+                .send_feedback(Feedback {
+                    written,
+                    flushed: applied,
+                    applied,
+                    sent: now_micros(),
+                    wants_reply,
+                })
+                .await?;
+            self.reported = Instant::now();
+        }
+        if has_stopped { std::future::pending().await } else { Ok(()) }
+    }
+
+    async fn take(&mut self, frame: Frame) -> SqlResult<()> {
+        let (Frame::Data { sent, .. } | Frame::Keepalive { sent, .. }) = frame;
+        let (now, stop) =
+            (now_micros(), self.applier.subscription.options.stop_at.unwrap_or(Lsn(u64::MAX)));
+        (self.heard, self.activity.sent_at, self.activity.received_at) =
+            (Instant::now(), Some(sent), Some(now));
+        let (bytes, message) = match frame {
+            Frame::Keepalive { .. } if self.is_in_transaction => return Ok(()),
+            Frame::Keepalive { end, .. } => {
+                self.activity.received = self.activity.received.max(end.min(stop));
+                if self.batched == 0 {
+                    self.activity.current_at = Some(now);
+                }
+                return Ok(());
+            }
+            Frame::Data { message, .. } => (message.len(), Message::decode(message)?),
+        };
+        match (message, self.is_in_transaction) {
+            (Message::Begin { commit, .. }, false) if commit >= stop => {
+                self.activity.received = self.activity.received.max(stop)
+            }
+            (Message::Begin { commit, .. }, false)
+                if commit >= self.applier.subscription.applied =>
+            {
+                if self.batched == 0 {
+                    self.applier.session.begin_replicated().await?;
+                    self.began = Instant::now();
+                }
+                (self.commit, self.is_in_transaction, self.batched) =
+                    (commit, true, self.batched + 1);
+            }
+            (Message::Commit { end, time, .. }, true) => {
+                (self.activity.received, self.is_in_transaction) = (end, false);
+                self.activity.current_at = Some(now.saturating_sub(sent.saturating_sub(time)));
+            }
+            (Message::Begin { .. }, _) | (_, false) => {
+                return Err(SqlError::new(
+                    "08P01",
+                    "the publisher has sent a message out of order",
+                ));
+            }
+            (message, true) => {
+                keeping_alive(
+                    &mut self.publisher,
+                    self.applier.subscription.applied,
+                    self.applier.add(message, bytes, self.commit),
+                )
+                .await?
+            }
+        }
+        Ok(())
+    }
+
+    async fn commit_batch(&mut self) -> SqlResult<()> {
+        keeping_alive(
+            &mut self.publisher,
+            self.applier.subscription.applied,
+            self.applier.release(),
+        )
+        .await?;
+        let Applier { session, subscription, .. } = &mut self.applier;
+        let txn = session.begin_replicated().await?;
+        let mut own = lock_own(self.run, &*txn, subscription.oid).await?;
+        if own.applied != subscription.applied {
+            return Err(done_already());
+        }
+        (own.applied, own.activity) = (self.activity.received, self.activity.clone());
+        own.skip.take_if(|skip| *skip < own.applied);
+        store::save(&*txn, &own)?;
+        session.commit_replicated().await?;
+        (*subscription, self.batched, self.began, self.attempts.failing_since) =
+            (own, 0, Instant::now(), None);
+        Ok(())
+    }
+
+    /// Names the transaction at fault, or has the next attempt find it.
+    fn explain(self, error: SqlError) -> SqlError {
+        if self.batched == 0 || super::is_transient(&error) {
+            return error;
+        }
+        (self.attempts.singly_until, self.attempts.was_batch) = (self.commit, self.batched > 1);
+        self.attempts.counters.extend(self.applier.conflict);
+        error.add_context(format!("applying the transaction finished at {}", self.commit))
+    }
+}
+
+/// The publisher drops a subscriber that is silent for long, and `work` may scan tables or wait for locks.
+async fn keeping_alive(
+    publisher: &mut Publisher,
+    applied: Lsn,
+    work: impl Future<Output = SqlResult<()>>,
+) -> SqlResult<()> {
+    let mut work = std::pin::pin!(work);
+    loop {
+        if let Ok(done) = timeout(REPORT_INTERVAL, &mut work).await {
+            return done;
+        }
+        let feedback = Feedback {
+            written: applied,
+            flushed: applied,
+            applied,
+            sent: now_micros(),
+            wants_reply: false,
+        };
+        publisher.client.send_feedback(feedback).await?;
+    }
+}
