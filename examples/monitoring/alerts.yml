@@ -107,6 +107,14 @@ groups:
         annotations:
           summary: "The clock of {{ $labels.instance }} differs from cluster time."
           runbook: docs/runbook.md#a-clock-is-wrong
+      - alert: ShanghaiFeedStopped
+        expr: topk by (kind, database, name) (1, shanghai_feed_broken == 1 or shanghai_feed_lag_seconds > 3600)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The {{ $labels.kind }} {{ $labels.name }} has stopped, or is an hour behind."
+          runbook: docs/runbook.md#a-slot-or-a-subscription-has-stopped
       - alert: ShanghaiBackupOld
         expr: topk(1, shanghai_backup_age_seconds) > 25 * 3600
         for: 10m

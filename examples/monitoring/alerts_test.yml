@@ -40,6 +40,8 @@ tests:
       - { series: 'shanghai_clock_offset_seconds{instance="well"}', values: 0.01x20 }
       - { series: 'shanghai_backup_age_seconds{instance="sick"}', values: 100000x20 }
       - { series: 'shanghai_backup_age_seconds{instance="well"}', values: 60x20 }
+      - { series: 'shanghai_feed_lag_seconds{instance="sick", name="a"}', values: 4000x20 }
+      - { series: 'shanghai_feed_lag_seconds{instance="well", name="b"}', values: 2x20 }
       - { series: 'shanghai_backup_chains_broken_total{instance="sick"}', values: 0x10 1x9 }
       - { series: 'shanghai_backup_chains_broken_total{instance="well"}', values: 1x20 }
       - { series: 'shanghai_replicas_replaced_total{instance="sick"}', values: 0x10 2x9 }
@@ -48,7 +50,7 @@ tests:
       - expr: count by (instance) (ALERTS{alertstate="firing"})
         eval_time: 19m
         exp_samples:
-          - { labels: '{instance="sick"}', value: 16 }
+          - { labels: '{instance="sick"}', value: 17 }
     alert_rule_test:
       - alertname: ShanghaiPeerMissing
         eval_time: 3m

@@ -215,6 +215,7 @@ fn samples(node: &Node) -> Vec<Metric> {
         }
     }));
     metrics.extend(machine(node));
+    metrics.extend(feeds(&server.feed_statuses()));
     metrics.extend(statements.chain(waits).chain(waited));
     metrics.extend(conflicts.into_iter().map(|(strategy, count)| {
         let help = "Conflicts of provisional writes that this node has put on record.";
@@ -223,6 +224,28 @@ fn samples(node: &Node) -> Vec<Metric> {
     metrics
 }
 
+fn feeds(feeds: &[sql::FeedStatus]) -> Vec<Metric> {
+    let gauge = |name, help, value, feed: &sql::FeedStatus| {
+        Metric::gauge(name, help, value)
+            .label("kind", feed.kind)
+            .label("database", &feed.database)
+            .label("name", &feed.name)
+    };
+    let lags = feeds.iter().filter_map(|feed| {
+        let help = "How far a replication slot or a subscription is behind.";
+        Some(gauge("shanghai_feed_lag_seconds", help, feed.lag_ms? as f64 / 1000.0, feed))
+    });
+    let broken = feeds.iter().map(|feed| {
+        let help = "1 for a replication slot that is lost, or a subscription that is failing.";
+        gauge(
+            "shanghai_feed_broken",
+            help,
+            f64::from(matches!(feed.status, "lost" | "failing")),
+            feed,
+        )
+    });
+    lags.chain(broken).collect()
+}
 /// The disk, the probes, and the other nodes as this one sees them.
 fn machine(node: &Node) -> Vec<Metric> {
     let is_slow = node.coordinator.placement().leaders.failing_probe().is_some();

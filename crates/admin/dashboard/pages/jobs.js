@@ -1,4 +1,4 @@
-// Backups, restores and index builds: those that run, and the last ones that have ended.
+// The jobs that run, the last ones that have ended, and the lag of slots and subscriptions.
 
 import { act, call } from "../api.js";
 import { badge, bar, card, empty, figure, h, heading, show, table } from "../dom.js";
@@ -6,12 +6,13 @@ import * as format from "../format.js";
 
 const SHOWN = 100;
 const TONES = { succeeded: "good", running: "blue", failed: "bad", cancelling: "warn" };
+const FEED_TONES = { reserved: "good", streaming: "good", starting: "blue", unreserved: "warn", lost: "bad", failing: "bad" };
 const millis = (micros) => (micros === null ? null : micros / 1000);
 
 export function jobs() {
-  const [figures, active, ended] = [h(".figures"), h(""), h("")];
+  const [figures, feeding, active, ended] = [h(".figures"), h(""), h(""), h("")];
 
-  function draw({ jobs, backup_age_ms, backup_destination }) {
+  function draw({ jobs, feeds, backup_age_ms, backup_destination }) {
     // A row must not move away under a pointer that is about to click.
     if (document.querySelector(".actions button:hover:not(:focus)")) return;
     const [running, done] = [jobs.filter((job) => job.finished === null), jobs.filter((job) => job.finished !== null)];
@@ -21,12 +22,13 @@ export function jobs() {
       figure("Continuous backups", backup_destination ? "On" : "Off", backup_destination || "set backup_destination"),
       figure("Failed jobs", format.count(done.filter((job) => job.status === "failed").length), `of the last ${format.count(done.length)}`),
     );
+    show(feeding, feeds.length > 0 && card("Change feeds", table(FEED_COLUMNS, feeds)));
     show(active, running.length > 0 && card("Running", table([...COLUMNS, ...WHILE_RUNNING], running)));
     show(ended, card("Ended", done.length > 0 ? table([...COLUMNS, ...AFTERWARDS], done.slice(0, SHOWN)) : empty("No job has ended yet.")));
   }
 
   return {
-    element: h(".stack", heading("Jobs", "Backups, restores and index builds of the whole cluster, the newest first."), figures, active, ended),
+    element: h(".stack", heading("Jobs", "Backups, restores, index builds and change feeds of the whole cluster."), figures, feeding, active, ended),
     load: () => call("jobs"),
     draw,
   };
@@ -36,6 +38,14 @@ export function backupFigure(ageMs) {
   return ageMs === null ? figure("Last backup", "None", "none was taken") : figure("Last backup", format.duration(ageMs), "ago");
 }
 
+const FEED_COLUMNS = [
+  { title: "Name", kind: "wide", cell: (feed) => feed.name },
+  { title: "Kind", kind: "tight.minor", cell: (feed) => feed.kind },
+  { title: "Database", kind: "tight.minor", cell: (feed) => feed.database },
+  { title: "Status", kind: "tight", cell: (feed) => badge(feed.status, FEED_TONES[feed.status]) },
+  { title: "Connected", kind: "tight.minor", cell: (feed) => (feed.is_active ? "yes" : "no") },
+  { title: "Lag", kind: "number", cell: (feed) => feed.lag_ms !== null && format.duration(feed.lag_ms) },
+];
 const COLUMNS = [
   { title: "Job", kind: "number", cell: (job) => job.id },
   { title: "Kind", kind: "tight.minor", cell: (job) => job.kind },

@@ -245,6 +245,7 @@ async fn jobs(running: Running, Asker(viewer): Asker) -> Answer<Value> {
     let settings = server.system_settings().borrow().clone();
     Ok(Json(json!({
         "jobs": server.console_jobs(&viewer).await?,
+        "feeds": server.feed_statuses(),
         "backup_age_ms": server.backup_status().age().map(|age| age.as_millis() as u64),
         "backup_destination": settings.text("backup_destination"),
     })))

@@ -11,7 +11,7 @@ use super::survey::{Survey, SurveyedNode, SurveyedRange};
 use core_domain::NodeState;
 use core_domain::placement::Rules;
 use serde::{Deserialize, Serialize};
-use sql::BackupStatus;
+use sql::{BackupStatus, FeedStatus};
 use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Duration;
@@ -141,6 +141,7 @@ pub(super) fn judge(
     survey: &Survey,
     open_conflicts: Option<usize>,
     backups: &BackupStatus,
+    feeds: &[FeedStatus],
     limits: &Limits,
 ) -> Health {
     let members: Vec<&SurveyedNode> = survey.members().collect();
@@ -161,7 +162,7 @@ pub(super) fn judge(
         let advice = "Choose a side on the dashboard, or with resolve_conflict().";
         causes.push(Cause::new("open_conflicts", message, advice));
     }
-    causes.extend(backup_causes(backups));
+    causes.extend(backup_causes(backups).chain(feed_causes(feeds)));
     causes.sort_by_key(|cause| Reverse(cause.status));
     Health {
         status: causes.first().map_or(Status::Healthy, |worst| worst.status),
@@ -194,6 +195,38 @@ fn registry_causes(survey: &Survey, limits: &Limits) -> Vec<Cause> {
     survey.members().filter(is_absent).map(cause).collect()
 }
 
+/// They are counted and not named, because `/health/cluster` needs no login.
+fn feed_causes(feeds: &[FeedStatus]) -> impl Iterator<Item = Cause> {
+    let slots = ["replication slot is", "replication slots are"];
+    let kinds = [
+        (
+            "unreserved",
+            "slot_lagging",
+            slots,
+            "behind by more than half of slot_lag_max",
+            "Start its consumer, or drop it. shanghai.slots names it.",
+        ),
+        (
+            "lost",
+            "slot_lost",
+            slots,
+            "lost",
+            "Drop it, and let its consumer copy the tables again. shanghai.slots names it.",
+        ),
+        (
+            "failing",
+            "subscription_failing",
+            ["subscription has", "subscriptions have"],
+            "stopped",
+            "shanghai.subscriptions tells why.",
+        ),
+    ];
+    kinds.into_iter().filter_map(|(status, kind, [one, several], what, advice)| {
+        let count = feeds.iter().filter(|feed| feed.status == status).count();
+        (count > 0)
+            .then(|| Cause::new(kind, format!("{} {what}", counted(count, one, several)), advice))
+    })
+}
 /// `/health/cluster` needs no login, so these name neither the destination nor its error.
 fn backup_causes(backups: &BackupStatus) -> impl Iterator<Item = Cause> {
     let age = backups.age().map_or_else(
@@ -449,7 +482,7 @@ mod tests {
         let rules = Some(Arc::new(Rules::new(3)));
         let limits = Limits { disk_free_min: 0.1, lag_max: Duration::from_secs(10), rules };
         let survey = Survey::new(1, nodes, roster.map(Arc::new), &[]);
-        let health = judge(&survey, Some(conflicts), &BackupStatus::default(), &limits);
+        let health = judge(&survey, Some(conflicts), &BackupStatus::default(), &[], &limits);
         let kinds = health.causes.iter().map(|cause| cause.kind.as_str());
         [health.status.as_str()].into_iter().chain(kinds).collect::<Vec<_>>().join(" ")
     }

@@ -141,7 +141,14 @@ impl ClusterStatus {
             lag_max: settings.duration("health_lag_max"),
             rules: self.node.coordinator.placement().pool.rules(),
         };
-        health::judge(&survey, open_conflicts, &self.node.server.backup_status(), &limits)
+        let server = &self.node.server;
+        health::judge(
+            &survey,
+            open_conflicts,
+            &server.backup_status(),
+            &server.feed_statuses(),
+            &limits,
+        )
     }
 
     /// Renews the roster. A node that has just started is about to read the placement rules too.
