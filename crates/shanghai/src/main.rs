@@ -14,6 +14,7 @@
 //! recover.rs    the survivors of a lost majority become a cluster
 //! operator.rs   what those two commands share
 //! backups.rs    checks backups without a cluster
+//! migrate/      moves a database from a running PostgreSQL
 //! shutdown.rs   the drain after SIGTERM or SIGINT
 //! spill.rs      the directory for queries' temporary files
 //! status.rs     prints the cluster's health
@@ -29,6 +30,7 @@ mod decommission;
 mod demo;
 mod format;
 mod host;
+mod migrate;
 mod operator;
 mod recover;
 mod serve;
@@ -65,6 +67,8 @@ enum Command {
     /// Checks backups; BACKUP and RESTORE are SQL statements
     #[command(subcommand)]
     Backup(backups::Command),
+    /// Moves a database from PostgreSQL while it takes writes; run it again to resume
+    Migrate(migrate::Options),
     /// Prints the cluster's health; exits with 0 if it is healthy, 1 if degraded, 2 if unavailable
     Status(status::Options),
     /// Starts three nodes with sample data on this machine, until Ctrl-C
@@ -84,6 +88,7 @@ fn main() -> ExitCode {
         Command::Decommission(order) => operator::block_on(decommission::run(order)),
         Command::Recover(options) => operator::block_on(recover::run(options)),
         Command::Backup(command) => operator::block_on(backups::run(command)),
+        Command::Migrate(options) => operator::block_on(migrate::run(options)),
         Command::Status(options) => return status::run(&options),
         Command::Demo(options) => demo::run(&options),
         Command::Secret(command) => credentials::run(&command),
