@@ -36,7 +36,8 @@ impl Major {
 pub struct Postgres {
     child: Child,
     port: u16,
-    _dir: TempDir,
+    dir: TempDir,
+    bin: PathBuf,
 }
 
 impl Postgres {
@@ -67,20 +68,8 @@ impl Postgres {
             .output()
             .expect("initdb runs");
         assert!(initdb.status.success(), "{}", String::from_utf8_lossy(&initdb.stderr));
-        let child = as_postgres(&bin.join("postgres"))
-            .arg("-D")
-            .arg(&data)
-            .args(["-p", &port.to_string(), "-c", "listen_addresses=127.0.0.1"])
-            .args(["-c", "timezone=UTC", "-c", "log_timezone=UTC", "-c", "fsync=off"])
-            .args(["-c", "max_prepared_transactions=1000"])
-            .arg("-k")
-            .arg(dir.path())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .expect("postgres starts");
-        let server = Self { child, port, _dir: dir };
-        server.wait_ready(&bin);
+        let server = Self { child: spawn(&bin, dir.path(), port), port, dir, bin };
+        server.wait_ready();
         let created = server
             .server()
             .with_database("postgres")
@@ -96,10 +85,27 @@ impl Postgres {
         Server { port: self.port, user: "shanghai".into(), database: "shanghai".into() }
     }
 
-    fn wait_ready(&self, bin: &Path) {
+    pub fn data_dir(&self) -> PathBuf {
+        self.dir.path().join("data")
+    }
+
+    /// Stops it without a checkpoint, and starts it again.
+    pub fn crash(&mut self) {
+        self.stop();
+        self.child = spawn(&self.bin, self.dir.path(), self.port);
+        self.wait_ready();
+    }
+
+    fn stop(&mut self) {
+        // SIGQUIT is PostgreSQL's immediate shutdown: its children go with it.
+        crate::node_process::send_signal(self.child.id(), libc::SIGQUIT);
+        let _ = self.child.wait();
+    }
+
+    fn wait_ready(&self) {
         let deadline = Instant::now() + Duration::from_secs(30);
         while Instant::now() < deadline {
-            let status = Command::new(bin.join("pg_isready"))
+            let status = Command::new(self.bin.join("pg_isready"))
                 .args(["-h", "127.0.0.1", "-p", &self.port.to_string(), "-q"])
                 .status()
                 .expect("pg_isready runs");
@@ -114,10 +120,24 @@ impl Postgres {
 
 impl Drop for Postgres {
     fn drop(&mut self) {
-        // SIGQUIT is PostgreSQL's immediate shutdown: its children go with it.
-        crate::node_process::send_signal(self.child.id(), libc::SIGQUIT);
-        let _ = self.child.wait();
+        self.stop();
     }
+}
+
+fn spawn(bin: &Path, dir: &Path, port: u16) -> Child {
+    as_postgres(&bin.join("postgres"))
+        .arg("-D")
+        .arg(dir.join("data"))
+        .args(["-p", &port.to_string(), "-c", "listen_addresses=127.0.0.1"])
+        .args(["-c", "timezone=UTC", "-c", "log_timezone=UTC", "-c", "fsync=off"])
+        .args(["-c", "max_prepared_transactions=1000"])
+        .args(["-c", "wal_level=logical", "-c", "wal_retrieve_retry_interval=500ms"])
+        .arg("-k")
+        .arg(dir)
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn()
+        .expect("postgres starts")
 }
 
 /// The program, run as the user `postgres` when the test runs as root.

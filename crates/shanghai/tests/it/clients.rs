@@ -22,6 +22,8 @@ clients!(
     jdbc,
     kysely,
     pgcli,
+    pg_logical_replication,
+    psycopg2_feed,
     sequelize,
     sqlalchemy,
     typeorm

@@ -21,6 +21,7 @@ mod differential;
 mod distributed;
 mod dumps;
 mod failed_writes;
+mod feeds;
 mod formats;
 mod gaps;
 mod guards;

@@ -1,0 +1,136 @@
+//! The life of a slot: its start, its one reader, and its end.
+
+use super::*;
+use pgstream::{Client, Mode};
+use testkit::simple_client::BlockingClient;
+
+const TABLE: &str = "create table t (id int primary key); create publication p for table t";
+const START: &str =
+    "START_REPLICATION SLOT s LOGICAL 0/0 (proto_version '1', publication_names 'p')";
+
+fn node_with(settings: &[&str]) -> NodeProcess {
+    let mut node = NodeProcess::new(
+        binary(),
+        Vec::new(),
+        &Vec::from_iter(settings.iter().flat_map(|own| ["-c", own])),
+    );
+    node.start();
+    node.wait_ready();
+    psql(&node.server(), TABLE);
+    node
+}
+
+async fn connect(server: &Server) -> pgstream::Result<Client> {
+    Client::connect(&server.url().parse()?, Mode::Replication, None).await
+}
+
+#[tokio::test]
+async fn the_first_slot_waits_for_writers_that_have_logged_nothing() {
+    let node = node_with(&[]);
+    let server = node.server();
+    let (mut writer, mut creator) =
+        (connect(&server).await.unwrap(), connect(&server).await.unwrap());
+    writer.query("set search_path = public; begin; insert into t values (1); prepare transaction 'a'; begin; insert into t values (2)").await.unwrap();
+    let finishing = async {
+        for end in ["commit", "commit prepared 'a'"] {
+            tokio::time::sleep(std::time::Duration::from_millis(700)).await;
+            writer.query(end).await.unwrap();
+        }
+    };
+    let (slot, ()) =
+        tokio::join!(creator.row("CREATE_REPLICATION_SLOT s LOGICAL pgoutput"), finishing);
+    psql(&server, "insert into t values (3)");
+    refused(&server, &format!("select txid_current(); {}", create_slot("t")), "25001");
+    let at_start = format!(
+        "begin isolation level repeatable read; set transaction snapshot '{}'; table t",
+        slot.unwrap().text(2)
+    );
+    assert_eq!(ask(&server, &at_start).unwrap(), "1\n2");
+    assert_eq!(kinds(&server, "'p'"), "BRIC");
+}
+
+#[test]
+fn a_paused_node_cannot_commit_what_a_new_slot_would_miss() {
+    let nodes = three_nodes();
+    psql(&nodes[0].server(), TABLE);
+    psql(&nodes[0].server(), "create table keyless (a int); alter publication p add table keyless");
+    let mut writer = BlockingClient::connect(&nodes[2].server(), overtime::LIMIT).unwrap();
+    writer.query("begin; insert into keyless values (1)").unwrap();
+    nodes[2].pause();
+    until(&nodes[0].server(), &format!("select count(*) from ({}) slot", create_slot("s")), "1");
+    nodes[2].resume();
+    let answer = writer.query("commit").unwrap();
+    assert!(answer[0].contains("40001"), "{answer:?}");
+}
+
+#[tokio::test]
+async fn a_slot_has_one_reader_and_a_temporary_one_ends_with_its_session() {
+    let node = node_with(&[]);
+    let (mut first, mut second) =
+        (connect(&node.server()).await.unwrap(), connect(&node.server()).await.unwrap());
+    first
+        .query("CREATE_REPLICATION_SLOT brief TEMPORARY LOGICAL pgoutput NOEXPORT_SNAPSHOT")
+        .await
+        .unwrap();
+    first.query("CREATE_REPLICATION_SLOT s LOGICAL pgoutput").await.unwrap();
+    first.query("SET wal_sender_timeout = '5s'").await.unwrap();
+    first.start_copy(START).await.unwrap();
+    assert_eq!(second.start_copy(START).await.unwrap_err().sqlstate, "55006");
+    // The first never answers.
+    second.query("DROP_REPLICATION_SLOT s WAIT").await.unwrap();
+    until(&node.server(), "select count(*) from pg_replication_slots", "0");
+}
+
+#[test]
+fn a_forgotten_slot_is_lost_after_a_warning_and_an_idle_one_is_not() {
+    let node = node_with(&["slot_lag_max=16s", "gc_retention=1s"]);
+    let (server, idle) = (node.server(), node.server().with_database("postgres"));
+    psql(&idle, &create_slot("idle"));
+    psql(&server, &create_slot("s"));
+    psql(&server, "insert into t values (1); drop table t");
+    until_health(&node, "slot_lagging");
+    assert_eq!(kinds(&server, "'p'"), "BRIC");
+    assert!(
+        node.http("/metrics")
+            .unwrap()
+            .1
+            .contains("shanghai_feed_lag_seconds{kind=\"slot\",database=\"shanghai\",name=\"s\"}")
+    );
+    until_health(&node, "slot_lost");
+    assert_eq!(
+        ask(&server, "select slot_name, wal_status from pg_replication_slots").unwrap(),
+        "idle|reserved\ns|lost"
+    );
+    refused(&server, "select pg_replication_slot_advance('s', pg_current_wal_lsn())", "55000");
+    psql(&server, "select pg_drop_replication_slot('s')");
+}
+
+#[tokio::test]
+async fn slots_and_publications_need_privileges() {
+    let node = node_with(&["privileges=enforced"]);
+    let (admin, ann) = (node.server(), Server { user: "ann".into(), ..node.server() });
+    psql(
+        &admin,
+        "create role ann login; grant create on database shanghai to ann; grant all on t to ann",
+    );
+    psql(&admin, &create_slot("s"));
+    assert_eq!(connect(&ann).await.err().unwrap().sqlstate, "42501");
+    for sql in [
+        &create_slot("own"),
+        "select pg_drop_replication_slot('s')",
+        "select pg_replication_slot_advance('s', '1/1')",
+        "select pg_logical_slot_peek_binary_changes('s', null, null, 'a', 'b')",
+        "create publication q for table t",
+        "create publication q for all tables",
+        "create publication q for tables in schema public",
+        "alter publication p drop table t",
+        "alter publication p owner to ann",
+        "drop publication p",
+        "alter table t replica identity full",
+        "create subscription u connection 'password=a' publication p with (connect = false)",
+    ] {
+        refused(&ann, sql, "42501");
+    }
+    psql(&admin, "alter role ann replication");
+    connect(&ann).await.unwrap().start_copy(START).await.unwrap();
+}

@@ -1,0 +1,28 @@
+-- Rows before and after schema changes, also within one transaction.
+create table altered (id int primary key, a int);
+insert into altered values (1, 1);
+alter table altered add b text default 'old';
+begin;
+update altered set a = 2 where id = 1;
+alter table altered alter a type text using a || '!';
+insert into altered values (2, 'two');
+savepoint undone;
+alter table altered drop a;
+insert into altered values (3);
+rollback to undone;
+alter table altered rename to renamed;
+alter table renamed replica identity full;
+update renamed set b = 'new' where id = 1;
+create type size as enum ('small');
+create table brief as select 'small'::size;
+drop table brief;
+commit;
+delete from renamed where id = 2;
+drop table renamed;
+create temporary table hidden as select 1;
+create materialized view unpublished as select 1;
+alter table plain rename id to key;
+insert into plain values (5, 'filtered', 0), (60, 'sent', 0);
+alter publication filtered set table by_index;
+insert into plain values (61, 'no more', 0);
+insert into by_index values (9, 'added', '');
