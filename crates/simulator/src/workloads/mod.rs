@@ -18,6 +18,7 @@
 //! | `inheritance.rs` | A statement on a parent covers each descendant once, while children come and go. `xmin` prevents lost updates. |
 //! | `cloning.rs` | A copy of a database has its rows of one moment, and complete indexes. |
 //! | `periods.rs` | The parents of a foreign key with PERIOD cover each child. |
+//! | `feeds.rs` | A slot's stream is the history, at the same positions from every node. A subscription applies each transaction once. |
 //!
 //! These work on the tables of the others, and must change none of their answers:
 //!
@@ -34,6 +35,7 @@ mod batches;
 mod causal;
 mod cloning;
 mod constraints;
+mod feeds;
 mod inheritance;
 mod lists;
 mod locks;
@@ -141,6 +143,7 @@ const OWNERS: &[Kind] = &[
     Kind::of::<inheritance::Inheritance>(),
     Kind::of::<cloning::Cloning>(),
     Kind::of::<periods::Periods>(),
+    Kind::of::<feeds::Feeds>(),
 ];
 
 /// Those that work on the others' tables, and in how many of a hundred seeds.

@@ -74,11 +74,16 @@ impl Process {
             ended.clone(),
         );
         let engine = disk.open(ended.clone(), plan.size_factor);
+        let host = Arc::new(SimulatedHost {
+            disk,
+            bucket: world.bucket.clone(),
+            process: OnceLock::new(),
+        });
         let parts = Parts {
             transport: Arc::new(SimulatedTransport(endpoint.clone())),
             engine: Arc::new(CachedEngine::with_row_cache(engine, plan.row_cache_bytes)),
             clock: Arc::new(SystemClock::default()),
-            host: Arc::new(SimulatedHost { disk, bucket: world.bucket.clone() }),
+            host: host.clone(),
         };
         let config = Config {
             join: world.join_list(),
@@ -89,6 +94,7 @@ impl Process {
         };
         let process: &Self =
             Box::leak(Box::new(Self { runtime, ended, endpoint, serving: OnceLock::new() }));
+        host.process.get_or_init(|| process);
         process.runtime.handle().spawn(async move {
             if let Err(error) = process.serve(parts, config).await
                 && !process.ended.is_cancelled()
@@ -190,6 +196,7 @@ impl Scheduler for Delays {
 struct SimulatedHost {
     disk: Arc<Disk>,
     bucket: Arc<Bucket>,
+    process: OnceLock<&'static Process>,
 }
 
 impl Host for SimulatedHost {
@@ -214,6 +221,14 @@ impl Host for SimulatedHost {
         Some(self.bucket.clone())
     }
 
+    /// Every publisher is the node itself.
+    fn dialer(&self) -> Option<sql::Dialer> {
+        let process = *self.process.get()?;
+        Some(Arc::new(move |_, _| {
+            let socket = process.connect().map(|own| Box::new(own) as Box<dyn pgstream::Socket>);
+            Box::pin(std::future::ready(socket.ok_or(io::ErrorKind::ConnectionRefused.into())))
+        }))
+    }
     fn kill_node(&self) {
         timeline::fail("twins", "a node took itself for the copy of another");
     }
