@@ -1,0 +1,43 @@
+{{- $name := include "shanghai.name" . }}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}-scale-down
+  annotations:
+    helm.sh/hook: pre-upgrade,pre-rollback
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 0
+  template:
+    spec:
+      {{- include "shanghai.pod" . | nindent 6 }}
+      serviceAccountName: {{ $name }}-scale-down
+      restartPolicy: Never
+      containers:
+        - {{ include "shanghai.script" (list . "scale-down") | indent 10 | trim }}
+          env:
+            - { name: NAME, value: {{ $name }} }
+            - { name: NAMESPACE, value: {{ quote .Release.Namespace }} }
+            - { name: DOMAIN, value: {{ include "shanghai.domain" . }} }
+            - { name: REPLICAS, value: {{ quote .Values.replicas }} }
+            - { name: SHANGHAI_CLUSTER_SECRET_FILE, value: /etc/shanghai/cluster-secret }
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata: { name: {{ $name }}-scale-down }
+---
+# The job of the next revision runs with this role.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: { name: {{ $name }}-scale-down }
+rules:
+  - { apiGroups: [apps], resources: [statefulsets/scale], resourceNames: [{{ $name }}], verbs: [get] }
+  {{- range untilStep 3 (int .Values.replicas) 1 }}
+  - { apiGroups: [""], resources: [persistentvolumeclaims], resourceNames: [data-{{ $name }}-{{ . }}], verbs: [delete] }
+  {{- end }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: { name: {{ $name }}-scale-down }
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-scale-down }
+subjects: [{ kind: ServiceAccount, name: {{ $name }}-scale-down, namespace: {{ quote .Release.Namespace }} }]
