@@ -21,7 +21,7 @@ OPTIMISED := $(foreach crate,$(CRATES),--config profile.dev.package.$(crate).opt
 # Planted bugs exist only where core_domain has debug assertions. The soak's tests need them.
 WITH_PLANTED_BUGS := --config profile.dev.package.core_domain.debug-assertions=true
 
-.PHONY: build release dist run demo demo-partition check test sim sim-coverage fuzz soak suites bench lint fmt bless setup setup-tests env
+.PHONY: build release dist image test-image run demo demo-partition check test sim sim-coverage fuzz soak suites bench lint fmt bless setup setup-tests env
 
 ## env: what to evaluate in a shell that calls cargo directly: eval $(make -s env)
 env:
@@ -97,6 +97,15 @@ release: build
 ## dist: a tarball and a Debian package of the binary to ship; prints their paths last
 dist: release
 	@scripts/dist $(RELEASE) $(CARGO_TARGET_DIR)/dist
+
+## image: an OCI image of the binary to ship; prints its path last
+image: release
+	@scripts/image $(RELEASE) $(CARGO_TARGET_DIR)/dist
+
+## test-image: the image alone, with the Compose file and with the Helm chart. It needs root
+test-image: build setup-tests
+	@scripts/setup-tests containers
+	@tests/containers/run "$$(scripts/image $(BINARY) $(CARGO_TARGET_DIR)/optimised)" $(ARGS)
 
 ## bench: ratios against PostgreSQL on this machine, of the binary to ship
 bench: release
