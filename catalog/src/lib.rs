@@ -44,6 +44,7 @@ pub mod definitions;
 pub mod deparse;
 pub mod difference;
 pub mod error;
+pub mod expiry;
 pub mod extension;
 pub mod feeds;
 pub mod index_method;

@@ -3,6 +3,7 @@
 use crate::Result;
 use crate::conflict::{MERGE, RESOLUTION, Resolution};
 use crate::error::CatalogError;
+use crate::expiry;
 use crate::placement;
 use crate::table::TableDescriptor;
 use crate::temporary::is_temporary;
@@ -48,6 +49,7 @@ pub fn has_effect(name: &str) -> bool {
         || name == AUTOVACUUM
         || name == READ_MOSTLY
         || name.starts_with(MERGE)
+        || expiry::is_option(name)
         || placement::is_placement(name)
 }
 
@@ -56,7 +58,10 @@ pub fn has_effect(name: &str) -> bool {
 /// # Errors
 /// 22023 for a boolean option with another value, or a malformed part of a placement rule.
 pub fn check_option_value(name: &str, value: &str) -> Result<()> {
-    if [AUTOVACUUM, READ_MOSTLY].contains(&name) && boolean(value).is_none() {
+    if name.starts_with("ttl_") && !expiry::is_option(name) {
+        return Err(CatalogError::unsupported(format_args!("the option {name}")));
+    }
+    if [AUTOVACUUM, READ_MOSTLY, expiry::PAUSE].contains(&name) && boolean(value).is_none() {
         let message = format!("invalid value for boolean option \"{name}\": {value}");
         return Err(CatalogError::new("22023", message));
     }
@@ -82,7 +87,7 @@ impl TableDescriptor {
     }
 }
 
-fn boolean(value: &str) -> Option<bool> {
+pub(crate) fn boolean(value: &str) -> Option<bool> {
     text::parse(&SqlType::Bool.into(), value, &TypeContext::default()).ok()?.as_bool()
 }
 
@@ -102,6 +107,7 @@ pub(crate) fn check(table: &TableDescriptor) -> Result<()> {
 /// # Errors
 /// 0A000 for an option that cannot be combined with another part of the table's definition.
 pub(crate) fn check_combinations(table: &TableDescriptor) -> Result<()> {
+    expiry::check(table)?;
     let has_partitioning = table.is_partitioned() || table.parent().is_some();
     if table.is_read_mostly() && (has_partitioning || is_temporary(table.oid)) {
         let what =
@@ -120,6 +126,8 @@ pub(crate) fn check_combinations(table: &TableDescriptor) -> Result<()> {
         "row-level security"
     } else if table.is_read_mostly() {
         READ_MOSTLY
+    } else if table.expiration().is_some() {
+        expiry::EXPRESSION
     } else if has_partitioning {
         "partitioning"
     } else if !table.inheritance.is_empty() {

@@ -521,6 +521,14 @@ impl CatalogChange {
         match self.catalog.relation_by_oid(oid) {
             Some(Relation::Table(_)) => {
                 let mut table = self.edit_table(oid)?;
+                // The job would run the old owner's triggers with the new owner's rights.
+                if table.expires_rows()
+                    && table.owner != role
+                    && !self.catalog.role(table.owner).is_some_and(|old| old.superuser)
+                {
+                    table.pause_expiry();
+                    self.notices_push("01000", format!("table \"{}\" keeps its expired rows until its new owner resets the option ttl_pause", table.name), None);
+                }
                 table.owner = role;
                 self.put_table(table);
                 let owned: Vec<Oid> = self.catalog.sequences_owned_by(oid).map(|s| s.oid).collect();
@@ -570,6 +578,13 @@ impl CatalogChange {
 
     fn check_options(&mut self, table: &TableDescriptor) -> Result<()> {
         options::check(table)?;
+        if table.expiration().is_some() && table.primary_key_ordinals().is_empty() {
+            self.notices_push(
+                "01000",
+                format!("no row of table \"{}\" expires until it has a primary key", table.name),
+                None,
+            );
+        }
         if table.row_key() == RowKey::Hidden
             && table.options.iter().any(|(name, _)| name == RESOLUTION)
         {

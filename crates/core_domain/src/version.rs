@@ -55,6 +55,10 @@ pub enum Feature {
     PreparedTransactions,
     /// Publications, change logs, replication slots and subscriptions.
     Feeds,
+    /// Older nodes would ignore them, and admit clients that they reject.
+    LoginRules,
+    /// The `ttl_` options of tables, and their jobs.
+    Expiry,
 }
 
 impl Feature {
@@ -76,6 +80,8 @@ impl Feature {
             | Self::DistributedQueries
             | Self::PreparedTransactions
             | Self::Feeds
+            | Self::LoginRules
+            | Self::Expiry
             | Self::LateSql => 8,
         }
     }
@@ -99,6 +105,8 @@ impl fmt::Display for Feature {
             Self::DistributedQueries => "distributed queries",
             Self::PreparedTransactions => "prepared transactions",
 Self::Feeds => "publications, replication slots and subscriptions",
+            Self::LoginRules => "login rules",
+            Self::Expiry => "rows that expire",
             Self::LateSql => "definitions with the types, functions and clauses of this release",
         })
     }

@@ -14,7 +14,7 @@
 //! A job commits its work in transactions that also lock its row ([`Run::lock`]). A node that has lost its claim therefore
 //! commits nothing more. A new kind of job is a variant of [`Task`].
 //!
-//! May import `server`, `backups`, `online_index` and `subscriptions`.
+//! May import `server`, `backups`, `online_index`, `expiry` and `subscriptions`.
 
 mod pacer;
 mod run;
@@ -63,6 +63,7 @@ pub(crate) enum Task {
     Backup(BackupTask),
     Restore(RestoreTask),
     Index(IndexTask),
+    Expiry(crate::expiry::ExpiryTask),
     Subscription(crate::subscriptions::SubscriptionTask),
 }
 
@@ -97,6 +98,7 @@ impl Task {
         match self {
             Self::Backup(backup) => backup.kind(),
             Self::Restore(_) => "restore",
+            Self::Expiry(_) => "expiry",
             Self::Index(index) => index.kind(),
             Self::Subscription(_) => "subscription",
         }
@@ -107,7 +109,7 @@ impl Task {
         match self {
             Self::Backup(backup) => backup.finished.map(|link| link.end),
             Self::Restore(restore) => Some(restore.at),
-            Self::Index(_) | Self::Subscription(_) => None,
+            Self::Index(_) | Self::Subscription(_) | Self::Expiry(_) => None,
         }
     }
 
@@ -115,7 +117,7 @@ impl Task {
     pub fn queue(&self) -> Option<&str> {
         match self {
             Self::Backup(backup) => Some(&backup.url),
-            Self::Restore(_) | Self::Index(_) | Self::Subscription(_) => None,
+            Self::Restore(_) | Self::Index(_) | Self::Subscription(_) | Self::Expiry(_) => None,
         }
     }
 
@@ -125,6 +127,7 @@ impl Task {
             Self::Backup(backup) => backup.carry_out(run).await,
             Self::Restore(restore) => restore.carry_out(run).await,
             Self::Index(index) => index.carry_out(run).await,
+            Self::Expiry(expiry) => expiry.carry_out(run).await,
             Self::Subscription(subscription) => subscription.carry_out(run).await,
         }
     }
@@ -140,6 +143,7 @@ impl Task {
         match self {
             Self::Backup(backup) => backup.clean_up(server, txn, error).await,
             Self::Restore(restore) => restore.clean_up(txn),
+            Self::Expiry(_) => Ok(()),
             Self::Index(index) => index.clean_up(server, txn).await,
             Self::Subscription(subscription) => subscription.clean_up(job, txn, error).await,
         }

@@ -119,7 +119,7 @@ async fn follow(server: Weak<Server>, wake: Arc<Notify>) {
 }
 
 impl Runner {
-    /// Returns the time until the next scheduled backup.
+    /// Returns the time until the next scheduled job.
     async fn round(&mut self, server: &Arc<Server>) -> SqlResult<Option<Duration>> {
         // Before the read, so that a job which has just ended is not started again.
         self.running.retain(|_, task| !task.is_finished());
@@ -128,7 +128,9 @@ impl Runner {
         for job in self.claimable(&active, server.config.node, Instant::now()) {
             self.running.insert(job.id, self.tasks.spawn(Run::take(server.clone(), job.clone())));
         }
-        schedule::follow(server, &*txn, &active).await
+        let next_backup = schedule::follow(server, &*txn, &active).await?;
+        let has_started = crate::expiry::schedule::follow(server, &*txn, &active).await?;
+        Ok(if has_started { Some(Duration::ZERO) } else { next_backup })
     }
 
     fn claimable<'a>(&mut self, active: &'a [Job], here: NodeId, now: Instant) -> Vec<&'a Job> {

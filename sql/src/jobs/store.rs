@@ -158,6 +158,7 @@ fn limited_as(task: &Task, is_scheduled: bool) -> &'static str {
         Task::Backup(_) if is_scheduled => "continuous backups",
         Task::Backup(_) => "backups",
         Task::Restore(_) => "restores",
+        Task::Expiry(_) => "deletions of expired rows",
         Task::Subscription(_) => "subscriptions",
         Task::Index(_) => "concurrent index changes",
     }

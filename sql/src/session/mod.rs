@@ -24,6 +24,7 @@
 //! jobs.rs         BACKUP, RESTORE, SHOW BACKUPS, CANCEL JOB
 //! replication.rs  the commands of a replication connection; replication_functions.rs has the SQL functions
 //! subscriptions.rs  CREATE, ALTER and DROP SUBSCRIPTION; replicated.rs has the session that applies one
+//! background.rs  sessions in which jobs work
 //! identity.rs     SET ROLE; what a role may do while its statement runs
 //! measure.rs      metrics, statistics and traces of statements
 //! constraints.rs  SET CONSTRAINTS, and what waits for COMMIT
@@ -52,6 +53,7 @@
 
 mod admit;
 mod alter_system;
+mod background;
 mod begin;
 mod built_ins;
 mod command;

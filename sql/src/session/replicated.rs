@@ -7,7 +7,7 @@ use super::transaction::Block;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::change_log::{Record, log_of};
 use crate::exec::context::ExecContext;
-use crate::server::{ConnectParams, Server};
+use crate::server::Server;
 use crate::settings::Delegate;
 use catalog::deparse::qualified;
 use catalog::feeds::Subscription;
@@ -17,22 +17,8 @@ use futures::future::BoxFuture;
 use planner::{CopyPlan, Plan};
 use std::sync::Arc;
 
-/// Whatever the role and the database were given.
-const SETTINGS: [(&str, &str); 13] = [
-    ("session_replication_role", "replica"),
-    ("consistency", "strong"),
-    ("locking", "pessimistic"),
-    ("default_transaction_isolation", "read committed"),
-    ("default_transaction_read_only", "off"),
-    ("statement_timeout", "0"),
-    ("lock_timeout", "0"),
-    ("transaction_timeout", "0"),
-    ("client_encoding", "UTF8"),
-    ("datestyle", "ISO, MDY"),
-    ("intervalstyle", "postgres"),
-    ("xmloption", "content"),
-    ("search_path", ""),
-];
+const SETTINGS: [(&str, &str); 3] =
+    [("session_replication_role", "replica"), ("lock_timeout", "0"), ("search_path", "")];
 
 impl Session {
     pub(crate) fn for_subscription<'a>(
@@ -40,33 +26,11 @@ impl Session {
         subscription: &'a Subscription,
     ) -> BoxFuture<'a, SqlResult<Self>> {
         Box::pin(async move {
-            let catalog = server.catalog.refresh().await?;
-            let Some((owner, database)) =
-                catalog.role(subscription.owner).zip(catalog.database(subscription.database))
-            else {
-                return Err(SqlError::new(
-                    "55000",
-                    "the subscription's owner or database was dropped",
-                ));
-            };
-            let settings = vec![(
-                "application_name".to_owned(),
-                format!("subscription {}", subscription.name),
-            )];
-            let params = ConnectParams {
-                user: owner.name.clone(),
-                database: database.name.clone(),
-                settings,
-                ..ConnectParams::default()
-            };
-            let mut session = server.connect_as(params, true).await?;
-            SETTINGS.iter().try_for_each(|(name, value)| {
-                session.core.settings.lock().set_reset_value(name, value)
-            })?;
-            // The later version reads the values of both, such as infinite intervals.
-            session.core.settings.lock().pin_version(datum::PgVersion::V18);
+            let name = format!("subscription {}", subscription.name);
+            let mut session =
+                Self::for_job(server, subscription.owner, subscription.database, name, &SETTINGS)
+                    .await?;
             session.is_subscriber = true;
-            session.renew_effective();
             Ok(session)
         })
     }

@@ -257,7 +257,12 @@ impl CatalogChange {
             row_id_min: next_row_id,
             ..TableDescriptor::clone(table)
         };
-        let tables: Vec<TableDescriptor> = source.tables.iter().map(placed).collect();
+        let mut tables: Vec<TableDescriptor> = source.tables.iter().map(placed).collect();
+        // The restore may be meant to bring back rows that have expired.
+        for table in tables.iter_mut().filter(|table| table.expires_rows()) {
+            table.pause_expiry();
+            self.notices_push("01000", format!("the restored table \"{}\" keeps its expired rows until you reset its option ttl_pause", table.name), None);
+        }
         let mut restored = match source.selection {
             Selection::Cluster => self.restore_cluster(source, reservation, tables),
             Selection::Database { name, new_name } => {

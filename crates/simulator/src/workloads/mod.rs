@@ -19,6 +19,7 @@
 //! | `cloning.rs` | A copy of a database has its rows of one moment, and complete indexes. |
 //! | `periods.rs` | The parents of a foreign key with PERIOD cover each child. |
 //! | `feeds.rs` | A slot's stream is the history, at the same positions from every node. A subscription applies each transaction once. |
+//! | `expiry.rs` | Every expired row goes, and none whose life was extended. |
 //!
 //! These work on the tables of the others, and must change none of their answers:
 //!
@@ -35,6 +36,7 @@ mod batches;
 mod causal;
 mod cloning;
 mod constraints;
+mod expiry;
 mod feeds;
 mod inheritance;
 mod lists;
@@ -144,6 +146,7 @@ const OWNERS: &[Kind] = &[
     Kind::of::<cloning::Cloning>(),
     Kind::of::<periods::Periods>(),
     Kind::of::<feeds::Feeds>(),
+    Kind::of::<expiry::Expiry>(),
 ];
 
 /// Those that work on the others' tables, and in how many of a hundred seeds.

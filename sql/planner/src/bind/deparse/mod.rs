@@ -460,6 +460,49 @@ pub fn bind_trigger_condition(
     })
 }
 
+/// Checks the expression by which the rows of `table` expire, if it has one.
+///
+/// # Errors
+/// Those of binding it; 42804 unless it is a `timestamptz`; 0A000 if it depends on more than the row.
+pub fn check_expiration(catalog: &Catalog, table: &catalog::TableDescriptor) -> Result<()> {
+    use catalog::expiry::EXPRESSION;
+    let Some(sql) = table.expiration() else { return Ok(()) };
+    let bind = |binder: &mut Binder<'_>| {
+        // The job has an empty search path.
+        let context = BindContext { search_path: &[], ..*binder.context };
+        let (ast, row) = (crate::parse::parse_expr(sql)?, super::table::row_of(table));
+        with_context(&context, sql, |binder| {
+            binder.row_expr(&ast, &table.name, &row, Clause::Expiration)
+        })
+    };
+    let bound = with_binder_of(
+        table.owner,
+        catalog,
+        table.database,
+        None,
+        sql,
+        &TypeContext::default(),
+        bind,
+    )
+    .map_err(|error| {
+        crate::PlanError::new(
+            error.sqlstate,
+            format!("{EXPRESSION} of table \"{}\": {}", table.name, error.message),
+        )
+    })?;
+    if bound.calls_routine() || bound.is_volatile() {
+        return Err(crate::PlanError::unsupported(format_args!(
+            "a volatile or user-defined function in {EXPRESSION}"
+        )));
+    }
+    if *bound.sql_type() != datum::SqlType::Timestamptz {
+        return Err(crate::PlanError::new(
+            "42804",
+            format!("{EXPRESSION} must be of type timestamp with time zone"),
+        ));
+    }
+    Ok(())
+}
 /// A publication's filter, over the row of `table`.
 ///
 /// # Errors

@@ -1,0 +1,65 @@
+//! The options by which a table's rows expire. Their names are CockroachDB's.
+
+use crate::options::boolean;
+use crate::temporary::is_temporary;
+use crate::{Catalog, CatalogError, Result, TableDescriptor};
+
+pub const EXPRESSION: &str = "ttl_expiration_expression";
+pub(crate) const PAUSE: &str = "ttl_pause";
+
+pub(crate) fn is_option(name: &str) -> bool {
+    name == EXPRESSION || name == PAUSE
+}
+
+impl TableDescriptor {
+    /// The expression for the time at which a row expires.
+    pub fn expiration(&self) -> Option<&String> {
+        self.options.iter().find(|(name, _)| name == EXPRESSION).map(|(_, sql)| sql)
+    }
+
+    /// Whether its expired rows are to be deleted now.
+    pub fn expires_rows(&self) -> bool {
+        self.expiration().is_some()
+            && !self
+                .options
+                .iter()
+                .any(|(name, value)| name == PAUSE && boolean(value) == Some(true))
+    }
+
+    pub fn has_expiry_options(&self) -> bool {
+        self.options.iter().any(|(name, _)| is_option(name))
+    }
+
+    pub(crate) fn pause_expiry(&mut self) {
+        self.options.retain(|(name, _)| name != PAUSE);
+        self.options.push((PAUSE.to_owned(), "true".to_owned()));
+    }
+}
+
+/// # Errors
+/// 0A000 for a table that no job can delete from.
+pub(crate) fn check(table: &TableDescriptor) -> Result<()> {
+    if table.has_expiry_options() && (is_temporary(table.oid) || table.materialized.is_some()) {
+        return Err(CatalogError::unsupported(
+            "expiry in a temporary table or a materialized view",
+        ));
+    }
+    Ok(())
+}
+
+/// Checks a table that has expiry options against the other tables of its partition tree.
+///
+/// # Errors
+/// 0A000 for options on two levels, since the parent's job would ignore the partition's.
+pub fn check_levels(table: &TableDescriptor, catalog: &Catalog) -> Result<()> {
+    let mut relatives = catalog.ancestors(table.oid).chain(catalog.partition_tree(table.oid));
+    if let Some(other) =
+        relatives.find(|other| other.oid != table.oid && other.has_expiry_options())
+    {
+        return Err(CatalogError::unsupported(format_args!(
+            "expiry on both a table and its partition (\"{}\" and \"{}\")",
+            table.name, other.name
+        )));
+    }
+    Ok(())
+}

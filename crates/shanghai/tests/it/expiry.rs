@@ -1,0 +1,160 @@
+//! Rows that expire, together with other features. The simulator adds faults and races.
+
+use crate::consistency::until;
+use testkit::simple_client::BlockingClient;
+use testkit::{NodeProcess, Server, output_of, overtime, psql};
+
+const TABLE: &str = "CREATE TABLE t (id int PRIMARY KEY, ends timestamptz DEFAULT '2001-01-01') WITH (ttl_expiration_expression = 'ends -- a comment')";
+const IDS: &str = "SELECT string_agg(id::text, ' ' ORDER BY id) FROM t";
+
+/// No job runs before `start_jobs`.
+fn node(sql: &str) -> (NodeProcess, Server) {
+    let node = crate::node();
+    let server = node.server();
+    psql(&server, "ALTER SYSTEM SET ttl_interval = 0");
+    psql(&server, "ALTER SYSTEM SET privileges = 'enforced'");
+    psql(&server, sql);
+    (node, server)
+}
+
+fn start_jobs(server: &Server) {
+    psql(server, "ALTER SYSTEM SET ttl_interval = '1s'");
+}
+
+fn await_answer(server: &Server, sql: &str, expected: &str) {
+    until(sql, server, sql, |answer| answer == expected);
+}
+
+#[test]
+fn expired_rows_go_through_partitions_foreign_keys_and_the_owners_triggers() {
+    let (_node, server) = node(
+        "CREATE EXTENSION citext; CREATE ROLE ann; GRANT CREATE ON SCHEMA public TO ann; SET ROLE ann;
+         CREATE TABLE \"a b\" (\"K\" citext, id int, made timestamptz, PRIMARY KEY (\"K\", id)) PARTITION BY HASH (id)
+             WITH (ttl_expiration_expression = $$made + interval '1 hour'$$);
+         CREATE TABLE even PARTITION OF \"a b\" FOR VALUES WITH (MODULUS 2, REMAINDER 0);
+         CREATE TABLE odd PARTITION OF \"a b\" FOR VALUES WITH (MODULUS 2, REMAINDER 1);
+         CREATE TABLE child (k citext, id int, PRIMARY KEY (k, id), FOREIGN KEY (k, id) REFERENCES \"a b\" ON DELETE CASCADE);
+         CREATE TABLE gone (actor text);
+         CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO public.gone VALUES (current_user); RETURN old; END';
+         CREATE TRIGGER note AFTER DELETE ON \"a b\" FOR EACH ROW EXECUTE FUNCTION note();
+         INSERT INTO \"a b\" SELECT substr('aBcD', n % 4 + 1, 1), n, (ARRAY[now(), now() - interval '2 hours'])[n % 3] FROM generate_series(1, 2400) n;
+         INSERT INTO child SELECT \"K\", id FROM \"a b\" WHERE id <= 30",
+    );
+    psql(&server, "ALTER SYSTEM RESET ttl_interval");
+    await_answer(
+        &server,
+        "SELECT status, error FROM shanghai.jobs WHERE kind = 'expiry'",
+        "succeeded|",
+    );
+    let counts = "SELECT count(*), max(id % 3), (SELECT count(*) FROM child), (SELECT count(*) FROM gone WHERE actor = 'ann') FROM \"a b\"";
+    assert_eq!(psql(&server, counts).trim(), "1600|1|20|800");
+}
+
+#[test]
+fn a_referenced_or_locked_row_stays_alone_and_is_reported() {
+    let (_node, server) = node(&format!(
+        "{TABLE}; INSERT INTO t SELECT generate_series(1, 20); CREATE TABLE child (id int REFERENCES t); INSERT INTO child VALUES (3)"
+    ));
+    let mut client = BlockingClient::connect(&server, overtime::LIMIT).unwrap();
+    client.query("BEGIN; UPDATE t SET ends = 'infinity' WHERE id = 7").unwrap();
+    start_jobs(&server);
+    await_answer(
+        &server,
+        "SELECT bool_or(error ~ 'deleted: 2;.*child_id_fkey') FROM shanghai.jobs",
+        "t",
+    );
+    assert_eq!(psql(&server, IDS).trim(), "3 7");
+    client.query("DELETE FROM child; COMMIT").unwrap();
+    await_answer(&server, IDS, "7");
+}
+
+#[test]
+fn a_pause_stops_a_running_job_and_a_restored_table_is_paused() {
+    let (_node, server) = node(&format!("{TABLE}; INSERT INTO t SELECT generate_series(1, 3)"));
+    let folder = tempfile::tempdir().unwrap();
+    psql(&server, &format!("BACKUP INTO 'file://{}'", folder.path().display()));
+    psql(
+        &server,
+        &format!("RESTORE TABLE t FROM 'file://{}' AS restored", folder.path().display()),
+    );
+    let mut client = BlockingClient::connect(&server, overtime::LIMIT).unwrap();
+    client.query("BEGIN; ALTER TABLE t SET (ttl_pause = true)").unwrap();
+    start_jobs(&server);
+    let status = "SELECT status FROM shanghai.jobs WHERE kind = 'expiry'";
+    await_answer(&server, status, "running");
+    client.query("COMMIT").unwrap();
+    await_answer(&server, status, "succeeded");
+    assert_eq!(psql(&server, IDS).trim(), "1 2 3");
+    psql(&server, "ALTER TABLE t RESET (ttl_pause)");
+    await_answer(&server, "SELECT count(*), (SELECT count(*) FROM restored) FROM t", "0|3");
+}
+
+#[test]
+fn the_expression_is_one_of_the_row_and_stays_valid() {
+    let (_node, server) =
+        node(&format!("{TABLE}; CREATE FUNCTION own() RETURNS timestamptz STABLE RETURN now()"));
+    let set = |expression: &str| format!("SET (ttl_expiration_expression = '{expression}')");
+    for (change, sqlstate) in [
+        (set("id"), "42804"),
+        (set("ends) IS NULL OR (ends"), "42601"),
+        (set("(SELECT now())"), "0A000"),
+        (set("max(ends)"), "42803"),
+        (set("clock_timestamp()"), "0A000"),
+        (set("public.own()"), "0A000"),
+        (set("$1"), "42P02"),
+        (set("(NULL::t).ends"), "42704"),
+        ("SET (ttl_expire_after = '1 day')".into(), "0A000"),
+        ("SET (conflict_resolution = 'last_write_wins')".into(), "0A000"),
+        ("DROP ends".into(), "42703"),
+        ("RENAME ends TO began".into(), "42703"),
+        ("ALTER ends TYPE date".into(), "42804"),
+    ] {
+        let outcome = output_of(server.command("psql").args([
+            "-X",
+            "-vVERBOSITY=verbose",
+            "-c",
+            &format!("ALTER TABLE t {change}"),
+        ]));
+        assert!(
+            outcome.as_ref().is_err_and(|error| error.contains(sqlstate)),
+            "{change}: {outcome:?}"
+        );
+    }
+}
+
+#[test]
+fn a_row_for_which_the_expression_fails_keeps_no_other() {
+    let (_node, server) = node(
+        "CREATE TABLE t (id int PRIMARY KEY, ends text) WITH (ttl_expiration_expression = 'ends::timestamptz');
+         INSERT INTO t VALUES (1, 'epoch'), (2, 'soon'), (3, 'infinity'), (4, 'epoch')",
+    );
+    start_jobs(&server);
+    await_answer(&server, IDS, "2 3");
+}
+
+#[test]
+fn no_job_overrides_a_partitions_options_or_runs_another_owners_triggers() {
+    let (_node, server) = node(&format!(
+        "{TABLE}; INSERT INTO t VALUES (1); CREATE ROLE ann; ALTER TABLE t OWNER TO ann;
+         CREATE TABLE whole (LIKE t INCLUDING ALL) PARTITION BY LIST (id) WITH (ttl_expiration_expression = 'ends')"
+    ));
+    let attach = "ALTER TABLE whole ATTACH PARTITION t DEFAULT";
+    assert!(
+        output_of(server.command("psql").args(["-Xc", attach]))
+            .unwrap_err()
+            .contains("expiry on both")
+    );
+    let is_paused = "SELECT 'ttl_pause=true' = ANY (reloptions) FROM pg_class WHERE relname = 't'";
+    assert_eq!(psql(&server, is_paused).trim(), "f");
+    psql(&server, "REASSIGN OWNED BY ann TO shanghai");
+    assert_eq!(psql(&server, is_paused).trim(), "t");
+    psql(
+        &server,
+        &format!(
+            "ALTER TABLE t RESET (ttl_pause, ttl_expiration_expression), OWNER TO ann; {attach}"
+        ),
+    );
+    start_jobs(&server);
+    await_answer(&server, "SELECT bool_or(error ~ 'another owner') FROM shanghai.jobs", "t");
+    assert_eq!(psql(&server, IDS).trim(), "1");
+}
