@@ -12,6 +12,7 @@
 //! online_index/  CREATE and DROP INDEX CONCURRENTLY, as jobs
 //! feeds/     replication slots and their streams
 //! subscriptions/  applies the streams of other servers, as jobs
+//! expiry/    deletes rows that have expired, as jobs
 //! notify/    LISTEN and NOTIFY, events of the cluster
 //! monitor/   metrics, statement statistics and kept traces
 //! settings/  the settings that exist, and one session's values
@@ -50,6 +51,7 @@ mod backups;
 mod cpu;
 pub mod error;
 mod exec;
+mod expiry;
 mod feeds;
 mod handoff;
 #[cfg(test)]
@@ -84,7 +86,8 @@ pub use pgstream::Dialer;
 pub use server::catalog_copy::CatalogCopy;
 pub use server::guarantees::{StatementCount, WaitCount};
 pub use server::{
-    ClusterView, ConnectParams, NoCluster, Server, ServerConfig, TRANSACTION_BYTES_DEFAULT,
+    ClusterView, ConnectParams, NoCluster, RuledLogin, Server, ServerConfig,
+    TRANSACTION_BYTES_DEFAULT,
 };
 pub use session::prepared::{Prepared, Statement};
 pub use session::replication::Reply;

@@ -116,6 +116,12 @@ impl Channel {
         self.message_bytes_max = message_bytes_max;
     }
 
+    /// The client has proved that it has the key of the first. Nothing else is checked yet.
+    pub fn client_certificates(&self) -> &[tls::CertificateDer<'static>] {
+        let Stream::Tls(stream, _) = &self.stream else { return &[] };
+        stream.get_ref().1.peer_certificates().unwrap_or_default()
+    }
+
     /// What binds an authentication to this connection, if it has TLS with a certificate that allows it.
     pub fn end_point_hash(&self) -> Option<&[u8]> {
         match &self.stream {

@@ -5,6 +5,7 @@
 //! drain.rs        the stages in which a stopping node closes its connections
 //! listeners.rs    the TCP port and the Unix socket
 //! startup.rs      a fresh socket → TLS, version, authentication, session
+//! authentication.rs  the messages of each login method
 //! connection.rs   the conversation: simple queries, errors, ReadyForQuery
 //! extended.rs     Parse, Bind, Describe, Execute, Close; portals
 //! pipeline.rs     the transaction between two Syncs
@@ -27,6 +28,7 @@
 // The futures of statements nest deeply, and the check that they are `Send` follows them all.
 #![recursion_limit = "256"]
 
+mod authentication;
 mod channel;
 pub mod config;
 mod connection;

@@ -67,6 +67,9 @@ impl Port {
 }
 
 impl Listeners {
+    pub(crate) fn has_unix_socket(&self) -> bool {
+        self.unix.is_some()
+    }
     /// Also listens on `directory/.s.PGSQL.PORT`, where libpq looks. As with PostgreSQL, the directory's permissions decide
     /// which users can connect.
     ///

@@ -37,6 +37,9 @@ pub async fn serve(
     drain: Drain,
 ) -> io::Result<()> {
     let listener = listener.into();
+    if listener.has_unix_socket() {
+        sql.note_unix_socket();
+    }
     let places = config.connections_max.min(Semaphore::MAX_PERMITS);
     let sessions = Arc::new(Semaphore::new(places));
     let refusals = Arc::new(Semaphore::new(REFUSALS_MAX));

@@ -15,13 +15,12 @@
 //! bytes, and the whole of it ends at `startup_timeout` (in `serve.rs`).
 
 use crate::channel::{Channel, ReadFailure, Stream};
-use crate::config::{Authentication, WireConfig};
+use crate::config::WireConfig;
 use crate::failure::Failure;
 use crate::listeners::Peer;
 use crate::outgoing::Outgoing;
-use crate::scram::{Exchange, Offer, ScramFailure};
-use bytes::{Bytes, BytesMut};
-use frontend::{Body, Malformed, StartupPacket, decode_startup};
+use bytes::BytesMut;
+use frontend::{Malformed, StartupPacket, decode_startup};
 use pgwire::messages::startup::{
     Authentication as Answer, BackendKeyData, NegotiateProtocolVersion, SecretKey,
 };
@@ -49,14 +48,14 @@ pub enum Entry {
 
 /// Reads a client's startup message in order to refuse it. `None` if no client is left to be told.
 pub async fn hear_out(stream: Stream, peer: Peer, tls: &ServerTls) -> Option<Channel> {
-    let mut channel = open_channel(stream, Some(tls)).await.ok()?;
+    let mut channel = open_channel(stream, Some(tls), false).await.ok()?;
     loop {
         let packet = channel.read_startup().await.ok()?;
         match decode_startup(&packet) {
             Ok(StartupPacket::Ssl) if channel.is_tcp_in_clear() => {
                 channel.out.negotiation(b'S');
                 channel.flush().await.ok()?;
-                channel = accept_tls(channel, tls.current(), peer).await?;
+                channel = accept_tls(channel, tls.current(), peer, false).await?;
             }
             Ok(StartupPacket::Ssl | StartupPacket::GssEncryption) => {
                 channel.out.negotiation(b'N');
@@ -68,7 +67,11 @@ pub async fn hear_out(stream: Stream, peer: Peer, tls: &ServerTls) -> Option<Cha
     }
 }
 
-async fn open_channel(stream: Stream, tls: Option<&ServerTls>) -> std::io::Result<Channel> {
+async fn open_channel(
+    stream: Stream,
+    tls: Option<&ServerTls>,
+    asks_for_certificate: bool,
+) -> std::io::Result<Channel> {
     let (tls, stream) = match (tls, stream) {
         (Some(tls), Stream::Plain(stream)) => (tls, stream),
         (_, other) => return Ok(Channel::new(other)),
@@ -79,14 +82,19 @@ async fn open_channel(stream: Stream, tls: Option<&ServerTls>) -> std::io::Resul
         return Ok(Channel::new(Stream::Plain(stream)));
     }
     let presented = tls.current();
-    let stream = presented.sql.accept(stream).await?;
+    let stream = presented.sql(asks_for_certificate).accept(stream).await?;
     if stream.get_ref().1.alpn_protocol() != Some(ServerTls::SQL_ALPN) {
         return Err(std::io::Error::other("direct TLS without ALPN protocol postgresql"));
     }
     Ok(Channel::new(Stream::Tls(Box::new(stream), presented)))
 }
 
-async fn accept_tls(channel: Channel, presented: Arc<Presented>, peer: Peer) -> Option<Channel> {
+async fn accept_tls(
+    channel: Channel,
+    presented: Arc<Presented>,
+    peer: Peer,
+    asks_for_certificate: bool,
+) -> Option<Channel> {
     let stream = match channel.into_plain() {
         Ok(stream) => stream,
         Err(failure) => {
@@ -94,7 +102,7 @@ async fn accept_tls(channel: Channel, presented: Arc<Presented>, peer: Peer) -> 
             return None;
         }
     };
-    match presented.sql.accept(stream).await {
+    match presented.sql(asks_for_certificate).accept(stream).await {
         Ok(stream) => Some(Channel::new(Stream::Tls(Box::new(stream), presented))),
         Err(error) => {
             tracing::debug!(%peer, %error, "TLS handshake failed");
@@ -110,13 +118,15 @@ pub fn too_many_clients() -> SqlError {
 impl Door {
     /// `full`: more sessions are not wanted, but cancel requests are.
     pub async fn enter(&self, stream: Stream, peer: Peer, full: bool) -> Entry {
-        let mut channel = match open_channel(stream, self.config.tls.as_deref()).await {
-            Ok(channel) => channel,
-            Err(error) => {
-                tracing::debug!(%peer, %error, "TLS handshake failed");
-                return Entry::Nobody;
-            }
-        };
+        let asks_for_certificate = self.sql.asks_for_certificates();
+        let mut channel =
+            match open_channel(stream, self.config.tls.as_deref(), asks_for_certificate).await {
+                Ok(channel) => channel,
+                Err(error) => {
+                    tracing::debug!(%peer, %error, "TLS handshake failed");
+                    return Entry::Nobody;
+                }
+            };
         let startup = match self.negotiate(&mut channel).await {
             Ok(Request::Startup(startup)) => startup,
             Ok(Request::Cancel { pid, secret }) => {
@@ -124,7 +134,7 @@ impl Door {
                 return Entry::Nobody;
             }
             Ok(Request::Tls(acceptor)) => {
-                return match accept_tls(channel, acceptor, peer).await {
+                return match accept_tls(channel, acceptor, peer, asks_for_certificate).await {
                     Some(channel) => self.enter_within_tls(channel, peer, full).await,
                     None => Entry::Nobody,
                 };
@@ -242,7 +252,7 @@ impl Door {
     async fn log_in(
         &self,
         channel: &mut Channel,
-        params: ConnectParams,
+        mut params: ConnectParams,
         peer: Peer,
     ) -> Result<Session, Failure> {
         if channel.is_tcp_in_clear()
@@ -253,48 +263,8 @@ impl Door {
                 .with_hint("Connect with sslmode=require or sslmode=verify-full.")
                 .into());
         }
-        let auth_method = match self.config.authentication {
-            Authentication::Trust => None,
-            Authentication::Scram => {
-                self.authenticate(channel, &params.user, peer).await?;
-                Some("scram-sha-256")
-            }
-        };
-        Ok(self.sql.connect(ConnectParams { auth_method, ..params }).await?)
-    }
-
-    async fn authenticate(
-        &self,
-        channel: &mut Channel,
-        user: &str,
-        peer: Peer,
-    ) -> Result<(), Failure> {
-        let offer = Offer::new(channel.end_point_hash());
-        let response = ask(channel, &Answer::SASL(offer.mechanisms())).await?;
-        let mut body = Body { rest: &response };
-        let mechanism = body.string().map_err(malformed)?;
-        let client_first = body.value().map_err(malformed)?.unwrap_or_default();
-        if !offer.accepts(mechanism, client_first) {
-            return Err(protocol_violation(
-                "client selected an invalid SASL authentication mechanism",
-            )
-            .into());
-        }
-        let verifier = self.sql.scram_secret(user).await?;
-        let garbled = |_| protocol_violation("malformed SCRAM message");
-        let (server_first, exchange) =
-            Exchange::begin(&offer, verifier.as_deref(), self.sql.mock_salt(user), client_first)
-                .map_err(garbled)?;
-        let client_final = ask(channel, &Answer::SASLContinue(Bytes::from(server_first))).await?;
-        let mut failure = None;
-        let check =
-            async { exchange.finish(&client_final).map_err(|why| failure = Some(why)).ok() };
-        let checked = self.sql.check_password(user, peer.0.map(|peer| peer.ip()), check).await;
-        let server_final = match failure {
-            Some(malformed @ ScramFailure::Malformed) => return Err(garbled(malformed).into()),
-            Some(ScramFailure::WrongPassword) | None => checked?,
-        };
-        pgwire_message(&mut channel.out, &Answer::SASLFinal(Bytes::from(server_final)))
+        Box::pin(self.authenticate(channel, &mut params, peer)).await?;
+        Ok(self.sql.connect(params).await?)
     }
 }
 
@@ -367,23 +337,8 @@ fn negotiate_version(startup: &Startup, out: &mut Outgoing) -> Result<(), Failur
     Ok(())
 }
 
-/// Sends a question of the authentication and waits for its answer.
-async fn ask(channel: &mut Channel, question: &Answer) -> Result<Bytes, Failure> {
-    pgwire_message(&mut channel.out, question)?;
-    channel.flush().await?;
-    let frame = channel.read_frame().await?;
-    if frame.tag != b'p' {
-        return Err(protocol_violation(&format!(
-            "expected SASL response, got message type {}",
-            frame.tag
-        ))
-        .into());
-    }
-    Ok(frame.body)
-}
-
 /// Start-up's rare messages are pgwire's.
-fn pgwire_message(
+pub(crate) fn pgwire_message(
     out: &mut Outgoing,
     message: &impl pgwire::messages::Message,
 ) -> Result<(), Failure> {
@@ -404,11 +359,11 @@ fn refused(channel: Channel, failure: Failure, peer: Peer) -> Entry {
     }
 }
 
-fn malformed(_: Malformed) -> SqlError {
+pub(crate) fn malformed(_: Malformed) -> SqlError {
     protocol_violation("invalid startup packet layout: expected terminator as last byte")
 }
 
-fn protocol_violation(message: &str) -> SqlError {
+pub(crate) fn protocol_violation(message: &str) -> SqlError {
     SqlError::fatal("08P01", message)
 }
 

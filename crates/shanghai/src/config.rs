@@ -65,6 +65,9 @@ pub struct Options {
     /// PEM file with that certificate's private key
     #[arg(long, env = "SHANGHAI_RPC_KEY", value_name = "FILE")]
     pub rpc_key: Option<PathBuf>,
+    /// With --rpc-ca: the names or addresses of which another node's certificate must have one
+    #[arg(long, env = "SHANGHAI_RPC_NAMES", value_name = "HOST", value_delimiter = ',')]
+    pub rpc_names: Vec<String>,
     /// File with the password that role shanghai gets in a new cluster; or set SHANGHAI_INITIAL_PASSWORD
     #[arg(long, env = "SHANGHAI_INITIAL_PASSWORD_FILE", value_name = "FILE")]
     pub initial_password_file: Option<PathBuf>,
@@ -143,6 +146,7 @@ pub struct Config {
     pub auth: Option<Authentication>,
     pub initial_password: Option<InitialPassword>,
     pub credentials: Option<NodeCredentials>,
+    pub rpc_names: Vec<String>,
     pub tls: Option<(PathBuf, PathBuf)>,
     /// The hosts that the flags name.
     pub tls_names: Vec<String>,
@@ -177,6 +181,9 @@ impl Config {
             Some("scram-sha-256") => Some(Authentication::Scram),
             Some(other) => bail!("--auth {other:?} is neither trust nor scram-sha-256"),
         };
+        if !options.rpc_names.is_empty() && options.rpc_ca.is_none() {
+            bail!("--rpc-names needs --rpc-ca");
+        }
         let credentials = NodeCredentials::of(
             options.cluster_secret_file,
             [options.rpc_ca, options.rpc_cert, options.rpc_key],
@@ -236,6 +243,7 @@ impl Config {
             credentials,
             tls,
             tls_names,
+            rpc_names: options.rpc_names,
             is_insecure: options.insecure,
             settings,
             log_format: options.log_format.unwrap_or_else(|| "text".into()),
@@ -350,6 +358,7 @@ impl Options {
             rpc_ca: self.rpc_ca.or(other.rpc_ca),
             rpc_cert: self.rpc_cert.or(other.rpc_cert),
             rpc_key: self.rpc_key.or(other.rpc_key),
+            rpc_names: if self.rpc_names.is_empty() { other.rpc_names } else { self.rpc_names },
             initial_password_file: self.initial_password_file.or(other.initial_password_file),
             require_tls: self.require_tls.or(other.require_tls),
             tls_names: if self.tls_names.is_empty() { other.tls_names } else { self.tls_names },

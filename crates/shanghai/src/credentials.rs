@@ -59,8 +59,16 @@ impl Credentials {
             },
             (None, _) => ServerSource::SelfSigned { directory: config.data_dir.clone() },
         };
+        if matches!(node, Some(NodeSource::Files { .. })) && config.rpc_names.is_empty() {
+            tracing::warn!(
+                "every certificate of --rpc-ca admits its holder as a node: set --rpc-names"
+            );
+        }
         Ok(Self {
-            node: node.map(NodeTls::new).transpose()?.map(Arc::new),
+            node: node
+                .map(|source| NodeTls::new(source)?.with_names(&config.rpc_names))
+                .transpose()?
+                .map(Arc::new),
             server: Arc::new(ServerTls::new(server)?),
         })
     }

@@ -6,6 +6,7 @@
 //! an operator's PEM files (files.rs) can take the place of either certificate
 //! end_point.rs hashes the server certificate for channel binding
 //! client.rs connects to a server outside the cluster
+//! client_certificates.rs checks those of SQL clients
 //! ```
 //!
 //! Invariants, as absences: no cryptography is implemented here, only put together from ring, rustls, rcgen, p256 and sha2; no
@@ -13,6 +14,7 @@
 
 mod authority;
 mod client;
+mod client_certificates;
 mod end_point;
 mod files;
 mod nodes;
@@ -22,7 +24,9 @@ mod server;
 
 pub use authority::Authority;
 pub use client::{ClientTls, Verification};
+pub use client_certificates::ClientAuthorities;
 pub use nodes::{NodeSource, NodeTls};
+pub use rustls_pki_types::CertificateDer;
 pub use secret::{new_secret, read_authorities};
 pub use server::{Presented, Requirement, ServerSource, ServerTls};
 pub use tokio_rustls::{

@@ -1,5 +1,5 @@
-//! Mutual TLS 1.3 between nodes. Any certificate of a trusted authority admits its holder. Host names are not checked:
-//! every member may call every service, so a name would exclude no one.
+//! Mutual TLS 1.3 between nodes. Any certificate of a trusted authority admits its holder, unless the members' names are
+//! given. Then it must have one of them, no matter which: every member may call every service.
 //!
 //! While a secret is replaced, a node has two authorities. The caller names the one that it wants in the handshake (SNI),
 //! and tries the other if that fails. So two nodes talk as long as they share any secret.
@@ -35,7 +35,11 @@ pub enum NodeSource {
     Files { authority: PathBuf, certificate: PathBuf, key: PathBuf },
 }
 
-pub struct NodeTls(Renewed<Vec<Credential>>);
+pub struct NodeTls {
+    credentials: Renewed<Vec<Credential>>,
+    /// Empty: any.
+    names: Vec<ServerName<'static>>,
+}
 
 /// Both directions, under one authority.
 struct Credential {
@@ -49,7 +53,33 @@ impl NodeTls {
     /// A file cannot be read, or the certificate would not be accepted by the other nodes.
     pub fn new(source: NodeSource) -> Result<Self> {
         let is_issued = matches!(source, NodeSource::Issued(_));
-        Renewed::new(is_issued, move |now| credentials(&source, now)).map(Self)
+        Renewed::new(is_issued, move |now| credentials(&source, now))
+            .map(|credentials| Self { credentials, names: Vec::new() })
+    }
+
+    /// Talks only to nodes whose certificates have one of these DNS names or IP addresses.
+    ///
+    /// # Errors
+    /// A name is neither.
+    pub fn with_names(self, names: &[String]) -> Result<Self> {
+        let parse = |name: &String| {
+            ServerName::try_from(name.clone())
+                .map_err(|cause| error(format_args!("{name:?}: {cause}")))
+        };
+        Ok(Self { names: names.iter().map(parse).collect::<Result<_>>()?, ..self })
+    }
+
+    fn check_name(&self, connection: &rustls::CommonState) -> io::Result<()> {
+        let certificate = connection
+            .peer_certificates()
+            .and_then(|chain| ParsedCertificate::try_from(chain.first()?).ok());
+        let has_name = |own: ParsedCertificate<'_>| {
+            self.names.iter().any(|name| rustls::client::verify_server_name(&own, name).is_ok())
+        };
+        match self.names.is_empty() || certificate.is_some_and(has_name) {
+            true => Ok(()),
+            false => Err(io::Error::other("its certificate has none of the names in --rpc-names")),
+        }
     }
 
     /// Reads the files again.
@@ -57,7 +87,7 @@ impl NodeTls {
     /// # Errors
     /// As [`new`](Self::new). The old certificates stay in use.
     pub fn reload(&self) -> Result<()> {
-        self.0.renew(SystemTime::now())
+        self.credentials.renew(SystemTime::now())
     }
 
     /// # Errors
@@ -67,7 +97,7 @@ impl NodeTls {
         stream: S,
     ) -> io::Result<ServerStream<S>> {
         let started = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
-        let credentials = self.0.at(SystemTime::now());
+        let credentials = self.credentials.at(SystemTime::now());
         let wanted = started.client_hello().server_name().map(str::to_owned);
         let Some(credential) = credentials.iter().find(|own| wanted.as_ref() == Some(&own.name))
         else {
@@ -76,6 +106,7 @@ impl NodeTls {
             return Err(io::Error::other("it has another cluster secret, or none"));
         };
         let mut stream = started.into_stream(credential.server.clone()).await?;
+        self.check_name(stream.get_ref().1)?;
         stream.write_u8(ADMITTED).await?;
         stream.flush().await?;
         Ok(stream)
@@ -94,8 +125,11 @@ impl NodeTls {
         F: Future<Output = io::Result<S>>,
     {
         let mut outcome = Err(io::Error::other("this node has no certificate"));
-        for credential in self.0.at(SystemTime::now()).iter() {
-            outcome = credential.connect(dial().await?).await;
+        for credential in self.credentials.at(SystemTime::now()).iter() {
+            outcome = credential
+                .connect(dial().await?)
+                .await
+                .and_then(|stream| self.check_name(stream.get_ref().1).map(|()| stream));
             if outcome.is_ok() {
                 break;
             }
@@ -289,6 +323,10 @@ mod tests {
             let own = theirs.issue(std::slice::from_ref(&name), Usage::ServerAndClient, now)?;
             Ok(vec![Credential::new(name, vec![ours.der(), theirs.der()], own)?])
         });
-        assert_eq!(meet(&NodeTls(stranger.unwrap()), node(&["ours"])).await, (false, false));
+        assert_eq!(
+            meet(&NodeTls { credentials: stranger.unwrap(), names: Vec::new() }, node(&["ours"]))
+                .await,
+            (false, false)
+        );
     }
 }

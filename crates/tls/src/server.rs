@@ -1,6 +1,7 @@
 //! The certificate that clients see on the SQL port and the HTTP port.
 
 use crate::authority::Usage;
+use crate::client_certificates::ProofOfKey;
 use crate::files::Certified;
 use crate::renewed::Renewed;
 use crate::{Authority, Result, end_point, error, provider};
@@ -44,12 +45,18 @@ pub struct ServerTls(Renewed<Presented>);
 
 /// The certificate at one moment. A connection keeps it, because SCRAM's channel binding must use the one that the client saw.
 pub struct Presented {
-    pub sql: TlsAcceptor,
+    sql: TlsAcceptor,
+    sql_with_certificate: TlsAcceptor,
     pub http: TlsAcceptor,
     /// The data of `tls-server-end-point`. `None`: the certificate's signature allows no channel binding.
     pub end_point_hash: Option<Vec<u8>>,
 }
 
+impl Presented {
+    pub fn sql(&self, asks_for_certificate: bool) -> &TlsAcceptor {
+        if asks_for_certificate { &self.sql_with_certificate } else { &self.sql }
+    }
+}
 impl ServerTls {
     /// What PostgreSQL 17 clients negotiate when they open TLS without asking first.
     pub const SQL_ALPN: &[u8] = b"postgresql";
@@ -84,15 +91,21 @@ fn present(source: &ServerSource, now: SystemTime) -> Result<Presented> {
     let builder = ServerConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
         .map_err(error)?;
+    let verifier = Arc::new(ProofOfKey(provider().signature_verification_algorithms));
+    let asking = builder
+        .clone()
+        .with_client_cert_verifier(verifier)
+        .with_single_cert(chain.clone(), key.clone_key())
+        .map_err(error)?;
     let config = builder.with_no_client_auth().with_single_cert(chain, key).map_err(error)?;
-    let acceptor = |protocol: &[u8]| {
-        let mut config = config.clone();
+    let acceptor = |mut config: ServerConfig, protocol: &[u8]| {
         config.alpn_protocols = vec![protocol.to_vec()];
         TlsAcceptor::from(Arc::new(config))
     };
     Ok(Presented {
-        sql: acceptor(ServerTls::SQL_ALPN),
-        http: acceptor(b"http/1.1"),
+        sql: acceptor(config.clone(), ServerTls::SQL_ALPN),
+        sql_with_certificate: acceptor(asking, ServerTls::SQL_ALPN),
+        http: acceptor(config, b"http/1.1"),
         end_point_hash,
     })
 }

@@ -52,14 +52,17 @@ impl Publication<'_> {
         if server.settings.current().text("postgresql_version") != version {
             founding.push(("postgresql_version", version));
         }
-        cluster_settings::restore(&*txn, settings, &founding).await?;
+        let mut warnings = messages(&update);
+        warnings.extend(
+            cluster_settings::restore(&*txn, settings, &founding).await?.map(str::to_owned),
+        );
         let storage = self.source.storage(self.reservation);
         let moved = |key: Key| relocate(vec![(key, None)], &storage).0.pop().map(|(key, _)| key);
         snapshot
             .rows
             .iter()
             .try_for_each(|(key, value)| record::restore(&*txn, key, value, moved))?;
-        self.succeed(&*txn, messages(&update)).await?;
+        self.succeed(&*txn, warnings).await?;
         let committed = txn.commit().await?.timestamp;
         server.catalog.install(update.catalog, committed);
         server.statistics.schema_changed();

@@ -36,17 +36,33 @@ impl Server {
             let cluster = self.config.cluster_view.cluster_version();
             crate::settings::version::require_known(name, value, &cluster)?;
         }
-        let changed = self.settings.change(|values| match (name, &value) {
-            (Some(name), Some(value)) => drop(values.insert(name.to_owned(), value.clone())),
-            (Some(name), None) => drop(values.remove(name)),
-            (None, _) => values.clear(),
+        let mut roles = None;
+        if name.is_some_and(|name| login::SETTINGS.contains(&name)) {
+            self.require_feature(Feature::LoginRules)?;
+            roles = Some(self.catalog.refresh().await?);
+        }
+        let changed = self.settings.change(|values| {
+            match (name, &value) {
+                (Some(name), Some(value)) => drop(values.insert(name.to_owned(), value.clone())),
+                (Some(name), None) => drop(values.remove(name)),
+                // As in PostgreSQL, where they are files.
+                (None, _) => values.retain(|name, _| login::SETTINGS.contains(&name.as_str())),
+            }
+            roles.map_or(Ok(()), |catalog| super::login_rules::check_access(self, values, &catalog))
         });
-        let before = changed.await?;
+        let mut before = changed.await?;
+        before.retain(|name, _| !login::SETTINGS.contains(&name.as_str()));
         let names = name.map_or_else(|| before.into_keys().collect(), |name| vec![name.to_owned()]);
         let set = setting.zip(value.as_deref());
         let shown = set.map(|(at, value)| system::display(at, value));
         let mut warnings =
             Vec::from_iter(set.and_then(|(at, value)| crate::settings::ignored(at, value)));
+        if name == Some(login::RULES)
+            && self.has_login_rules()
+            && self.settings.current().text("privileges") != "enforced"
+        {
+            warnings.push("every role that logs in can make itself a superuser, because the setting \"privileges\" is 'open'".to_owned());
+        }
         for name in names {
             tracing::info!(setting = name, value = shown, by, "changed a cluster setting");
             let source = position(&name).map(|at| self.settings.current().source(at));

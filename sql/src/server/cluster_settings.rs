@@ -44,7 +44,7 @@ fn decode(stored: Option<&[u8]>) -> SqlResult<ClusterSettings> {
 /// Returns the values from before, and the new settings.
 async fn change_within(
     txn: &dyn KvTransaction,
-    edit: impl FnOnce(&mut BTreeMap<String, String>),
+    edit: impl FnOnce(&mut BTreeMap<String, String>) -> SqlResult<()>,
 ) -> SqlResult<(BTreeMap<String, String>, ClusterSettings)> {
     let locked =
         txn.lock(&[key()], LockMode::Exclusive, WaitPolicy::Wait(Some(LOCK_TIMEOUT))).await?;
@@ -53,7 +53,7 @@ async fn change_within(
     };
     let mut settings = decode(value.as_deref())?;
     let before = settings.values.clone();
-    edit(&mut settings.values);
+    edit(&mut settings.values)?;
     // A node may have saved a version that an accepted data loss has taken from the cluster.
     settings.version = txn.id().0.max(settings.version + 1);
     txn.put(key(), record::encode(&settings).into())?;
@@ -61,18 +61,30 @@ async fn change_within(
 }
 
 /// Adds the settings that a backup has `stored` to those of a new cluster. That cluster must not begin to write where the old one
-/// may still be writing. `founding` has the defaults that the old cluster had by how it was founded.
+/// may still be writing. `founding` has the defaults that the old cluster had by how it was founded. Returns a warning.
 pub(crate) async fn restore(
     txn: &dyn KvTransaction,
     stored: Option<&Value>,
     founding: &[(&str, &str)],
-) -> SqlResult<()> {
+) -> SqlResult<Option<&'static str>> {
     let mut restored = decode(stored.map(|stored| &stored[..]))?.values;
     restored.remove("backup_destination");
+    let has_login_rules = restored.contains_key(login::RULES);
     for (name, value) in founding {
         restored.entry((*name).to_owned()).or_insert_with(|| (*value).to_owned());
     }
-    change_within(txn, |values| values.extend(restored)).await.map(drop)
+    let add = |values: &mut BTreeMap<String, String>| {
+        if values.contains_key(login::RULES) {
+            restored.retain(|name, _| !login::SETTINGS.contains(&name.as_str()));
+        }
+        values.extend(restored);
+        Ok(())
+    };
+    let (before, _) = change_within(txn, add).await?;
+    Ok(has_login_rules.then(|| match before.contains_key(login::RULES) {
+    true => "this cluster keeps its own login_rules",
+    false => "the backup's login_rules apply now: if they lock you out, start a node with --set login_rules=",
+}))
 }
 
 impl SettingsService {
@@ -106,6 +118,10 @@ impl SettingsService {
         self.current.borrow().clone()
     }
 
+    /// The value that this node was started with.
+    pub fn flag(&self, name: &str) -> Option<&str> {
+        self.node.flags.iter().rfind(|flag| flag.name == name).map(|flag| flag.value.as_str())
+    }
     pub fn version(&self) -> u64 {
         self.version.load(Ordering::Acquire)
     }
@@ -125,7 +141,7 @@ impl SettingsService {
     /// The system range is unavailable or refuses writes.
     pub async fn change(
         &self,
-        edit: impl FnOnce(&mut BTreeMap<String, String>),
+        edit: impl FnOnce(&mut BTreeMap<String, String>) -> SqlResult<()>,
     ) -> SqlResult<BTreeMap<String, String>> {
         let txn = self.kv.begin(TxnOptions::default()).await?;
         txn.begin_statement(StatementMode::Write).await?;

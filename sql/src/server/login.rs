@@ -78,15 +78,22 @@ impl Logins {
     }
 }
 
+/// Unless the role may not log in, or its password has expired.
+pub(super) fn current_verifier(role: &RoleDescriptor) -> Option<&String> {
+    role.password.as_ref().filter(|_| {
+        role.login && role.valid_until.is_none_or(|until| crate::session::now_micros() < until)
+    })
+}
+
 /// # Errors
 /// While privileges are enforced: 28000 for a user that is no role, 42501 for one without CONNECT.
 pub(super) fn authorize(
-    user: &str,
+    ConnectParams { user, needs_role, .. }: &ConnectParams,
     actor: Actor,
     database: &DatabaseDescriptor,
     catalog: &Catalog,
 ) -> SqlResult<()> {
-    if actor.is_enforced && actor.role == 0 {
+    if (actor.is_enforced || *needs_role) && actor.role == 0 {
         return Err(SqlError::fatal("28000", format!("role \"{user}\" does not exist")));
     }
     if actor.rights(database.oid, catalog).has(
@@ -186,11 +193,7 @@ impl Server {
     /// The catalog cannot be read.
     pub async fn scram_secret(&self, user: &str) -> SqlResult<Option<String>> {
         let catalog = self.catalog.for_login().await?;
-        let now = crate::session::now_micros();
-        let role = catalog
-            .role_named(user)
-            .filter(|role| role.login && role.valid_until.is_none_or(|until| now < until));
-        Ok(role.and_then(|role| role.password.clone()))
+        Ok(catalog.role_named(user).and_then(|role| current_verifier(role)).cloned())
     }
 
     /// The salt to show for a user without a verifier. Like a real one, it is the same on every node

@@ -9,6 +9,7 @@
 //! console/          what the dashboard shows and does
 //! plan_cache.rs     prepared statements by their text
 //! login.rs          which clients get a session
+//! login_rules.rs    which method a client logs in with
 //! throttle.rs       slows down the guessing of passwords
 //! audit.rs          audit events
 //! peers.rs          what servers ask each other about their sessions
@@ -33,6 +34,7 @@ mod column_upkeep;
 pub mod console;
 pub(crate) mod guarantees;
 mod login;
+mod login_rules;
 mod oids;
 pub(crate) mod peers;
 mod placement;
@@ -44,6 +46,8 @@ mod temporary;
 mod throttle;
 mod timeline;
 mod worker;
+
+pub use login_rules::RuledLogin;
 
 use crate::error::{SqlError, SqlResult};
 use crate::exec::host::Shared;
@@ -241,8 +245,10 @@ pub struct ConnectParams {
     pub is_on_unix_socket: bool,
     /// `replication=database`.
     pub is_for_replication: bool,
-    /// How the client has proved its identity, as `pg_hba.conf` names it. `None` under trust.
-    pub auth_method: Option<&'static str>,
+    /// The method and the identity that the client has proved. `None` under trust.
+    pub system_user: Option<String>,
+    /// Also while privileges are open, the user must be a role.
+    pub needs_role: bool,
 }
 
 impl ConnectParams {
@@ -284,6 +290,8 @@ pub struct Server {
     sessions: Mutex<HashMap<i32, Arc<SessionCore>>>,
     logins: Logins,
     throttle: throttle::Throttle,
+    login_policy: Mutex<Arc<::login::Policy>>,
+    has_unix_socket: AtomicBool,
     next_pid: AtomicI32,
     shutting_down: AtomicBool,
 }
@@ -350,6 +358,8 @@ impl Server {
             sessions: Mutex::default(),
             logins: Logins::default(),
             throttle: throttle::Throttle::default(),
+            login_policy: Mutex::default(),
+            has_unix_socket: AtomicBool::new(false),
             next_pid: AtomicI32::new(1),
             shutting_down: AtomicBool::new(false),
             kv,
@@ -430,7 +440,7 @@ impl Server {
         }
         let actor = settings.effective().identity.actor;
         if !is_system {
-            login::authorize(&params.user, actor, &database, &catalog)?;
+            login::authorize(&params, actor, &database, &catalog)?;
         }
         if params.is_for_replication {
             let rights = actor.rights(database.oid, &catalog);

@@ -30,8 +30,8 @@ pub struct SessionCore {
     pub user: Arc<str>,
     /// Zero if the catalog has no role of that name.
     pub(crate) login_role: u32,
-    /// See [`ConnectParams::auth_method`].
-    pub(crate) auth_method: Option<&'static str>,
+    /// See [`ConnectParams::system_user`].
+    pub(crate) system_user: Option<String>,
     pub database: String,
     pub(crate) database_oid: u32,
     pub peer: Option<SocketAddr>,
@@ -160,7 +160,7 @@ impl SessionCore {
             login_role,
             database: database.name.clone(),
             database_oid: database.oid,
-            auth_method: params.auth_method,
+            system_user: params.system_user.clone(),
             peer: params.peer,
             is_client: params.is_client(),
             connected_at: now,

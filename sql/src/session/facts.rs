@@ -135,7 +135,7 @@ impl SessionFacts for Facts {
     }
 
     fn system_user(&self) -> Option<String> {
-        self.core.auth_method.map(|method| format!("{method}:{}", self.core.user))
+        self.core.system_user.clone()
     }
 
     fn current_database(&self) -> String {

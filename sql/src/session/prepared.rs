@@ -122,9 +122,9 @@ impl Prepared {
     ) -> Self {
         let kind = StatementKind::of(&plan.planned);
         let may_have_password = plan.planned.tag.0.ends_with(" ROLE")
-            // A user may try to put credentials into a backup's URL.
+            // A user may try to put credentials into a backup's URL, or into the settings of logins.
             || matches!(plan.planned.plan, Plan::Job(_))
-            || (plan.planned.tag.0 == "ALTER SYSTEM" && text.to_ascii_lowercase().contains("backup_destination"));
+            || (plan.planned.tag.0 == "ALTER SYSTEM" && ["backup_destination", "login_"].iter().any(|name| text.to_ascii_lowercase().contains(name)));
         Self {
             public_text: if may_have_password { &parsed.fingerprint.text } else { &text }.clone(),
             has_receipt: kind.can_be_explained()

@@ -51,6 +51,10 @@ pub(super) fn normalise(spec: &Spec, value: &str, style: DateStyle) -> SqlResult
         Domain::BackupUrl if value.is_empty() => Ok(String::new()),
         Domain::BackupUrl => backup::Destination::normalise(value)
             .map_err(|error| SqlError::new("22023", error.to_string())),
+        Domain::Login => {
+            login::check_setting(spec.name, value)?;
+            Ok(value.to_owned())
+        }
         Domain::Localities => {
             catalog::placement::check(spec.name, value)?;
             Ok(value.to_owned())

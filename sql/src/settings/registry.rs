@@ -541,6 +541,30 @@ pub static SPECS: &[Spec] = &[
         "Sets how long old versions of rows stay readable.",
     ),
     node(
+        login::RULES,
+        "",
+        Domain::Login,
+        "Sets how each client logs in, in the format of pg_hba.conf. Empty leaves it to --auth.",
+    ),
+    node(
+        login::MAPS,
+        "",
+        Domain::Login,
+        "Maps the names in certificates and tokens to roles, in the format of pg_ident.conf.",
+    ),
+    node(
+        login::AUTHORITIES,
+        "",
+        Domain::Login,
+        "Sets the authorities of client certificates, and their revocation lists, in PEM.",
+    ),
+    node(
+        "ttl_interval",
+        "3600000",
+        MS,
+        "Sets how often expired rows are deleted. Zero starts no more jobs.",
+    ),
+    node(
         "backup_destination",
         "",
         Domain::BackupUrl,

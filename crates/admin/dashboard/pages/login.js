@@ -23,7 +23,7 @@ export function loginForm() {
     }
   }
 
-  const fields = [h("label", "Role", user), h("label", "Password", password)];
+  const fields = [h("label", "Role", user), h("label", "Password or token", password)];
   const intro = h("p.muted", "Use a SQL role. You see and can change what that role may.");
   return h(".login", card(null, h("form", { onsubmit }, h("h1", "Log in"), intro, fields, failure, button)));
 }

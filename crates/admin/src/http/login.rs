@@ -60,7 +60,10 @@ pub(super) async fn identify(
         let cookie = token(request.headers(), &running).and_then(|token| watched.logins.get(token));
         let credential = match (basic_credentials(request.headers()), cookie) {
             (Some((user, password)), _) => {
-                running.server().console_login(&user, &password, client.address).await?
+                running
+                    .server()
+                    .console_login(&user, &password, client.address, client.is_tls)
+                    .await?
             }
             (None, Some(credential)) => credential,
             (None, None) => {
@@ -70,7 +73,8 @@ pub(super) async fn identify(
                 ));
             }
         };
-        let viewer = running.server().console_viewer(&credential).await?;
+        let viewer =
+            running.server().console_viewer(&credential, client.address, client.is_tls).await?;
         request.extensions_mut().insert(viewer);
     } else if client.is_local() {
         request.extensions_mut().insert(Viewer::trusted());
@@ -93,8 +97,10 @@ pub(super) async fn log_in(
     if !watched.needs_login() {
         return Err(ApiError::new(StatusCode::BAD_REQUEST, "this node asks for no passwords"));
     }
-    let credential =
-        running.server().console_login(&form.user, &form.password, client.address).await?;
+    let credential = running
+        .server()
+        .console_login(&form.user, &form.password, client.address, client.is_tls)
+        .await?;
     Ok(set_cookie(&running, client, &watched.logins.add(credential), LIFETIME))
 }
 

@@ -71,6 +71,7 @@ impl Watched {
 
     fn needs_login(&self) -> bool {
         self.needs_login.get() == Some(&true)
+            || self.status.get().is_some_and(|status| status.node.server.has_login_rules())
     }
 }
 

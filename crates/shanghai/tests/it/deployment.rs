@@ -325,7 +325,15 @@ fn nodes_with_an_own_authority_admit_only_its_certificates() {
         let mut node = NodeProcess::new(
             binary(),
             join,
-            &["--rpc-ca", &ca, "--rpc-cert", &cert, "--rpc-key", &key],
+            &[
+                "--rpc-ca",
+                &ca,
+                "--rpc-cert",
+                &cert,
+                "--rpc-key",
+                &key,
+                "--rpc-names=first.invalid,second.invalid",
+            ],
         );
         node.start();
         node
@@ -335,6 +343,8 @@ fn nodes_with_an_own_authority_admit_only_its_certificates() {
     let stranger = start(&theirs, "stranger", vec![first.rpc_port]);
     stranger.wait_for_log(REFUSED_BY_NODE);
     first.wait_for_log(REFUSED_CALLER);
+    let _printer = start(&ours, "printer", vec![first.rpc_port]);
+    first.wait_for_log("none of the names in --rpc-names");
     let mut second = start(&ours, "second", vec![first.rpc_port]);
     second.wait_ready();
     until("two nodes", &second.server(), "SELECT count(*) FROM shanghai.nodes", |count| {

@@ -4,13 +4,27 @@ use crate::error::{SqlError, SqlResult};
 use crate::server::Server;
 use crate::settings::Actor;
 use catalog::Rights;
+use login::{Method, Rule, Transport};
 use std::net::IpAddr;
+use std::sync::Arc;
 
-/// Proof that a client knew a role's password. It is void once the password changes, or the role may not log in.
+/// Login rules take a client of the HTTP port for one of this database.
+const DATABASE: &str = "shanghai";
+
+/// What a client has proved. It is void once the role may not log in, or the client's rule asks for something else.
 #[derive(Clone)]
 pub struct Credential {
     user: String,
-    verifier: String,
+    proof: Proof,
+}
+
+#[derive(Clone)]
+enum Proof {
+    /// The verifier. It holds until the password changes.
+    Password(String),
+    /// The directory of this rule has accepted a password. It holds until the rules change.
+    Directory(Arc<Rule>),
+    Token(String),
 }
 
 /// It holds for one request.
@@ -52,31 +66,78 @@ impl Viewer {
 }
 
 impl Server {
-    /// Checks a password, with the same throttling and audit events as on the SQL port.
+    /// Checks a password or a token, with the same rules, throttling and audit events as on the SQL port.
     ///
     /// # Errors
-    /// 28P01; the catalog cannot be read.
+    /// 28P01, 28000; the catalog cannot be read.
     pub async fn console_login(
         &self,
         user: &str,
-        password: &str,
+        secret: &str,
         address: IpAddr,
+        is_tls: bool,
     ) -> SqlResult<Credential> {
-        let checked = self.check_plain_password(user, password, address).await;
+        let checked = self.prove(user, secret, address, is_tls).await;
         let failure = checked.as_ref().err().map(|error| error.message.as_str());
         self.audit_login(user, &format!("{address} over HTTP"), failure);
-        Ok(Credential { user: user.to_owned(), verifier: checked? })
+        Ok(Credential { user: user.to_owned(), proof: checked? })
+    }
+
+    async fn prove(
+        &self,
+        user: &str,
+        secret: &str,
+        address: IpAddr,
+        is_tls: bool,
+    ) -> SqlResult<Proof> {
+        let login =
+            self.login_rule(user, DATABASE, Transport::Tcp { address, is_tls }, &[]).await?;
+        match login.as_ref().map(|login| (login, &login.rule.method)) {
+            Some((login, Method::Ldap(ldap))) => login
+                .check_directory(self, ldap, secret)
+                .await
+                .map(|_| Proof::Directory(login.rule.clone())),
+            Some((login, Method::OAuth(oauth))) => {
+                login.check_token(oauth, secret).await.map(|_| Proof::Token(secret.to_owned()))
+            }
+            // Also under trust, because any web page can make a browser send requests from a trusted address.
+            _ => self.check_plain_password(user, secret, address).await.map(Proof::Password),
+        }
+    }
+
+    async fn still_holds(
+        &self,
+        Credential { user, proof }: &Credential,
+        transport: Transport,
+    ) -> SqlResult<bool> {
+        let login = self.login_rule(user, DATABASE, transport, &[]).await?;
+        Ok(match (proof, login.as_ref().map(|login| (login, &login.rule.method))) {
+            (Proof::Password(verifier), None | Some((_, Method::Password | Method::Trust))) => {
+                self.scram_secret(user).await?.as_ref() == Some(verifier)
+            }
+            (Proof::Directory(rule), Some((login, _))) => Arc::ptr_eq(rule, &login.rule),
+            (Proof::Token(token), Some((login, Method::OAuth(oauth)))) => {
+                login.check_token(oauth, token).await.is_ok()
+            }
+            _ => false,
+        })
     }
 
     /// # Errors
     /// 28000 if the credential is void; the catalog cannot be read.
-    pub async fn console_viewer(&self, credential: &Credential) -> SqlResult<Viewer> {
+    pub async fn console_viewer(
+        &self,
+        credential: &Credential,
+        address: IpAddr,
+        is_tls: bool,
+    ) -> SqlResult<Viewer> {
         let void = || SqlError::new("28000", "the login has expired");
-        if self.scram_secret(&credential.user).await?.as_ref() != Some(&credential.verifier) {
+        if !self.still_holds(credential, Transport::Tcp { address, is_tls }).await? {
             return Err(void());
         }
         let catalog = self.catalog.current().await?;
-        let role = catalog.role_named(&credential.user).ok_or_else(void)?;
+        let role =
+            catalog.role_named(&credential.user).filter(|role| role.login).ok_or_else(void)?;
         let is_enforced = self.settings.for_login().await.text("privileges") == "enforced";
         let actor = Actor { role: role.oid, is_enforced };
         Ok(Viewer {

@@ -24,6 +24,8 @@ pub enum Domain {
     LogFilter,
     Localities,
     BackupUrl,
+    /// The crate `login` checks it, by the setting's name.
+    Login,
     TextSearchConfig,
 }
 
