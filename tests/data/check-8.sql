@@ -22,3 +22,5 @@ SELECT * FROM member ORDER BY name;
 TABLE fits;
 INSERT INTO sublet VALUES ('[1,1]', '[2,4)');
 SELECT relacl FROM pg_class WHERE relname = 'lease';
+SELECT fed.*, relreplident, rowfilter, pubupdate FROM fed, pg_class, pg_publication_tables, pg_publication WHERE relname = 'fed';
+SELECT reloptions FROM pg_class, cart WHERE relname = 'cart';

@@ -57,6 +57,19 @@ CREATE TABLE lease (flat int4range, term int4range, PRIMARY KEY (flat, term WITH
 CREATE TABLE sublet (flat int4range, term int4range, FOREIGN KEY (flat, PERIOD term) REFERENCES lease);
 INSERT INTO lease VALUES ('[1,1]', '[1,3)'), ('[1,1]', '[3,5)');
 GRANT MAINTAIN ON lease TO PUBLIC;
+CREATE TABLE cart (ends timestamptz PRIMARY KEY) WITH (ttl_expiration_expression = 'ends');
+-- Until its first job has run.
+SELECT pg_sleep(4);
+ALTER TABLE cart SET (ttl_pause = true);
+INSERT INTO cart VALUES ('epoch');
+CREATE TABLE fed (at pg_lsn, operator regoperator);
+ALTER TABLE fed REPLICA IDENTITY FULL;
+CREATE PUBLICATION fed FOR TABLE fed WHERE (at > '0/1') WITH (publish = 'insert, delete');
+CREATE SUBSCRIPTION idle CONNECTION 'host=127.0.0.1 port=1' PUBLICATION other WITH (connect = false);
+-- The slot must outlast the stored directory.
+ALTER SYSTEM SET slot_lag_max = '36500d';
+SELECT pg_create_logical_replication_slot('fed', 'pgoutput');
+INSERT INTO fed VALUES ('A/B', '+(int, int)');
 BEGIN;
 INSERT INTO bird VALUES ('moth', 4);
 PREPARE TRANSACTION 'moth';

@@ -102,11 +102,16 @@ fn stored_directories_open_whole_and_survive_ddl_and_restarts() {
         node.kill9();
         start(&mut node);
         assert_passes_check(&node.server(), format);
-        // Backups hold no prepared transactions, so the check cannot finish this one.
+        // Backups hold no prepared transactions, slots or subscriptions, so the check leaves them out.
         if format >= 8 {
             let bound = node.server().with_database("bound");
             psql(&bound, "COMMIT PREPARED 'moth'");
             assert_eq!(psql(&bound, "SELECT wings FROM bird WHERE name = 'moth'").trim(), "4");
+            let stream = "SELECT string_agg(chr(get_byte(data, 0)), ''), bool_or(encode(data, 'escape') ~ 'A/B')
+                FROM pg_logical_slot_get_binary_changes('fed', NULL, NULL, 'proto_version', '1', 'publication_names', 'fed')";
+            assert_eq!(psql(&bound, stream).trim(), "BRIC|t");
+            let subscriptions = "SELECT subname, subenabled, subpublications FROM pg_subscription";
+            assert_eq!(psql(&bound, subscriptions).trim(), "idle|f|{other}");
         }
 
         let shop = node.server().with_database("shop");
@@ -165,7 +170,8 @@ fn a_stored_role_can_do_what_it_could_until_privileges_are_enforced() {
         if format >= 4 {
             let jobs = "SELECT string_agg(kind, ', ' ORDER BY job_id) FROM shanghai.jobs WHERE status = 'succeeded'";
             let index = if format >= 6 { "create index, " } else { "" };
-            let expected = format!("{index}full backup, restore, incremental backup");
+            let expiry = if format >= 8 { "expiry, " } else { "" };
+            let expected = format!("{index}{expiry}full backup, restore, incremental backup");
             assert_eq!(psql(&shop, jobs).trim(), expected);
         }
         if format >= 3 {
