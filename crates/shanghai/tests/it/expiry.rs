@@ -101,7 +101,7 @@ fn the_expression_is_one_of_the_row_and_stays_valid() {
         (set("max(ends)"), "42803"),
         (set("clock_timestamp()"), "0A000"),
         (set("public.own()"), "0A000"),
-        (set("$1"), "42P02"),
+        (set("$1::timestamptz"), "42P02"),
         (set("(NULL::t).ends"), "42704"),
         ("SET (ttl_expire_after = '1 day')".into(), "0A000"),
         ("SET (conflict_resolution = 'last_write_wins')".into(), "0A000"),

@@ -468,11 +468,15 @@ pub fn check_expiration(catalog: &Catalog, table: &catalog::TableDescriptor) -> 
     use catalog::expiry::EXPRESSION;
     let Some(sql) = table.expiration() else { return Ok(()) };
     let bind = |binder: &mut Binder<'_>| {
+        if crate::tokenize(sql)?.iter().any(|token| matches!(token.tok, crate::Tok::Param(_))) {
+            return Err(crate::PlanError::new("42P02", "it cannot have a parameter"));
+        }
         // The job has an empty search path.
         let context = BindContext { search_path: &[], ..*binder.context };
         let (ast, row) = (crate::parse::parse_expr(sql)?, super::table::row_of(table));
         with_context(&context, sql, |binder| {
-            binder.row_expr(&ast, &table.name, &row, Clause::Expiration)
+            // As a definition, in which no function is inlined.
+            Ok(binder.noting(|own| own.row_expr(&ast, &table.name, &row, Clause::Expiration))?.0)
         })
     };
     let bound = with_binder_of(
