@@ -122,7 +122,8 @@ fn set_up(superuser: &Server, schema: &str, objects: &str) {
 
 #[test]
 fn every_documented_place_has_a_case() {
-    let tested: BTreeSet<&str> = CASES.iter().map(|case| case.0).chain(["Merge"]).collect();
+    let tested: BTreeSet<&str> =
+        CASES.iter().map(|case| case.0).chain(["Merge", "Subscription", "Expiry"]).collect();
     assert_eq!(documented().keys().map(String::as_str).collect::<BTreeSet<_>>(), tested);
 }
 
@@ -187,5 +188,41 @@ fn merges_and_resolutions_run_code_as_the_tables_owner() {
         until("the conflict", &superuser, &format!("SELECT count(*) {open}"), |count| count == "1");
         psql(&superuser, &format!("SELECT shanghai.resolve_conflict(id, 'ours') {open}"));
         assert_eq!(ask(&superuser, SEEN).0.unwrap(), expected, "resolving: {code}");
+    }
+}
+
+#[test]
+fn subscriptions_and_expiry_run_code_as_the_tables_owner() {
+    let (node, documented) = (node(), documented());
+    let superuser = node.server();
+    psql(&superuser, include_str!("probe.sql"));
+    set_up(
+        &superuser,
+        "s",
+        "CREATE TRIGGER x AFTER INSERT OR DELETE ON t FOR EACH ROW EXECUTE FUNCTION probe_trigger(); ALTER TABLE t ENABLE ALWAYS TRIGGER x",
+    );
+    psql(&superuser, "CREATE DATABASE source");
+    let source = superuser.with_database("source");
+    psql(
+        &source,
+        "CREATE SCHEMA s; CREATE TABLE s.t AS SELECT 2 id, 2 n; CREATE PUBLICATION p FOR TABLE s.t",
+    );
+    psql(&source, "SELECT pg_create_logical_replication_slot('s', 'pgoutput')");
+    let subscribe = format!(
+        "CREATE SUBSCRIPTION s CONNECTION '{}' PUBLICATION p WITH (create_slot = false)",
+        source.url()
+    );
+    for (place, start, rows) in [
+        ("Subscription", &*subscribe, "2"),
+        ("Expiry", "ALTER TABLE s.t SET (ttl_expiration_expression = 'to_timestamp(n)')", "0"),
+    ] {
+        psql(&superuser, start);
+        until(place, &superuser, "SELECT count(*) FROM s.t", |count| count == rows);
+        assert_eq!(
+            ask(&superuser, SEEN).0.unwrap(),
+            documented[place].expected(SUPERUSER),
+            "{place}"
+        );
+        psql(&superuser, "DELETE FROM seen");
     }
 }
