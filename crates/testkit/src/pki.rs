@@ -6,6 +6,19 @@ use tempfile::TempDir;
 
 const NEW_CERTIFICATE: &str = "req -x509 -newkey rsa:2048 -nodes -days 2";
 
+const CA_CONFIG: &str = "[own]
+certificate = ca.crt
+private_key = ca.key
+database = index
+serial = number
+crlnumber = number
+new_certs_dir = .
+default_md = sha256
+copy_extensions = copy
+policy = names
+[names]
+commonName = supplied";
+
 pub struct Pki(TempDir);
 
 impl Pki {
@@ -25,22 +38,24 @@ impl Pki {
         ));
     }
 
-    /// Makes `NAME-expired.crt` of `NAME.crt`.
+    /// Makes `NAME-expired.crt` for `NAME.key`.
     pub fn expire(&self, name: &str) {
-        self.run(&format!("x509 -in {name}.crt -key {name}.key -out self-signed.crt"));
-        self.run(&format!(
-            "x509 -in self-signed.crt -CA ca.crt -CAkey ca.key -days -1 -out {name}-expired.crt"
-        ));
+        self.run(&format!("req -new -key {name}.key -subj /CN={name} -addext basicConstraints=CA:FALSE -out request"));
+        self.run_ca(&format!("-batch -notext -in request -startdate 200101000000Z -enddate 200102000000Z -out {name}-expired.crt"));
     }
 
-    /// Returns a revocation list with `NAME.crt`, in PEM.
+    /// Returns a revocation list with only `NAME.crt`, in PEM.
     pub fn revoke(&self, name: &str) -> String {
-        let config = "[own]\ndatabase=index\ncrlnumber=number\ncertificate=ca.crt\nprivate_key=ca.key\ndefault_md=sha256";
-        for (file, text) in [("config", config), ("index", ""), ("number", "01")] {
+        self.run_ca(&format!("-revoke {name}.crt"));
+        self.run("ca -config config -name own -gencrl -crldays 2")
+    }
+
+    /// With an empty database.
+    fn run_ca(&self, arguments: &str) {
+        for (file, text) in [("config", CA_CONFIG), ("index", ""), ("number", "01\n")] {
             std::fs::write(self.path(file), text).expect("the directory is writable");
         }
-        self.run(&format!("ca -config config -name own -revoke {name}.crt"));
-        self.run("ca -config config -name own -gencrl -crldays 2")
+        self.run(&format!("ca -config config -name own {arguments}"));
     }
     pub fn path(&self, file: &str) -> String {
         self.0.path().join(file).display().to_string()

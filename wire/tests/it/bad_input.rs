@@ -41,7 +41,7 @@ async fn start_up_packets_that_cannot_be_are_refused() {
         (startup_packet(2 << 16, "user\0me\0"), "0A000"),
         (startup_packet(3 << 16, "user\0me"), "08P01"),
         (startup_packet(3 << 16, "database\0shanghai\0"), "28000"),
-        (startup_packet(3 << 16, "user\0me\0replication\0database\0"), "0A000"),
+        (startup_packet(3 << 16, "user\0me\0replication\0true\0"), "0A000"),
         (startup_packet(3 << 16, "user\0me\0database\0nowhere\0"), "3D000"),
     ] {
         let mut raw = server.socket().await;

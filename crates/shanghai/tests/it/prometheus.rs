@@ -42,6 +42,14 @@ fn metrics_count_the_work_pass_promtool_and_cover_the_examples() {
         assert!(nodes.iter().map(|node| node.metric(name)).sum::<f64>() > 0.0, "{name}");
     }
 
+    // Only a feed has the metrics of feeds.
+    ask(&server, "SELECT pg_create_logical_replication_slot('s', 'pgoutput')").0.unwrap();
+    let deadline = Instant::now() + overtime::LIMIT;
+    while !node.http("/metrics").unwrap().1.contains("shanghai_feed_lag_seconds") {
+        assert!(Instant::now() < deadline, "the slot has no lag");
+        std::thread::sleep(Duration::from_millis(100));
+    }
+
     let metrics = node.http("/metrics").unwrap().1;
     let scrape = tempfile::NamedTempFile::new().unwrap();
     fs::write(&scrape, &metrics).unwrap();

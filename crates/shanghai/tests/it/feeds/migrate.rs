@@ -68,7 +68,11 @@ fn pgbench_keeps_running_while_the_command_the_nodes_and_the_source_are_killed()
     interrupted.kill().unwrap();
     interrupted.wait().unwrap();
     let mut resumed = migrate(&from, &nodes, &[]);
-    let resumed = std::thread::spawn(move || output_of(&mut resumed));
+    let resumed = std::thread::spawn(move || match output_of(&mut resumed) {
+        // A kill may hit the first connection, which is not retried so that a wrong URL fails at once.
+        Err(error) if error.contains("--to") => output_of(&mut resumed),
+        outcome => outcome,
+    });
     for _ in 0..2 {
         let worker = "select sql_address from shanghai.jobs join shanghai.nodes using (node_id) where status = 'running'";
         let address = ask(&to, worker).unwrap();

@@ -49,7 +49,7 @@ fn status(node: &NodeProcess, cookie: &str) -> u16 {
 #[test]
 fn rules_hold_on_every_node_and_both_ports() {
     let mut nodes = NodeProcess::cluster(binary(), 3, &["--unavailable-timeout=20s"]);
-    NodeProcess::start_together(&mut nodes);
+    nodes.iter_mut().for_each(NodeProcess::wait_ready);
     psql(&nodes[0].server(), "CREATE ROLE banned; CREATE USER ann PASSWORD 'pw'; CREATE USER bob");
     set_rules(
         &nodes[0],
