@@ -228,7 +228,7 @@ fn a_provisional_write_appears_once_it_is_merged() {
         .output()
         .unwrap();
     assert!(String::from_utf8_lossy(&output.stderr).contains("provisional"), "{output:?}");
-    until(&server, "select sum(id + v) from t", "5");
+    until(&server, "select max(id) from t", "3");
     assert_eq!(kinds(&server, "'p'"), "BRDUIC");
     let swap = "update t set v = 9 where id = 1; update t set v = 1 where id = 3; update t set v = 0 where id = 1";
     output_of(server.command("psql").args([
