@@ -1,8 +1,8 @@
 //! TLS towards a server outside the cluster, with the degrees of verification that libpq's `sslmode` has.
 
-use crate::{ClientStream, Result, end_point, error, file_error, provider};
-use rustls_pki_types::pem::PemObject;
-use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use crate::files::{Certified, read_certificates};
+use crate::{ClientStream, Result, end_point, error, provider};
+use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 use std::path::Path;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -63,34 +63,36 @@ impl ClientTls<'_> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(match self.roots {
             _ if self.verification == Verification::None => Vec::new(),
-            Some(path) => certificates(path)?,
+            Some(path) => read_certificates(path)?,
             None => rustls_native_certs::load_native_certs().certs,
         });
-        let algorithms = provider().signature_verification_algorithms;
-        let verifier = Verifier { verification: self.verification, roots, algorithms };
+        let verifier = Verifier::new(self.verification, Arc::new(roots));
         let builder =
             ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
-        let builder = builder
-            .map_err(error)?
-            .dangerous()
-            .with_custom_certificate_verifier(Arc::new(verifier));
+        let builder =
+            builder.map_err(error)?.dangerous().with_custom_certificate_verifier(verifier);
         let Some((chain, key)) = self.identity else { return Ok(builder.with_no_client_auth()) };
-        let key = PrivateKeyDer::from_pem_file(key).map_err(|cause| file_error(key, cause))?;
-        builder.with_client_auth_cert(certificates(chain)?, key).map_err(error)
+        let own = Certified::read(chain, key)?;
+        builder.with_client_auth_cert(own.chain, own.key).map_err(error)
     }
 }
 
-fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>> {
-    CertificateDer::pem_file_iter(path)
-        .and_then(Iterator::collect)
-        .map_err(|cause| file_error(path, cause))
+/// As many of rustls's checks of a server's certificate as `verification` asks for.
+#[derive(Debug)]
+pub(crate) struct Verifier {
+    verification: Verification,
+    roots: Arc<RootCertStore>,
+    algorithms: WebPkiSupportedAlgorithms,
 }
 
-#[derive(Debug)]
-struct Verifier {
-    verification: Verification,
-    roots: RootCertStore,
-    algorithms: WebPkiSupportedAlgorithms,
+impl Verifier {
+    pub fn new(verification: Verification, roots: Arc<RootCertStore>) -> Arc<Self> {
+        Arc::new(Self {
+            verification,
+            roots,
+            algorithms: provider().signature_verification_algorithms,
+        })
+    }
 }
 
 type Verdict<T> = std::result::Result<T, rustls::Error>;

@@ -8,13 +8,13 @@
 //! sends one byte first, and a refusal fails the connection attempt instead of the first call.
 
 use crate::authority::Usage;
+use crate::client::{Verification, Verifier};
 use crate::files::{Certified, read_certificates};
 use crate::renewed::Renewed;
 use crate::{Authority, ClientStream, Result, ServerStream, error, provider};
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
+use rustls::client::danger::ServerCertVerifier;
 use rustls::server::{Acceptor, ParsedCertificate, WebPkiClientVerifier};
-use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, ServerConfig, SignatureScheme};
+use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 use std::io;
 use std::path::PathBuf;
@@ -168,12 +168,12 @@ impl Credential {
         let of_callers = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider())
             .build()
             .map_err(error)?;
-        let of_called =
-            Arc::new(AnyMember { roots, algorithms: provider().signature_verification_algorithms });
+        let of_called = Verifier::new(Verification::Authority, roots);
+        let server_name = ServerName::try_from(name.as_str()).map_err(error)?;
         let (certificate, intermediates, now) = (&own.chain[0], &own.chain[1..], UnixTime::now());
         of_callers
             .verify_client_cert(certificate, intermediates, now)
-            .and_then(|_| of_called.verify(certificate, intermediates, now))
+            .and_then(|_| of_called.verify_server_cert(certificate, intermediates, &server_name, &[], now))
             .map_err(|cause| error(format_args!("the node's certificate must be valid for clients and servers under the authority: {cause}")))?;
         let mut server = ServerConfig::builder_with_provider(provider())
             .with_protocol_versions(&versions)
@@ -207,68 +207,6 @@ impl Credential {
             ADMITTED => Ok(stream),
             _ => Err(io::Error::other("it is no Shanghai node")),
         }
-    }
-}
-
-/// rustls's own checks of a server's certificate, without that of its name.
-#[derive(Debug)]
-struct AnyMember {
-    roots: Arc<RootCertStore>,
-    algorithms: WebPkiSupportedAlgorithms,
-}
-
-type Verified<T> = std::result::Result<T, rustls::Error>;
-
-impl AnyMember {
-    fn verify(
-        &self,
-        certificate: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        now: UnixTime,
-    ) -> Verified<()> {
-        let parsed = ParsedCertificate::try_from(certificate)?;
-        rustls::client::verify_server_cert_signed_by_trust_anchor(
-            &parsed,
-            &self.roots,
-            intermediates,
-            now,
-            self.algorithms.all,
-        )
-    }
-}
-
-impl ServerCertVerifier for AnyMember {
-    fn verify_server_cert(
-        &self,
-        certificate: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        _name: &ServerName<'_>,
-        _ocsp: &[u8],
-        now: UnixTime,
-    ) -> Verified<ServerCertVerified> {
-        self.verify(certificate, intermediates, now).map(|()| ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Verified<HandshakeSignatureValid> {
-        verify_tls12_signature(message, certificate, signed, &self.algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Verified<HandshakeSignatureValid> {
-        verify_tls13_signature(message, certificate, signed, &self.algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
     }
 }
 
