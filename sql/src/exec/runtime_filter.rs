@@ -5,8 +5,8 @@
 
 use crate::exec::relational::Kept;
 use crate::exec::vector::{Exact, bits};
-use datafusion::arrow::array::ArrayRef;
-use datafusion::arrow::buffer::{BooleanBuffer, NullBuffer};
+use arrow::array::ArrayRef;
+use arrow::buffer::{BooleanBuffer, NullBuffer};
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};

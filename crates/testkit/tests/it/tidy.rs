@@ -55,7 +55,8 @@ fn fenced_libraries_stay_in_their_crates() {
     let fences = [
         ("pgwire", vec!["wire"]),
         ("sqlparser", vec!["planner"]),
-        ("datafusion", vec!["sql"]),
+        ("arrow", vec!["sql"]),
+        ("datafusion-common", vec!["sql"]),
         ("openraft", vec!["replication"]),
         ("rocksdb", vec!["storage"]),
     ];

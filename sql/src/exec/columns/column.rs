@@ -3,16 +3,16 @@
 use super::integers::Integers;
 use crate::exec::vector::bits::{narrowed, passing};
 use crate::exec::vector::{Exact, Payloads, decimals};
-use core_domain::hash::HashMap;
-use datafusion::arrow::array::{
+use arrow::array::{
     Array, ArrayRef, AsArray, BooleanArray, PrimitiveArray, UInt8Array, UInt32Array,
 };
-use datafusion::arrow::buffer::{BooleanBuffer, NullBuffer};
-use datafusion::arrow::compute::take;
-use datafusion::arrow::datatypes::{
+use arrow::buffer::{BooleanBuffer, NullBuffer};
+use arrow::compute::take;
+use arrow::datatypes::{
     ArrowPrimitiveType, DataType, Float32Type, Float64Type, Int16Type, Int32Type, Int64Type,
 };
-use datafusion::arrow::error::ArrowError;
+use arrow::error::ArrowError;
+use core_domain::hash::HashMap;
 use datum::{Numeric, codec};
 use std::sync::Arc;
 
@@ -240,7 +240,7 @@ fn dictionary_of(array: &ArrayRef) -> Option<(Vec<u8>, Vec<u32>)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use datafusion::arrow::array::{Float64Array, Int16Array, Int64Array, StringArray};
+    use arrow::array::{Float64Array, Int16Array, Int64Array, StringArray};
 
     fn texts(distinct: usize) -> ArrayRef {
         let text = |row: usize| (row != 5).then(|| format!("a long text {}", row % distinct));

@@ -14,9 +14,9 @@ use super::segment::{Segment, arrow_error, segment_rows};
 use crate::error::SqlResult;
 use crate::exec::relational::ColumnBuilder;
 use crate::exec::table_code::TableCode;
+use arrow::array::{Array, ArrayRef, MutableArrayData, make_array};
 use catalog::rows::RowView;
 use core_domain::{PackedRows, Span};
-use datafusion::arrow::array::{Array, ArrayRef, MutableArrayData, make_array};
 
 /// A delta is due for folding once it has one in so many rows of a full segment, or so many bytes.
 const DUE_SHARE: usize = 256;

@@ -2,7 +2,7 @@
 
 use crate::exec::vector::Exact;
 use crate::exec::vector::bits::passing;
-use datafusion::arrow::buffer::BooleanBuffer;
+use arrow::buffer::BooleanBuffer;
 
 pub(crate) struct Integers {
     pub min: i64,

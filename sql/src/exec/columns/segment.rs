@@ -8,11 +8,11 @@ use super::keys::Keys;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::relational::{ColumnBuilder, arrow_type, batch_bytes_max};
 use crate::exec::table_code::TableCode;
+use arrow::datatypes::DataType;
+use arrow::error::ArrowError;
 use catalog::rows::{RowView, Slot};
 use core_domain::limits::Limit;
 use core_domain::{PackedRows, RangeVersion, Span, Timestamp};
-use datafusion::arrow::datatypes::DataType;
-use datafusion::arrow::error::ArrowError;
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 

@@ -9,11 +9,11 @@ use crate::exec::runtime_filter::RuntimeFilter;
 use crate::exec::stored_filter::StoredFilter;
 use crate::exec::table_code::TableCode;
 use crate::exec::vector::Program;
+use arrow::array::{Array, ArrayRef, BooleanArray, BooleanBufferBuilder, UInt32Array};
+use arrow::buffer::BooleanBuffer;
+use arrow::compute::filter;
 use catalog::rows::{RowView, Slot};
 use core_domain::Span;
-use datafusion::arrow::array::{Array, ArrayRef, BooleanArray, BooleanBufferBuilder, UInt32Array};
-use datafusion::arrow::buffer::BooleanBuffer;
-use datafusion::arrow::compute::filter;
 use expr::{EvalContext, Expr};
 use std::sync::Arc;
 

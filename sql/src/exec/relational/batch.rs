@@ -18,15 +18,15 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::outcome::Row;
 use crate::exec::table_code::TableCode;
 use crate::exec::vector::decimals;
-use catalog::rows::{RowView, Slot};
-use datafusion::arrow::array::{
+use arrow::array::{
     Array, ArrayRef, AsArray, BinaryBuilder, BinaryViewBuilder, BooleanBuilder,
     FixedSizeBinaryBuilder, Float32Builder, Float64Builder, Int16Builder, Int32Builder,
     Int64Builder, StringBuilder, UInt32Builder,
 };
-use datafusion::arrow::datatypes::{
+use arrow::datatypes::{
     DataType, Float32Type, Float64Type, Int16Type, Int32Type, Int64Type, UInt32Type,
 };
+use catalog::rows::{RowView, Slot};
 use datum::{Datum, SqlType, codec, memcmp};
 use std::sync::Arc;
 
@@ -82,6 +82,7 @@ pub fn arrow_type(ty: &SqlType) -> DataType {
         | SqlType::Ltree
         | SqlType::Lquery
         | SqlType::Ltxtquery
+        | SqlType::Vector(_)
         | SqlType::Cube
         | SqlType::Earth
         | SqlType::QueryInt

@@ -1,8 +1,8 @@
 //! Errors across the border: ours travel through DataFusion as external errors and come out whole.
 
 use crate::error::{SqlError, SqlResult};
-use datafusion::arrow::error::ArrowError;
-use datafusion::common::DataFusionError;
+use arrow::error::ArrowError;
+use datafusion_common::DataFusionError;
 use std::io;
 
 /// Ours, on its way through DataFusion.
@@ -10,7 +10,7 @@ pub fn into_datafusion(error: impl Into<SqlError>) -> DataFusionError {
     DataFusionError::External(Box::new(error.into()))
 }
 
-pub fn from_sql<T>(result: SqlResult<T>) -> datafusion::common::Result<T> {
+pub fn from_sql<T>(result: SqlResult<T>) -> datafusion_common::Result<T> {
     result.map_err(into_datafusion)
 }
 

@@ -10,12 +10,12 @@ use super::memory;
 use super::stage::{checked, schema_of};
 use crate::exec::runtime_filter::RuntimeFilter;
 
-use datafusion::arrow::datatypes::DataType;
+use arrow::datatypes::DataType;
 
-use datafusion::common::config::ConfigOptions;
-use datafusion::common::{JoinSide, JoinType as DfJoinType, Result};
-use datafusion::physical_plan::coop::CooperativeExec;
-use datafusion::physical_plan::joins::utils::{ColumnIndex, JoinFilter};
+use datafusion_common::config::ConfigOptions;
+use datafusion_common::{JoinSide, JoinType as DfJoinType, Result};
+use datafusion_physical_plan::coop::CooperativeExec;
+use datafusion_physical_plan::joins::utils::{ColumnIndex, JoinFilter};
 
 use expr::{Expr, OwnedContext};
 

@@ -3,8 +3,8 @@
 use super::batch::{ColumnBuilder, compares_natively, read, sort_key};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::vector::{Exact, Payloads, ordered_bits, unpadded};
-use datafusion::arrow::array::{Array, ArrayRef, AsArray, BinaryBuilder, Int64Array};
-use datafusion::arrow::datatypes::{DataType, Float32Type, Float64Type, Int64Type};
+use arrow::array::{Array, ArrayRef, AsArray, BinaryBuilder, Int64Array};
+use arrow::datatypes::{DataType, Float32Type, Float64Type, Int64Type};
 use datum::{ColumnType, Datum, SqlType};
 use std::sync::Arc;
 

@@ -60,12 +60,12 @@ pub(crate) use batch::{
 pub(crate) use fault::spill_failed;
 pub(crate) use group_state::{CallShape, GroupState};
 pub(crate) use grouping::shape_of;
+pub use memory::QUERY_BYTES_DEFAULT;
 pub(crate) use memory::{Computed, Kept, batch_bytes_max, row_bytes};
-pub use memory::{QUERY_BYTES_DEFAULT, SpillSpace};
 
 use crate::exec::rows::{Batch, Input, Operator, QueryContext};
 use async_trait::async_trait;
-use datafusion::execution::SendableRecordBatchStream;
+use datafusion_execution::SendableRecordBatchStream;
 use futures::StreamExt;
 use lower::Lowering;
 use parking_lot::Mutex;

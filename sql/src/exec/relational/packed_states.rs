@@ -1,10 +1,10 @@
 //! An aggregate in the two steps of a distributed plan. The state of each group travels as one bytea, in Arrow's row format.
 
-use datafusion::arrow::array::{ArrayRef, AsArray, BooleanArray};
-use datafusion::arrow::datatypes::DataType;
-use datafusion::arrow::row::{RowConverter, SortField};
-use datafusion::common::{Result, internal_err};
-use datafusion::logical_expr::{EmitTo, GroupsAccumulator};
+use arrow::array::{ArrayRef, AsArray, BooleanArray};
+use arrow::datatypes::DataType;
+use arrow::row::{RowConverter, SortField};
+use datafusion_common::{Result, internal_err};
+use datafusion_expr::{EmitTo, GroupsAccumulator};
 use planner::physical::Step;
 use std::sync::Arc;
 

@@ -4,12 +4,12 @@
 
 use super::stage::batch_of;
 use crate::exec::vector::Exact;
-use datafusion::arrow::array::{ArrayRef, UInt32Array};
-use datafusion::arrow::compute::take_arrays;
-use datafusion::arrow::record_batch::RecordBatch;
-use datafusion::arrow::row::{RowConverter, SortField};
-use datafusion::common::{Result, internal_datafusion_err};
-use datafusion::physical_expr::PhysicalExpr;
+use arrow::array::{ArrayRef, UInt32Array};
+use arrow::compute::take_arrays;
+use arrow::record_batch::RecordBatch;
+use arrow::row::{RowConverter, SortField};
+use datafusion_common::{Result, internal_datafusion_err};
+use datafusion_physical_expr::PhysicalExpr;
 use std::sync::Arc;
 
 pub(super) struct Partitioner {

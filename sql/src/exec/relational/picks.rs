@@ -5,10 +5,10 @@ use super::aggregate::for_counted_rows;
 use super::batch::{ColumnBuilder, read};
 use super::fault::from_sql;
 use crate::exec::vector::{decimals, ordered_bits};
-use datafusion::arrow::array::{ArrayRef, AsArray, BooleanArray};
-use datafusion::arrow::datatypes::Float64Type;
-use datafusion::common::{Result, internal_err};
-use datafusion::logical_expr::{EmitTo, GroupsAccumulator};
+use arrow::array::{ArrayRef, AsArray, BooleanArray};
+use arrow::datatypes::Float64Type;
+use datafusion_common::{Result, internal_err};
+use datafusion_expr::{EmitTo, GroupsAccumulator};
 use datum::{Datum, Numeric, SqlType};
 use std::cmp::Ordering;
 

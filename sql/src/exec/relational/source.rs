@@ -13,11 +13,11 @@ use crate::exec::outcome::Row;
 use crate::exec::rows::{Demand, Input, QueryContext, Reader, Use, readers_max};
 use crate::exec::runtime_filter::{RuntimeFilter, RuntimeFilters};
 use crate::exec::vector::bits;
-use datafusion::arrow::array::BooleanArray;
-use datafusion::arrow::datatypes::SchemaRef;
-use datafusion::arrow::record_batch::RecordBatch;
-use datafusion::common::Result;
-use datafusion::physical_plan::coop::CooperativeExec;
+use arrow::array::BooleanArray;
+use arrow::datatypes::SchemaRef;
+use arrow::record_batch::RecordBatch;
+use datafusion_common::Result;
+use datafusion_physical_plan::coop::CooperativeExec;
 use datum::{Datum, SqlType};
 use futures::{StreamExt, stream};
 

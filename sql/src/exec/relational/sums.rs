@@ -7,10 +7,10 @@ use super::batch::{ColumnBuilder, read};
 use super::fault::from_sql;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::vector::{Exact, decimals};
-use datafusion::arrow::array::{ArrayRef, AsArray, BooleanArray, Int64Array};
-use datafusion::arrow::datatypes::{Float64Type, Int64Type};
-use datafusion::common::{Result, internal_err};
-use datafusion::logical_expr::{EmitTo, GroupsAccumulator};
+use arrow::array::{ArrayRef, AsArray, BooleanArray, Int64Array};
+use arrow::datatypes::{Float64Type, Int64Type};
+use datafusion_common::{Result, internal_err};
+use datafusion_expr::{EmitTo, GroupsAccumulator};
 use datum::{Datum, Numeric, SqlType};
 use std::sync::Arc;
 

@@ -4,7 +4,7 @@ use super::{Accepts, Order, StoredFilter, Test};
 use crate::exec::columns::{Column, Integers};
 use crate::exec::vector::Exact;
 use crate::exec::vector::bits::{is_sparse, narrowed};
-use datafusion::arrow::buffer::BooleanBuffer;
+use arrow::buffer::BooleanBuffer;
 use datum::Numeric;
 use datum::codec::{read_int, read_numeric};
 use expr::Comparison;

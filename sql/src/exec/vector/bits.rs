@@ -1,6 +1,6 @@
 //! Masks of rows.
 
-use datafusion::arrow::buffer::BooleanBuffer;
+use arrow::buffer::BooleanBuffer;
 
 /// The values that pass `test`. The compiler vectorizes simple tests here, which it does not in `BooleanBuffer::collect_bool`.
 #[inline]

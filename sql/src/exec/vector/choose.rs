@@ -3,9 +3,9 @@
 use super::decimals;
 use super::exact::Exact;
 use super::value::{Value, single};
-use datafusion::arrow::array::Array;
-use datafusion::arrow::buffer::{BooleanBuffer, NullBuffer};
-use datafusion::arrow::compute::interleave;
+use arrow::array::Array;
+use arrow::buffer::{BooleanBuffer, NullBuffer};
+use arrow::compute::interleave;
 use datum::{Datum, SqlType};
 
 /// Each value for the rows of its mask. The masks are disjoint, and other rows are NULL.

@@ -9,8 +9,8 @@
 //!
 //! Every such number is packed, so equal numbers of one scale have equal bytes.
 
-use datafusion::arrow::array::{Array, ArrayRef, BinaryViewArray, BinaryViewBuilder};
-use datafusion::arrow::buffer::{Buffer, NullBuffer};
+use arrow::array::{Array, ArrayRef, BinaryViewArray, BinaryViewBuilder};
+use arrow::buffer::{Buffer, NullBuffer};
 use datum::codec;
 use std::sync::Arc;
 

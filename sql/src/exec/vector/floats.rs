@@ -2,8 +2,8 @@
 
 use super::exact::{Arithmetic, Exact};
 use super::value::Truth;
-use datafusion::arrow::array::{Array, Float64Array};
-use datafusion::arrow::buffer::{BooleanBuffer, NullBuffer};
+use arrow::array::{Array, Float64Array};
+use arrow::buffer::{BooleanBuffer, NullBuffer};
 use expr::Comparison;
 
 /// An integer that orders as PostgreSQL orders the number: -0 equals 0, and NaN equals itself and is above all others.

@@ -1,7 +1,7 @@
 //! Byte strings in Arrow arrays.
 
-use datafusion::arrow::array::{Array, AsArray, BinaryViewArray};
-use datafusion::arrow::datatypes::DataType;
+use arrow::array::{Array, AsArray, BinaryViewArray};
+use arrow::datatypes::DataType;
 
 /// An array whose values are the bytes that a row stores.
 #[derive(Clone, Copy)]

@@ -5,8 +5,8 @@ use super::exact::Exact;
 use super::like::Like;
 use super::payloads::{Payloads, unpadded};
 use super::value::{Truth, Value};
-use datafusion::arrow::array::{Array, ArrayRef, AsArray, StringArray};
-use datafusion::arrow::buffer::{BooleanBuffer, NullBuffer, OffsetBuffer};
+use arrow::array::{Array, ArrayRef, AsArray, StringArray};
+use arrow::buffer::{BooleanBuffer, NullBuffer, OffsetBuffer};
 use expr::Comparison;
 use std::sync::Arc;
 

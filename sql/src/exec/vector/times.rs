@@ -1,9 +1,9 @@
 //! Functions whose result is the same throughout a day, an hour or a minute. They are evaluated for one row of each such period.
 
 use super::exact::Exact;
+use arrow::array::UInt32Array;
+use arrow::buffer::BooleanBuffer;
 use core_domain::hash::HashMap;
-use datafusion::arrow::array::UInt32Array;
-use datafusion::arrow::buffer::BooleanBuffer;
 use datum::datetime::{
     Field, MICROS_PER_DAY, MICROS_PER_HOUR, MICROS_PER_MINUTE, MICROS_PER_SECOND, TIMESTAMP_END,
     TIMESTAMP_MIN,

@@ -4,9 +4,9 @@ use super::bits::filled;
 use super::exact::Exact;
 use super::payloads::Payloads;
 use crate::exec::relational::{ColumnBuilder, arrow_type};
-use datafusion::arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Float64Array, UInt32Array};
-use datafusion::arrow::buffer::{BooleanBuffer, NullBuffer};
-use datafusion::arrow::compute::take;
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Float64Array, UInt32Array};
+use arrow::buffer::{BooleanBuffer, NullBuffer};
+use arrow::compute::take;
 use datum::{Datum, SqlType};
 use std::sync::Arc;
 

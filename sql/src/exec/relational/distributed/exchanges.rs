@@ -7,8 +7,8 @@ use crate::exec::relational::lower::{BATCH_ROWS, Lowered, Lowering, Needed, Slot
 use crate::exec::relational::stage::{Batches, batch_of, checked, mapped, schema_of, stage};
 use crate::exec::relational::widths::in_batches;
 use crate::exec::rows::{QueryContext, readers_max};
-use datafusion::arrow::array::new_null_array;
-use datafusion::common::{Result, internal_datafusion_err};
+use arrow::array::new_null_array;
+use datafusion_common::{Result, internal_datafusion_err};
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use planner::physical::{Exchange, Node, Routing};
 use std::sync::Arc;
@@ -94,6 +94,6 @@ fn received(number: usize, context: &QueryContext) -> Result<Batches> {
     Ok(pages.boxed())
 }
 
-fn outside_run() -> datafusion::common::DataFusionError {
+fn outside_run() -> datafusion_common::DataFusionError {
     internal_datafusion_err!("an exchange is outside its run")
 }
