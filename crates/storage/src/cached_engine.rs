@@ -116,6 +116,10 @@ impl<E: Engine> Engine for CachedEngine<E> {
         self.inner.approximate_bytes(cf, start, end)
     }
 
+    fn unflushed_bytes(&self, cf: Cf, start: &[u8], end: &[u8]) -> StorageResult<u64> {
+        self.inner.unflushed_bytes(cf, start, end)
+    }
+
     fn is_nearly_full(&self) -> bool {
         self.inner.is_nearly_full()
     }

@@ -262,8 +262,13 @@ pub trait Engine: EngineReader + 'static {
     /// Hard-linked copy of the whole store in the new directory `dir`.
     fn checkpoint(&self, dir: &Path) -> StorageResult<()>;
 
-    /// About how many bytes `[start, end)` takes on disk and in memory tables.
+    /// About how many bytes `[start, end)` takes in files.
     fn approximate_bytes(&self, cf: Cf, start: &[u8], end: &[u8]) -> StorageResult<u64>;
+
+    /// About how many more it takes in memtables.
+    fn unflushed_bytes(&self, _cf: Cf, _start: &[u8], _end: &[u8]) -> StorageResult<u64> {
+        Ok(0)
+    }
 
     /// Whether so little room is left that the store must take no more data, to go on at all. Asks
     /// the system.

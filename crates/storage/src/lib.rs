@@ -6,6 +6,7 @@
 //! change_index.rs  which keys were written lately
 //! export.rs        committed versions, for backups and checksums
 //! fail_stop.rs     ends the process when a write, sync or rename fails
+//! file_keys.rs     which encryption key each file has
 //! engine.rs        Engine, WriteBatch, iterators: the trait
 //! rocks_engine.rs  the real one, on RocksDB
 //! crash_engine.rs  in memory; a crash discards a suffix of what was not synced
@@ -36,6 +37,7 @@ pub mod engine;
 pub mod error;
 mod export;
 mod fail_stop;
+mod file_keys;
 pub mod gc;
 pub mod hidden;
 mod hidden_part;
@@ -60,6 +62,7 @@ pub use engine::{
 pub use error::{StorageError, StorageResult};
 pub use export::export;
 pub use fail_stop::{fail_stop, replace_file, sync_directory};
+pub use file_keys::{FileKey, file_keys, first_undecryptable, readable_file_keys};
 pub use gc::{Garbage, Marks};
 pub use hidden_part::HiddenPart;
 pub use key_cache::KeyCache;

@@ -13,14 +13,19 @@
 //! for all memory tables.
 
 mod backlog;
+mod c_api;
 mod cursors;
 mod damage;
+mod encrypted_env;
 mod idle_cursors;
 mod ingestion;
 mod metrics;
 mod options;
+mod rotation;
 mod small_files;
 mod writes;
+
+pub use rotation::Rewrite;
 
 use crate::ballast::Ballast;
 use crate::engine::{
@@ -35,6 +40,7 @@ use crate::sync_mark::{LogLoss, LossKind, MarkFile, Replayed, Synced, set_logs_a
 use bytes::Bytes;
 use cursors::RocksIterator;
 use damage::{Findings, NamedRecords};
+use encryption::{Keyring, Keys};
 use idle_cursors::IdleCursors;
 use ingestion::Ingestion;
 use options::{database_options, family_options};
@@ -43,7 +49,7 @@ use rocksdb::compaction_filter::CompactionFilter;
 use rocksdb::compaction_filter_factory::{CompactionFilterContext, CompactionFilterFactory};
 use rocksdb::{
     Cache, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, CompactionDecision,
-    DBWithThreadMode, IteratorMode, Options, SingleThreaded, SnapshotWithThreadMode,
+    DBWithThreadMode, Env, IteratorMode, Options, SingleThreaded, SnapshotWithThreadMode,
 };
 use std::ffi::CStr;
 use std::mem::ManuallyDrop;
@@ -71,6 +77,8 @@ pub struct RocksOptions {
     pub recycled_logs: usize,
     pub open_files_max: i32,
     pub background_jobs: i32,
+    /// They must cover all files (see [`crate::first_undecryptable`]): an encrypted file without its key looks damaged.
+    pub keys: Option<Keys>,
 }
 
 impl Default for RocksOptions {
@@ -82,6 +90,7 @@ impl Default for RocksOptions {
             recycled_logs: 2,
             open_files_max: 512,
             background_jobs: 2,
+            keys: None,
         }
     }
 }
@@ -115,6 +124,8 @@ struct Opener {
     /// Clones share its statistics.
     options: Options,
     cache: Cache,
+    /// `None` without encryption.
+    env: Option<Env>,
     garbage: Arc<Garbage>,
     findings: Arc<Findings>,
 }
@@ -124,7 +135,23 @@ impl Opener {
         let mut options = database_options(&limits);
         options.set_info_logger(findings.logger());
         let cache = Cache::new_hyper_clock_cache(limits.block_cache_bytes, 0);
-        Self { limits, options, cache, garbage: Arc::default(), findings: findings.clone() }
+        let env = limits
+            .keys
+            .as_ref()
+            .map(encrypted_env::encrypted_env)
+            .inspect(|env| options.set_env(env));
+        Self { limits, options, cache, env, garbage: Arc::default(), findings: findings.clone() }
+    }
+
+    fn keyring(&self) -> Arc<Keyring> {
+        self.limits.keys.as_ref().map(Keys::current).unwrap_or_default()
+    }
+
+    /// For table files that are written outside the database.
+    fn file_options(&self) -> Options {
+        let mut options = family_options(Cf::Data, &self.cache, &self.limits);
+        self.env.iter().for_each(|env| options.set_env(env));
+        options
     }
 
     /// With `is_recovery`, the replay of the log stops at its first damaged record, but a compaction that met a damaged file
@@ -192,7 +219,7 @@ impl RocksEngine {
         let ballast = Ballast::new(dir, opener.limits.wal_bytes_max);
         ballast.give_back_if_full(space);
         let marked = found.map_or(0, |found| found.synced.number);
-        damage::finish_reset(dir, marked, || opener.open(dir, false))?;
+        damage::finish_reset(dir, marked, &opener)?;
         let mut decision = WriteBatch::new();
         if let Some(found) = &found {
             // Read-only, because a recovery that may write deletes the log that it could not read.
@@ -222,7 +249,7 @@ impl RocksEngine {
         let engine = Self {
             named: NamedRecords::load(&db)?,
             db: RwLock::new(Some(Arc::new(db))),
-            ingestion: Ingestion::new(dir, family_options(Cf::Data, &opener.cache, &opener.limits)),
+            ingestion: Ingestion::new(dir, opener.file_options()),
             idle_cursors: IdleCursors::new()?,
             opener,
             writes: Writes::default(),
@@ -437,6 +464,11 @@ impl Engine for RocksEngine {
         let sizes =
             db.get_approximate_sizes_cf(handle(&db, cf), &[rocksdb::Range::new(start, end)]);
         Ok(sizes.into_iter().sum())
+    }
+
+    fn unflushed_bytes(&self, cf: Cf, start: &[u8], end: &[u8]) -> StorageResult<u64> {
+        let db = self.db();
+        c_api::memtable_bytes(&db, handle(&db, cf), start, end)
     }
 
     fn is_nearly_full(&self) -> bool {

@@ -8,15 +8,16 @@
 //!
 //! ```text
 //! RESET   for each record: family (1 byte, its place in `Cf::ALL`), key length and value length (u32 LE each), key, value
-//!         then a crc32 of all that, u32 LE
+//!         then a crc32 of all that, u32 LE; the whole is sealed if the store is encrypted
 //! ```
 
 use super::writes::{Writes, flush, stop_if_failed};
-use super::{Db, RocksEngine, classify, handle};
+use super::{Db, Opener, RocksEngine, classify, handle};
 use crate::engine::{BatchOp, Cf, DamagedFile, WriteBatch};
 use crate::error::{StorageError, StorageResult};
 use crate::fail_stop::{OrStop, replace_file, sync_directory};
 use bytes::{Buf, BufMut, Bytes};
+use encryption::Keyring;
 use parking_lot::Mutex;
 use rocksdb::{InfoLogger, IteratorMode, LogLevel, Options};
 use std::collections::{BTreeMap, BTreeSet};
@@ -92,7 +93,7 @@ impl Findings {
         }
     }
 
-    fn note(&self, message: &str) {
+    pub fn note(&self, message: &str) {
         let file = message.split_once(".sst").and_then(|(path, _)| path.rsplit('/').next());
         let file = file.map_or_else(String::new, |number| format!("{number}.sst"));
         let mut by_file = self.by_file.lock();
@@ -119,7 +120,10 @@ pub(super) struct NamedRecords(Mutex<BTreeMap<Bytes, Bytes>>);
 impl NamedRecords {
     pub fn load(db: &Db) -> StorageResult<Self> {
         let mut records = BTreeMap::new();
-        for entry in db.iterator_cf(handle(db, Cf::Local), IteratorMode::Start) {
+        // Names are ASCII. Damage to what lies beyond them must not prevent a start.
+        let mut options = rocksdb::ReadOptions::default();
+        options.set_iterate_upper_bound([0x80]);
+        for entry in db.iterator_cf_opt(handle(db, Cf::Local), options, IteratorMode::Start) {
             let (key, value) = entry.map_err(classify)?;
             records.extend(is_name(&key).then(|| (key.into(), value.into())));
         }
@@ -213,10 +217,10 @@ impl RocksEngine {
             .iter()
             .for_each(|(key, value)| records.put(Cf::Local, key.clone(), value.clone()));
         records.append(keep.clone());
-        write_reset_file(&self.dir, &records);
+        write_reset_file(&self.dir, &records, &self.opener.keyring());
         *slot = None;
         let number = *self.last_sync.lock();
-        let fresh = finish_reset(&self.dir, number, || self.opener.open(&self.dir, false))
+        let fresh = finish_reset(&self.dir, number, &self.opener)
             .and_then(|()| self.opener.open(&self.dir, false));
         *slot = Some(Arc::new(fresh.or_stop("the replacement of the damaged database")));
         self.findings.by_file.lock().clear();
@@ -228,20 +232,18 @@ impl RocksEngine {
 }
 
 /// If there is a `RESET` file, replaces the closed database by one with that file's records and the sync `number`.
-pub(super) fn finish_reset(
-    dir: &Path,
-    number: u64,
-    open: impl FnOnce() -> StorageResult<Db>,
-) -> StorageResult<()> {
+pub(super) fn finish_reset(dir: &Path, number: u64, opener: &Opener) -> StorageResult<()> {
     let path = dir.join(RESET_FILE);
     let stored = match fs::read(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         read => read.map_err(|error| StorageError::Io(format!("{}: {error}", path.display())))?,
     };
-    let records = decode(stored.into())
+    let content = opener.keyring().with_plain().unseal(RESET_FILE, stored).ok();
+    let records = content
+        .and_then(|content| decode(content.into()))
         .ok_or_else(|| StorageError::Corruption(format!("{} is unreadable", path.display())))?;
     Db::destroy(&Options::default(), dir).map_err(classify)?;
-    let db = open()?;
+    let db = opener.open(dir, false)?;
     let mut batch = super::translate(&db, &records);
     batch.put_cf(super::syncs(&db), number.to_be_bytes(), []);
     Writes::default().write(&db, batch, false);
@@ -251,7 +253,7 @@ pub(super) fn finish_reset(
     Ok(())
 }
 
-fn write_reset_file(dir: &Path, records: &WriteBatch) {
+fn write_reset_file(dir: &Path, records: &WriteBatch, keyring: &Keyring) {
     let mut bytes = Vec::new();
     for op in records.ops() {
         if let BatchOp::Put { cf, key, value } = op {
@@ -263,7 +265,7 @@ fn write_reset_file(dir: &Path, records: &WriteBatch) {
         }
     }
     bytes.put_u32_le(crc32fast::hash(&bytes));
-    replace_file(dir, RESET_FILE, &bytes);
+    replace_file(dir, RESET_FILE, &keyring.seal(RESET_FILE, bytes));
 }
 
 fn decode(mut bytes: Bytes) -> Option<WriteBatch> {
@@ -379,7 +381,7 @@ mod tests {
         fill(&RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap(), 0..10);
         let mut keep = WriteBatch::new();
         keep.put(Cf::Local, "identity", "node 1");
-        write_reset_file(dir.path(), &keep);
+        write_reset_file(dir.path(), &keep, &Keyring::default());
         fs::remove_file(dir.path().join("CURRENT")).unwrap();
         let engine = RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap();
         assert_eq!(engine.get(Cf::Local, b"identity").unwrap().unwrap(), "node 1");
