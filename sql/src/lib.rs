@@ -70,13 +70,16 @@ mod subscriptions;
 
 pub use backup::Bucket;
 pub use backups::schedule::BackupStatus;
+pub use catalog::virtual_tables::KeyUsage;
 pub use cpu::{release_worker, supervised};
+pub use encryption::Keys;
 pub use error::{Notice, Severity, SqlError, SqlResult};
 pub use exec::columns::COLUMN_BYTES_DEFAULT;
 pub use exec::outcome::{
     ColumnDesc, CopyFormat, CopyIn, CopyOut, Outcome, Row, RowSource, RowStream,
 };
-pub use exec::relational::{QUERY_BYTES_DEFAULT, SpillSpace};
+pub use exec::relational::QUERY_BYTES_DEFAULT;
+pub use exec::spill::SpillSpace;
 pub use exec::stored_row::{Field, StoredRow};
 pub use feeds::stream::ChangeStream;
 pub use feeds::upkeep::FeedStatus;

@@ -10,6 +10,7 @@
 //! roles.rs          the role for code that a statement runs implicitly
 //! rows/             the row executor, for the optimizer's plans
 //! relational/       their large parts, on DataFusion
+//! spill.rs          temporary files
 //! vector/           expressions, a column at a time
 //! runtime_filter.rs tests that a join or a top-N sort gives to the scans below it
 //! oltp/             reads of one table that need no optimizer
@@ -72,6 +73,7 @@ pub(crate) mod row_subqueries;
 pub(crate) mod rows;
 mod runtime_filter;
 pub(crate) mod sequence;
+pub(crate) mod spill;
 pub(crate) mod statistics;
 pub(crate) mod stored_filter;
 pub(crate) mod stored_row;

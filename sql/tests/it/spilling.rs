@@ -10,6 +10,7 @@ async fn connect(directory: &Path, spill_bytes_max: u64) -> (Database, Client) {
     let db = Database::with(|config| {
         config.query_bytes_max = 48 << 20;
         config.spill = Some(SpillSpace {
+            is_encrypted: true,
             directory: directory.to_owned(),
             bytes_max: spill_bytes_max,
             has_room: |_, _| true,

@@ -11,6 +11,7 @@ async fn with_table(directory: &Path) -> (Database, Client) {
     let db = Database::with(|config| {
         config.query_bytes_max = 24 << 20;
         config.spill = Some(SpillSpace {
+            is_encrypted: false,
             directory: directory.to_owned(),
             bytes_max: 1 << 30,
             has_room: |_, _| true,

@@ -18,6 +18,7 @@ const TABLE: &str = "
 async fn with_table(directory: &Path, spill_bytes_max: u64) -> (Database, Client) {
     let db = Database::with(|config| {
         config.spill = Some(SpillSpace {
+            is_encrypted: true,
             directory: directory.to_owned(),
             bytes_max: spill_bytes_max,
             has_room: |_, _| true,

@@ -13,16 +13,14 @@
 use crate::cpu::release_worker;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::relational::{Kept, memory};
+use crate::exec::spill::{SeekableSpill, may_spill_by_choice};
 use core_domain::PackedRows;
 use core_domain::key::TABLE_KEY_HEADER;
-use datafusion::execution::SpillFile;
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 use std::collections::binary_heap::PeekMut;
-use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
 /// The sorters of one statement take at most so much memory, and at most this share of the node's memory for queries.
@@ -42,15 +40,9 @@ pub(super) struct Sorter {
     /// Of the largest entry so far, which a merge may hold for each run.
     widest: usize,
     kept: Kept,
-    file: Option<Arc<RunFile>>,
+    file: Option<Arc<SeekableSpill>>,
     /// Where they lie in `file`.
     spilled: Vec<Range<u64>>,
-}
-
-struct RunFile {
-    /// Counts against the limit of all spill files, and removes the file when it is dropped.
-    spill: Arc<dyn SpillFile>,
-    reader: File,
 }
 
 /// Sorted entries, read one by one.
@@ -60,7 +52,7 @@ pub(super) struct Run {
     /// Of the current entry, in `buffer`.
     key: Range<usize>,
     value_end: usize,
-    unread: Option<(Arc<RunFile>, Range<u64>)>,
+    unread: Option<(Arc<SeekableSpill>, Range<u64>)>,
     _kept: Kept,
 }
 
@@ -113,14 +105,14 @@ impl Sorter {
     }
 
     fn spill(&mut self) -> io::Result<()> {
-        if !memory::may_spill_by_choice(self.run_bytes() as u64) {
+        if !may_spill_by_choice(self.run_bytes() as u64) {
             return Err(io::ErrorKind::StorageFull.into());
         }
         let file = match &self.file {
             Some(file) => file,
-            None => self.file.insert(Arc::new(RunFile::create()?)),
+            None => self.file.insert(Arc::new(SeekableSpill::create("a sorted load")?)),
         };
-        let mut out = BufWriter::with_capacity(4 * STEP_BYTES, file.spill.open_writer()?);
+        let mut out = BufWriter::with_capacity(4 * STEP_BYTES, file.open_writer()?);
         self.write_sorted(&mut out)?;
         out.flush()?;
         let start = self.spilled.last().map_or(0, |last| last.end);
@@ -162,14 +154,6 @@ fn lead(key: &[u8]) -> [u64; 3] {
     padded.map(u64::from_be_bytes)
 }
 
-impl RunFile {
-    fn create() -> io::Result<Self> {
-        let spill = memory::runtime().disk_manager.create_tmp_file("a sorted load")?;
-        let reader = File::open(spill.path().ok_or(io::ErrorKind::Unsupported)?)?;
-        Ok(Self { spill, reader })
-    }
-}
-
 impl Run {
     fn key(&self) -> &[u8] {
         &self.buffer[self.key.clone()]
@@ -197,7 +181,7 @@ impl Run {
             self.buffer.drain(..std::mem::take(&mut self.value_end));
             let more = ((bytes - present).max(STEP_BYTES) as u64).min(unread.end - unread.start);
             self.buffer.resize(present + more as usize, 0);
-            file.reader.read_exact_at(&mut self.buffer[present..], unread.start)?;
+            file.read_exact_at(&mut self.buffer[present..], unread.start)?;
             unread.start += more;
         }
         Ok(self.buffer.len() - self.value_end >= bytes)

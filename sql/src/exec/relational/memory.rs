@@ -5,18 +5,18 @@
 use super::fault::into_sql;
 use crate::error::SqlResult;
 use crate::exec::outcome::Row;
-use datafusion::common::{DataFusionError, human_readable_size};
-use datafusion::execution::TaskContext;
-use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
-use datafusion::execution::memory_pool::{
+use crate::exec::spill;
+use datafusion_common::{DataFusionError, human_readable_size};
+use datafusion_execution::TaskContext;
+use datafusion_execution::config::SessionConfig;
+use datafusion_execution::disk_manager::DiskManagerBuilder;
+use datafusion_execution::memory_pool::{
     MemoryConsumer, MemoryLimit, MemoryPool, MemoryReservation,
 };
-use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
-use datafusion::prelude::SessionConfig;
+use datafusion_execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datum::Datum;
 use std::collections::HashMap;
 use std::fmt;
-use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, OnceLock};
 
@@ -39,30 +39,6 @@ const LARGE_SORT_SHARE: usize = 16;
 /// What all [`Kept`] have reserved.
 static KEPT_BYTES: AtomicUsize = AtomicUsize::new(0);
 static BYTES_MAX: AtomicUsize = AtomicUsize::new(QUERY_BYTES_DEFAULT);
-static SPILL: OnceLock<SpillSpace> = OnceLock::new();
-
-/// Where sorts and aggregates write what does not fit in memory.
-#[derive(Clone, Debug)]
-pub struct SpillSpace {
-    /// Exists, and is used for nothing else.
-    pub directory: PathBuf,
-    /// Of all spill files together; a statement that needs more ends with 53100.
-    pub bytes_max: u64,
-    /// Whether the disk of a directory can take so many bytes more now, without endangering the store.
-    pub has_room: fn(&Path, u64) -> bool,
-}
-
-/// Only the first call counts, and only before any statement. Without it, files go to the system's temporary directory.
-pub fn spill_to(spill: &SpillSpace) {
-    let _ = SPILL.set(spill.clone());
-}
-
-/// Whether a statement that could do without may spill `bytes` more. It leaves half of the limit to those that cannot.
-pub(crate) fn may_spill_by_choice(bytes: u64) -> bool {
-    let disk = runtime().disk_manager.clone();
-    disk.used_disk_space() + bytes <= disk.max_temp_directory_size() / 2
-        && SPILL.get().is_none_or(|space| (space.has_room)(&space.directory, bytes))
-}
 
 /// Statements that hold more than a new budget allows keep it, and get no more.
 pub fn set_budget(bytes_max: usize) {
@@ -135,23 +111,12 @@ impl fmt::Display for Pool {
 /// What every query of this process runs in.
 pub fn runtime() -> Arc<RuntimeEnv> {
     static RUNTIME: LazyLock<Arc<RuntimeEnv>> = LazyLock::new(|| {
-        let with_disk = |disk: DiskManagerBuilder| {
-            RuntimeEnvBuilder::new()
-                .with_memory_pool(Arc::new(Pool::default()))
-                .with_disk_manager_builder(disk.with_max_spill_merge_fan_in(SPILL_FILES_OPEN_MAX))
-                .build_arc()
-        };
-        let mut disk = DiskManagerBuilder::default();
-        if let Some(SpillSpace { directory, bytes_max, .. }) = SPILL.get() {
-            disk.set_mode(DiskManagerMode::Directories(vec![directory.clone()]));
-            disk.set_max_temp_directory_size(*bytes_max);
-        }
-        with_disk(disk)
-            .or_else(|error| {
-                tracing::warn!(%error, "cannot use the spill directory; large queries will fail");
-                with_disk(DiskManagerBuilder::default().with_mode(DiskManagerMode::Disabled))
-            })
-            .expect("a runtime without a disk, object stores and caches needs nothing")
+        let disk = DiskManagerBuilder::default().with_mode(spill::disk_mode());
+        RuntimeEnvBuilder::new()
+            .with_memory_pool(Arc::new(Pool::default()))
+            .with_disk_manager_builder(disk.with_max_spill_merge_fan_in(SPILL_FILES_OPEN_MAX))
+            .build_arc()
+            .expect("a runtime without directories, object stores and caches needs nothing")
     });
     RUNTIME.clone()
 }

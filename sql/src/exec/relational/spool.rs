@@ -1,24 +1,23 @@
 //! Batches that wait for their reader: in memory up to a limit, and in a temporary file beyond it.
 
-use super::memory::{self, Kept};
+use super::memory::Kept;
 use super::stage::{Batches, batch_of};
 use super::widths::batch_bytes;
+use crate::exec::spill::SeekableSpill;
+use arrow::array::{ArrayRef, AsArray};
+use arrow::buffer::Buffer;
+use arrow::compute::concat_batches;
+use arrow::ipc::reader::StreamDecoder;
+use arrow::ipc::writer::StreamWriter;
+use arrow::record_batch::RecordBatch;
 use bytes::Bytes;
-use datafusion::arrow::array::{ArrayRef, AsArray};
-use datafusion::arrow::buffer::Buffer;
-use datafusion::arrow::compute::concat_batches;
-use datafusion::arrow::ipc::reader::StreamDecoder;
-use datafusion::arrow::ipc::writer::StreamWriter;
-use datafusion::arrow::record_batch::RecordBatch;
-use datafusion::common::{Result, internal_datafusion_err};
-use datafusion::execution::{SpillFile, SpillWriter};
+use datafusion_common::{Result, internal_datafusion_err};
+use datafusion_execution::SpillWriter;
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
 use std::collections::VecDeque;
-use std::fs::File;
 use std::io::Write;
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
 #[derive(Default)]
@@ -38,8 +37,7 @@ enum Page {
 pub(super) struct PageFile {
     /// With the file's length.
     writer: Mutex<(Box<dyn SpillWriter>, u64)>,
-    reader: File,
-    _file: Arc<dyn SpillFile>,
+    spill: SeekableSpill,
 }
 
 /// Small batches that are collected into one.
@@ -106,7 +104,7 @@ impl Page {
             Self::Held(batch) => Ok(batch.clone()),
             Self::Spilled(file, place) => {
                 let mut bytes = vec![0; (place.end - place.start) as usize];
-                file.reader.read_exact_at(&mut bytes, place.start)?;
+                file.spill.read_exact_at(&mut bytes, place.start)?;
                 decode(bytes.into())
             }
         }
@@ -115,11 +113,8 @@ impl Page {
 
 impl PageFile {
     pub fn new() -> Result<Arc<Self>> {
-        let file = memory::runtime().disk_manager.create_tmp_file("spilling rows")?;
-        let path =
-            file.path().ok_or_else(|| internal_datafusion_err!("a spill file has no path"))?;
-        let (reader, writer) = (File::open(path)?, Mutex::new((file.open_writer()?, 0)));
-        Ok(Arc::new(Self { writer, reader, _file: file }))
+        let spill = SeekableSpill::create("spilling rows")?;
+        Ok(Arc::new(Self { writer: Mutex::new((spill.open_writer()?, 0)), spill }))
     }
 
     fn append(&self, batch: &RecordBatch) -> Result<Range<u64>> {

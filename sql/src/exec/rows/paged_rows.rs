@@ -15,13 +15,10 @@
 use crate::error::{SqlError, SqlResult};
 use crate::exec::outcome::Row;
 use crate::exec::relational::{Kept, memory, row_bytes};
-use datafusion::execution::SpillFile;
+use crate::exec::spill::{SeekableSpill, may_spill_by_choice};
 use datum::{Datum, SqlType, codec};
 use expr::EvalContext;
-use std::fs::File;
 use std::io::{self, Write};
-use std::os::unix::fs::FileExt;
-use std::sync::Arc;
 
 /// A list grows in memory while the statements of the node hold less than this share of `query_memory`. The rest is left
 /// to the operators around it, some of which cannot spill.
@@ -116,7 +113,7 @@ impl PagedRows {
         self.file.is_none()
             && (self.tail_bytes <= budget / SMALL_SHARE
                 || memory::kept_bytes() < budget / BUSY_SHARE
-                || !memory::may_spill_by_choice(self.tail_bytes as u64))
+                || !may_spill_by_choice(self.tail_bytes as u64))
             && self.kept.resize(self.tail_bytes + self.page_bytes).is_ok()
     }
 
@@ -144,9 +141,7 @@ impl PagedRows {
 }
 
 struct PageFile {
-    /// Counts against the limit of all spill files, and removes the file when it is dropped.
-    spill: Arc<dyn SpillFile>,
-    reader: File,
+    spill: SeekableSpill,
     types: Types,
     /// Where each page starts, and where the last one ends.
     bounds: Vec<PageBound>,
@@ -170,11 +165,8 @@ struct Page {
 
 impl PageFile {
     fn create(readers: usize) -> io::Result<Self> {
-        let spill = memory::runtime().disk_manager.create_tmp_file("a window")?;
-        let reader = File::open(spill.path().ok_or(io::ErrorKind::Unsupported)?)?;
         Ok(Self {
-            spill,
-            reader,
+            spill: SeekableSpill::create("a window")?,
             types: Types::default(),
             bounds: vec![PageBound::default()],
             cache: Vec::new(),
@@ -213,7 +205,7 @@ impl PageFile {
         let next = self.bounds.partition_point(|bound| bound.row <= index);
         let (start, end) = (self.bounds[next - 1], self.bounds[next]);
         let mut encoded = vec![0; (end.offset - start.offset) as usize];
-        self.reader.read_exact_at(&mut encoded, start.offset).map_err(file_error)?;
+        self.spill.read_exact_at(&mut encoded, start.offset).map_err(file_error)?;
         let mut rest = encoded.as_slice();
         let rows: Option<Vec<Row>> =
             (start.row..end.row).map(|_| self.types.decode(&mut rest)).collect();
