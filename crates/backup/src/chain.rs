@@ -11,6 +11,7 @@ use crate::destination::Destination;
 use crate::error::{BackupError, Result};
 use crate::manifest::{DataFile, Manifest};
 use core_domain::{Key, Span, Timeline, Timestamp};
+use encryption::KeyId;
 use futures::{StreamExt, TryStreamExt, stream};
 use serde::{Deserialize, Serialize};
 
@@ -238,7 +239,33 @@ impl Chain {
     /// # Errors
     /// Of the destination.
     pub async fn bytes(&self, destination: &Destination) -> Result<u64> {
-        Ok(destination.inventory(&self.folder()).await?.iter().map(|(_, file)| file.bytes).sum())
+        Ok(self.file_sizes(destination).await?.iter().sum())
+    }
+
+    /// # Errors
+    /// Of the destination.
+    pub async fn file_sizes(&self, destination: &Destination) -> Result<Vec<u64>> {
+        Ok(destination
+            .inventory(&self.folder())
+            .await?
+            .iter()
+            .map(|(_, file)| file.bytes)
+            .collect())
+    }
+
+    /// All backups of a chain have one key. It need not be in the destination's keyring. `None` if all manifests are damaged.
+    ///
+    /// # Errors
+    /// Of the destination.
+    pub async fn key(&self, destination: &Destination) -> Result<Option<KeyId>> {
+        for link in self.links.iter().chain(&self.stranded).rev() {
+            match destination.get(&link.manifest_name()).await {
+                Ok(stored) if let Some(key) = Manifest::key_of(&stored) => return Ok(Some(key)),
+                Ok(_) | Err(BackupError::Missing(_)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(None)
     }
 
     /// The files that restore `at`, in the order in which they are applied.

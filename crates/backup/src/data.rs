@@ -76,9 +76,11 @@ impl DataWriter {
         }
         let (content, file) =
             (std::mem::take(&mut self.content), std::mem::take(&mut self.current));
+        let name = self.link.data_name(self.written.len());
+        let content = self.destination.seal(&name, content);
         let file =
             DataFile { bytes: content.len() as u64, crc32: crc32fast::hash(&content), ..file };
-        self.destination.put(&self.link.data_name(self.written.len()), content.into()).await?;
+        self.destination.put(&name, content).await?;
         self.written.push(file);
         Ok(())
     }
@@ -169,7 +171,7 @@ pub(crate) async fn load(
     if crc32fast::hash(&frames) != crc32 {
         return Err(destination.damaged(name, "its checksum is wrong"));
     }
-    Ok(frames)
+    destination.unseal(name, frames)
 }
 
 pub(crate) fn check_size(

@@ -6,6 +6,7 @@ use crate::error::{BackupError, Result};
 use crate::{bucket, folder};
 use bytes::Bytes;
 use core_domain::blocking::spawn_blocking;
+use encryption::{EncryptionError, KeyId, Keyring};
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
@@ -38,6 +39,7 @@ pub struct Destination {
     /// Of a `file:` URL.
     folder: Option<PathBuf>,
     patience: Duration,
+    keyring: Arc<Keyring>,
 }
 
 /// What a listing says of a file.
@@ -88,13 +90,48 @@ impl Destination {
                 Arc::new(bucket::open(name, |error| access(url.as_str(), error))?)
             }
         };
-        Ok(Self { url: url.into(), store, root, folder, patience: Duration::ZERO })
+        Ok(Self {
+            url: url.into(),
+            store,
+            root,
+            folder,
+            patience: Duration::ZERO,
+            keyring: Arc::default(),
+        })
     }
 
     /// Each request is repeated for so long while the server is away.
     #[must_use]
     pub fn with_patience(self, patience: Duration) -> Self {
         Self { patience, ..self }
+    }
+
+    /// Files are sealed with its active key, and must have one of its keys to be read.
+    #[must_use]
+    pub fn with_keyring(self, keyring: Arc<Keyring>) -> Self {
+        Self { keyring, ..self }
+    }
+
+    /// Also reads files that are not encrypted, and so not authenticated.
+    #[must_use]
+    pub fn accepting_plain(&self) -> Self {
+        self.clone().with_keyring(Arc::new(self.keyring.with_plain()))
+    }
+
+    pub fn active_key(&self) -> KeyId {
+        self.keyring.active()
+    }
+
+    /// What to store as the file `name`.
+    pub(crate) fn seal(&self, name: &str, content: Vec<u8>) -> Bytes {
+        self.keyring.seal(name, content).into()
+    }
+
+    pub(crate) fn unseal(&self, name: &str, stored: Bytes) -> Result<Bytes> {
+        self.keyring.unseal(name, stored.into()).map(Bytes::from).map_err(|reason| match reason {
+            EncryptionError::Inauthentic => self.damaged(name, reason.to_string()),
+            reason => BackupError::Key { file: self.url_of(name), reason },
+        })
     }
 
     pub fn url(&self) -> &str {

@@ -25,6 +25,8 @@ pub enum BackupError {
     Damaged { file: String, reason: String },
     #[error("backup file {0} was written by a later release of Shanghai")]
     Newer(String),
+    #[error("could not read backup file {file}: {reason}")]
+    Key { file: String, reason: encryption::EncryptionError },
     #[error("the backups in {url} do not cover {}", format_time(*.at))]
     NotCovered { url: String, at: Timestamp, spans: Vec<(Timestamp, Timestamp)> },
 }

@@ -4,6 +4,7 @@ use crate::chain::Link;
 use crate::destination::Destination;
 use crate::error::{BackupError, Result};
 use core_domain::{Timeline, Timestamp, record};
+use encryption::KeyId;
 use serde::{Deserialize, Serialize};
 
 const MAGIC: &str = "shanghai-backup";
@@ -58,14 +59,19 @@ impl Manifest {
         let body =
             serde_json::to_string_pretty(self).expect("a manifest has only strings and numbers");
         let text = format!("{MAGIC} {VERSION} {:08x}\n{body}", crc32fast::hash(body.as_bytes()));
-        destination.put(&link.manifest_name(), text.into()).await
+        let name = link.manifest_name();
+        destination.put(&name, destination.seal(&name, text.into())).await
     }
 
     /// # Errors
-    /// `Missing`, `Damaged`, `Newer`, or of the destination.
+    /// `Missing`, `Damaged`, `Newer`, `Key`, or of the destination.
     pub async fn read(destination: &Destination, link: Link) -> Result<Self> {
         let name = link.manifest_name();
-        let content = destination.get(&name).await?;
+        let stored = destination.get(&name).await?;
+        if Self::key_of(&stored).is_none() {
+            return Err(destination.damaged(&name, "it is not a manifest"));
+        }
+        let content = destination.unseal(&name, stored)?;
         let parts = std::str::from_utf8(&content).ok().and_then(|text| text.split_once('\n'));
         let (header, body) = parts.unwrap_or_default();
         let [MAGIC, version, checksum] = header.split(' ').collect::<Vec<_>>()[..] else {
@@ -88,6 +94,12 @@ impl Manifest {
             return Err(destination.damaged(&name, "it is the manifest of another backup"));
         }
         Ok(manifest)
+    }
+
+    /// `None` if the file's start is damaged.
+    pub(crate) fn key_of(stored: &[u8]) -> Option<KeyId> {
+        Some(KeyId::of_file(stored))
+            .filter(|key| *key != KeyId::Plain || stored.starts_with(MAGIC.as_bytes()))
     }
 
     pub fn bytes(&self) -> u64 {

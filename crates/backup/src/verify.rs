@@ -6,6 +6,7 @@ use crate::destination::Destination;
 use crate::error::{BackupError, Result};
 use crate::manifest::Manifest;
 use core_domain::Timestamp;
+use encryption::KeyId;
 
 /// What a check has found in one chain.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -13,6 +14,7 @@ pub struct Verdict {
     pub start: Timestamp,
     /// The last moment for which all files are sound.
     pub end: Option<Timestamp>,
+    pub key: KeyId,
     pub backups: usize,
     pub files: usize,
     pub bytes: u64,
@@ -24,7 +26,11 @@ pub struct Verdict {
 pub async fn verify(destination: &Destination) -> Result<Vec<Verdict>> {
     let mut verdicts = Vec::new();
     for chain in Chain::all(destination).await? {
-        let mut verdict = Verdict { start: chain.start, ..Verdict::default() };
+        let mut verdict = Verdict {
+            start: chain.start,
+            key: chain.key(destination).await?.unwrap_or_default(),
+            ..Verdict::default()
+        };
         for link in &chain.links {
             verdict.check(destination, *link).await?;
             if verdict.problems.is_empty() {

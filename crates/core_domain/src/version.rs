@@ -59,6 +59,10 @@ pub enum Feature {
     LoginRules,
     /// The `ttl_` options of tables, and their jobs.
     Expiry,
+    /// Encrypted backups, and turning encryption on in a directory that has data.
+    Encryption,
+    /// One request for the sizes of many tables.
+    TableSizes,
 }
 
 impl Feature {
@@ -82,6 +86,8 @@ impl Feature {
             | Self::Feeds
             | Self::LoginRules
             | Self::Expiry
+            | Self::TableSizes
+            | Self::Encryption
             | Self::LateSql => 8,
         }
     }
@@ -107,6 +113,8 @@ impl fmt::Display for Feature {
 Self::Feeds => "publications, replication slots and subscriptions",
             Self::LoginRules => "login rules",
             Self::Expiry => "rows that expire",
+            Self::TableSizes => "the sizes of all tables",
+            Self::Encryption => "encrypted backups",
             Self::LateSql => "definitions with the types, functions and clauses of this release",
         })
     }

@@ -16,8 +16,10 @@ use backup::{BackupError, Chain, DataWriter, Destination, Link, Manifest, format
 use core_domain::history::{Export, encode_hold, hold_key};
 use core_domain::key::TABLE_PREFIX;
 use core_domain::{
-    DomainEvent, Key, KvStore, KvTransaction, Span, StatementMode, Timeline, Timestamp, TxnOptions,
+    DomainEvent, Feature, Key, KvStore, KvTransaction, Span, StatementMode, Timeline, Timestamp,
+    TxnOptions,
 };
+use encryption::KeyId;
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 
@@ -67,6 +69,9 @@ impl BackupTask {
         let (server, destination) =
             (&run.server, run.server.open_destination(&self.url)?.with_patience(Run::PATIENCE));
         destination.check_is_lasting().await?;
+        if destination.active_key() != KeyId::Plain {
+            server.require_feature(Feature::Encryption)?;
+        }
         if let Some(link) = self.writing {
             link.remove_unfinished(&destination).await?;
         }
@@ -167,7 +172,7 @@ impl Backup<'_> {
     /// The last backup of `newest`, if an increment can follow it.
     ///
     /// # Errors
-    /// 55000 if the chain is another cluster's, unless the backup `is_full`.
+    /// 55000 if the chain is another cluster's or has an unknown key, unless the backup `is_full`.
     async fn continuation(
         &mut self,
         newest: Option<&Chain>,
@@ -180,13 +185,24 @@ impl Backup<'_> {
             return Ok(None);
         };
         let read = match (chain.gap(&self.destination), chain.links.last()) {
-            (None, Some(last)) => Manifest::read(&self.destination, *last).await,
+            (None, Some(last)) => Manifest::read(&self.destination.accepting_plain(), *last).await,
             (gap, _) => {
                 Err(gap.unwrap_or_else(|| BackupError::Empty(self.destination.url().to_owned())))
             }
         };
         let cluster = cluster_name(&self.run.server);
+        let key = self.destination.active_key();
+        // A node that was started without its keys must not put plain backups beside encrypted ones.
+        let chain_key = chain.key(&self.destination).await?.unwrap_or(key);
+        if chain_key != KeyId::Plain && self.run.server.config.keys.is_none() {
+            let url = self.destination.url();
+            let message = format!("the backups in {url} are encrypted, and this node has no keys");
+            return Err(SqlError::new("55000", message)
+                .with_hint("Give every node the same encryption keys."));
+        }
         let reason = match read {
+            Err(BackupError::Key { .. }) if is_full => return Ok(None),
+            Err(error @ BackupError::Key { .. }) => return Err(error.into()),
             Err(error @ BackupError::Access { .. }) => return Err(error.into()),
             Err(error @ BackupError::Newer(_)) => error.to_string(),
             Err(error) => return self.report_broken_chain(&error.to_string()).await.map(|()| None),
@@ -200,6 +216,7 @@ impl Backup<'_> {
                     "Choose another location, or take this one over with BACKUP INTO ... FULL.",
                 ));
             }
+            Ok(_) if chain_key != key => format!("the encryption key is now {key}"),
             Ok(last) if last.recovery != self.run.recovery => {
                 "the cluster was recovered from a lost majority".to_owned()
             }
@@ -273,6 +290,17 @@ impl Backup<'_> {
             self.export(&mut writer, link, span).await?;
         }
         let files = writer.finish().await?;
+        // Until it has a manifest, `shanghai.encryption_keys` does not show that this backup needs its key.
+        if run
+            .server
+            .config
+            .keys
+            .as_ref()
+            .is_some_and(|keys| keys.current().active() != self.destination.active_key())
+        {
+            return Err(SqlError::new("55000", "the encryption key has changed during the backup")
+                .with_hint("Take the backup again."));
+        }
         let seal = || async {
             let txn = store::begin(kv).await?;
             let mut job = run.lock(&*txn).await?;
@@ -369,7 +397,12 @@ impl Backup<'_> {
                 return Ok(0);
             }
             let (_, timeline) = server.now_on_timeline().await?;
-            chains::expire(self.run, &self.destination, timeline.rewind(now, retention)).await
+            chains::expire(
+                self.run,
+                &self.destination.accepting_plain(),
+                timeline.rewind(now, retention),
+            )
+            .await
         };
         match expire.await {
             Ok(0) => {}

@@ -27,7 +27,11 @@ pub(crate) use restore::RestoreTask;
 
 use crate::error::SqlError;
 use backup::{BackupError, format_time};
+use encryption::EncryptionError;
 
+const ADD_KEY: &str = "Add that key to the encryption keys of every node.";
+const ADD_PLAIN: &str =
+    "If you trust the backup, add the line \"plain\" after the encryption keys of every node.";
 const VERIFY: &str = "\"shanghai backup verify\" tells up to which time the backups are sound.";
 
 /// Whether `error` says that a file of a backup is missing or damaged.
@@ -45,6 +49,10 @@ impl From<BackupError> for SqlError {
             BackupError::Empty(_) => with("58P01"),
             BackupError::Missing(_) => with("58P01").with_hint(VERIFY),
             BackupError::Damaged { .. } => with("XX001").with_hint(VERIFY),
+            BackupError::Key { reason: EncryptionError::Unencrypted, .. } => {
+                with("55000").with_hint(ADD_PLAIN)
+            }
+            BackupError::Key { .. } => with("55000").with_hint(ADD_KEY),
             BackupError::Newer(_) => with("0A000"),
             BackupError::NotCovered { at, spans, .. } => {
                 let (Some((first, _)), Some(last)) =
