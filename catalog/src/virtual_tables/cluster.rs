@@ -42,6 +42,7 @@ pub(super) fn shanghai_rows_of(name: &str) -> Option<Rows> {
         "events" => events,
         "jobs" => super::operations::jobs,
         "check_ranges" => super::operations::check_ranges,
+        "encryption_keys" => super::operations::encryption_keys,
         "versions" => super::operations::versions,
         "last_trace" => super::activity::last_trace,
         _ => return None,

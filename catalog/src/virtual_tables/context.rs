@@ -1,8 +1,8 @@
 //! What system relations need to know beyond the catalog. The session fills it in.
 
 use super::{
-    CastInfo, JobInfo, OperatorInfo, PreparedTransactionInfo, RangeCheckInfo, Sought, SpanInfo,
-    StatementsInfo, UsageInfo, VersionInfo,
+    CastInfo, JobInfo, KeyUsage, OperatorInfo, PreparedTransactionInfo, RangeCheckInfo, Sought,
+    SpanInfo, StatementsInfo, UsageInfo, VersionInfo,
 };
 use crate::deparse::Names;
 use crate::keys::SequenceState;
@@ -51,6 +51,7 @@ pub struct VirtualContext {
     pub subscriptions: Vec<crate::feeds::SubscriptionInfo>,
     pub range_checks: Vec<RangeCheckInfo>,
     pub versions: Vec<VersionInfo>,
+    pub key_usage: Vec<KeyUsage>,
     pub usage: UsageInfo,
     pub statements: StatementsInfo,
     pub last_trace: Vec<SpanInfo>,

@@ -19,7 +19,7 @@
 //! relations.rs            pg_class, pg_attribute, pg_attrdef, pg_index, ...
 //! cluster.rs              pg_database, pg_roles, ..., pg_settings, pg_stat_activity, shanghai.*
 //! activity.rs             pg_stat_statements, pg_stat_database, pg_stat_*_tables, shanghai.last_trace
-//! operations.rs           shanghai.jobs, shanghai.versions, shanghai.check_ranges()
+//! operations.rs           shanghai.jobs, shanghai.versions, shanghai.encryption_keys, shanghai.check_ranges()
 //! programs.rs             pg_am, pg_opclass                         text_search.rs  pg_ts_*
 //! families.rs             pg_opfamily, pg_amop                      shared_depend.rs  pg_shdepend
 //! routines.rs             pg_proc, pg_aggregate, pg_language
@@ -77,7 +77,7 @@ pub use context::{
 };
 pub(crate) use families::describe_family;
 pub use lookup::Sought;
-pub use operations::{JobInfo, RangeCheckInfo, VersionInfo};
+pub use operations::{JobInfo, KeyUsage, RangeCheckInfo, VersionInfo};
 pub use operators::{CastInfo, OperatorInfo};
 pub(crate) use programs::{class_schema, has_btree_class};
 pub use programs::{is_default_operator_class, operator_class_accepts};

@@ -1,4 +1,4 @@
-//! `shanghai.jobs`, `shanghai.versions` and `shanghai.check_ranges()`.
+//! `shanghai.jobs`, `shanghai.versions`, `shanghai.encryption_keys` and `shanghai.check_ranges()`.
 
 use super::row::{Row, time};
 use super::{VirtualContext, VirtualTable};
@@ -37,6 +37,34 @@ pub struct VersionInfo {
     pub binary: Option<u32>,
     pub cluster: Option<u32>,
     pub problem: Option<String>,
+}
+
+/// The files that need one encryption key, on one node or in one backup location.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct KeyUsage {
+    /// `None` with a `problem`.
+    pub key: Option<String>,
+    pub node: Option<u64>,
+    pub backup_location: Option<String>,
+    pub is_active: bool,
+    pub files: u64,
+    pub bytes: u64,
+    pub problem: Option<String>,
+}
+
+impl KeyUsage {
+    pub fn of(key: impl ToString, is_active: bool) -> Self {
+        Self { key: Some(key.to_string()), is_active, ..Self::default() }
+    }
+
+    pub fn unknown(problem: impl ToString) -> Self {
+        Self { problem: Some(problem.to_string()), ..Self::default() }
+    }
+
+    pub fn add_file(&mut self, bytes: u64) {
+        self.files += 1;
+        self.bytes += bytes;
+    }
 }
 
 /// What comparing the replicas of one range has found.
@@ -95,6 +123,26 @@ pub(super) fn versions(
             .put("binary_version", node.binary.map(u64::from))
             .put("cluster_version", node.cluster.map(u64::from))
             .put("problem", node.problem.as_deref())
+            .done()
+    });
+    rows.collect()
+}
+
+pub(super) fn encryption_keys(
+    table: &VirtualTable,
+    _: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let rows = context.key_usage.iter().map(|usage| {
+        let is_known = usage.problem.is_none();
+        Row::new(table)
+            .put("key_id", usage.key.as_deref())
+            .put("node_id", usage.node)
+            .put("backup_location", usage.backup_location.as_deref())
+            .put("is_active", usage.is_active)
+            .put("files", is_known.then_some(usage.files))
+            .put("bytes", is_known.then_some(usage.bytes))
+            .put("problem", usage.problem.as_deref())
             .done()
     });
     rows.collect()

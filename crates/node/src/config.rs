@@ -55,6 +55,16 @@ pub trait Host: Send + Sync + 'static {
     fn dialer(&self) -> Option<sql::Dialer> {
         None
     }
+    /// The keys of backups. `None` without encryption.
+    fn keys(&self) -> Option<sql::Keys> {
+        None
+    }
+
+    /// Which encryption keys the engine's files need. Blocks on the disk.
+    fn key_usage(&self) -> Vec<sql::KeyUsage> {
+        Vec::new()
+    }
+
     /// Kills the node, because an older copy of it is running.
     fn kill_node(&self);
 }

@@ -19,6 +19,7 @@
 //! placement.rs     brings the placement rules to the leaders
 //! catalog_copy.rs  the catalog on a node without the system range
 //! range_checks.rs  replicas compare their contents
+//! key_usage.rs     which encryption keys the nodes' files need
 //! view.rs          what the node tells of its cluster: virtual tables
 //! watch.rs         what the node sees happen, for shanghai.events
 //! version1.rs      how format 1 stored the identity and the registry
@@ -40,6 +41,7 @@ mod in_memory;
 #[path = "../../query/tests/it/support/mod.rs"]
 mod in_process_cluster;
 mod joining;
+mod key_usage;
 mod others;
 mod overload;
 mod placement;

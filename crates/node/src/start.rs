@@ -11,6 +11,7 @@ use crate::components::Components;
 use crate::config::{Config, Parts};
 use crate::decommission::Decommissions;
 use crate::identity::{self, Others, Saved};
+use crate::key_usage::{KEY_USAGE_SERVICE, KeyUsageService};
 use crate::range_checks::{CHECK_SERVICE, RangeChecker};
 use crate::recovery::{RECOVERY_SERVICE, RecoveryService};
 use crate::registry::{self, ClusterRecord, Founding, JOIN_SERVICE, JoinService, NodeRecord};
@@ -452,6 +453,7 @@ impl Startup {
             spill: self.parts.host.prepare_spill_space(),
             traces: self.config.traces.clone(),
             bucket: self.parts.host.bucket(),
+            keys: self.parts.host.keys(),
             dialer: self.parts.host.dialer(),
         };
         let server = sql::Server::new(kv.coordinator.clone(), config);
@@ -504,6 +506,8 @@ impl Startup {
         let transport = &self.parts.transport;
         transport.register(SQL_SERVICE, Arc::new(SqlService(server.clone())));
         transport.register(WORKER_SERVICE, Arc::new(WorkerService(server.clone())));
+        let key_usage = KeyUsageService { node: self.node(), host: self.parts.host.clone() };
+        transport.register(KEY_USAGE_SERVICE, Arc::new(key_usage));
         server.learn_table_locks();
         server.drain_hand_off();
         server.start_jobs();

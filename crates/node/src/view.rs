@@ -4,7 +4,7 @@
 use crate::range_checks::{CHECK_SERVICE, RangeChecker};
 use async_trait::async_trait;
 use bytes::Bytes;
-use catalog::virtual_tables::{NodeInfo, RangeCheckInfo, RangeInfo, VersionInfo};
+use catalog::virtual_tables::{KeyUsage, NodeInfo, RangeCheckInfo, RangeInfo, VersionInfo};
 use cluster::{Handler, Membership, Transport};
 use core_domain::{ClusterVersion, NodeId, RangeId, Timeline, record};
 use replication::{Replica, ReplicaRole, Store};
@@ -113,12 +113,32 @@ impl sql::ClusterView for View {
         self.store.groups().iter().filter_map(of_replica).filter(|(_, bytes)| *bytes > 0).collect()
     }
 
+    fn stored_bytes(&self, spans: &[(u32, core_domain::Span)]) -> Vec<(u32, u64, u64)> {
+        let mut spans = Vec::from_iter(spans);
+        spans.sort_by_key(|(_, span)| &span.start);
+        let of_replica = |replica: Arc<Replica>| {
+            let range = replica.descriptor();
+            let from = &spans[spans.partition_point(|(_, span)| span.end <= range.span.start)..];
+            let inside = from.iter().take_while(|(_, span)| span.overlaps(&range.span));
+            Vec::from_iter(inside.filter_map(|(oid, span)| {
+                Some((*oid, range.range.0, replica.stored_bytes_within(span).ok()?))
+            }))
+        };
+        core_domain::blocking::block_in_place(|| {
+            self.store.groups().into_iter().flat_map(of_replica).collect()
+        })
+    }
+
     fn cluster_version(&self) -> ClusterVersion {
         self.transport.cluster_version().clone()
     }
 
     async fn versions(&self) -> Vec<VersionInfo> {
         crate::upgrade::versions(&*self.transport, &self.membership).await
+    }
+
+    async fn key_usage(&self) -> Vec<KeyUsage> {
+        crate::key_usage::of_all(self).await
     }
 
     fn timeline(&self) -> Arc<Timeline> {
@@ -161,7 +181,7 @@ impl sql::ClusterView for View {
 }
 
 impl View {
-    async fn call(
+    pub async fn call(
         &self,
         node: NodeId,
         service: &'static str,

@@ -33,6 +33,7 @@ pub(crate) mod cluster_settings;
 mod column_upkeep;
 pub mod console;
 pub(crate) mod guarantees;
+mod key_usage;
 mod login;
 mod login_rules;
 mod oids;
@@ -52,8 +53,9 @@ pub use login_rules::RuledLogin;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::host::Shared;
 use crate::exec::relational::distributed::Runs;
-use crate::exec::relational::{SpillSpace, memory};
+use crate::exec::relational::memory;
 use crate::exec::sequence::Sequences;
+use crate::exec::spill::{self, SpillSpace};
 use crate::jobs::Jobs;
 use crate::locks::table_locks::TableLocks;
 use crate::monitor::{Metrics, Monitor, TraceSink};
@@ -114,6 +116,8 @@ pub struct ServerConfig {
     pub traces: Option<TraceSink>,
     /// The store behind every `s3:` URL. `None`: the server that the environment names.
     pub bucket: Option<backup::Bucket>,
+    /// For backups. `None` if the node was given no encryption keys.
+    pub keys: Option<encryption::Keys>,
     /// How subscriptions reach their publishers. `None`: through the operating system.
     pub dialer: Option<pgstream::Dialer>,
 }
@@ -135,6 +139,7 @@ impl ServerConfig {
             spill: None,
             traces: None,
             bucket: None,
+            keys: None,
             dialer: None,
         }
     }
@@ -156,9 +161,19 @@ pub trait ClusterView: Send + Sync {
         Vec::new()
     }
 
+    /// For each of `spans` and each replica here that overlaps it: the span's OID, the range, and its bytes in files and in memory.
+    fn stored_bytes(&self, _spans: &[(u32, core_domain::Span)]) -> Vec<(u32, u64, u64)> {
+        Vec::new()
+    }
+
     /// Tells which messages and records all nodes understand.
     fn cluster_version(&self) -> core_domain::ClusterVersion {
         core_domain::ClusterVersion::default()
+    }
+
+    /// Asks every node which encryption keys its files need.
+    async fn key_usage(&self) -> Vec<catalog::virtual_tables::KeyUsage> {
+        Vec::new()
     }
 
     /// Asks every node for its versions.
@@ -296,6 +311,8 @@ pub struct Server {
     shutting_down: AtomicBool,
 }
 
+datum::thread_safe!(Server);
+
 /// Of a process id, what counts the sessions of a node; above it is the node.
 const PID_BITS: u32 = 22;
 const NODES_TOLD_APART: u64 = 1 << (31 - PID_BITS);
@@ -307,7 +324,7 @@ pub(crate) fn may_be_on(pid: i32, node: u64) -> bool {
 
 impl Server {
     pub fn new(kv: Arc<dyn KvStore>, config: ServerConfig) -> Arc<Self> {
-        config.spill.iter().for_each(memory::spill_to);
+        config.spill.iter().for_each(spill::spill_to);
         let mut node = config.settings.clone();
         node.defaults.push(("query_memory", (config.query_bytes_max >> 10).to_string()));
         node.defaults
@@ -377,7 +394,8 @@ impl Server {
     }
 
     pub(crate) fn open_destination(&self, url: &str) -> backup::Result<backup::Destination> {
-        backup::Destination::open_with(url, self.config.bucket.clone())
+        let keyring = self.config.keys.as_ref().map(encryption::Keys::current).unwrap_or_default();
+        Ok(backup::Destination::open_with(url, self.config.bucket.clone())?.with_keyring(keyring))
     }
 
     /// The open transactions of this node that have written something.

@@ -75,6 +75,13 @@ impl Facts {
             }
             _ => Vec::new(),
         };
+        let key_usage = match table.name {
+            "encryption_keys" => {
+                self.authority.rights.require_superuser("list encryption keys")?;
+                self.server.key_usage().await
+            }
+            _ => Vec::new(),
+        };
         let versions = match table.name {
             "versions" => self.server.config.cluster_view.versions().await,
             _ => Vec::new(),
@@ -131,6 +138,7 @@ impl Facts {
             subscriptions,
             range_checks,
             versions,
+            key_usage,
             usage,
             statements,
             last_trace: if table.name == "last_trace" { self.last_trace() } else { Vec::new() },
