@@ -3,7 +3,9 @@
 //! ```text
 //! node.rs      the running components that are watched
 //! http/        the HTTP port: probes, metrics, the JSON API, the dashboard
-//! status/      asks all nodes how they are; judges the cluster's health; keeps the last hour
+//! status/      asks all nodes how they are; judges the cluster's health; keeps their history
+//! bundle.rs    the files of a debug bundle
+//! log_outline.rs  the recent log without its text
 //! metrics.rs   what /metrics exports
 //! otlp.rs      exports traces to an OpenTelemetry collector
 //! logging.rs   structured logs on standard error
@@ -12,9 +14,11 @@
 //! ```
 //!
 //! Invariants, as absences: no other crate depends on this one except the binary and the simulator; nothing that is only read here needs a
-//! quorum; nothing here changes state except through `sql::Server`.
+//! quorum; nothing here changes state, other than its own history, except through `sql::Server`.
 
+pub mod bundle;
 pub mod http;
+mod log_outline;
 pub mod logging;
 pub mod memory;
 mod metrics;

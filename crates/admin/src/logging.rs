@@ -72,7 +72,11 @@ pub fn start(filter: &str, format: LogFormat) -> Result<LogFilter, String> {
         LogFormat::Text => lines.fmt_fields(EscapedFields).boxed(),
         LogFormat::Json => lines.json().boxed(),
     };
-    let subscriber = Registry::default().with(filter).with(lines).with(StoppedRaftFilter);
+    let subscriber = Registry::default()
+        .with(filter)
+        .with(lines)
+        .with(crate::log_outline::LogOutline)
+        .with(StoppedRaftFilter);
     subscriber.try_init().map_err(|error| error.to_string())?;
     Ok(LogFilter(handle))
 }
