@@ -15,7 +15,24 @@ use std::time::Duration;
 
 /// The text of one scrape. `node`: `None` while it waits for a cluster.
 pub(crate) fn render(node: Option<&Node>) -> Result<String, prometheus::Error> {
+    // The format spells infinity differently from Rust.
+    Ok(TextEncoder::new().encode_to_string(&collect(node))?.replace(" inf\n", " +Inf\n"))
+}
+
+/// The process collector rounds it to whole seconds.
+fn cpu_time() -> Option<Metric> {
+    let stat = procfs::process::Process::myself().ok()?.stat().ok()?;
+    let seconds = (stat.utime + stat.stime) as f64 / procfs::ticks_per_second() as f64;
+    Some(Metric::counter(
+        "shanghai_cpu_seconds_total",
+        "Processor time that this process has used.",
+        seconds,
+    ))
+}
+
+pub(crate) fn collect(node: Option<&Node>) -> Vec<MetricFamily> {
     let mut families = ProcessCollector::for_self().collect();
+    families.extend(cpu_time().map(|time| family(&[time])));
     if let Some(node) = node {
         let samples = samples(node);
         families.extend(samples.chunk_by(|a, b| a.name == b.name).map(family));
@@ -25,8 +42,7 @@ pub(crate) fn render(node: Option<&Node>) -> Result<String, prometheus::Error> {
         families.extend(node.transport.metrics());
     }
     families.retain(|family| !family.get_metric().is_empty());
-    // The format spells infinity differently from Rust.
-    Ok(TextEncoder::new().encode_to_string(&families)?.replace(" inf\n", " +Inf\n"))
+    families
 }
 
 /// One sample. Samples of one name must be neighbours.

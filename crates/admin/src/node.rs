@@ -20,6 +20,19 @@ pub struct Node {
     pub server: Arc<sql::Server>,
     pub host: Arc<dyn Host>,
     pub rivals: Arc<Rivals>,
+    /// Only then are the process's figures those of the node.
+    pub has_own_process: bool,
+    /// The release and commit of the binary.
+    pub build: &'static str,
+}
+
+/// How long another node takes to answer a heartbeat.
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+pub(crate) struct RoundTrip {
+    pub to: u64,
+    pub mean_ms: f32,
+    /// Of about the last minute.
+    pub min_ms: f32,
 }
 
 impl Node {
@@ -36,8 +49,22 @@ impl Node {
             transport: started.transport.clone(),
             server: started.server.clone(),
             host: started.host.clone(),
+            has_own_process: false,
+            build: env!("CARGO_PKG_VERSION"),
             rivals: Rivals::watch(started.transport.clone(), criteria),
         }
+    }
+
+    /// To the nodes that answer.
+    pub(crate) fn round_trips(&self) -> Vec<RoundTrip> {
+        let heard = self.coordinator.placement().liveness().heard();
+        let trips =
+            heard.iter().filter(|(_, heard)| !heard.is_silent()).map(|(node, heard)| RoundTrip {
+                to: node.0,
+                mean_ms: heard.round_trip.as_secs_f32() * 1000.0,
+                min_ms: heard.round_trip_min.as_secs_f32() * 1000.0,
+            });
+        trips.collect()
     }
 
     pub fn id(&self) -> u64 {

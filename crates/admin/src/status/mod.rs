@@ -7,7 +7,7 @@
 //! survey.rs   the reports of all nodes, and which nodes gave none
 //! health.rs   a survey ─▶ healthy, degraded or unavailable, and why (pure)
 //! placement.rs  whether a range meets its placement rule (pure)
-//! history.rs  statement rates and latencies of the last hour (pure)
+//! history/    what each node has done in the last 30 days
 //! ```
 //!
 //! Each node asks the others directly, over the RPC service `status`, so a node without a quorum answers too. It keeps
@@ -22,17 +22,18 @@ mod sources;
 mod survey;
 
 pub use health::{Cause, Disk, Health, NodeHealth, Status};
-pub(crate) use history::Series;
+pub(crate) use history::{MINUTE_MS, Series};
 pub(crate) use report::{RangeReport, ReplicaDetail, Report};
 pub(crate) use survey::Survey;
 
+use crate::bundle::{self, BundleService};
 use crate::node::{Node, now_ms};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::Handler;
 use core_domain::blocking::block_in_place;
 use core_domain::{Span, record};
-use history::{History, SAMPLE_INTERVAL_MS, Sample};
+use history::{Detail, Entry, History, Measurement, Newest, SAMPLE_INTERVAL_MS, Sample};
 use parking_lot::Mutex;
 use report::Reporter;
 use roster::RosterCopy;
@@ -51,7 +52,10 @@ const RULES_POLL_INTERVAL: Duration = Duration::from_millis(50);
 const CONFLICTS_AGE_MAX: Duration = Duration::from_secs(2);
 /// The other nodes are asked at every so many samples, also while no dashboard is open.
 const SAMPLES_PER_SURVEY: u64 = 3;
+/// A crash loses at most so many of the node's samples.
+const SAMPLES_PER_SAVE: u64 = 12;
 
+/// A node of format 8 appends a [`Newest`] record, and then gets the samples in the report's supplement.
 #[derive(Serialize, Deserialize)]
 struct Question {
     /// Spans, sizes and load of the replicas too.
@@ -102,17 +106,20 @@ impl ClusterStatus {
         let (engine, version) = (node.store.engine(), node.transport.cluster_version());
         let roster =
             sources::roster_reader(node.coordinator.clone(), engine.clone(), version.clone());
+        let history = history::disk::load(&**engine)
+            .inspect_err(|error| tracing::warn!(%error, "failed to load the dashboard's history"));
         let status = Arc::new(Self {
             roster: RosterCopy::start(roster),
             node,
             reporter: Reporter::new(),
-            history: Mutex::default(),
+            history: Mutex::new(history.unwrap_or_default()),
             reports: Mutex::default(),
             surveys: Default::default(),
             open_conflicts: Cached::default(),
             dropped: Mutex::default(),
         });
         status.node.transport.register(STATUS_SERVICE, status.clone());
+        status.node.transport.register(bundle::SERVICE, Arc::new(BundleService(status.clone())));
         tokio::spawn(status.clone().take_samples());
         status
     }
@@ -163,11 +170,25 @@ impl ClusterStatus {
         }
     }
 
-    /// Also returns the nodes whose latest samples are missing.
-    pub(crate) async fn history(&self) -> (Series, Vec<u64>) {
+    /// Blocks on the disk.
+    pub(crate) fn save_history(&self) {
+        if self.node.evaluator.is_disk_nearly_full() {
+            return;
+        }
+        let (engine, changes) =
+            (self.node.store.engine(), history::disk::take_changes(&mut self.history.lock()));
+        if let Err(error) =
+            block_in_place(|| engine.write(changes, false).and_then(|()| engine.sync_wal()))
+        {
+            tracing::warn!(%error, "failed to save the dashboard's history");
+        }
+    }
+
+    /// Of one node, or of all. Also returns the nodes whose latest samples are missing.
+    pub(crate) async fn history(&self, node: Option<u64>, period_ms: u64) -> (Series, Vec<u64>) {
         let survey = self.survey(false).await;
         let heard = survey.nodes.iter().filter(|node| node.is_heard).map(|node| node.id);
-        (self.history.lock().series(heard, now_ms()), survey.unheard())
+        (self.history.lock().series(node, heard, period_ms, now_ms()), survey.unheard())
     }
 
     pub(crate) async fn survey(&self, wants_detail: bool) -> Arc<Survey> {
@@ -204,9 +225,11 @@ impl ClusterStatus {
         if node == self.node.id() {
             return Some(self.report(wants_detail));
         }
-        let question = Question { wants_detail, samples_after: self.history.lock().newest(node) };
+        let newest = self.history.lock().newest(node, now_ms());
+        let mut question = Vec::from(encode(&Question { wants_detail, samples_after: newest[0] }));
+        question.extend(record::encode(&newest));
         let answer =
-            self.node.transport.call(address, STATUS_SERVICE, encode(&question), ANSWER_TIMEOUT);
+            self.node.transport.call(address, STATUS_SERVICE, question.into(), ANSWER_TIMEOUT);
         let answer = answer.await.ok()?;
         let ((mut report, samples), rest): ((Report, Vec<Sample>), _) = decode(&answer).ok()?;
         if !rest.is_empty() {
@@ -214,12 +237,18 @@ impl ClusterStatus {
         }
         // Another node may listen at its address by now.
         (report.node == node).then(|| {
-            self.history.lock().add(node, samples, now_ms());
+            let bare = samples.into_iter().map(|sample| Entry {
+                node,
+                tier: 0,
+                sample,
+                detail: Detail::default(),
+            });
+            self.history.lock().add(bare.chain(std::mem::take(&mut report.supplement.history)));
             report
         })
     }
 
-    fn report(&self, wants_detail: bool) -> Report {
+    pub(crate) fn report(&self, wants_detail: bool) -> Report {
         match wants_detail {
             // It asks the engine for the size of each replica.
             true => block_in_place(|| self.reporter.report(&self.node, true)),
@@ -229,13 +258,18 @@ impl ClusterStatus {
 
     /// All nodes sample at the same moments of their wall clocks, so that their samples can be added.
     async fn take_samples(self: Arc<Self>) {
-        let mut before = (Instant::now(), self.node.server.metrics().totals());
-        loop {
+        let measure = || block_in_place(|| Measurement::take(&self.node));
+        let mut before = measure();
+        for count in 1_u64.. {
             let at = (now_ms() + 1).next_multiple_of(SAMPLE_INTERVAL_MS);
             tokio::time::sleep(Duration::from_millis(at.saturating_sub(now_ms()) + 1)).await;
-            let now = (Instant::now(), self.node.server.metrics().totals());
-            let sample = Sample::between(&before.1, &now.1, at, now.0 - before.0);
-            self.history.lock().add(self.node.id(), [sample], at);
+            let now = measure();
+            let entry = now.since(&before, &self.node, at);
+            self.history.lock().add([entry]);
+            self.history.lock().thin(self.node.id(), at);
+            if count.is_multiple_of(SAMPLES_PER_SAVE) {
+                self.save_history();
+            }
             self.reporter.measure_load(&self.node);
             before = now;
             if (at / SAMPLE_INTERVAL_MS).is_multiple_of(SAMPLES_PER_SURVEY) {
@@ -248,9 +282,20 @@ impl ClusterStatus {
 #[async_trait]
 impl Handler for ClusterStatus {
     async fn handle(&self, payload: Bytes) -> Result<Bytes, String> {
-        let (question, _): (Question, _) = decode(&payload)?;
-        let samples = self.history.lock().after(self.node.id(), question.samples_after);
-        let report = self.report(question.wants_detail);
+        let (question, rest): (Question, _) = decode(&payload)?;
+        let (mut report, mut samples) = (self.report(question.wants_detail), Vec::new());
+        let history = self.history.lock();
+        if rest.is_empty() {
+            samples.extend(
+                history
+                    .tier_after(report.node, 0, question.samples_after)
+                    .map(|entry| &entry.sample),
+            );
+        } else {
+            let newest: Newest = record::decode("a question's supplement", rest)
+                .map_err(|error| error.to_string())?;
+            report.supplement.history = history.after(report.node, newest);
+        }
         let mut answer = Vec::from(encode(&(&report, samples)));
         answer.extend(record::encode(&report.supplement));
         Ok(answer.into())

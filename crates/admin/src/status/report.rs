@@ -1,7 +1,8 @@
 //! What one node says of itself.
 
 use super::health::{Cause, Disk};
-use crate::node::{Node, now_ms};
+use super::history::Entry;
+use crate::node::{Node, RoundTrip, now_ms};
 use core_domain::{RangeId, Span};
 use parking_lot::Mutex;
 use replication::{Leadership, Replica, ReplicaRole};
@@ -43,6 +44,10 @@ pub(crate) struct Supplement {
     pub behind: BTreeMap<u64, Vec<u64>>,
     /// The node has been told to stop. Gossip says so later, and never of a decommissioned node.
     pub is_draining: bool,
+    /// `None` from a node of format 7.
+    pub round_trips: Option<Vec<RoundTrip>>,
+    /// The samples that the asker lacks.
+    pub(super) history: Vec<Entry>,
 }
 
 /// A range, as one of its replicas knows it.
@@ -120,6 +125,8 @@ impl Reporter {
             ranges: ranges.filter(|range| !range.voters.is_empty()).collect(),
             supplement: Supplement {
                 causes: super::sources::causes(node),
+                round_trips: Some(node.round_trips()),
+                history: Vec::new(),
                 behind: node.store.groups().iter().filter_map(|it| voters_behind(it)).collect(),
                 is_draining: self.is_draining.load(Ordering::Acquire),
             },
@@ -134,7 +141,7 @@ impl Reporter {
         };
         let detail = wants_detail.then(|| ReplicaDetail {
             span: descriptor.span.clone(),
-            bytes: replica.approximate_bytes().ok(),
+            bytes: replica.stored_bytes_within(&descriptor.span).ok(),
             requests_per_second: self
                 .load
                 .lock()
