@@ -121,7 +121,7 @@ impl UsageInfo {
         }
     }
 
-    fn of(&self, relations: impl IntoIterator<Item = Oid>) -> RelationUsage {
+    pub fn of(&self, relations: impl IntoIterator<Item = Oid>) -> RelationUsage {
         let mut sum = RelationUsage::default();
         relations
             .into_iter()

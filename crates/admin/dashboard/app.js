@@ -9,15 +9,19 @@ import * as format from "./format.js";
 import { conflicts } from "./pages/conflicts.js";
 import { events } from "./pages/events.js";
 import { jobs } from "./pages/jobs.js";
+import { locks } from "./pages/locks.js";
 import { loginForm } from "./pages/login.js";
+import { network } from "./pages/network.js";
+import { node } from "./pages/node.js";
 import { overview, STATUS_TONES } from "./pages/overview.js";
 import { ranges } from "./pages/ranges.js";
 import { sessions } from "./pages/sessions.js";
 import { settings } from "./pages/settings.js";
 import { statement } from "./pages/statement.js";
 import { statements } from "./pages/statements.js";
+import { tables } from "./pages/tables.js";
 
-const PAGES = new Map(Object.entries({ overview, ranges, statements, statement, sessions, conflicts, jobs, settings, events }));
+const PAGES = new Map(Object.entries({ overview, node, network, ranges, tables, statements, statement, sessions, locks, conflicts, jobs, settings, events }));
 const HEALTH_INTERVAL_MS = 1000;
 const PAGE_INTERVAL_MS = 2000;
 

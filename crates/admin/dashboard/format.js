@@ -1,6 +1,7 @@
 // Numbers and times as people read them. What is not known is a dash.
 
 const UNKNOWN = "–";
+const BLOCK_BYTES = 8192;
 const compact = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
 const short = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
 
@@ -9,6 +10,8 @@ const known = (format) => (value) => (value === null || value === undefined ? UN
 export const count = known((value) => (value < 10_000 ? Math.round(value).toLocaleString("en") : compact.format(value)));
 
 export const rate = known((value) => (value > 0 && value < 10 ? value.toFixed(1) : count(value)));
+
+export const decimal = known((value) => short.format(Number(value.toFixed(3))));
 
 export const percent = known((share) => `${Math.round(100 * share)}%`);
 
@@ -25,6 +28,9 @@ export const bytes = known((value) => {
   const power = Math.min(Math.floor(Math.log2(Math.max(value, 1)) / 10), 4);
   return `${short.format(value / 1024 ** power)} ${["B", "KiB", "MiB", "GiB", "TiB"][power]}`;
 });
+
+/** The engine estimates in whole blocks, so its zero does not mean empty. */
+export const estimatedBytes = known((value) => (value < BLOCK_BYTES ? `< ${bytes(BLOCK_BYTES)}` : bytes(value)));
 
 export const clock = known((ms) => new Date(ms).toLocaleTimeString("en-GB"));
 

@@ -64,7 +64,13 @@ pub struct Placement {
     node: Arc<LocalNode>,
 }
 
+core_domain::thread_safe!(Placement);
+
 impl Placement {
+    pub fn liveness(&self) -> &Liveness {
+        &self.node.liveness
+    }
+
     /// Splits and merges ranges from now on. The other loops are started one by one, so that a test can leave them out.
     pub fn start(
         node: Arc<LocalNode>,

@@ -95,6 +95,20 @@ impl Locks {
         waits.then_some(("Lock", "relation"))
     }
 
+    /// The table that a session waits for, or for one of whose rows.
+    pub fn awaited_table<'c>(
+        &self,
+        pid: i32,
+        catalog: &'c Catalog,
+    ) -> Option<&'c catalog::TableDescriptor> {
+        if let Some(wait) = self.waits.iter().find(|wait| self.is_of(wait.waiter.0, pid)) {
+            return Some(catalog.table_by_storage(wait.key.table()?)?);
+        }
+        let blocked =
+            self.all.table_waits.iter().find(|blocked| self.is_of(blocked.wait.owner, pid))?;
+        Some(catalog.table(blocked.wait.table)?)
+    }
+
     /// The session's transaction, if it has written.
     pub fn written_by(&self, session: &SessionReport) -> Option<u64> {
         Some(session.txn).filter(|id| self.all.written.contains(id))

@@ -7,7 +7,7 @@
 //! a client's cancel request   the same, with its secret
 //! pg_relation_size            FileBytes ─▶ all, at once   how much of a span their replicas hold
 //! pg_stat_*                   Usage, Statements, and their resets ─▶ all, at once
-//! the dashboard               Sample, Provisional ─▶ all, at once
+//! the dashboard               Sample, Provisional, StoredBytes ─▶ all, at once
 //! a job's pacer               StatementCount ─▶ all, at once
 //! an index job                OpenTransactions ─▶ all, at once
 //! strong table locks          TableLocks ─▶ all, at once  see locks/table_peers.rs
@@ -81,6 +81,8 @@ pub(crate) enum Question {
         database: Oid,
         asker: i32,
     },
+    /// Answered as [`ClusterView::stored_bytes`](crate::ClusterView::stored_bytes) is. It needs [`core_domain::Feature::TableSizes`].
+    StoredBytes(Vec<(Oid, Span)>),
 }
 
 /// The nodes that did not answer, and why.
@@ -227,6 +229,7 @@ impl Server {
             Question::Signal { pid, signal } => encode(&self.signal_here(pid, signal)),
             Question::Ranges => encode(&self.config.cluster_view.ranges()),
             Question::FileBytes(span) => encode(&self.config.cluster_view.file_bytes(&span)),
+            Question::StoredBytes(spans) => encode(&self.config.cluster_view.stored_bytes(&spans)),
             Question::ForgetNumbers(sequences) => {
                 sequences.iter().for_each(|sequence| self.sequences.forget(*sequence));
                 encode(&true)

@@ -1,9 +1,9 @@
-// Health and its causes, the last hour, and the nodes by locality.
+// Health and its causes, recent activity, and the nodes by locality.
 
-import { call } from "../api.js";
 import { chart } from "../chart.js";
-import { badge, bar, card, choice, figure, h, show, table } from "../dom.js";
+import { badge, bar, card, figure, h, show, table } from "../dom.js";
 import * as format from "../format.js";
+import { historyCharts, line } from "../history.js";
 import { backupFigure } from "./jobs.js";
 
 export const STATUS_TONES = { healthy: "good", degraded: "warn", unavailable: "bad" };
@@ -15,40 +15,30 @@ const SUMMARIES = {
 };
 
 export function overview() {
-  const line = (key, color, label = key) => ({ key, color, label });
   const charts = {
     "Statements per second": chart([line("strong", "blue"), line("causal", "teal"), line("eventual", "amber")], format.rate),
     "Statement latency": chart([line("p50_ms", "blue", "p50"), line("p99_ms", "violet", "p99")], format.duration, true),
     "Errors per second": chart([line("errors", "red")], format.rate),
   };
   const [verdict, figures, nodes] = [h(""), h(".figures"), h("")];
-  let [health, series, minutes] = [null, null, 60];
-
-  function drawCharts() {
-    if (series) Object.values(charts).forEach((one) => one.draw(series, minutes));
-    if (health) show(figures, keyFigures(health, series));
-  }
-
-  const period = choice("Period", { "60 min": "Last hour", "15 min": "Last 15 minutes", "5 min": "Last 5 minutes" }, (value) => {
-    minutes = parseInt(value);
-    drawCharts();
-  });
-  const plots = Object.entries(charts).map(([title, one]) => card(title, one.element));
+  const history = historyCharts("Activity", charts);
+  let [health, latest] = [null, () => undefined];
   return {
-    element: h(".stack", verdict, figures, h(".subheading", h("h2", "Activity"), period), h(".charts", plots), nodes),
-    load: () => call("history"),
+    element: h(".stack", verdict, figures, history.element, nodes),
+    load: history.load,
     intervalMs: 2500,
-    draw(history) {
-      series = history.series;
-      drawCharts();
+    draw(data) {
+      latest = data.latest;
+      history.draw(data);
+      if (health) show(figures, keyFigures(health, latest));
     },
     drawHealth(newest) {
       health = newest;
       show(verdict, verdictOf(health));
-      show(figures, keyFigures(health, series));
+      show(figures, keyFigures(health, latest));
       show(nodes, health.nodes.length > 0 && card("Nodes", nodeTable(health)));
     },
-    close: () => Object.values(charts).forEach((one) => one.close()),
+    close: history.close,
   };
 }
 
@@ -66,8 +56,7 @@ function verdictOf({ status, causes }) {
   );
 }
 
-function keyFigures(health, series) {
-  const last = (key) => series?.[key].at(-1);
+function keyFigures(health, last) {
   const sum = (key) => health.nodes.reduce((total, node) => total + (node[key] ?? 0), 0);
   const throughput = last("strong") === undefined ? null : last("strong") + last("causal") + last("eventual");
   const lags = health.nodes.map((node) => node.lag_ms).filter((lag) => lag !== null);
@@ -95,7 +84,7 @@ function nodeTable({ nodes, seen_by, causes }) {
   const lag = (node) => (has(node, "lag") ? badge(format.duration(node.lag_ms), "warn") : format.duration(node.lag_ms));
   const columns = [
     { title: "Locality", kind: "minor", cell: (node) => node.locality || h("span.muted", "none") },
-    { title: "Node", kind: "tight", cell: (node) => [h("strong", node.id), node.id === seen_by && h("span.muted", " this one")] },
+    { title: "Node", kind: "tight", cell: (node) => [h("a.link", { href: `#/node/${node.id}` }, node.id), node.id === seen_by && h("span.muted", " this one")] },
     { title: "State", kind: "tight", cell: state },
     { title: "SQL address", kind: "minor", cell: (node) => h("code", node.sql_address) },
     { title: "Phi", kind: "number", cell: phi },

@@ -81,7 +81,7 @@ function columns({ nodes, ranges }) {
     { title: "Range", kind: "tight", cell: (range) => [h("strong", range.id), " ", !range.has_quorum && badge("no quorum", "bad")] },
     ...nodes.map(replica),
     { title: "Tables and keys", kind: "wide", cell: contents },
-    { title: "On disk", kind: "number", cell: meter("size_bytes", format.bytes) },
+    { title: "Size", kind: "number", cell: meter("size_bytes", format.estimatedBytes) },
     { title: "Leader's requests/s", kind: "number", cell: meter("requests_per_second", format.rate) },
   ];
 }

@@ -15,17 +15,14 @@ export function sessions() {
 
   function draw(newest) {
     data = newest;
-    // A row must not move away under a pointer that is about to click.
-    if (document.querySelector(".actions button:hover:not(:focus)")) return;
-    const chains = blockingChains(data.sessions);
-    const unknown = !data.waits_known && h(".notice.warn", "Waits for rows are not known: the leader of the system range does not answer.");
-    show(blocking, unknown, chains.length > 0 && card("Blocked by locks", table(columns(), chains.slice(0, SHOWN))));
+    if (isAboutToClick()) return;
+    show(blocking, blockedCard(data));
     const text = (session) => [session.pid, session.user, session.database, session.application, session.query].join(" ").toLowerCase();
     const matches = (session) => (view.showsIdle || session.state !== "idle") && text(session).includes(view.text.toLowerCase());
     const rank = (session) => (session.state === "idle" ? -1 : (session.transaction_ms ?? session.state_ms));
     const rows = data.sessions.filter(matches).toSorted((a, b) => rank(b) - rank(a)).slice(0, SHOWN);
     const footer = h(".footer", h("span.muted", `${rows.length} of ${format.count(data.sessions.length)} sessions, the longest running first`));
-    show(list, card("Sessions", rows.length > 0 ? table(columns(), rows) : empty("No session matches."), footer));
+    show(list, card("Sessions", rows.length > 0 ? table(sessionColumns(), rows) : empty("No session matches."), footer));
   }
 
   const change = (changes) => Object.assign(view, changes) && data && draw(data);
@@ -38,12 +35,24 @@ export function sessions() {
   };
 }
 
+/** A row must not move away under a pointer that is about to click. */
+export function isAboutToClick() {
+  return document.querySelector(".actions button:hover:not(:focus)") !== null;
+}
+
+export function blockedCard(data) {
+  const chains = blockingChains(data.sessions);
+  const unknown = !data.waits_known && h(".notice.warn", "Waits for rows are not known: the leader of the system range does not answer.");
+  return [unknown, chains.length > 0 && card("Blocked by locks", table(sessionColumns(), chains.slice(0, SHOWN)))];
+}
+
 /** The sessions that block or wait, each waiter once and below a session that it waits for. */
 function blockingChains(all) {
   const waiters = Map.groupBy(all.flatMap((session) => session.blocked_by.map((pid) => ({ pid, session }))), (wait) => wait.pid);
   const heads = all.filter((session) => waiters.has(session.pid) && session.blocked_by.length === 0);
   // Those in a deadlock, or behind a session of a node that is not heard, have no head.
-  const stack = [...heads, ...all.filter((session) => session.blocked_by.length > 0)].map((session) => [session, 0]).reverse();
+  const blocked = all.filter((session) => session.blocked_by.length > 0).toSorted((a, b) => a.blocked_by.length - b.blocked_by.length);
+  const stack = [...heads, ...blocked].map((session) => [session, 0]).reverse();
   const rows = new Map();
   while (stack.length > 0) {
     const [session, depth] = stack.pop();
@@ -55,9 +64,10 @@ function blockingChains(all) {
   return [...rows.values()];
 }
 
-function columns() {
-  const state = ({ state, waits_for, blocked_by, blocks }) => [
+export function sessionColumns() {
+  const state = ({ state, waits_for, waits_on, blocked_by, blocks }) => [
     waits_for ? badge(`waits for ${LOCKS[waits_for] ?? waits_for}`, "bad") : badge(state, { active: "good", idle: "plain" }[state] ?? "warn"),
+    waits_on && h("small.line", waits_on),
     blocked_by.length > 0 && h("small.line", `behind ${blocked_by.slice(0, 3).map((pid) => pid || "an unknown session").join(", ")}`),
     blocked_by.length === 0 && blocks > 0 && h("small.line", `blocks ${blocks}`),
   ];

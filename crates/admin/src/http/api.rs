@@ -1,7 +1,7 @@
 //! The JSON API under `/api/v1`. docs/api.md describes each route.
 
 use super::{Watched, guard, health_of, login, ranges};
-use crate::status::{ClusterStatus, Health};
+use crate::status::{ClusterStatus, Health, MINUTE_MS};
 use axum::extract::{DefaultBodyLimit, FromRequestParts, Path, Query, State};
 use axum::http::StatusCode;
 use axum::http::request::Parts;
@@ -11,10 +11,14 @@ use axum::{Json, Router, middleware};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use sql::SqlError;
-use sql::server::console::{Conflicts, Sessions, StatementDetail, Statements, Viewer};
+use sql::server::console::{
+    Conflicts, Sessions, StatementDetail, Statements, TableOrder, Tables, Viewer,
+};
 use std::sync::Arc;
 
 const STATEMENTS_DEFAULT: usize = 100;
+const TABLES_DEFAULT: usize = 100;
+const HISTORY_MINUTES_DEFAULT: u32 = 60;
 const LOGIN_BYTES_MAX: usize = 10_000;
 
 pub(super) type Answer<T> = Result<Json<T>, ApiError>;
@@ -25,6 +29,9 @@ pub(super) fn routes(watched: &Arc<Watched>) -> Router<Arc<Watched>> {
         .route("/statements", get(statements))
         .route("/statements/{dbid}/{userid}/{queryid}", get(statement))
         .route("/sessions", get(sessions))
+        .route("/prepared", get(prepared))
+        .route("/tables", get(tables))
+        .route("/network", get(network))
         .route("/sessions/{pid}/{action}", post(interrupt))
         .route("/conflicts", get(conflicts))
         .route("/conflicts/resolve", post(resolve))
@@ -132,8 +139,45 @@ async fn health(State(watched): State<Arc<Watched>>) -> Json<Health> {
     Json(health_of(&watched).await)
 }
 
-async fn history(running: Running) -> Json<Value> {
-    let (series, unheard) = running.0.history().await;
+async fn network(running: Running, _: Asker) -> Json<Value> {
+    let survey = running.0.survey(false).await;
+    let nodes = survey.members().map(|node| {
+        let trips = node
+            .report
+            .as_ref()
+            .filter(|_| node.is_heard)
+            .map(|report| &report.supplement.round_trips);
+        json!({ "id": node.id, "locality": node.locality, "round_trips": trips })
+    });
+    Json(json!({ "nodes": Vec::from_iter(nodes), "unheard": survey.unheard() }))
+}
+
+async fn prepared(running: Running, _: Asker) -> Json<Value> {
+    Json(json!({ "prepared": running.server().console_prepared().await }))
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct TableChoice {
+    name: String,
+    order: TableOrder,
+    limit: Option<usize>,
+}
+
+async fn tables(running: Running, _: Asker, Query(choice): Query<TableChoice>) -> Answer<Tables> {
+    let limit = choice.limit.unwrap_or(TABLES_DEFAULT);
+    Ok(Json(running.server().console_tables(&choice.name, choice.order, limit).await?))
+}
+
+#[derive(Deserialize)]
+struct Period {
+    minutes: Option<u32>,
+    node: Option<u64>,
+}
+
+async fn history(running: Running, Query(Period { minutes, node }): Query<Period>) -> Json<Value> {
+    let period_ms = u64::from(minutes.unwrap_or(HISTORY_MINUTES_DEFAULT)) * MINUTE_MS;
+    let (series, unheard) = running.0.history(node, period_ms).await;
     Json(json!({ "series": series, "unheard": unheard }))
 }
 

@@ -15,7 +15,7 @@ mod api;
 mod assets;
 mod guard;
 mod login;
-mod ranges;
+pub(crate) mod ranges;
 mod readiness;
 mod safe_to_stop;
 
@@ -66,6 +66,13 @@ impl Watched {
         self.is_draining.store(true, Ordering::Release);
         if let Some(status) = self.status.get() {
             status.begin_drain();
+        }
+    }
+
+    /// Call it before the engine closes.
+    pub fn save_history(&self) {
+        if let Some(status) = self.status.get() {
+            status.save_history();
         }
     }
 

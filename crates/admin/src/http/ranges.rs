@@ -1,11 +1,11 @@
 //! `/api/v1/ranges`: each range with its replicas, size and load.
 
 use super::api::{Answer, Asker, Running};
-use crate::status::{RangeReport, ReplicaDetail};
+use crate::status::{ClusterStatus, RangeReport, ReplicaDetail};
 use axum::Json;
 use axum::extract::Query;
 use serde::{Deserialize, Serialize};
-use sql::server::console::SpanName;
+use sql::server::console::{SpanName, Viewer};
 
 #[derive(Deserialize)]
 pub(super) struct Filter {
@@ -15,7 +15,7 @@ pub(super) struct Filter {
 }
 
 #[derive(Serialize)]
-pub(super) struct Ranges {
+pub(crate) struct Ranges {
     nodes: Vec<u64>,
     /// In the order of their keys.
     ranges: Vec<Range>,
@@ -52,7 +52,16 @@ pub(super) async fn list(
     Asker(viewer): Asker,
     Query(filter): Query<Filter>,
 ) -> Answer<Ranges> {
-    let names = status.node.server.span_names(&viewer, &filter.table).await?;
+    Ok(Json(of(&status, &viewer, &filter.table).await?))
+}
+
+/// The ranges that hold a table with `filter` in its name.
+pub(crate) async fn of(
+    status: &ClusterStatus,
+    viewer: &Viewer,
+    filter: &str,
+) -> Result<Ranges, sql::SqlError> {
+    let names = status.node.server.span_names(viewer, filter).await?;
     let survey = status.survey(true).await;
     let nodes: Vec<u64> = survey.members().map(|node| node.id).collect();
     let mut by_key: Vec<_> = survey.ranges.iter().collect();
@@ -80,5 +89,5 @@ pub(super) async fn list(
         })
     });
     let ranges = ranges.collect();
-    Ok(Json(Ranges { nodes, ranges, count: survey.ranges.len(), unheard: survey.unheard() }))
+    Ok(Ranges { nodes, ranges, count: survey.ranges.len(), unheard: survey.unheard() })
 }

@@ -34,6 +34,19 @@ impl Replica {
         self.descriptor().span.intersect(span).map_or(Ok(0), |part| bytes_of(self.engine(), &part))
     }
 
+    /// The size to show to users. It includes memtables, which hold all of a small range that has just been moved here.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub fn stored_bytes_within(&self, span: &Span) -> Result<u64> {
+        let Some(part) = self.descriptor().span.intersect(span) else { return Ok(0) };
+        let (lower, upper) = keyspace::span_bounds(&part);
+        let upper = upper.unwrap_or_else(keyspace::end_of_family);
+        let unflushed =
+            self.engine().unflushed_bytes(Cf::Data, &lower, &upper).map_err(storage_error)?;
+        Ok(unflushed + bytes_between(self.engine(), &lower, &upper)?)
+    }
+
     /// Whether it has no version of any key, in files or in memory. Reads the disk.
     ///
     /// # Errors

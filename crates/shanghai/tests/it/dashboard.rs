@@ -85,6 +85,10 @@ fn an_operator_sees_and_steers_a_cluster() {
         let waiter = threads.spawn(move || ask(&waiting, &lock).0);
         browser.wait_for("main", "blocks 1");
         browser.wait_for("main", "waits for a row");
+        visit("locks");
+        browser.wait_for(".figures", "Waiting for locks\n1");
+        browser.wait_for("small.line", &format!("shanghai.public.{MARKUP}"));
+        browser.wait_for("tbody tr:first-child .query", "pg_sleep");
         browser.click("tbody tr:first-child .actions button");
         assert!(holder.join().unwrap().unwrap_err().contains("57014"));
         assert_eq!(waiter.join().unwrap().unwrap(), "1");
@@ -119,4 +123,63 @@ fn an_operator_sees_and_steers_a_cluster() {
     assert!(browser.run("return window.injected").is_null());
     let errors = browser.errors();
     assert!(errors.iter().all(|error| error.contains("status of 400")), "{errors:?}");
+}
+
+#[test]
+fn nodes_tables_and_the_network_are_shown_and_the_history_survives_a_restart() {
+    let mut nodes = NodeProcess::cluster(binary(), 3, &[]);
+    nodes.iter_mut().for_each(NodeProcess::wait_ready);
+    let (server, browser) = (nodes[0].server(), Browser::start());
+    crate::backups::fill(&server, "orders", 3000);
+    let indexes = format!(
+        "CREATE INDEX \"{MARKUP}\" ON orders (text)\nCREATE INDEX by_sign ON orders ((-id))"
+    );
+    ask(&server, &indexes).0.unwrap();
+    ask(&nodes[1].server(), "SELECT text FROM orders WHERE -id = -7").0.unwrap();
+    browser.open(&format!("http://127.0.0.1:{}/#/tables", nodes[0].http_port));
+    browser.wait_for("tr.index", &format!("{MARKUP} unused"));
+    browser.wait_for(".figures", "Unused indexes\n1");
+    let get = |node: &NodeProcess, path: &str| {
+        node.request(&format!("GET /api/v1/{path}"), &[], "").json()
+    };
+    // The rows are still in memtables.
+    for (path, list) in [("tables", "tables"), ("ranges?table=orders", "ranges")] {
+        let answer = get(&nodes[0], path);
+        assert!(answer[list][0]["size_bytes"].as_u64().unwrap() > 50_000, "{answer}");
+    }
+    browser.type_into("input[type=search]", "nothing");
+    browser.wait_for("main", "No table matches");
+
+    browser.click("nav a[data-page=node]");
+    browser.click("a[href='#/node/2']");
+    browser.wait_for("h1", "Node 2");
+    browser.wait_for(".figures", "iB\nresident");
+    browser.click("option[value='43200']");
+    browser.wait_for(".u-legend", "iB");
+    let before = get(&nodes[0], "history?node=2")["series"].take();
+    for (name, column) in
+        before.as_object().unwrap().iter().filter(|(name, _)| !name.contains("_ms"))
+    {
+        assert!(column[0].is_number(), "{name} has no metric");
+    }
+
+    browser.click("nav a[data-page=network]");
+    browser.wait_for("a[href='#/network/3/1']", "shortest");
+    browser.click("a[href='#/network/3/1']");
+    browser.wait_for("h2", "From node 3 to node 1");
+    browser.wait_for(".u-legend", "s");
+    assert!(nodes[2].terminate(Duration::from_secs(60)).success());
+    browser.wait_for(".trip", "no answer");
+    assert!(browser.run("return window.injected").is_null());
+    assert_eq!(browser.errors(), [""; 0]);
+
+    nodes[1].kill9();
+    assert!(nodes[0].terminate(Duration::from_secs(60)).success());
+    nodes[0].start();
+    until_status(&nodes[0], 2, "as node");
+    let after = get(&nodes[0], "history?node=2&minutes=43200")["series"].take();
+    assert_eq!(
+        (&after["at"][0], &after["resident_bytes"][0]),
+        (&before["at"][0], &before["resident_bytes"][0])
+    );
 }

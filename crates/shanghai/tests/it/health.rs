@@ -54,7 +54,18 @@ fn health_follows_the_loss_of_nodes() {
     let health = answer.json();
     assert_eq!((answer.status(), health["status"].as_str()), (503, Some("unavailable")));
     assert_eq!(health["unheard"].as_array().unwrap().len(), 2, "{health}");
-    for page in ["history", "ranges", "statements", "sessions", "conflicts", "settings", "events"] {
+    for page in [
+        "history",
+        "network",
+        "tables",
+        "prepared",
+        "ranges",
+        "statements",
+        "sessions",
+        "conflicts",
+        "settings",
+        "events",
+    ] {
         let answer = nodes[0].request(&format!("GET /api/v1/{page}"), &[], "");
         assert_eq!(answer.status(), 200, "{page}: {}", answer.text());
         if !["settings", "events"].contains(&page) {

@@ -3,6 +3,8 @@
 //! ```text
 //! mod.rs         sessions, settings, events, the names of ranges
 //! statements.rs  the heaviest statements, their plans and traces
+//! tables.rs      the sizes and use of tables and indexes
+//! outline.rs     the schema without values, for debug bundles
 //! viewer.rs      who is looking
 //! conflicts.rs   provisional writes and conflicts
 //! ```
@@ -11,11 +13,15 @@
 //! names the nodes that are missing. Times are milliseconds since 1970.
 
 mod conflicts;
+mod outline;
 mod statements;
+mod tables;
 mod viewer;
 
 pub use conflicts::Conflicts;
+pub use outline::TableOutline;
 pub use statements::{StatementDetail, Statements};
+pub use tables::{TableOrder, Tables};
 pub use viewer::{Credential, Viewer};
 
 use super::Server;
@@ -57,7 +63,16 @@ struct SessionRow {
     transaction_ms: Option<i64>,
     query: String,
     waits_for: Option<&'static str>,
+    /// The table of that lock.
+    waits_on: Option<String>,
     blocked_by: Vec<i32>,
+}
+
+/// A prepared transaction holds its locks without a session.
+#[derive(Serialize)]
+pub struct PreparedRow {
+    name: String,
+    age_ms: i64,
 }
 
 #[derive(Serialize)]
@@ -112,7 +127,11 @@ impl Server {
         let waits = waits.ok().and_then(Result::ok);
         let waits_known = waits.is_some();
         let locks = Locks::new(report, waits.unwrap_or_default());
-        let now = crate::session::now_micros();
+        let (now, catalog) = (crate::session::now_micros(), self.catalog.known());
+        let waits_on = |pid| {
+            let catalog = catalog.as_deref()?;
+            Some(table_name(locks.awaited_table(pid, catalog)?, catalog))
+        };
         let age_ms = |since: i64| (now - since).max(0) / 1000;
         let sessions = locks.sessions().iter().map(|session| {
             let is_shown = viewer.rights.sees_activity_of(session.role);
@@ -129,10 +148,29 @@ impl Server {
                 transaction_ms: Some(session.transaction_start).filter(|at| *at != 0).map(age_ms),
                 query: if is_shown { session.query.clone() } else { HIDDEN_TEXT.to_owned() },
                 waits_for: locks.wait_event(session.pid).or(queued).map(|(_, event)| event),
+                waits_on: waits_on(session.pid),
                 blocked_by: locks.blocking(session.pid),
             }
         });
         Sessions { sessions: sessions.collect(), waits_known, unheard: unheard.nodes() }
+    }
+
+    /// `None` if the system range does not answer.
+    pub async fn console_prepared(&self) -> Option<Vec<PreparedRow>> {
+        let listed = tokio::time::timeout(READ_TIMEOUT, crate::locks::prepared::list(&*self.kv))
+            .await
+            .ok()?
+            .ok()?;
+        let now = crate::session::now_micros();
+        Some(
+            listed
+                .into_iter()
+                .map(|own| PreparedRow {
+                    name: own.name,
+                    age_ms: (now - own.prepared_at).max(0) / 1000,
+                })
+                .collect(),
+        )
     }
 
     /// Cancels the statement of a session on any node, or ends the session.
