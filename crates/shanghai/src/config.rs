@@ -71,6 +71,17 @@ pub struct Options {
     /// File with the password that role shanghai gets in a new cluster; or set SHANGHAI_INITIAL_PASSWORD
     #[arg(long, env = "SHANGHAI_INITIAL_PASSWORD_FILE", value_name = "FILE")]
     pub initial_password_file: Option<PathBuf>,
+    /// File with the keys that encrypt the data directory and backups, one on each line; new files get the first
+    #[arg(long, env = "SHANGHAI_ENCRYPTION_KEY_FILE", value_name = "FILE")]
+    pub encryption_key_file: Option<PathBuf>,
+    /// In place of that file: a shell command that prints the keys
+    #[arg(
+        long,
+        env = "SHANGHAI_ENCRYPTION_KEY_COMMAND",
+        hide_env_values = true,
+        value_name = "COMMAND"
+    )]
+    pub encryption_key_command: Option<String>,
     /// Where the node stands, from the widest tier to the narrowest, such as region=eu,zone=a
     #[arg(long, env = "SHANGHAI_LOCALITY", value_name = "TIERS")]
     pub locality: Option<String>,
@@ -146,6 +157,7 @@ pub struct Config {
     pub auth: Option<Authentication>,
     pub initial_password: Option<InitialPassword>,
     pub credentials: Option<NodeCredentials>,
+    pub key_source: Option<encryption::KeySource>,
     pub rpc_names: Vec<String>,
     pub tls: Option<(PathBuf, PathBuf)>,
     /// The hosts that the flags name.
@@ -244,6 +256,10 @@ impl Config {
             tls,
             tls_names,
             rpc_names: options.rpc_names,
+            key_source: crate::encryption_keys::source_of(
+                options.encryption_key_file,
+                options.encryption_key_command,
+            )?,
             is_insecure: options.insecure,
             settings,
             log_format: options.log_format.unwrap_or_else(|| "text".into()),
@@ -355,6 +371,8 @@ impl Options {
                 self.ignore_cluster
             },
             cluster_secret_file: self.cluster_secret_file.or(other.cluster_secret_file),
+            encryption_key_file: self.encryption_key_file.or(other.encryption_key_file),
+            encryption_key_command: self.encryption_key_command.or(other.encryption_key_command),
             rpc_ca: self.rpc_ca.or(other.rpc_ca),
             rpc_cert: self.rpc_cert.or(other.rpc_cert),
             rpc_key: self.rpc_key.or(other.rpc_key),

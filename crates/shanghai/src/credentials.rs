@@ -13,10 +13,12 @@ const PASSWORD_BYTES_MAX: usize = 1024;
 
 #[derive(Subcommand)]
 pub enum SecretCommand {
-    /// Prints a new random cluster secret
+    /// Prints a new random cluster secret or encryption key
     New,
     /// Prints the certificate of the cluster's authority, for clients' sslrootcert; it is not secret
     Ca(SecretFile),
+    /// Prints the id of each encryption key, in their order; ids are not secret
+    KeyIds(crate::encryption_keys::KeyOptions),
 }
 
 #[derive(Args)]
@@ -31,6 +33,7 @@ pub struct SecretFile {
 pub fn run(command: &SecretCommand) -> Result<()> {
     let text = match command {
         SecretCommand::New => tls::new_secret()? + "\n",
+        SecretCommand::KeyIds(keys) => keys.load()?.ids().map(|id| id.to_string() + "\n").collect(),
         SecretCommand::Ca(file) => {
             tls::read_authorities(&file.cluster_secret_file)?.iter().map(Authority::pem).collect()
         }

@@ -9,9 +9,10 @@
 //! ```
 
 use crate::config::Config;
-use crate::format;
+use crate::{encryption_keys, format};
 use anyhow::{Context, Result, bail};
 use core_domain::{ClusterVersion, NodeId};
+use encryption::Keys;
 use node::identity;
 use replication::rebuild;
 use std::fs::{self, DirBuilder, Permissions};
@@ -20,7 +21,7 @@ use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::Path;
 use storage::{EngineReader, LogLoss, LossKind, RocksEngine, RocksOptions, WriteBatch};
 
-const ENGINE: &str = "engine";
+pub const ENGINE: &str = "engine";
 /// A directory with other entries is shared with other programs, and keeps its permissions.
 const OWN_ENTRIES: [&str; 6] = [ENGINE, "spill", "sql.crt", "sql.key", "sql.partial", "lost+found"];
 const PRIVATE: u32 = 0o700;
@@ -30,11 +31,14 @@ const OTHERS: u32 = 0o007;
 /// Creates the directory if it is missing, and opens the engine in it.
 ///
 /// # Errors
-/// Of the disk; a format that this release does not know; a lone node's lost writes, unless they are accepted.
+/// Of the disk; a format that this release does not know; a missing key; a lone node's lost writes, unless they are accepted.
 pub fn open(config: &Config, options: &RocksOptions) -> Result<(RocksEngine, ClusterVersion)> {
     let engine_dir = config.data_dir.join(ENGINE);
     let name = || format!("data directory {}", config.data_dir.display());
-    format::check(&engine_dir, config.binary_version).with_context(name)?;
+    let format = format::check(&engine_dir, config.binary_version).with_context(name)?;
+    let keyring = options.keys.as_ref().map(Keys::current).unwrap_or_default();
+    encryption_keys::check(&storage::readable_file_keys(&engine_dir), &keyring, format)
+        .with_context(name)?;
     prepare(&config.data_dir, &engine_dir).with_context(name)?;
     if config.accept_data_loss {
         tracing::warn!("--accept-data-loss is meant for one start: leave it out the next time");

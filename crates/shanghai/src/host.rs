@@ -3,7 +3,7 @@
 use admin::logging::LogFilter;
 use cluster::{Memory, Probe, Stalls};
 use core_domain::Live;
-use sql::SpillSpace;
+use sql::{KeyUsage, Keys, SpillSpace};
 use std::io;
 use std::path::PathBuf;
 use storage::Space;
@@ -11,6 +11,7 @@ use storage::Space;
 pub struct Process {
     pub data_dir: PathBuf,
     pub log_filter: LogFilter,
+    pub keys: Option<Keys>,
 }
 
 impl node::Host for Process {
@@ -19,7 +20,7 @@ impl node::Host for Process {
     }
 
     fn prepare_spill_space(&self) -> Option<SpillSpace> {
-        Some(crate::spill::prepare(&self.data_dir))
+        Some(crate::spill::prepare(&self.data_dir, self.keys.is_some()))
     }
 
     fn start_probes(
@@ -33,6 +34,15 @@ impl node::Host for Process {
 
     fn set_log_filter(&self, filter: &str) -> Result<(), String> {
         self.log_filter.set(filter)
+    }
+
+    fn keys(&self) -> Option<Keys> {
+        self.keys.clone()
+    }
+
+    fn key_usage(&self) -> Vec<KeyUsage> {
+        let keyring = self.keys.as_ref().map(Keys::current).unwrap_or_default();
+        crate::encryption_keys::usage(&self.data_dir.join(crate::data_dir::ENGINE), &keyring)
     }
 
     fn kill_node(&self) {

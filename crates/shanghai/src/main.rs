@@ -7,6 +7,7 @@
 //! broken_rules.rs  a failed assertion of a numbered rule ends the process
 //! budget.rs     memory and file descriptors, divided between their users
 //! credentials.rs  secrets and certificates
+//! encryption_keys.rs  the keys of the data directory and of backups, and their rotation
 //! demo.rs       three nodes with sample data
 //! data_dir.rs   the directory's permissions; what follows from lost writes
 //! format.rs     the directory's format number
@@ -14,6 +15,7 @@
 //! recover.rs    the survivors of a lost majority become a cluster
 //! operator.rs   what those two commands share
 //! backups.rs    checks backups without a cluster
+//! debug.rs      collects a bundle for a bug report
 //! migrate/      moves a database from a running PostgreSQL
 //! shutdown.rs   the drain after SIGTERM or SIGINT
 //! spill.rs      the directory for queries' temporary files
@@ -26,8 +28,10 @@ mod budget;
 mod config;
 mod credentials;
 mod data_dir;
+mod debug;
 mod decommission;
 mod demo;
+mod encryption_keys;
 mod format;
 mod host;
 mod migrate;
@@ -71,9 +75,12 @@ enum Command {
     Migrate(migrate::Options),
     /// Prints the cluster's health; exits with 0 if it is healthy, 1 if degraded, 2 if unavailable
     Status(status::Options),
+    /// Helps with bug reports
+    #[command(subcommand)]
+    Debug(debug::Command),
     /// Starts three nodes with sample data on this machine, until Ctrl-C
     Demo(demo::Options),
-    /// Makes a cluster secret, or prints its certificate authority
+    /// Makes a cluster secret or an encryption key, or prints what identifies one
     #[command(subcommand)]
     Secret(credentials::SecretCommand),
     /// Prints completions for a shell
@@ -90,6 +97,7 @@ fn main() -> ExitCode {
         Command::Backup(command) => operator::block_on(backups::run(command)),
         Command::Migrate(options) => operator::block_on(migrate::run(options)),
         Command::Status(options) => return status::run(&options),
+        Command::Debug(command) => operator::block_on(debug::run(command)),
         Command::Demo(options) => demo::run(&options),
         Command::Secret(command) => credentials::run(&command),
         Command::Completions { shell } => print_completions(shell),

@@ -8,17 +8,19 @@ use crate::budget::Budget;
 use crate::config::Config;
 use crate::credentials::{self, Credentials};
 use crate::data_dir;
+use crate::encryption_keys::Rotator;
 use crate::host::Process;
 use crate::shutdown::{self, Signals};
 use admin::logging::LogFilter;
 use anyhow::{Context, Result};
 use cluster::{BoundedListener, GrpcTransport};
 use core_domain::{ClusterVersion, SystemClock};
+use encryption::{KeySource, Keys};
 use node::{Components, Parts};
 use sql::settings::system::NodeSettings;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use storage::{CachedEngine, Engine};
+use storage::{CachedEngine, Engine, RocksOptions};
 use tokio::net::TcpListener;
 use wire::{Authentication, CancellationToken, Drain, WireConfig};
 
@@ -28,10 +30,17 @@ use wire::{Authentication, CancellationToken, Drain, WireConfig};
 /// Whatever keeps it from starting or from ending cleanly.
 pub async fn run(config: Config, log_filter: LogFilter) -> Result<()> {
     let budget = Budget::of_this_process()?;
-    let (engine, version) =
-        data_dir::open(&config, &budget.engine_options()).map_err(data_dir::advise)?;
+    let keys = config.key_source.as_ref().map(KeySource::load).transpose()?.map(Keys::new);
+    let options = RocksOptions { keys: keys.clone(), ..budget.engine_options() };
+    let (engine, version) = data_dir::open(&config, &options).map_err(data_dir::advise)?;
     let engine = Arc::new(CachedEngine::with_row_cache(engine, budget.memory.row_cache));
-    serve(&config, &budget, engine.clone(), version, log_filter).await.map_err(data_dir::advise)?;
+    if let Some((source, keys)) = config.key_source.clone().zip(keys.clone()) {
+        let engine_dir = config.data_dir.join(data_dir::ENGINE);
+        Rotator { source, keys, engine: engine.clone(), engine_dir, version: version.clone() }
+            .start()?;
+    }
+    let host = Process { data_dir: config.data_dir.clone(), log_filter, keys };
+    serve(&config, &budget, engine.clone(), version, host).await.map_err(data_dir::advise)?;
     engine.inner().close();
     tracing::info!("stopped");
     Ok(())
@@ -42,7 +51,7 @@ async fn serve(
     budget: &Budget,
     engine: Arc<dyn Engine>,
     version: ClusterVersion,
-    log_filter: LogFilter,
+    host: Process,
 ) -> Result<()> {
     // A port that is in use must fail the start before the node joins a cluster.
     let ports = Ports::bind(config, budget).await?;
@@ -65,12 +74,8 @@ async fn serve(
         stop.clone().cancelled_owned(),
     ));
 
-    let parts = Parts {
-        transport,
-        engine,
-        clock: Arc::new(SystemClock::default()),
-        host: Arc::new(Process { data_dir: config.data_dir.clone(), log_filter }),
-    };
+    let parts =
+        Parts { transport, engine, clock: Arc::new(SystemClock::default()), host: Arc::new(host) };
     let mut signals = Signals::listen()?;
     let started = tokio::select! {
         started = Components::start(parts, node_config(config, budget, traces)) => started?,
@@ -81,6 +86,7 @@ async fn serve(
         }
     };
     let node = admin::Node::watch(&started, config.join.clone(), config.ignored_clusters.clone());
+    let node = admin::Node { has_own_process: true, build: crate::VERSION, ..node };
     watched.start(node, started.requires_passwords);
     let clients = WireConfig {
         authentication: match started.requires_passwords {
@@ -101,6 +107,7 @@ async fn serve(
     watched.begin_drain();
     started.declare_draining()?;
     shutdown::drain_node(&started, mode, signals, &drain, sql).await?;
+    watched.save_history();
     started.stop().await?;
     if let Some(exporter) = exporter {
         exporter.flush().await;

@@ -10,14 +10,14 @@ const BYTES_MAX: u64 = 32 << 30;
 const SPARED_BYTES: u64 = 2 << 30;
 
 /// Removes what an earlier run has left. The caller holds the engine's lock, so no other node uses the directory.
-pub fn prepare(data_dir: &Path) -> SpillSpace {
+pub fn prepare(data_dir: &Path, is_encrypted: bool) -> SpillSpace {
     let directory = data_dir.join("spill");
     if let Err(error) = empty(&directory) {
         // A node on a full disk must still start.
         tracing::warn!(%error, directory = %directory.display(), "failed to empty the spill directory");
     }
     let available = storage::space_of(&directory).map_or(0, |space| space.available);
-    SpillSpace { directory, bytes_max: BYTES_MAX.min(available / 4), has_room }
+    SpillSpace { directory, bytes_max: BYTES_MAX.min(available / 4), has_room, is_encrypted }
 }
 
 fn has_room(directory: &Path, bytes: u64) -> bool {

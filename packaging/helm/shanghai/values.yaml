@@ -12,6 +12,8 @@ replicas: 3
 # A Secret with the keys cluster-secret and password. Without one, the chart generates them once.
 # Tools that only render the chart, such as Argo CD, need one: each rendering would generate other values.
 existingSecret: ""
+# Encrypts the volumes and backups with the key encryption-keys of existingSecret. See docs/encryption.md.
+encryption: false
 
 # Fixed at installation.
 storage:

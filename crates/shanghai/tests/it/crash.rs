@@ -1,6 +1,8 @@
 //! kill -9 under load: what was acknowledged is there, and no half transaction.
 
+use crate::backups::{digest, fill, node_with};
 use crate::consistency::{has_three_replicas, until};
+use crate::encryption_at_rest::{KeyFile, await_rotation};
 use crate::pgbench::assert_balanced;
 use crate::{binary, node, soak};
 use std::collections::BTreeSet;
@@ -45,7 +47,37 @@ async fn writer(url: String, first: i64, step: i64, round: Arc<Round>) -> Vec<i6
 
 #[tokio::test(flavor = "multi_thread")]
 async fn acknowledged_commits_survive_kill_9_and_none_is_half_there() {
-    let mut node = node();
+    kill_under_load(&mut node(), |round, _| {
+        // Different moments: some within the first commits, some later.
+        Duration::from_millis(170 * (round % 7))
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn acknowledged_commits_survive_kill_9_during_key_rotations() {
+    let keys = KeyFile::new(&[0]);
+    let mut node = node_with(&keys.flags());
+    fill(&node.server(), "filler", 20_000);
+    let (filler, mut active) = (psql(&node.server(), &digest("filler")), 0);
+    kill_under_load(&mut node, |round, node| {
+        active += 1;
+        assert!(keys.reload(&Vec::from_iter((0..=active).rev()), node));
+        Duration::from_millis(3 << (2 * (round % 4)))
+    })
+    .await;
+    await_rotation(&node.server(), active);
+    assert!(keys.reload(&[active], &node));
+    node.kill9();
+    restart(&mut node);
+    assert_eq!(psql(&node.server(), &digest("filler")), filler);
+}
+
+/// In each round, `begin` is called while writers commit, and returns the time until the kill.
+async fn kill_under_load(
+    node: &mut NodeProcess,
+    mut begin: impl FnMut(u64, &NodeProcess) -> Duration,
+) {
     psql(&node.server(), "CREATE TABLE pairs (n bigint, side text, PRIMARY KEY (n, side))");
     let rounds = if soak() { 20 } else { 4 };
     let mut acknowledged: BTreeSet<i64> = BTreeSet::new();
@@ -56,8 +88,7 @@ async fn acknowledged_commits_survive_kill_9_and_none_is_half_there() {
             .map(|w| tokio::spawn(writer(node.server().url(), first + w, 8, state.clone())))
             .collect();
         testkit::overtime::until(|| state.has_commit.load(Ordering::Relaxed)).await;
-        // Different moments: some within the first commits, some later.
-        tokio::time::sleep(Duration::from_millis(170 * (round % 7))).await;
+        tokio::time::sleep(begin(round, node)).await;
         node.kill9();
         state.is_over.store(true, Ordering::Relaxed);
         let before = acknowledged.len();
@@ -66,7 +97,7 @@ async fn acknowledged_commits_survive_kill_9_and_none_is_half_there() {
         }
         assert!(acknowledged.len() > before, "round {round} committed nothing");
         let started = Instant::now();
-        restart(&mut node);
+        restart(node);
         assert!(started.elapsed() < Duration::from_secs(10), "{:?}", started.elapsed());
         let halves =
             psql(&node.server(), "SELECT n FROM pairs GROUP BY n HAVING count(*) <> 2 ORDER BY n");

@@ -24,7 +24,7 @@ fn archives() -> Vec<PathBuf> {
 }
 
 /// A node on a copy of a stored directory, not yet started.
-fn unpack(archive: &Path) -> NodeProcess {
+pub fn unpack(archive: &Path) -> NodeProcess {
     let mut node = NodeProcess::new(binary(), Vec::new(), &[]);
     node.rpc_port = STORED_RPC_PORT;
     let mut tar = Command::new("tar");
@@ -262,7 +262,7 @@ fn a_new_node_joins_a_stored_cluster() {
 }
 
 /// Each path under `path`, with its permissions, time of modification and a hash of its contents.
-fn listing(path: &Path) -> BTreeMap<PathBuf, (u32, SystemTime, u64)> {
+pub fn listing(path: &Path) -> BTreeMap<PathBuf, (u32, SystemTime, u64)> {
     let metadata = fs::metadata(path).unwrap();
     let (mut entries, mut hasher) = (BTreeMap::new(), DefaultHasher::new());
     if metadata.is_dir() {

@@ -72,6 +72,10 @@ spec:
             - { name: SHANGHAI_TLS_NAMES, value: {{ concat $names .Values.service.tlsNames | join "," | quote }} }
             - { name: SHANGHAI_CLUSTER_SECRET_FILE, value: /etc/shanghai/cluster-secret }
             - { name: SHANGHAI_INITIAL_PASSWORD_FILE, value: /etc/shanghai/password }
+            {{- if .Values.encryption }}
+            {{- $_ := required "encryption needs existingSecret" .Values.existingSecret }}
+            - { name: SHANGHAI_ENCRYPTION_KEY_FILE, value: /etc/shanghai/encryption-keys }
+            {{- end }}
             - { name: SHANGHAI_SOCKET_DIR, value: /tmp }
             - { name: PGHOST, value: /tmp }
             - { name: PGUSER, value: shanghai }

@@ -107,7 +107,7 @@ fn await_job(server: &Server, job: &str, status: &str) {
 }
 
 /// What `shanghai backup verify` prints, as an error if it fails.
-fn verify(url: &str, environment: &[(&str, String)]) -> Result<String, String> {
+pub fn verify(url: &str, environment: &[(&str, String)]) -> Result<String, String> {
     let output = Command::new(binary())
         .args(["backup", "verify", url])
         .env_clear()

@@ -1,0 +1,183 @@
+//! A node's encryption keys: checks them against the data directory, reloads them on SIGHUP, and drives the rotation.
+
+use anyhow::{Result, bail};
+use clap::Args;
+use encryption::{KeyId, KeySource, Keyring, Keys};
+use sql::KeyUsage;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use storage::{CachedEngine, FileKey, RocksEngine, first_undecryptable};
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::task::spawn_blocking;
+
+/// After each file, a rotation pauses for this many times as long as the file took.
+const PAUSE_FACTOR: u32 = 2;
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(100);
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(60);
+
+type Store = Arc<CachedEngine<RocksEngine>>;
+
+/// For the commands that need keys and start no node.
+#[derive(Args)]
+pub struct KeyOptions {
+    /// File with the encryption keys
+    #[arg(long, env = "SHANGHAI_ENCRYPTION_KEY_FILE", value_name = "FILE")]
+    encryption_key_file: Option<PathBuf>,
+    /// Shell command that prints the encryption keys
+    #[arg(
+        long,
+        env = "SHANGHAI_ENCRYPTION_KEY_COMMAND",
+        hide_env_values = true,
+        value_name = "COMMAND"
+    )]
+    encryption_key_command: Option<String>,
+}
+
+impl KeyOptions {
+    /// # Errors
+    /// The keys cannot be loaded.
+    pub fn load(&self) -> Result<Keyring> {
+        let source =
+            source_of(self.encryption_key_file.clone(), self.encryption_key_command.clone())?;
+        Ok(source.map(|source| source.load()).transpose()?.unwrap_or_default())
+    }
+}
+
+/// # Errors
+/// Both are given.
+pub fn source_of(file: Option<PathBuf>, command: Option<String>) -> Result<Option<KeySource>> {
+    if file.is_some() && command.is_some() {
+        bail!("give either --encryption-key-file or --encryption-key-command");
+    }
+    Ok(file.map(KeySource::File).or(command.map(KeySource::Command)))
+}
+
+/// `format` is that of the directory.
+///
+/// # Errors
+/// A file needs another key; or encryption would be turned on while the previous release must be able to open the directory.
+pub fn check(files: &[FileKey], keyring: &Keyring, format: Option<u32>) -> Result<()> {
+    if let Some(FileKey { name, key, .. }) = first_undecryptable(files, keyring) {
+        let given = match Vec::from_iter(
+            keyring.ids().filter(|id| *id != KeyId::Plain).map(|id| id.to_string()),
+        ) {
+            none if none.is_empty() => "no key was given (see --encryption-key-file)".to_owned(),
+            ids => format!("the given keys are {}", ids.join(", ")),
+        };
+        bail!("{name} is encrypted with key {key}, and {given}. Nothing was changed");
+    }
+    let is_plain = files.iter().any(|file| file.bytes > 0)
+        && files.iter().all(|file| file.key == KeyId::Plain);
+    let needed = core_domain::Feature::Encryption.since();
+    if is_plain && keyring.active() != KeyId::Plain && format < Some(needed) {
+        bail!(
+            "encryption needs cluster version {needed}: finish the upgrade without a key first, or empty the directory if the node has never joined a cluster. Nothing was changed"
+        );
+    }
+    Ok(())
+}
+
+/// One row for each key that is loaded or needed.
+pub fn usage(engine_dir: &Path, keyring: &Keyring) -> Vec<KeyUsage> {
+    let unused = |key: KeyId| KeyUsage::of(key, key == keyring.active());
+    let mut by_key = BTreeMap::from_iter(keyring.ids().map(|key| (key, unused(key))));
+    let files = match storage::file_keys(engine_dir) {
+        Ok(files) => files,
+        Err(error) => return vec![KeyUsage::unknown(error)],
+    };
+    // A file is empty for a moment before it gets its header.
+    for file in files.into_iter().filter(|file| file.bytes > 0) {
+        by_key.entry(file.key).or_insert_with(|| unused(file.key)).add_file(file.bytes);
+    }
+    by_key.into_values().collect()
+}
+
+/// Keeps the engine's files under the first key of a source.
+#[derive(Clone)]
+pub struct Rotator {
+    pub source: KeySource,
+    pub keys: Keys,
+    pub engine: Store,
+    pub engine_dir: PathBuf,
+    pub version: core_domain::ClusterVersion,
+}
+
+impl Rotator {
+    /// # Errors
+    /// The signal cannot be handled.
+    pub fn start(self) -> Result<()> {
+        tokio::spawn(self.run(signal(SignalKind::hangup())?));
+        Ok(())
+    }
+
+    async fn run(self, mut hangups: Signal) {
+        loop {
+            tokio::select! {
+                () = self.rotate() => {
+                    hangups.recv().await;
+                }
+                _ = hangups.recv() => {}
+            }
+            match self.blocking(Self::reload).await {
+                Ok(()) => tracing::info!("reloaded the encryption keys"),
+                Err(error) => tracing::error!(
+                    "failed to reload the encryption keys, so the old ones stay in use: {error:#}"
+                ),
+            }
+        }
+    }
+
+    fn reload(&self) -> Result<()> {
+        let (keyring, active) = (self.source.load()?, self.keys.current().active());
+        check(&storage::file_keys(&self.engine_dir)?, &keyring, Some(self.version.active()))?;
+        // A file may have been created since the listing.
+        if active != KeyId::Plain && !keyring.contains(active) {
+            bail!("key {active} is active, and must stay until another one has replaced it");
+        }
+        self.keys.replace(keyring);
+        Ok(())
+    }
+
+    /// Returns when all files have the active key.
+    async fn rotate(&self) {
+        let (key, mut pause) = (self.keys.current().active(), RETRY_PAUSE_MIN);
+        loop {
+            match self.rewrite_stale_files().await {
+                Ok(true) => return tracing::info!(%key, "all files have the active encryption key"),
+                _ if pause < RETRY_PAUSE_MAX => {}
+                Ok(false) => {
+                    tracing::warn!(%key, "files with an old encryption key are still being read, or are not the engine's")
+                }
+                Err(error) => tracing::warn!(%key, "the key rotation is waiting: {error:#}"),
+            }
+            tokio::time::sleep(pause).await;
+            pause = RETRY_PAUSE_MAX.min(2 * pause);
+        }
+    }
+
+    /// True if there was none. One file's failure does not keep the others from being rewritten.
+    async fn rewrite_stale_files(&self) -> Result<bool> {
+        let Some(steps) = self.blocking(|own| Ok(own.engine.inner().plan_rotation()?)).await?
+        else {
+            return Ok(true);
+        };
+        let mut outcome = Ok(());
+        for step in steps {
+            let began = Instant::now();
+            outcome =
+                outcome.and(self.blocking(move |own| Ok(own.engine.inner().rewrite(&step)?)).await);
+            tokio::time::sleep(began.elapsed() * PAUSE_FACTOR).await;
+        }
+        outcome.map(|()| false)
+    }
+
+    async fn blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Self) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let own = self.clone();
+        spawn_blocking(move || work(&own)).await?
+    }
+}
