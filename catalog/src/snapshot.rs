@@ -82,6 +82,8 @@ pub struct Catalog {
     pub(crate) references: References,
 }
 
+datum::thread_safe!(Catalog);
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Entry {
     Table(Oid),

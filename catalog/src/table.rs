@@ -79,6 +79,8 @@ pub struct TableDescriptor {
     pub publishing: crate::publication::Publishing,
 }
 
+datum::thread_safe!(TableDescriptor);
+
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }

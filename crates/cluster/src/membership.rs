@@ -155,6 +155,8 @@ pub struct Membership {
     phi_threshold: Live<f64>,
 }
 
+core_domain::thread_safe!(Membership);
+
 enum Event {
     Packet(Bytes),
     Timer(Timer<Member>),

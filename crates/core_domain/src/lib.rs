@@ -92,6 +92,7 @@ pub use read_set::{ReadSet, ReadSpan};
 pub use round_trips::RoundTrips;
 pub use scan::{PackedRows, PageBuilder, Pushdown, PushdownDecoder, SpansPage};
 pub use scope::{NodeScope, Randomness, random, random_range};
+pub use thread_safe::thread_safe;
 pub use time::{Clock, SystemClock, Timestamp};
 pub use timeline::{CLOCK_OFFSET_MAX, Moment, Timeline};
 pub use token::{CausalToken, TokenError, TokenKey};

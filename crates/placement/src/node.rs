@@ -16,6 +16,8 @@ pub struct LocalNode {
     pub tuning: SendTuning,
 }
 
+core_domain::thread_safe!(LocalNode);
+
 impl LocalNode {
     pub(crate) fn id(&self) -> NodeId {
         self.store.node()

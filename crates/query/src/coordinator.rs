@@ -46,6 +46,8 @@ pub struct TxnCoordinator {
     outcomes: Arc<Outcomes>,
 }
 
+core_domain::thread_safe!(TxnCoordinator);
+
 impl TxnCoordinator {
     /// Connects the evaluator with the oracle, and serves this node's ranges to the others.
     pub fn start(

@@ -122,6 +122,8 @@ pub struct Replica {
     pub(crate) standing: RwLock<Standing>,
 }
 
+core_domain::thread_safe!(Replica);
+
 type Raft = openraft::Raft<TypeConfig, Machine>;
 
 /// What a rebuild replaces.

@@ -74,6 +74,8 @@ pub struct Store {
     pub(crate) repairs: Repairs,
 }
 
+core_domain::thread_safe!(Store);
+
 impl Store {
     /// Opens every replica that the engine holds, and starts to serve them to other nodes. Leases
     /// run on tokio's clock, as openraft does; there is no other.

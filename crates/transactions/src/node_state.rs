@@ -45,6 +45,8 @@ pub(crate) struct NodeState {
     pub lock_wait_seconds: Histogram,
 }
 
+core_domain::thread_safe!(NodeState);
+
 impl NodeState {
     pub fn new(engine: Arc<dyn Engine>, clock: Arc<dyn Clock>) -> Self {
         Self {

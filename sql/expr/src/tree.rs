@@ -143,6 +143,8 @@ pub enum Expr {
     },
 }
 
+datum::thread_safe!(Expr);
+
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RowPair {
     pub equal: Arc<BoundFunction>,

@@ -61,6 +61,8 @@ pub struct Statement {
     pub(crate) scope: Option<variables::RoutineScope>,
 }
 
+datum::thread_safe!(Statement);
+
 /// The text of a warning about an option that has no effect.
 pub fn ignored_text(what: impl std::fmt::Display, why: &str) -> String {
     format!("{what} is ignored: {why}")

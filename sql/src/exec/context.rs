@@ -76,6 +76,8 @@ pub(crate) struct ExecContext {
     pub(crate) profile: Option<Arc<Profile>>,
 }
 
+datum::thread_safe!(ExecContext);
+
 impl ExecContext {
     /// The codecs and constraints of `table`.
     pub fn code(&self, table: &Arc<TableDescriptor>) -> SqlResult<Arc<TableCode>> {

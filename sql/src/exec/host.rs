@@ -33,6 +33,8 @@ pub(crate) struct Shared {
     pub runs: Arc<Runs>,
 }
 
+datum::thread_safe!(Shared);
+
 impl Shared {
     pub fn new(kv: Arc<dyn KvStore>, runs: Runs) -> Self {
         Self {

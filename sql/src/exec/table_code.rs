@@ -44,6 +44,8 @@ pub(crate) struct TableCode {
     pub bindings: Bindings,
 }
 
+datum::thread_safe!(TableCode);
+
 pub(crate) struct IndexCode {
     pub index: IndexDescriptor,
     pub keys: IndexKeys,

@@ -102,6 +102,8 @@ pub struct SessionCore {
     pub(super) round_trips: Arc<RoundTripCounter>,
 }
 
+datum::thread_safe!(SessionCore);
+
 #[derive(Clone, Copy)]
 pub(super) struct NoticeMark {
     waiting: usize,

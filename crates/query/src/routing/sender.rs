@@ -75,6 +75,8 @@ pub(crate) struct RangeSender {
     pub(crate) epoch_leases: EpochLeases,
 }
 
+core_domain::thread_safe!(RangeSender);
+
 /// Where one attempt goes.
 pub(crate) enum Target {
     Here(Arc<dyn Group>),

@@ -45,6 +45,8 @@ pub struct Evaluator {
     elections: IntCounter,
 }
 
+core_domain::thread_safe!(Evaluator);
+
 impl Evaluator {
     pub fn new(engine: Arc<dyn Engine>, clock: Arc<dyn Clock>) -> Arc<Self> {
         Self::with_state(NodeState::new(engine, clock))

@@ -8,6 +8,8 @@ pub struct Expr {
     pub pos: Pos,
 }
 
+datum::thread_safe!(Expr);
+
 #[derive(Clone, Debug)]
 pub enum ExprKind {
     Null,

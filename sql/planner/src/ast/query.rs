@@ -15,6 +15,8 @@ pub struct Query {
     pub locking: Vec<Locking>,
 }
 
+datum::thread_safe!(Query);
+
 #[derive(Clone, Debug)]
 pub enum SetExpr {
     Select(Box<Select>),

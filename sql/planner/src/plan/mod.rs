@@ -197,6 +197,8 @@ pub enum Plan {
     },
 }
 
+datum::thread_safe!(Plan);
+
 /// An item of WITH that runs before the statement's body.
 #[derive(Clone, Debug)]
 pub enum WithPart {

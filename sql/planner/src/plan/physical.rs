@@ -31,6 +31,8 @@ pub struct Node {
     pub estimate: Estimate,
 }
 
+datum::thread_safe!(Node);
+
 /// Of one execution. A cost is roughly microseconds on one node.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Estimate {

@@ -38,6 +38,8 @@ pub struct Rel {
     pub source: Option<SourceId>,
 }
 
+datum::thread_safe!(Rel);
+
 /// A plan may be deeper than the thread's stack allows a derived clone to go.
 impl Clone for Rel {
     fn clone(&self) -> Self {

@@ -30,6 +30,8 @@ pub(crate) struct QueryContext {
     pub fragment: Option<Arc<Participant>>,
 }
 
+datum::thread_safe!(QueryContext);
+
 impl QueryContext {
     pub fn new(exec: Arc<ExecContext>) -> Self {
         Self {
