@@ -77,11 +77,13 @@ impl<'a> Names<'a> {
             return if is_hidden { format!("pg_catalog.{ty}") } else { ty.name() };
         };
         let brackets = if element.is_some() { "[]" } else { "" };
-        match catalog.resolve_type(self.database, self.search_path, None, place.name) {
-            Some(found) if found.oid() == oid => {
-                format!("{}{brackets}", quote_identifier(place.name))
-            }
-            _ => format!("{}{brackets}", qualified(catalog, place.schema, place.name)),
+        let name = match catalog.resolve_type(self.database, self.search_path, None, place.name) {
+            Some(found) if found.oid() == oid => quote_identifier(place.name).into_owned(),
+            _ => qualified(catalog, place.schema, place.name),
+        };
+        match ty.defined_oid().is_none() && ty.typmod >= 0 {
+            true => format!("{name}({}){brackets}", ty.typmod),
+            false => format!("{name}{brackets}"),
         }
     }
 

@@ -30,7 +30,7 @@ pub struct Extension {
     functions: &'static [&'static str],
 }
 
-pub static EXTENSIONS: [Extension; 17] = [
+pub static EXTENSIONS: [Extension; 18] = [
     Extension {
         name: "bloom",
         version: "1.0",
@@ -267,6 +267,28 @@ pub static EXTENSIONS: [Extension; 17] = [
             "uuid_ns_oid",
             "uuid_ns_url",
             "uuid_ns_x500",
+        ],
+        ..Extension::PLAIN
+    },
+    Extension {
+        name: "vector",
+        version: "0.8.1",
+        comment: "vector data type and ivfflat and hnsw access methods",
+        is_late: true,
+        types: &["halfvec", "sparsevec", "vector"],
+        functions: &[
+            "binary_quantize",
+            "cosine_distance",
+            "hamming_distance",
+            "inner_product",
+            "jaccard_distance",
+            "l1_distance",
+            "l2_distance",
+            "l2_norm",
+            "l2_normalize",
+            "subvector",
+            "vector_dims",
+            "vector_norm",
         ],
         ..Extension::PLAIN
     },

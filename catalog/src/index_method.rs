@@ -115,7 +115,7 @@ pub fn settle_index(
     table: &TableDescriptor,
     index: &mut IndexDescriptor,
 ) -> Result<Option<String>> {
-    check_abilities(index, catalog.extension_named(table.database, "bloom").is_some())?;
+    check_abilities(index, |name| catalog.extension_named(table.database, name).is_some())?;
     let mut terms = vec![TermClass::Scalar; index.columns.len()];
     let types: Vec<SqlType> = table.index_keys(index).iter().map(|(_, ty)| ty.ty.clone()).collect();
     let is_installed = |class: &OperatorClass| {
@@ -274,11 +274,14 @@ fn find_class(
 }
 
 /// Refuses what PostgreSQL's method of that name cannot do, so that a dump loads there again.
-fn check_abilities(index: &IndexDescriptor, has_bloom: bool) -> Result<()> {
+fn check_abilities(index: &IndexDescriptor, has_extension: impl Fn(&str) -> bool) -> Result<()> {
     let method = index.method.as_str();
     let lacking = match method {
         "btree" => return Ok(()),
-        _ if method_oid(method) == 0 || (method == "bloom" && !has_bloom) => {
+        "hnsw" | "ivfflat" if has_extension("vector") => {
+            return Err(CatalogError::unsupported(format_args!("access method \"{method}\"")));
+        }
+        _ if method_oid(method) == 0 || (method == "bloom" && !has_extension("bloom")) => {
             return Err(CatalogError::new(
                 "42704",
                 format!("access method \"{method}\" does not exist"),

@@ -31,7 +31,7 @@ impl HashVersion {
             T::Char | T::Timetz | T::Interval | T::Inet | T::Cidr | T::Macaddr => Self::Composites,
             T::Citext | T::Hstore | T::Jsonb | T::Range(_) => Self::Composites,
             T::Macaddr8 | T::Multirange(_) | T::Ltree | T::Cube | T::Earth => Self::Composites,
-            T::Array(_) | T::Int2Vector | T::OidVector => Self::Composites,
+            T::Array(_) | T::Int2Vector | T::OidVector | T::Vector(_) => Self::Composites,
             _ if ty.is_record() => Self::Composites,
             _ => Self::Scalars,
         }
@@ -47,7 +47,10 @@ impl HashVersion {
             (None, Some(composite)) => composite.fields.iter().all(|own| self.survives_dump(own)),
             (None, None) => {
                 !ty.ty.is_enum()
-                    && !matches!(ty.ty, SqlType::Ltree | SqlType::Cube | SqlType::Earth)
+                    && !matches!(
+                        ty.ty,
+                        SqlType::Ltree | SqlType::Cube | SqlType::Earth | SqlType::Vector(_)
+                    )
             }
         }
     }

@@ -21,6 +21,7 @@
 //! | enum | its label |
 //! | record | fields i32, then per field oid, length i32, bytes |
 
+use crate::vector::Vector;
 use std::sync::Arc;
 
 use num_bigint::BigInt;
@@ -112,6 +113,7 @@ pub fn encode(datum: &Datum, ty: &SqlType, out: &mut Vec<u8>) {
         Datum::Macaddr8(v) => out.extend_from_slice(v),
         Datum::Lsn(v) => out.extend_from_slice(&v.0.to_be_bytes()),
         Datum::Figure(v) => out.extend(v.bytes()),
+        Datum::Vector(v) => v.write(out),
         Datum::Cube(v) => v.write(out),
         Datum::Oid(v) => out.extend_from_slice(&v.to_be_bytes()),
         Datum::Char(v) => out.push(*v),
@@ -385,6 +387,7 @@ fn read(ty: &SqlType, r: &mut Reader<'_>) -> Result<Datum> {
         SqlType::Ltree | SqlType::Lquery | SqlType::Ltxtquery => {
             crate::text::parse(&ty.clone().into(), r.versioned_text(ty)?, &TypeContext::default())?
         }
+        SqlType::Vector(ty) => Vector::read(*ty, r)?.into(),
         SqlType::Cube => Cube::read(r)?.into(),
         SqlType::Earth => {
             let point = Cube::read(r)?;

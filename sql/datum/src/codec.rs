@@ -101,6 +101,7 @@ pub fn write_datum(datum: &Datum, out: &mut Vec<u8>) {
         Datum::Macaddr8(v) => out.extend_from_slice(v),
         Datum::Lsn(v) => push_int(v.0.cast_signed(), out),
         Datum::Figure(v) => out.extend(v.bytes()),
+        Datum::Vector(v) => v.write(out),
         Datum::Cube(v) => v.write(out),
         Datum::Char(v) => out.push(*v),
         Datum::Array(v) => {
@@ -315,6 +316,7 @@ pub fn read_datum(ty: &SqlType, input: &[u8]) -> Result<Datum> {
         SqlType::Hstore
         | SqlType::Tsquery
         | SqlType::Figure(_)
+        | SqlType::Vector(_)
         | SqlType::Cube
         | SqlType::Earth => binary::decode(&ty.clone().into(), input).map_err(|_| damaged())?,
         SqlType::Oid

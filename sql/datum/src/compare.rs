@@ -81,6 +81,7 @@ impl Datum {
             (Datum::Lsn(a), Datum::Lsn(b)) => a.cmp(b),
             (Datum::Figure(a), Datum::Figure(b)) => (a.ty(), a.bytes()).cmp(&(b.ty(), b.bytes())),
             (Datum::Ltree(a), Datum::Ltree(b)) => ltree::sort_key(a).cmp(ltree::sort_key(b)),
+            (Datum::Vector(a), Datum::Vector(b)) => a.sort_key().cmp(&b.sort_key()),
             (Datum::Cube(a), Datum::Cube(b)) => a.sort_key().cmp(&b.sort_key()),
             (Datum::Citext(a), Datum::Citext(b)) => citext::compare(a, b),
             (Datum::Hstore(a), Datum::Hstore(b)) => a.sort_key().cmp(&b.sort_key()),
@@ -155,6 +156,7 @@ fn tag(datum: &Datum) -> u8 {
         Datum::Ltree(_) => 33,
         Datum::Cube(_) => 34,
         Datum::Lsn(_) => 35,
+        Datum::Vector(_) => 36,
     }
 }
 
@@ -208,6 +210,7 @@ impl Hash for Datum {
             Datum::Macaddr8(v) => v.hash(state),
             Datum::Lsn(v) => v.hash(state),
             Datum::Figure(v) => v.bytes().hash(state),
+            Datum::Vector(v) => v.sort_key().hash(state),
             Datum::Cube(v) => v.sort_key().hash(state),
             Datum::Citext(v) => citext::fold(v).hash(state),
             Datum::Hstore(v) => v.hash(state),

@@ -193,7 +193,7 @@ pub fn parse_f32(input: &str) -> Result<f32> {
 }
 
 /// Digits that became infinite, or that were not all zero and became zero.
-fn lost(infinite: bool, zero: bool, text: &str) -> bool {
+pub(crate) fn lost(infinite: bool, zero: bool, text: &str) -> bool {
     let mantissa = text.split(['e', 'E']).next().unwrap_or(text);
     infinite && text.contains(|c: char| c.is_ascii_digit())
         || zero && mantissa.contains(|c: char| ('1'..='9').contains(&c))

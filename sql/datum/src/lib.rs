@@ -58,6 +58,7 @@ pub mod tid;
 mod types;
 pub mod typmod;
 mod value;
+mod vector;
 pub mod xml;
 mod zone;
 
@@ -81,6 +82,8 @@ pub use network::Inet;
 pub use numeric::Numeric;
 pub use range::{Cut, DefinedRange, Multirange, Range, RangeSet, RangeType};
 pub use search::{TsQuery, TsVector};
+pub use thread_safe::thread_safe;
 pub use types::{Category, ColumnType, SqlType};
 pub use value::{ArrayDim, ArrayValue, Datum, RecordValue};
+pub use vector::{Vector, VectorType};
 pub use zone::{TimeZone, ZoneInstant};

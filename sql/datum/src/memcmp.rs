@@ -127,6 +127,7 @@ pub fn is_lossless(ty: &ColumnType) -> bool {
         | SqlType::Float8
         | SqlType::Interval
         | SqlType::Jsonb
+        | SqlType::Vector(_)
         | SqlType::Cube
         | SqlType::Earth
         | SqlType::Citext => false,
@@ -207,6 +208,9 @@ fn encode_value(datum: &Datum, ty: &SqlType, out: &mut Vec<u8>) -> Result<()> {
         (_, Datum::Macaddr8(v)) => out.extend_from_slice(v),
         (_, Datum::Lsn(v)) => out.extend_from_slice(&v.0.to_be_bytes()),
         (_, Datum::Ltree(v)) => push_bytes(&Vec::from_iter(ltree::sort_key(v)), out),
+        (_, Datum::Vector(v)) => {
+            push_with_payload(&v.sort_key(), &v.without_negative_zeros().into(), out)
+        }
         (_, Datum::Cube(v)) => push_with_payload(&v.sort_key(), &v.normalized().into(), out),
         (_, Datum::Hstore(v)) => push_with_payload(&v.sort_key(), datum, out),
         (_, Datum::Tsvector(v)) => push_with_payload(&v.sort_key(), datum, out),
@@ -413,7 +417,12 @@ fn decode_value(ty: &SqlType, r: &mut Reader<'_>) -> Option<Datum> {
         }
         SqlType::Money => Datum::Money(r.i64()?),
         SqlType::Citext => Datum::Citext(String::from_utf8(r.bytes()?).ok()?.into()),
-        SqlType::Hstore | SqlType::Tsvector | SqlType::Tsquery | SqlType::Cube | SqlType::Earth => {
+        SqlType::Hstore
+        | SqlType::Tsvector
+        | SqlType::Tsquery
+        | SqlType::Vector(_)
+        | SqlType::Cube
+        | SqlType::Earth => {
             r.bytes()?;
             codec::read_datum(ty, &r.bytes()?).ok()?
         }

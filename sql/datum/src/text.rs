@@ -1,5 +1,6 @@
 //! Text input and output of every type: what literals, text parameters, COPY and casts from and to text run.
 
+use crate::vector::Vector;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
@@ -96,6 +97,7 @@ fn parse_plain(ty: &SqlType, input: &str, ctx: &TypeContext) -> Result<Datum> {
         SqlType::Lquery => PathPattern::parse(input)?.to_string().into(),
         SqlType::Ltxtquery => BooleanQuery::parse(input, LabelPattern::parse)?.to_string().into(),
         SqlType::QueryInt => BooleanQuery::of_integers(input)?.to_string().into(),
+        SqlType::Vector(ty) => Vector::parse(*ty, input)?.into(),
         SqlType::Cube => Cube::parse(input)?.into(),
         SqlType::Earth => {
             let point = Cube::parse(input)?;
@@ -184,6 +186,7 @@ pub fn format(datum: &Datum, ty: &SqlType, ctx: &TypeContext, out: &mut String) 
         Datum::Range(v) => v.format(ctx, out),
         Datum::Multirange(v) => v.format(ctx, out),
         Datum::Figure(v) => v.format(ctx, out),
+        Datum::Vector(v) => v.format(out),
         Datum::Cube(v) => v.format(ctx, out),
         Datum::Hstore(v) => v.format(out),
         Datum::Tsvector(v) => v.format(out),

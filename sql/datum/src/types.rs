@@ -3,7 +3,7 @@
 use crate::blanks::TrimBlanks;
 use crate::defined::{ARRAY_OID_OFFSET, DefinedType, Domain};
 use crate::keywords::quote_identifier;
-use crate::{FigureType, RangeType};
+use crate::{FigureType, RangeType, VectorType};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -54,6 +54,7 @@ pub enum SqlType {
     /// A `Cube` that is a point on the surface of the Earth. In PostgreSQL it is a domain.
     Earth,
     QueryInt,
+    Vector(VectorType),
     /// Text that compares without regard to case. In PostgreSQL it comes from an extension.
     Citext,
     Hstore,
@@ -84,6 +85,8 @@ pub enum SqlType {
     /// The element is never itself an array: dimensions belong to the value, as in PostgreSQL.
     Array(Box<SqlType>),
 }
+
+crate::thread_safe!(SqlType);
 
 /// A type with its modifier as PostgreSQL encodes it (`atttypmod`), -1 for none.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -140,7 +143,7 @@ impl Category {
 
 impl SqlType {
     /// Every built-in type that is not an array.
-    pub const SCALARS: [SqlType; 80] = [
+    pub const SCALARS: [SqlType; 83] = [
         SqlType::Bool,
         SqlType::Int2,
         SqlType::Int4,
@@ -221,6 +224,9 @@ impl SqlType {
         SqlType::PgLsn,
         SqlType::Regoper,
         SqlType::Regoperator,
+        SqlType::Vector(VectorType::Single),
+        SqlType::Vector(VectorType::Half),
+        SqlType::Vector(VectorType::Sparse),
     ];
 
     pub fn array_of(element: SqlType) -> SqlType {
@@ -301,7 +307,7 @@ impl SqlType {
             SqlType::Range(range) => matches!(range, RangeType::Defined(_)),
             SqlType::Multirange(_) | SqlType::Macaddr8 | SqlType::Figure(_) | SqlType::Xml => true,
             SqlType::Ltree | SqlType::Lquery | SqlType::Ltxtquery | SqlType::QueryInt => true,
-            SqlType::PgLsn | SqlType::Regoper | SqlType::Regoperator => true,
+            SqlType::PgLsn | SqlType::Regoper | SqlType::Regoperator | SqlType::Vector(_) => true,
             other => matches!(other, SqlType::Cube | SqlType::Earth | SqlType::Tid),
         }
     }
@@ -398,6 +404,9 @@ impl SqlType {
             SqlType::Cube => (16_330, 16_331),
             SqlType::Earth => (16_332, 16_333),
             SqlType::QueryInt => (16_340, 16_341),
+            SqlType::Vector(VectorType::Single) => (16_350, 16_351),
+            SqlType::Vector(VectorType::Half) => (16_352, 16_353),
+            SqlType::Vector(VectorType::Sparse) => (16_354, 16_355),
             SqlType::Range(range) => range.oids(),
             SqlType::Multirange(range) => range.multirange_oids(),
             SqlType::Defined(defined) => (defined.oid, defined.oid + ARRAY_OID_OFFSET),
@@ -525,6 +534,7 @@ impl SqlType {
             SqlType::Cube => "cube",
             SqlType::Earth => "earth",
             SqlType::QueryInt => "query_int",
+            SqlType::Vector(vector) => vector.name(),
             SqlType::Figure(figure) => figure.name(),
             SqlType::Range(range) => range.name(),
             SqlType::Multirange(range) => range.multirange_name(),
@@ -632,6 +642,7 @@ impl SqlType {
             | SqlType::Cube
             | SqlType::Earth
             | SqlType::QueryInt
+            | SqlType::Vector(_)
             | SqlType::Hstore
             | SqlType::Tsvector
             | SqlType::Tsquery
@@ -771,6 +782,9 @@ impl ColumnType {
             // Without a length `character` would mean char(1), and `bit` bit(1).
             SqlType::Bit => "\"bit\"".to_owned(),
             SqlType::Bpchar => "bpchar".to_owned(),
+            SqlType::Vector(vector) if self.typmod >= 0 => {
+                format!("{}({})", vector.name(), self.typmod)
+            }
             SqlType::Interval if self.typmod >= 0 => crate::typmod::interval_name(self.typmod),
             ty => match self.seconds_precision() {
                 Some(p) => {

@@ -15,6 +15,9 @@ pub fn apply(datum: Datum, ty: &ColumnType, explicit: bool) -> Result<Datum> {
     match datum {
         Datum::Numeric(n) => apply_numeric(n, ty).map(Datum::Numeric),
         Datum::Text(text) => Ok(fitted(&text, ty, explicit)?.unwrap_or(Datum::Text(text))),
+        Datum::Vector(vector) => {
+            vector.expect_dimensions(ty.typmod as usize).map(|()| Datum::Vector(vector))
+        }
         Datum::Bits(bits) => Ok(bits.fit(ty, explicit)?.into()),
         Datum::Time(micros) => Ok(Datum::Time(round_micros(micros, ty))),
         Datum::Timetz { micros, offset } => {

@@ -1,5 +1,6 @@
 //! A SQL value in memory: 24 bytes, cheap to clone, no lifetime. What is larger lives behind an `Arc`.
 
+use crate::vector::Vector;
 use std::sync::Arc;
 
 use crate::defined::{DefinedType, EnumValue};
@@ -55,6 +56,7 @@ pub enum Datum {
     Figure(Arc<Figure>),
     Ltree(Arc<str>),
     Cube(Arc<Cube>),
+    Vector(Arc<Vector>),
     Citext(Arc<str>),
     Hstore(Arc<Hstore>),
     Tsvector(TsVector),
@@ -67,6 +69,8 @@ pub enum Datum {
     Record(Arc<RecordValue>),
     Enum(EnumValue),
 }
+
+crate::thread_safe!(Datum);
 
 const _: () = assert!(std::mem::size_of::<Datum>() <= 24);
 
@@ -270,6 +274,7 @@ impl Datum {
             Datum::Figure(figure) => SqlType::Figure(figure.ty()),
             Datum::Ltree(_) => SqlType::Ltree,
             Datum::Cube(_) => SqlType::Cube,
+            Datum::Vector(vector) => SqlType::Vector(vector.ty()),
             Datum::Oid(_) => SqlType::Oid,
             Datum::Char(_) => SqlType::Char,
             Datum::Array(a) => SqlType::array_of(a.element.clone()),
@@ -295,6 +300,7 @@ impl Datum {
                 56 + set.ranges().iter().map(Range::size_bytes).sum::<usize>()
             }
             Datum::Figure(figure) => 56 + size_of_val(figure.vertices()),
+            Datum::Vector(vector) => vector.size_bytes(),
             Datum::Cube(cube) => 40 + size_of_val(cube.extents()),
             Datum::Array(a) => 64 + a.items.iter().map(Datum::size_bytes).sum::<usize>(),
             Datum::Record(r) => 48 + r.fields.iter().map(Datum::size_bytes).sum::<usize>(),
@@ -341,6 +347,12 @@ impl From<Multirange> for Datum {
 impl From<Figure> for Datum {
     fn from(value: Figure) -> Datum {
         Datum::Figure(Arc::new(value))
+    }
+}
+
+impl From<Vector> for Datum {
+    fn from(value: Vector) -> Datum {
+        Datum::Vector(Arc::new(value))
     }
 }
 

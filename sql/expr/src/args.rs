@@ -56,7 +56,7 @@ borrow! {
     array: Arc<ArrayValue> = Array, bits: BitString = Bits, range: Range = Range,
     jsonpath: JsonPath = Jsonpath, hstore: Hstore = Hstore, tsvector: TsVector = Tsvector,
     tsquery: TsQuery = Tsquery, multirange: Multirange = Multirange, figure: Figure = Figure,
-    cube: Cube = Cube,
+    cube: Cube = Cube, vector: datum::Vector = Vector,
 }
 
 pub(crate) fn range_set(args: &[Datum], index: usize) -> Result<RangeSet<'_>> {

@@ -3,7 +3,7 @@
 use crate::context::EvalContext;
 use crate::defined::{TypeConstraints, convert_record, redefine};
 use crate::error::{EvalResult, ExprError, Result};
-use crate::functions::{geometry, hstore, network};
+use crate::functions::{geometry, hstore, network, vectors};
 use crate::registry::Volatility;
 use crate::resolve::CoercionContext;
 use crate::routines;
@@ -82,6 +82,7 @@ pub fn declared(from: &SqlType, to: &SqlType) -> Option<CoercionContext> {
         (Macaddr, Macaddr8) | (Macaddr8, Macaddr) | (Cube, Earth) | (Earth, Cube) => Some(Implicit),
         (Range(from), SqlType::Multirange(to)) if from == to => Some(Explicit),
         (Figure(from), Figure(to)) => between_figures(*from, *to),
+        (Vector(_), _) | (_, Vector(_)) => vectors::cast_context(from, to),
         (Hstore, Json | Jsonb) => Some(Explicit),
         (Array(element), Hstore) if **element == Text => Some(Explicit),
         (Json, Jsonb) | (Jsonb, Json) => Some(Assignment),
@@ -506,6 +507,11 @@ fn convert(value: Datum, from: &SqlType, target: &ColumnType, ctx: &EvalContext<
         SqlType::Earth if let Datum::Cube(point) = &value => {
             Ok(point.check_on_earth().map(|()| value.clone())?)
         }
+        SqlType::Vector(ty) if let Datum::Vector(vector) = &value => {
+            Ok(vector.convert(*ty)?.into())
+        }
+        SqlType::Vector(ty) if let Datum::Array(array) = &value => vectors::from_array(array, *ty),
+        SqlType::Array(_) if let Datum::Vector(vector) = &value => Ok(vectors::to_array(vector)),
         SqlType::Cube if matches!(value, Datum::Cube(_)) => Ok(value),
         SqlType::Hstore if let Datum::Array(array) = &value => hstore::from_array(array),
         SqlType::Json | SqlType::Jsonb if let Datum::Hstore(map) = &value => {

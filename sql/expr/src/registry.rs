@@ -400,6 +400,9 @@ static TABLE: LazyLock<Table> = LazyLock::new(|| {
     crate::functions::lsn::register(&mut registry);
     crate::regoper::register(&mut registry);
     crate::functions::replication::register(&mut registry);
+    registry.volatility(Volatility::Immutable);
+    crate::functions::vectors::register(&mut registry);
+    crate::aggregates::vectors::register(&mut registry);
     Table { functions: registry.functions, operators: registry.operators }
 });
 

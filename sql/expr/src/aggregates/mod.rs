@@ -7,6 +7,7 @@ mod ordered_set;
 mod range_union;
 mod statistics;
 mod sum;
+pub(crate) mod vectors;
 
 pub(crate) use logic::register_extremes;
 

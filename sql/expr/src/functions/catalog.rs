@@ -237,10 +237,13 @@ fn register_names(r: &mut Registry) {
             return Ok(Datum::Null);
         }
         let wanted = oid(args, 0)?;
-        if let Some(name) = call.ctx.facts.type_name(wanted) {
+        let typmod = args[1].as_i64().unwrap_or(-1) as i32;
+        if let Some(mut name) = call.ctx.facts.type_name(wanted) {
+            if typmod >= 0 && SqlType::from_oid(wanted).is_some_and(|ty| ty.is_of_extension()) {
+                name.insert_str(name.trim_end_matches("[]").len(), &format!("({typmod})"));
+            }
             return Ok(name.into());
         }
-        let typmod = args[1].as_i64().unwrap_or(-1) as i32;
         Ok(match SqlType::from_oid(wanted) {
             // char without a length is bpchar, not char(1).
             Some(SqlType::Bpchar) if typmod < 0 && !args[1].is_null() => Datum::text("bpchar"),

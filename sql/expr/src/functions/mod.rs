@@ -54,6 +54,7 @@ pub mod trigram;
 mod unaccent;
 mod unicode;
 mod uuids;
+pub(crate) mod vectors;
 mod xml;
 mod xml_build;
 

@@ -119,6 +119,15 @@ impl Binder<'_> {
                     _ => bad("invalid type modifier".to_string()),
                 }
             }
+            SqlType::Vector(vector) => match (given, vector.dimensions_max() as i64) {
+                ([], _) => Ok(-1),
+                ([n], _) if *n < 1 => bad(format!("dimensions for type {ty} must be at least 1")),
+                ([n], max) if *n > max => {
+                    bad(format!("dimensions for type {ty} cannot exceed {max}"))
+                }
+                ([n], _) => Ok(*n as i32),
+                _ => bad("invalid type modifier".to_string()),
+            },
             SqlType::Numeric => {
                 let (precision, scale) = match given {
                     [] => return Ok(-1),

@@ -266,6 +266,8 @@ impl Printer<'_> {
             _ if types.contains(&SqlType::Hstore) => Some("hstore"),
             _ if types.iter().any(|ty| ty.sql_name() == "ltree") => Some("ltree"),
             [SqlType::Cube, _] => Some("cube"),
+            [SqlType::Vector(_), SqlType::Vector(_)] => Some("vector"),
+            [SqlType::Bit, _] if matches!(symbol, "<~>" | "<%>") => Some("vector"),
             _ if symbol == "<@>" => Some("earthdistance"),
             _ if types.contains(&SqlType::QueryInt) => Some("intarray"),
             [SqlType::Array(_), ..] if matches!(symbol, "#" | "+" | "-" | "|" | "&") => {
