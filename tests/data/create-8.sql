@@ -62,6 +62,9 @@ CREATE TABLE cart (ends timestamptz PRIMARY KEY) WITH (ttl_expiration_expression
 SELECT pg_sleep(4);
 ALTER TABLE cart SET (ttl_pause = true);
 INSERT INTO cart VALUES ('epoch');
+CREATE EXTENSION vector;
+CREATE TABLE embedded (v vector(2) PRIMARY KEY, h halfvec(2), s sparsevec(9) UNIQUE);
+INSERT INTO embedded VALUES ('[1,-2.5]', '[0.1,2]', '{2:-1,9:3}/9');
 CREATE TABLE fed (at pg_lsn, operator regoperator);
 ALTER TABLE fed REPLICA IDENTITY FULL;
 CREATE PUBLICATION fed FOR TABLE fed WHERE (at > '0/1') WITH (publish = 'insert, delete');
