@@ -221,7 +221,8 @@ async fn only_a_statement_on_one_key_brings_its_neighbors_into_the_row_cache() {
     let rows = db.stored(core_domain::Span::all()).await;
     let cached = || {
         let own = rows.iter().filter(|(_, value)| value.windows(6).any(|part| part == b"marked"));
-        own.filter(|(key, _)| db.is_in_row_cache(key)).count()
+        // The table's first rows are neighbors of the system keys, which background work reads.
+        own.skip(200).filter(|(key, _)| db.is_in_row_cache(key)).count()
     };
     c.expect(&[("select note from t where code = 500", "marked\nSELECT 1")]).await;
     assert_eq!(cached(), 1);
