@@ -17,7 +17,7 @@ pub const TARGET: Target = Target { name: "literals", check, seeds, dictionary }
 const DIGITS_MAX: u64 = 2_000;
 
 /// Literals by the name of their type, `|` between them.
-const SAMPLES: [(&str, &str); 45] = [
+const SAMPLES: [(&str, &str); 48] = [
     ("bool", "t|off| YES "),
     ("int2", "-32768| +7"),
     ("int4", "2147483647|0"),
