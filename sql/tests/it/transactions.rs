@@ -374,7 +374,10 @@ async fn what_came_or_began_to_match_after_the_snapshot_is_not_changed() {
         a.run("begin").await;
         a.run(change).await;
         let waiting = tokio::spawn(async move { b.run(late).await });
-        tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+        let waits = "select from pg_locks where not granted";
+        while !waiting.is_finished() && a.run(waits).await == "SELECT 0" {
+            tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+        }
         a.run("commit").await;
         assert_eq!(waiting.await.unwrap(), "UPDATE 0", "{late}");
     }
