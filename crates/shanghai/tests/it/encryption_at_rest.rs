@@ -171,7 +171,7 @@ fn a_directory_is_encrypted_gets_another_key_and_is_decrypted() {
     assert!(!files_with(MARKER, &node.data_dir()).is_empty());
     restart(&mut node, &["--encryption-key-command", &command]);
     await_rotation(&server, 1);
-    assert_eq!(files_with(MARKER, &node.data_dir()), [Path::new(""); 0]);
+    assert_eq!(files_with(MARKER, &node.data_dir()), Vec::<PathBuf>::new());
 
     assert!(!keys.reload(&[2], &node), "files still need key 1");
     assert!(!keys.reload(&[], &node));

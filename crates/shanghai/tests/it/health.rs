@@ -58,7 +58,6 @@ fn health_follows_the_loss_of_nodes() {
         "history",
         "network",
         "tables",
-        "prepared",
         "ranges",
         "statements",
         "sessions",
