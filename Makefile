@@ -16,8 +16,9 @@ ARGS ?=
 # Cargo's arguments that optimise our crates. Dependencies keep their settings, so they are not compiled again.
 # Incremental compilation would keep rustc from inlining small functions across modules and crates.
 CRATES := $(shell sed -n 's/^\([a-z_]*\) = { opt-level.*/\1/p' Cargo.toml)
-OPTIMISED := $(foreach crate,$(CRATES),--config profile.dev.package.$(crate).opt-level=3 \
-	--config profile.dev.package.$(crate).debug-assertions=false --config profile.dev.package.$(crate).incremental=false)
+# One code generation unit and no line tables take the least processor time.
+OPTIMISED_SETTINGS := opt-level=3 debug-assertions=false incremental=false codegen-units=1 debug=false
+OPTIMISED := $(foreach crate,$(CRATES),$(foreach setting,$(OPTIMISED_SETTINGS),--config profile.dev.package.$(crate).$(setting)))
 # Planted bugs exist only where core_domain has debug assertions. The soak's tests need them.
 WITH_PLANTED_BUGS := --config profile.dev.package.core_domain.debug-assertions=true
 
@@ -38,7 +39,7 @@ setup-tests: setup
 
 ## build: the optimised binary; prints its path last
 build: setup
-	@cargo build --workspace --bin shanghai $(OPTIMISED)
+	@scripts/huge-pages cargo build --workspace --bin shanghai $(OPTIMISED)
 	@scripts/refuse-planted-bugs $(CARGO_TARGET_DIR)/debug/shanghai
 	@install -C -D $(CARGO_TARGET_DIR)/debug/shanghai $(BINARY)
 	@echo $(BINARY)
@@ -66,7 +67,7 @@ test: setup-tests
 
 ## sim: simulated clusters from new seeds, for ten minutes. SEED=7 replays one; ARGS=--help lists the options
 sim: setup
-	@cargo build --workspace --bin simulator $(OPTIMISED) $(WITH_PLANTED_BUGS)
+	@scripts/huge-pages cargo build --workspace --bin simulator $(OPTIMISED) $(WITH_PLANTED_BUGS)
 	@$(CARGO_TARGET_DIR)/debug/simulator $(if $(SEED),replay --seed $(SEED),$(if $(HUNT),hunt,search)) \
 		$(if $(SCHEDULE),--schedule $(SCHEDULE)) $(if $(PLANT),--plant $(PLANT)) $(ARGS)
 
