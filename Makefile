@@ -17,7 +17,7 @@ ARGS ?=
 # Incremental compilation would keep rustc from inlining small functions across modules and crates.
 CRATES := $(shell sed -n 's/^\([a-z_]*\) = { opt-level.*/\1/p' Cargo.toml)
 # One code generation unit and no line tables take the least processor time.
-OPTIMISED_SETTINGS := opt-level=3 debug-assertions=false incremental=false codegen-units=1 debug=false
+OPTIMISED_SETTINGS := opt-level=3 debug-assertions=false incremental=false codegen-units=1 debug=false strip=false
 OPTIMISED := $(foreach crate,$(CRATES),$(foreach setting,$(OPTIMISED_SETTINGS),--config profile.dev.package.$(crate).$(setting)))
 # Planted bugs exist only where core_domain has debug assertions. The soak's tests need them.
 WITH_PLANTED_BUGS := --config profile.dev.package.core_domain.debug-assertions=true
@@ -90,8 +90,6 @@ suites: build
 	@tests/suites/run --binary $(BINARY) $(ARGS)
 
 ## release: the binary to ship, its hot code laid out side by side; prints its path last
-# Optimised across more of the code; and as CI has compiled it.
-release: export CARGO_INCREMENTAL := 0
 release: build
 	@scripts/release $(BINARY) $(RELEASE) $(OPTIMISED)
 
