@@ -347,7 +347,7 @@ impl Connection {
         }
         self.limits.statement_begins(&self.session);
         let core = prepared.reports_progress().then(|| self.session.core().clone());
-        let executing = Box::pin(self.session.execute_simple(prepared, values));
+        let executing = self.session.execute_simple(prepared, values);
         match crate::sending::with_progress(&mut self.channel, core, executing).await? {
             Outcome::Rows { columns, mut rows } => {
                 self.channel.out.row_description(&columns, Formats::TEXT);

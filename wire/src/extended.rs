@@ -339,10 +339,8 @@ impl Connection {
                 let core = prepared.reports_progress().then(|| session.core().clone());
                 let executing = async {
                     match rows_max {
-                        None => Box::pin(session.execute(prepared, values)).await,
-                        Some(rows) => {
-                            Box::pin(session.execute_in_parts(prepared, values, rows)).await
-                        }
+                        None => session.execute(prepared, values).await,
+                        Some(rows) => session.execute_in_parts(prepared, values, rows).await,
                     }
                 };
                 match crate::sending::with_progress(&mut self.channel, core, executing).await? {

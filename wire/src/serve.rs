@@ -6,6 +6,7 @@ use crate::connection::Connection;
 use crate::drain::{Drain, Stage};
 use crate::listeners::{Listeners, Peer};
 use crate::startup::{self, Door, Entry};
+use futures::future::BoxFuture;
 use sql::SqlError;
 use std::convert::Infallible;
 use std::io;
@@ -67,7 +68,7 @@ pub async fn serve(
         let Some((stream, peer, place)) = admitted else { break };
         let drain = drain.for_connection();
         match place {
-            Ok(permit) => clients.spawn(client(door.clone(), stream, peer, drain, permit)),
+            Ok(permit) => clients.spawn(boxed_client(door.clone(), stream, peer, drain, permit)),
             Err(permit) => clients.spawn(refusal(door.clone(), stream, peer, permit)),
         };
     }
@@ -126,6 +127,17 @@ fn note(ended: Result<(), tokio::task::JoinError>) {
     {
         tracing::error!(%error, "a client's task panicked");
     }
+}
+
+/// So that a connection's code is compiled in this crate, and not in each that awaits [`serve`].
+fn boxed_client(
+    door: Arc<Door>,
+    stream: Stream,
+    peer: Peer,
+    drain: Drain,
+    permit: OwnedSemaphorePermit,
+) -> BoxFuture<'static, ()> {
+    Box::pin(client(door, stream, peer, drain, permit))
 }
 
 async fn client(

@@ -12,6 +12,7 @@ use catalog::bootstrap::{self, BOOTSTRAP_ROLE};
 use catalog::{Catalog, DatabaseDescriptor, Oid, Privileges, RoleDescriptor, Securable};
 use core_domain::blocking::spawn_blocking;
 use datum::keywords::quote_identifier;
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -160,30 +161,35 @@ impl Server {
     ///
     /// # Errors
     /// The cluster is unavailable.
-    pub async fn set_initial_password(self: &Arc<Self>, password: &str) -> SqlResult<bool> {
-        let catalog = self.catalog.refresh().await?;
-        let Some(role) = catalog.role(BOOTSTRAP_ROLE) else { return Ok(false) };
-        if catalog.version() != bootstrap::catalog().version() {
-            return Ok(role.password.is_some());
-        }
-        let params = ConnectParams {
-            user: role.name.clone(),
-            options: "-c consistency=strong -c default_transaction_read_only=off".to_owned(),
-            ..ConnectParams::default()
-        };
-        let mut session = self.connect_as(params, true).await?;
-        let text = format!(
-            "ALTER ROLE {} PASSWORD '{}'",
-            quote_identifier(&role.name),
-            verifier(password)?.replace('\'', "''")
-        );
-        let altered = async {
-            let prepared = session.prepare(&text, &[]).await?;
-            session.execute(&prepared, Vec::new()).await.map(|_| true)
-        };
-        let altered = crate::supervised(Box::pin(altered)).await;
-        session.close().await;
-        altered
+    pub fn set_initial_password<'a>(
+        self: &'a Arc<Self>,
+        password: &'a str,
+    ) -> BoxFuture<'a, SqlResult<bool>> {
+        Box::pin(async move {
+            let catalog = self.catalog.refresh().await?;
+            let Some(role) = catalog.role(BOOTSTRAP_ROLE) else { return Ok(false) };
+            if catalog.version() != bootstrap::catalog().version() {
+                return Ok(role.password.is_some());
+            }
+            let params = ConnectParams {
+                user: role.name.clone(),
+                options: "-c consistency=strong -c default_transaction_read_only=off".to_owned(),
+                ..ConnectParams::default()
+            };
+            let mut session = self.connect_as(params, true).await?;
+            let text = format!(
+                "ALTER ROLE {} PASSWORD '{}'",
+                quote_identifier(&role.name),
+                verifier(password)?.replace('\'', "''")
+            );
+            let altered = async {
+                let prepared = session.prepare(&text, &[]).await?;
+                session.execute(&prepared, Vec::new()).await.map(|_| true)
+            };
+            let altered = crate::supervised(Box::pin(altered)).await;
+            session.close().await;
+            altered
+        })
     }
 
     /// The stored SCRAM-SHA-256 verifier ("SCRAM-SHA-256$4096:salt$stored:server"); `None` if the

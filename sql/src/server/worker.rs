@@ -5,6 +5,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::relational::distributed::messages::{self, Answer, Request, Start};
 use crate::session::worker::stand_in;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use std::sync::Arc;
 
 impl Server {
@@ -12,24 +13,29 @@ impl Server {
     ///
     /// # Errors
     /// The message is of another release.
-    pub async fn answer_as_worker(self: &Arc<Self>, message: &[u8]) -> Result<Bytes, String> {
-        let runs = &self.shared.runs;
-        let answer: Answer = match messages::decode(message)? {
-            Request::Start(start) => {
-                let run = start.run;
-                match self.start_part(*start).await {
-                    Ok(()) => runs.poll(run).await,
-                    Err(error) => Err(error.into()),
+    pub fn answer_as_worker<'a>(
+        self: &'a Arc<Self>,
+        message: &'a [u8],
+    ) -> BoxFuture<'a, Result<Bytes, String>> {
+        Box::pin(async move {
+            let runs = &self.shared.runs;
+            let answer: Answer = match messages::decode(message)? {
+                Request::Start(start) => {
+                    let run = start.run;
+                    match self.start_part(*start).await {
+                        Ok(()) => runs.poll(run).await,
+                        Err(error) => Err(error.into()),
+                    }
                 }
-            }
-            Request::Poll(run) => runs.poll(run).await,
-            Request::Deliver(delivery) => runs.deliver(delivery).await,
-            Request::End(run) => {
-                runs.end(run);
-                Ok(())
-            }
-        };
-        messages::encode(&answer)
+                Request::Poll(run) => runs.poll(run).await,
+                Request::Deliver(delivery) => runs.deliver(delivery).await,
+                Request::End(run) => {
+                    runs.end(run);
+                    Ok(())
+                }
+            };
+            messages::encode(&answer)
+        })
     }
 
     async fn start_part(self: &Arc<Self>, start: Start) -> SqlResult<()> {

@@ -9,6 +9,7 @@ use crate::session::prepared::{Prepared, VersionedPlan};
 use bytes::Bytes;
 use catalog::{Catalog, TableDescriptor};
 use core_domain::Guarantee;
+use futures::future::BoxFuture;
 use planner::{CopyDirection, Plan};
 use std::sync::Arc;
 use tokio::task::coop::unconstrained;
@@ -43,40 +44,48 @@ impl Session {
     ///
     /// # Errors
     /// A bad line or row; the COPY is over and the session has noted it.
-    pub async fn copy_write(&mut self, copy: &mut CopyIn, chunk: Bytes) -> SqlResult<()> {
-        let (limits, core) = (copy.state.ctx().limits, self.core.clone());
-        let result = tokio::select! {
-            biased;
-            result = self.lending(copy.state.write(&chunk)) => result,
-            error = unconstrained(limits.reached(&core)) => Err(error),
-        };
-        if let Err(error) = result {
-            return Err(self.end_copy(copy, error).await);
-        }
-        Ok(())
+    pub fn copy_write<'a>(
+        &'a mut self,
+        copy: &'a mut CopyIn,
+        chunk: Bytes,
+    ) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            let (limits, core) = (copy.state.ctx().limits, self.core.clone());
+            let result = tokio::select! {
+                biased;
+                result = self.lending(copy.state.write(&chunk)) => result,
+                error = unconstrained(limits.reached(&core)) => Err(error),
+            };
+            if let Err(error) = result {
+                return Err(self.end_copy(copy, error).await);
+            }
+            Ok(())
+        })
     }
 
     /// CopyDone: answers the tag.
     ///
     /// # Errors
     /// As `copy_write`, or the commit's.
-    pub async fn copy_finish(&mut self, mut copy: Box<CopyIn>) -> SqlResult<String> {
-        let (limits, core) = (copy.state.ctx().limits, self.core.clone());
-        let finished = tokio::select! {
-            biased;
-            finished = self.lending(copy.state.finish()) => finished,
-            error = unconstrained(limits.reached(&core)) => Err(error),
-        };
-        let rows = match finished {
-            Ok(rows) => rows,
-            Err(error) => return Err(self.end_copy(&copy, error).await),
-        };
-        let asked = self.effective.consistency;
-        *self.new_receipt() = Guarantee { asked, ..copy.state.ctx().txn.statement().guarantee };
-        if copy.state.is_alone() {
-            self.commit().await?;
-        }
-        Ok(format!("COPY {rows}"))
+    pub fn copy_finish(&mut self, mut copy: Box<CopyIn>) -> BoxFuture<'_, SqlResult<String>> {
+        Box::pin(async move {
+            let (limits, core) = (copy.state.ctx().limits, self.core.clone());
+            let finished = tokio::select! {
+                biased;
+                finished = self.lending(copy.state.finish()) => finished,
+                error = unconstrained(limits.reached(&core)) => Err(error),
+            };
+            let rows = match finished {
+                Ok(rows) => rows,
+                Err(error) => return Err(self.end_copy(&copy, error).await),
+            };
+            let asked = self.effective.consistency;
+            *self.new_receipt() = Guarantee { asked, ..copy.state.ctx().txn.statement().guarantee };
+            if copy.state.is_alone() {
+                self.commit().await?;
+            }
+            Ok(format!("COPY {rows}"))
+        })
     }
 
     /// CopyFail, or a lost connection: answers the error to send.

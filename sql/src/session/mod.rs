@@ -132,6 +132,7 @@ use catalog::DatabaseDescriptor;
 use core_domain::hash::HashMap;
 use core_domain::{CausalToken, Guarantee, Timestamp};
 use datum::{SqlType, TypeContext};
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use portal::Portal;
 use std::borrow::Cow;
@@ -356,10 +357,12 @@ impl Session {
     }
 
     /// Rolls back; the connection is gone.
-    pub async fn close(mut self) {
-        self.counters.lock().rollbacks += u64::from(self.txn.block != Block::None);
-        self.abort().await;
-        self.core.advisory.close().await;
+    pub fn close(mut self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            self.counters.lock().rollbacks += u64::from(self.txn.block != Block::None);
+            self.abort().await;
+            self.core.advisory.close().await;
+        })
     }
 
     /// When `transaction_timeout` ends the running transaction, and the connection with it.

@@ -31,6 +31,7 @@ use async_trait::async_trait;
 use catalog::Catalog;
 use core_domain::{ConsistencyLevel, Guarantee, KvTransaction, RoundTrips};
 use datum::{Datum, TypeContext};
+use futures::future::BoxFuture;
 use planner::{CopyDirection, Plan, UtilityPlan};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -50,7 +51,7 @@ impl Session {
         params: Vec<Datum>,
     ) -> SqlResult<Outcome> {
         (self.tells_columns, self.first_part) = (false, None);
-        self.execute_noted(prepared, params).await
+        self.execute_boxed(prepared, params).await
     }
 
     /// The same for a portal of which `rows` are fetched at first: no others are locked, or passed to
@@ -67,7 +68,7 @@ impl Session {
     ) -> SqlResult<Outcome> {
         self.tells_columns = false;
         self.fetch_at_first(prepared, rows);
-        self.execute_noted(prepared, params).await
+        self.execute_boxed(prepared, params).await
     }
 
     pub(super) fn fetch_at_first(&mut self, prepared: &Prepared, rows: usize) {
@@ -87,7 +88,16 @@ impl Session {
         params: Vec<Datum>,
     ) -> SqlResult<Outcome> {
         (self.tells_columns, self.first_part) = (true, None);
-        self.execute_noted(prepared, params).await
+        self.execute_boxed(prepared, params).await
+    }
+
+    /// Every crate that awaits an `async fn` compiles it again, with all that it awaits. A boxed future is compiled only here.
+    fn execute_boxed<'a>(
+        &'a mut self,
+        prepared: &'a Arc<Prepared>,
+        params: Vec<Datum>,
+    ) -> BoxFuture<'a, SqlResult<Outcome>> {
+        Box::pin(self.execute_noted(prepared, params))
     }
 
     async fn execute_noted(

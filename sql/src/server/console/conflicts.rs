@@ -11,6 +11,7 @@ use core_domain::{
     ConsistencyLevel, KvTransaction, ReadAt, ReadWish, StatementMode, TxnOptions, Value,
 };
 use datum::TypeContext;
+use futures::future::BoxFuture;
 use serde::Serialize;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -117,14 +118,16 @@ impl Server {
     ///
     /// # Errors
     /// Those of that function.
-    pub async fn console_resolve(
-        self: &Arc<Self>,
-        viewer: &Viewer,
-        id: &str,
-        choice: &str,
-    ) -> SqlResult<Option<String>> {
-        let resolving = Box::pin(self.resolve_conflict(None, viewer.actor, id, choice));
-        Ok(crate::supervised(resolving).await?.0)
+    pub fn console_resolve<'a>(
+        self: &'a Arc<Self>,
+        viewer: &'a Viewer,
+        id: &'a str,
+        choice: &'a str,
+    ) -> BoxFuture<'a, SqlResult<Option<String>>> {
+        Box::pin(async move {
+            let resolving = Box::pin(self.resolve_conflict(None, viewer.actor, id, choice));
+            Ok(crate::supervised(resolving).await?.0)
+        })
     }
 
     /// At the newest snapshot if there is a quorum, or else at what the nearest replica has.

@@ -11,6 +11,7 @@ use crate::server::{ConnectParams, Server};
 use catalog::virtual_tables::{SpanInfo, StatementInfo};
 use catalog::{Catalog, Oid};
 use datum::{ColumnType, Datum, TypeContext};
+use futures::future::BoxFuture;
 use serde::Serialize;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
@@ -110,43 +111,50 @@ impl Server {
 
     /// # Errors
     /// 42704 if no node that answers has the statement.
-    pub async fn console_statement(
-        self: &Arc<Self>,
-        viewer: &Viewer,
+    pub fn console_statement<'a>(
+        self: &'a Arc<Self>,
+        viewer: &'a Viewer,
         role: Oid,
         database: Oid,
         id: i64,
-    ) -> SqlResult<StatementDetail> {
-        let (catalog, key) = (self.catalog.current().await?, StatementKey { role, database, id });
-        let question = Question::Sample(key);
-        let samples = self.ask_all::<Option<Sample>>(&question);
-        let ((all, unheard), (samples, _)) = tokio::join!(self.statements_of_all(), samples);
-        let is_it =
-            |info: &StatementInfo| (info.role, info.database, info.id) == (role, database, id);
-        let info =
-            all.statements.into_iter().find(is_it).filter(|_| viewer.rights.sees_activity_of(role));
-        let info =
-            info.ok_or_else(|| SqlError::new("42704", "no node has statistics of this statement"))?;
-        let statement = StatementRow::new(info, &catalog);
-        let samples = samples.into_iter().flatten().chain(self.monitor.samples.get(&key));
-        let slowest = samples.max_by_key(|sample| sample.trace.duration());
-        let example = slowest.as_ref().and_then(|sample| sample.example.as_ref());
-        let (plan, plan_error) = match example.zip(statement.database.as_deref()) {
-            Some((example, database)) => match self.explain(example, database).await {
-                Ok(lines) => (Some(lines), None),
-                Err(error) => (None, Some(error.message.clone())),
-            },
-            None => (None, None),
-        };
-        let trace = slowest.map(|Sample { trace, .. }| TraceRow {
-            at: trace
-                .started
-                .duration_since(UNIX_EPOCH)
-                .map_or(0, |since| since.as_millis() as u64),
-            duration_ms: milliseconds(trace.duration()),
-            spans: span_infos(&trace),
-        });
-        Ok(StatementDetail { statement, plan, plan_error, trace, unheard: unheard.nodes() })
+    ) -> BoxFuture<'a, SqlResult<StatementDetail>> {
+        Box::pin(async move {
+            let (catalog, key) =
+                (self.catalog.current().await?, StatementKey { role, database, id });
+            let question = Question::Sample(key);
+            let samples = self.ask_all::<Option<Sample>>(&question);
+            let ((all, unheard), (samples, _)) = tokio::join!(self.statements_of_all(), samples);
+            let is_it =
+                |info: &StatementInfo| (info.role, info.database, info.id) == (role, database, id);
+            let info = all
+                .statements
+                .into_iter()
+                .find(is_it)
+                .filter(|_| viewer.rights.sees_activity_of(role));
+            let info = info.ok_or_else(|| {
+                SqlError::new("42704", "no node has statistics of this statement")
+            })?;
+            let statement = StatementRow::new(info, &catalog);
+            let samples = samples.into_iter().flatten().chain(self.monitor.samples.get(&key));
+            let slowest = samples.max_by_key(|sample| sample.trace.duration());
+            let example = slowest.as_ref().and_then(|sample| sample.example.as_ref());
+            let (plan, plan_error) = match example.zip(statement.database.as_deref()) {
+                Some((example, database)) => match self.explain(example, database).await {
+                    Ok(lines) => (Some(lines), None),
+                    Err(error) => (None, Some(error.message.clone())),
+                },
+                None => (None, None),
+            };
+            let trace = slowest.map(|Sample { trace, .. }| TraceRow {
+                at: trace
+                    .started
+                    .duration_since(UNIX_EPOCH)
+                    .map_or(0, |since| since.as_millis() as u64),
+                duration_ms: milliseconds(trace.duration()),
+                spans: span_infos(&trace),
+            });
+            Ok(StatementDetail { statement, plan, plan_error, trace, unheard: unheard.nodes() })
+        })
     }
 
     async fn explain(
