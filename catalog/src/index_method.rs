@@ -4,10 +4,16 @@
 //! USING hash (email)             ordered, as btree
 //! USING gin (tags, tenant)       inverted: array elements, and whole values
 //! USING gist (room, during)      inverted: whole values, and intervals
+//! USING hnsw (v vector_l2_ops)   vector, as ivfflat
 //! USING gist (query)             no entries, since nothing here can search tsquery values
 //! ```
 //!
 //! The descriptor keeps the method and classes that were asked for. The classes of btree are in `virtual_tables`.
+
+mod vector;
+
+pub use vector::Metric;
+pub(crate) use vector::check_vector_options;
 
 use crate::{Catalog, CatalogError, IndexDescriptor, Oid, Result, TableDescriptor};
 use datum::{SqlType, memcmp};
@@ -24,6 +30,8 @@ pub enum IndexKind {
     Inverted(Vec<TermClass>),
     /// It exists only in the catalog.
     Empty,
+    /// A tree of partitions that finds the rows near a vector.
+    Vector(Metric),
 }
 
 /// Which terms an inverted index extracts from a value.
@@ -43,6 +51,8 @@ pub enum TermClass {
     Interval,
     /// No terms: this key cannot be searched.
     Opaque,
+    /// No terms: the class is for a vector index.
+    Distance(Metric),
 }
 
 #[derive(Debug)]
@@ -78,7 +88,7 @@ impl IndexKind {
     pub fn term_classes(&self) -> &[TermClass] {
         match self {
             Self::Inverted(classes) => classes,
-            Self::Ordered | Self::Empty => &[],
+            Self::Ordered | Self::Empty | Self::Vector(_) => &[],
         }
     }
 }
@@ -100,7 +110,18 @@ pub fn method_oid(method: &str) -> Oid {
         "spgist" => 4000,
         // An extension has no fixed OIDs.
         "bloom" => 8990,
+        "hnsw" => 8991,
+        "ivfflat" => 8992,
         _ => 0,
+    }
+}
+
+/// The extension that provides an access method.
+pub fn extension_of_method(method: &str) -> Option<&'static str> {
+    match method {
+        "bloom" => Some("bloom"),
+        "hnsw" | "ivfflat" => Some("vector"),
+        _ => None,
     }
 }
 
@@ -116,6 +137,7 @@ pub fn settle_index(
     index: &mut IndexDescriptor,
 ) -> Result<Option<String>> {
     check_abilities(index, |name| catalog.extension_named(table.database, name).is_some())?;
+    check_vector_options(index)?;
     let mut terms = vec![TermClass::Scalar; index.columns.len()];
     let types: Vec<SqlType> = table.index_keys(index).iter().map(|(_, ty)| ty.ty.clone()).collect();
     let is_installed = |class: &OperatorClass| {
@@ -143,7 +165,10 @@ pub fn settle_index(
     let serves_each_key =
         terms.len() > 1 && matches!(index.method.as_str(), "gin" | "brin" | "bloom");
     let all_are = |class| terms.iter().all(|own| *own == class);
-    index.kind = if all_are(TermClass::Opaque) {
+    index.kind = if let [TermClass::Distance(metric)] = terms[..] {
+        vector::check_dimensions(table.index_keys(index)[0].1, &index.method)?;
+        IndexKind::Vector(metric)
+    } else if all_are(TermClass::Opaque) {
         IndexKind::Empty
     } else if all_are(TermClass::Scalar) && index.exclusion.is_empty() && !serves_each_key {
         IndexKind::Ordered
@@ -201,7 +226,7 @@ fn parse_classes(line: &'static str) -> Vec<OperatorClass> {
         "trigrams" => TermClass::Trigrams,
         "hstore" => TermClass::Hstore,
         "interval" => TermClass::Interval,
-        _ => TermClass::Opaque,
+        other => Metric::of_operator(other).map_or(TermClass::Opaque, TermClass::Distance),
     };
     let input = |ty: &str| match ty {
         "array" => ANYARRAY,
@@ -278,18 +303,19 @@ fn check_abilities(index: &IndexDescriptor, has_extension: impl Fn(&str) -> bool
     let method = index.method.as_str();
     let lacking = match method {
         "btree" => return Ok(()),
-        "hnsw" | "ivfflat" if has_extension("vector") => {
-            return Err(CatalogError::unsupported(format_args!("access method \"{method}\"")));
-        }
-        _ if method_oid(method) == 0 || (method == "bloom" && !has_extension("bloom")) => {
+        _ if method_oid(method) == 0
+            || extension_of_method(method).is_some_and(|name| !has_extension(name)) =>
+        {
             return Err(CatalogError::new(
                 "42704",
                 format!("access method \"{method}\" does not exist"),
             ));
         }
         _ if index.unique => "unique indexes",
-        "hash" | "gin" | "brin" | "bloom" if !index.include.is_empty() => "included columns",
-        "hash" | "spgist" if index.columns.len() > 1 => "multicolumn indexes",
+        "hash" | "gin" | "brin" | "bloom" | "hnsw" | "ivfflat" if !index.include.is_empty() => {
+            "included columns"
+        }
+        "hash" | "spgist" | "hnsw" | "ivfflat" if index.columns.len() > 1 => "multicolumn indexes",
         "gin" | "brin" | "bloom" if !index.exclusion.is_empty() => "exclusion constraints",
         _ if index.columns.iter().any(|key| key.descending) => "ASC/DESC options",
         _ if index.columns.iter().any(|key| key.nulls_first) => "NULLS FIRST/LAST options",

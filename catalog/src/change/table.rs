@@ -571,6 +571,7 @@ impl CatalogChange {
         let mut table = self.edit_table_of(oid)?;
         for index in table.indexes.iter_mut().filter(|own| own.oid == oid) {
             change_options(&mut index.options, options);
+            crate::index_method::check_vector_options(index)?;
         }
         self.put_table(table);
         Ok(())

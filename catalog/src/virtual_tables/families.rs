@@ -100,7 +100,10 @@ pub(super) fn pg_amop(
                 .put("amoplefttype", operator.operands[0])
                 .put("amoprighttype", operator.operands[1])
                 .put("amopstrategy", strategy)
-                .put("amoppurpose", b's')
+                .put(
+                    "amoppurpose",
+                    if matches!(family.terms, TermClass::Distance(_)) { b'o' } else { b's' },
+                )
                 .put("amopopr", operator.oid)
                 .put("amopmethod", method_oid(family.method))
                 .put("amopsortfamily", 0u32);
@@ -179,6 +182,7 @@ impl Family {
             (TermClass::Interval, "brin") => "3 &&, 7 >>=, 8 <<=, 18 =, 24 >>, 26 <<",
             (TermClass::Interval, _) => "3 &&, 18 =, 24 <<, 25 <<=, 26 >>, 27 >>=",
             (TermClass::Opaque, _) => "",
+            (TermClass::Distance(metric), _) => metric.strategy(),
         }
     }
 }

@@ -4,7 +4,7 @@ use super::row::Row;
 use super::{Rows, SystemSchema, VirtualContext, VirtualTable, families};
 use crate::Oid;
 use crate::bootstrap::BOOTSTRAP_ROLE;
-use crate::index_method::{self, OperatorClass, method_oid};
+use crate::index_method::{self, OperatorClass, extension_of_method, method_oid};
 use crate::snapshot::Catalog;
 use datum::{Datum, SqlType};
 
@@ -146,9 +146,12 @@ fn pg_am(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> V
             .put("amtype", kind)
             .done()
     };
-    let methods = ["btree", "hash", "gist", "gin", "spgist", "brin"]
+    let methods = ["btree", "hash", "gist", "gin", "spgist", "brin", "bloom", "hnsw", "ivfflat"]
         .into_iter()
-        .chain(catalog.extension_named(context.database, "bloom").map(|_| "bloom"))
+        .filter(|method| {
+            extension_of_method(method)
+                .is_none_or(|name| catalog.extension_named(context.database, name).is_some())
+        })
         .map(|name| (method_oid(name), name, b'i'));
     [(2, "heap", b't')].into_iter().chain(methods).map(row).collect()
 }

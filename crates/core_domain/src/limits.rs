@@ -48,6 +48,10 @@ listed_enum! {
         ExchangePageBytes,
         /// Rows in one segment of the column cache.
         SegmentRows,
+/// Members of one partition of a vector index.
+VectorPartitionMembers,
+/// Rows that one transaction moves from the queue of a vector index into its tree.
+VectorBatchRows,
     }
 }
 
@@ -88,6 +92,8 @@ impl Limit {
             Self::IngestedBytes => 400,
             Self::ExchangePageBytes => 16,
             Self::SegmentRows => 4,
+            Self::VectorPartitionMembers => 4,
+            Self::VectorBatchRows => 7,
         }
     }
 }

@@ -95,6 +95,8 @@ listed_enum! {
         FirstLeadersTimestampIsTaken,
         /// A list of changes misses a large transaction that wrote before its earlier timestamp, and committed after it.
         ChangesIgnoreLargeCommits,
+/// All writers of a row put the same key into the queue of a vector index.
+VectorQueueKeysAreShared,
     }
 }
 

@@ -119,6 +119,8 @@ listed_enum! {
         SegmentFolded,
         /// The background task of the column cache built a segment again.
         SegmentRebuiltInBackground,
+/// A background transaction moved rows from the queue of a vector index into its tree.
+VectorQueueDrained,
     }
 }
 

@@ -129,7 +129,7 @@ impl RecoveryService {
                 self.skip_ids(last_node, last_range).await?
             }
             Request::Finish => {
-                self.server.clear_column_cache();
+                self.server.clear_caches();
                 let saved = identity::Saved { is_recovering: false, ..self.saved()? };
                 identity::save(&**self.store.engine(), &saved)?;
             }

@@ -10,6 +10,7 @@ use crate::exec::context::ExecContext;
 use crate::exec::displaced::{self, Shown};
 use crate::exec::hits::{Hit, Hits};
 use crate::exec::inverted::{Merge, Recheck};
+use crate::exec::nearest;
 use crate::exec::outcome::Row;
 use crate::exec::prefetch::Prefetched;
 use crate::exec::relational::Kept;
@@ -106,6 +107,7 @@ enum Source {
     },
     /// The posting lists of a search, and the indexes that they are in.
     Postings(Box<Merge>, Vec<catalog::IndexId>),
+    Nearest(Box<nearest::Scan>),
 }
 
 impl Cursor {
@@ -121,7 +123,10 @@ impl Cursor {
             cursor.asked = match &cursor.source {
                 Source::Points(keys) => keys.iter().cloned().map(Span::point).collect(),
                 Source::Spans(spans) => spans.iter().cloned().collect(),
-                Source::Branches(_) | Source::Merged { .. } | Source::Postings(..) => Vec::new(),
+                Source::Branches(_)
+                | Source::Merged { .. }
+                | Source::Postings(..)
+                | Source::Nearest(_) => Vec::new(),
             };
             spans::merge(&mut cursor.asked);
         }
@@ -152,6 +157,7 @@ impl Cursor {
                 return Ok(Self { covering: *covering, uncounted_scans, ..cursor });
             }
             Access::Inverted(scan) => return Self::of_search(scan, code, rows, eval, read_at),
+            Access::Nearest(scan) => Source::Nearest(Box::new(nearest::Scan::new(scan, eval)?)),
             Access::Union(ranges) => {
                 let branch = |range| Self::of_range(range, code, rows.clone(), eval, read_at);
                 Source::Branches(ranges.iter().map(branch).collect::<SqlResult<_>>()?)
@@ -297,7 +303,10 @@ impl Cursor {
                 spans::merge(&mut spans);
                 Source::Spans(spans.into())
             }
-            Source::Branches(_) | Source::Merged { .. } | Source::Postings(..) => return None,
+            Source::Branches(_)
+            | Source::Merged { .. }
+            | Source::Postings(..)
+            | Source::Nearest(_) => return None,
         };
         Some(Self { reverse: false, ..all })
     }
@@ -319,7 +328,8 @@ impl Cursor {
             Source::Points(_)
             | Source::Branches(_)
             | Source::Merged { .. }
-            | Source::Postings(..) => Vec::new(),
+            | Source::Postings(..)
+            | Source::Nearest(_) => Vec::new(),
         }
     }
 
@@ -363,7 +373,7 @@ impl Cursor {
                 branches.iter().any(|branch| branch.may_meet_displaced(ctx))
             }
             Source::Merged { displaced, .. } => !displaced.is_empty(),
-            Source::Postings(..) => {
+            Source::Postings(..) | Source::Nearest(_) => {
                 ctx.displaced_in(&self.code.row_keys.span(), self.read_at).is_some()
             }
         }
@@ -379,6 +389,7 @@ impl Cursor {
             Source::Spans(spans) => spans.is_empty(),
             Source::Branches(_) => false,
             Source::Postings(merge, _) => merge.is_at_end(),
+            Source::Nearest(scan) => scan.is_at_end(),
             Source::Merged { keys, displaced, .. } => keys.is_empty() && displaced.is_empty(),
         }
     }
@@ -432,7 +443,7 @@ impl Cursor {
             Source::Points(keys) | Source::Merged { keys, .. } => {
                 self.keys_to_fetch(ctx, keys.len())
             }
-            Source::Spans(_) | Source::Branches(_) | Source::Postings(..) => 0,
+            Source::Spans(_) | Source::Branches(_) | Source::Postings(..) | Source::Nearest(_) => 0,
         };
         let page = |keys: &mut VecDeque<Key>| keys.drain(..count).collect();
         let mut hits = match &mut self.source {
@@ -449,6 +460,7 @@ impl Cursor {
             }
             Source::Spans(_) | Source::Branches(_) => self.scan(ctx, rows_max).await?,
             Source::Postings(..) => Box::pin(self.search(ctx, rows_max)).await?,
+            Source::Nearest(_) => Box::pin(self.nearest(ctx, rows_max)).await?,
         };
         if let Some(recheck) = self.recheck.as_ref().filter(|recheck| recheck.is_needed) {
             hits = recheck.apply(hits, &self.code, &ctx.eval())?;
@@ -470,7 +482,12 @@ impl Cursor {
 
     /// A union's branches count for it, and what is read ahead counts when it is used.
     fn count_usage(&mut self, rows: u64) {
-        if self.records || matches!(self.source, Source::Merged { .. } | Source::Postings(..)) {
+        if self.records
+            || matches!(
+                self.source,
+                Source::Merged { .. } | Source::Postings(..) | Source::Nearest(_)
+            )
+        {
             return;
         }
         let scans = std::mem::take(&mut self.uncounted_scans);

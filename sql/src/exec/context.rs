@@ -21,6 +21,7 @@ use expr::{EvalContext, OwnedContext};
 use planner::{CteId, RowLockWait};
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
 use std::time::Duration;
 
 /// What a session has given names to.
@@ -74,6 +75,8 @@ pub(crate) struct ExecContext {
     pub(crate) displaced: Option<Arc<Displaced>>,
     /// Under EXPLAIN ANALYZE.
     pub(crate) profile: Option<Arc<Profile>>,
+    /// Counts the scans of vector indexes that have gone on in no order. The sort above such a scan must then read all its rows.
+    pub(crate) unordered_scans: AtomicU32,
 }
 
 datum::thread_safe!(ExecContext);
@@ -241,6 +244,7 @@ impl ExecContext {
             unseen: self.unseen.clone(),
             displaced: self.displaced.clone(),
             profile: self.profile.clone(),
+            unordered_scans: AtomicU32::new(0),
         }
     }
 

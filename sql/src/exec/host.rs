@@ -4,6 +4,7 @@ use super::columns::ColumnCache;
 use super::context::ExecContext;
 use super::current_rows::CurrentRows;
 use super::limits::{Deadline, Limits};
+use super::nearest::Backlog;
 use super::nested::TriggerCall;
 use super::number_blocks::NumberBlocks;
 use super::outcome::Row;
@@ -31,6 +32,8 @@ pub(crate) struct Shared {
     pub numbers: NumberBlocks,
     pub statistics: Arc<Statistics>,
     pub runs: Arc<Runs>,
+    pub vector_cache: Arc<vector_tree::Cache>,
+    pub vector_backlog: Arc<Backlog>,
 }
 
 datum::thread_safe!(Shared);
@@ -43,6 +46,8 @@ impl Shared {
             columns: Arc::default(),
             numbers: NumberBlocks::new(kv.clone()),
             statistics: Arc::default(),
+            vector_cache: Arc::new(vector_tree::Cache::new(0)),
+            vector_backlog: Arc::default(),
             kv,
         }
     }

@@ -16,6 +16,7 @@
 //! oltp/             reads of one table that need no optimizer
 //! access.rs         the rows of a table, by keys and spans of an index
 //! inverted/         the same by an inverted index
+//! nearest/          vector indexes
 //! partitions.rs     the partitions that a statement needs
 //! hits.rs           those rows before they are decoded
 //! stored_filter.rs  conditions that are tested on them, here or at the range
@@ -58,6 +59,7 @@ pub(crate) mod hits;
 pub(crate) mod host;
 mod inverted;
 pub(crate) mod limits;
+pub(crate) mod nearest;
 pub(crate) mod nested;
 pub(crate) mod number_blocks;
 pub(crate) mod oltp;

@@ -6,6 +6,7 @@
 //! only binder there is.
 
 use crate::error::{SqlError, SqlResult};
+use crate::exec::nearest::VectorCode;
 use crate::exec::usage::{Counters, Usage};
 use crate::exec::write::Bindings;
 use catalog::keys::{IndexEntry, IndexKeys, RowKeys};
@@ -32,7 +33,7 @@ pub(crate) struct TableCode {
     missing: Vec<Datum>,
     /// The ordered secondary indexes.
     pub indexes: Vec<IndexCode>,
-    /// The others. One that has no entries is like an inverted index whose values have no terms.
+    /// The inverted and the vector indexes. One that has no entries is like an inverted index whose values have no terms.
     pub inverted: Vec<IndexCode>,
     /// Of the table itself, and of its primary key.
     pub usage: Arc<Counters>,
@@ -58,6 +59,7 @@ pub(crate) struct IndexCode {
     first_expression: usize,
     /// It is that of a UNIQUE … DEFERRABLE.
     pub is_deferrable: bool,
+    pub vector: Option<VectorCode>,
     pub usage: Arc<Counters>,
 }
 
@@ -90,6 +92,7 @@ impl TableCode {
             indexes.push(IndexCode {
                 is_deferrable: table.constraints.iter().any(|c| c.deferrable && c.kind == own),
                 keys: IndexKeys::new(table, index),
+                vector: VectorCode::new(table, index),
                 ordinals: table.index_ordinals(index),
                 index: index.clone(),
                 predicate,

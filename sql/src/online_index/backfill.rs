@@ -7,7 +7,9 @@
 //! It skips what others hold, and a later transaction waits for one skipped key at a time.
 
 use super::{IndexTask, Target, bytes_of, scan};
+use crate::cpu::supervised;
 use crate::error::SqlResult;
+use crate::exec::nearest::QueueState;
 use crate::exec::write::violation;
 use crate::jobs::{Progress, Run, Task, persistently, store};
 use catalog::keys::IndexEntry;
@@ -77,10 +79,24 @@ pub(super) async fn fill(task: &mut IndexTask, run: &Run) -> SqlResult<()> {
         }
         if saved.elapsed() >= CHECKPOINT_INTERVAL {
             task.checkpoint = Some(checkpoint.clone());
+            drain_queue(task, run).await?;
             run.update(|job| job.task = Task::Index(task.clone())).await?;
             saved = Instant::now();
         }
         run.pace(began, bytes).await;
+    }
+    Ok(())
+}
+
+/// The backfill of a vector index writes to its queue, as any writer does. Searches would be slow while that is long.
+pub(super) async fn drain_queue(task: &IndexTask, run: &Run) -> SqlResult<()> {
+    while task.target(&run.server).await?.index()?.vector.is_some() {
+        let began = Instant::now();
+        match persistently(|| supervised(run.server.drain_vector_queue(task.index))).await? {
+            QueueState::Long => run.pace(began, 0).await,
+            QueueState::LongAndBusy => tokio::time::sleep(BATCH_TIME).await,
+            QueueState::Empty | QueueState::Short | QueueState::Unknown => break,
+        }
     }
     Ok(())
 }
@@ -133,7 +149,7 @@ async fn write_batch(
             continue;
         };
         let Some(stored) = stored else { continue };
-        for IndexEntry { key, value, exclusive } in target.entries(row, &stored)? {
+        for IndexEntry { key, value, exclusive } in target.entries(row, &stored, txn.id())? {
             if !exclusive {
                 // Only a writer of the row writes this key.
                 txn.put(key, value)?;

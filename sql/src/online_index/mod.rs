@@ -106,6 +106,7 @@ impl IndexTask {
                 }
                 (Goal::Create, Some(_)) => {
                     backfill::fill(&mut self, run).await?;
+                    backfill::drain_queue(&self, run).await?;
                     validate::compare(&self, run).await?;
                     return self.step(run, Some(IndexState::Public)).await;
                 }
@@ -186,9 +187,16 @@ impl Target {
         &self,
         key: &Key,
         stored: &[u8],
+        writer: TxnId,
     ) -> SqlResult<impl Iterator<Item = IndexEntry> + use<>> {
         let row = self.code.decode(stored, &self.columns)?;
-        self.index()?.entries(&self.code, &row, key, &EvalContext::new(&self.types, &NoSession))
+        self.index()?.entries(
+            &self.code,
+            &row,
+            key,
+            writer,
+            &EvalContext::new(&self.types, &NoSession),
+        )
     }
 }
 

@@ -2,12 +2,16 @@
 //!
 //! The entries that the rows should have and those that exist come in different orders, so each side is reduced to a
 //! count and a sum of hashes. Duplicates need no check here: the backfill and the writers refuse them.
+//!
+//! Of a vector index, the rows in the tree are compared, apart from those in the queue. Its keys come before the tree's.
 
 use super::{IndexTask, scan};
 use crate::error::{SqlError, SqlResult};
 use crate::jobs::{Run, store};
-use core_domain::{Key, Value};
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use catalog::keys::RowKeys;
+use core_domain::hash::HashSet;
+use core_domain::key::TABLE_KEY_HEADER;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 
 #[derive(Default, PartialEq, Eq)]
 struct Digest {
@@ -20,16 +24,29 @@ struct Digest {
 pub(super) async fn compare(task: &IndexTask, run: &Run) -> SqlResult<()> {
     let txn = store::begin_reading(&*run.server.kv).await?;
     let target = task.target(&run.server).await?;
+    let (index, mut queued) = (target.index()?, HashSet::default());
     let (mut expected, mut found) = (Digest::default(), Digest::default());
-    scan(run, &*txn, target.code.row_keys.span(), |key, stored| {
-        for entry in target.entries(key, stored)? {
-            expected.add(&entry.key, &entry.value);
+    scan(run, &*txn, index.keys.all(), |key, value| {
+        match index.vector.as_ref().map(|vector| vector.queue.row_of(key)) {
+            None => found.add((key, value)),
+            Some(Some(row)) => queued.extend([row.to_vec()]),
+            Some(None) => {
+                let rows =
+                    vector_tree::records::rows_in(&key.as_slice()[TABLE_KEY_HEADER..], value)?;
+                rows.iter().filter(|row| !queued.contains(*row)).for_each(|row| found.add(row));
+            }
         }
         Ok(())
     })
     .await?;
-    scan(run, &*txn, target.index()?.keys.all(), |key, value| {
-        found.add(key, value);
+    scan(run, &*txn, target.code.row_keys.span(), |key, stored| {
+        for entry in target.entries(key, stored, txn.id())? {
+            match index.vector {
+                None => expected.add((&entry.key, &entry.value)),
+                Some(_) if queued.contains(RowKeys::suffix(key)) => {}
+                Some(_) => expected.add(RowKeys::suffix(key)),
+            }
+        }
         Ok(())
     })
     .await?;
@@ -44,10 +61,9 @@ pub(super) async fn compare(task: &IndexTask, run: &Run) -> SqlResult<()> {
 }
 
 impl Digest {
-    fn add(&mut self, key: &Key, value: &Value) {
+    fn add(&mut self, entry: impl Hash) {
         self.entries += 1;
-        self.sum = self
-            .sum
-            .wrapping_add(BuildHasherDefault::<DefaultHasher>::default().hash_one((key, value)));
+        self.sum =
+            self.sum.wrapping_add(BuildHasherDefault::<DefaultHasher>::default().hash_one(entry));
     }
 }

@@ -6,6 +6,7 @@
 //! cluster_settings.rs  what ALTER SYSTEM stores
 //! alter_system.rs   changes one of those settings
 //! column_upkeep.rs  sizes the column cache, and runs its background task
+//! vector_upkeep.rs  drains the queues of vector indexes
 //! console/          what the dashboard shows and does
 //! plan_cache.rs     prepared statements by their text
 //! login.rs          which clients get a session
@@ -46,6 +47,7 @@ mod statistics;
 mod temporary;
 mod throttle;
 mod timeline;
+mod vector_upkeep;
 mod worker;
 
 pub use login_rules::RuledLogin;
@@ -384,6 +386,7 @@ impl Server {
         });
         server.follow_events();
         server.maintain_table_locks();
+        server.maintain_vector_indexes();
         server.kv.decode_pushdowns_with(crate::exec::stored_filter::StoredFilter::decode);
         let told = Arc::downgrade(&server);
         server.kv.watch_waits(Arc::new(move || match told.upgrade() {

@@ -54,9 +54,10 @@ impl Server {
         spans.collect()
     }
 
-    /// After a recovery, the cache may have rows that are lost.
-    pub fn clear_column_cache(&self) {
+    /// After a recovery, the caches may have rows that are lost.
+    pub fn clear_caches(&self) {
         self.shared.columns.clear();
+        self.shared.vector_cache.clear();
     }
 
     /// After a recovery, the counters in the system range may be behind the keys in other ranges. This skips far past them.

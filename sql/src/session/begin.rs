@@ -469,6 +469,7 @@ impl Session {
             listed_catalog: reads_system.then(|| self.listed_catalog()).flatten(),
             unseen: None,
             profile: None,
+            unordered_scans: 0.into(),
             displaced: self.txn.displaced.clone(),
         }))
     }

@@ -384,7 +384,7 @@ impl Session {
             exclusive_tables,
             point: PointPlan::of(&planned).filter(|_| !calls_routines),
             point_write: PointWrite::of(&planned, catalog).filter(|_| is_plain),
-            recent: RecentPlan::of(&planned).filter(|_| is_plain),
+            recent: RecentPlan::of(&planned, catalog).filter(|_| is_plain),
             since: OnceLock::new(),
             planned,
             made_for: PlanKey {

@@ -14,7 +14,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::outcome::Outcome;
 use crate::exec::point::{is_self_contained, is_self_contained_or_generated};
-use catalog::FIRST_NORMAL_OID;
+use catalog::{Catalog, FIRST_NORMAL_OID, IndexKind};
 use core_domain::{
     ConsistencyLevel, KvError, KvTransaction, RecentStatement, RecentUse, RoundTrips, Timestamp,
 };
@@ -73,9 +73,9 @@ pub(crate) struct RecentPlan {
 }
 
 impl RecentPlan {
-    pub fn of(planned: &Planned) -> Option<Self> {
+    pub fn of(planned: &Planned, catalog: &Catalog) -> Option<Self> {
         if let Plan::Explain(explain) = &planned.plan {
-            return Self::of(&explain.plan).filter(|_| explain.options.analyze);
+            return Self::of(&explain.plan, catalog).filter(|_| explain.options.analyze);
         }
         let reads_tables = !planned.uses.is_empty()
             && planned.uses.iter().all(|used| used.relation >= FIRST_NORMAL_OID);
@@ -89,11 +89,18 @@ impl RecentPlan {
         let is_checked = match &planned.plan {
             Plan::Write(write) => depends_on_snapshot(write)?,
             Plan::Oltp(oltp) if matches!(oltp.access, Access::PkGet { .. }) => true,
+            Plan::Query(_) if may_search_vectors(planned, catalog) => return None,
             Plan::Oltp(_) | Plan::Query(_) if !planned.plan.writes() => true,
             _ => return None,
         };
         Some(Self { is_checked, back_off: BackOff::default() })
     }
+}
+
+/// At a recent snapshot, such a search would step over the tombstones of the index's queue.
+fn may_search_vectors(planned: &Planned, catalog: &Catalog) -> bool {
+    let tables = planned.uses.iter().filter_map(|used| catalog.table(used.relation));
+    tables.flat_map(|table| &table.indexes).any(|index| matches!(index.kind, IndexKind::Vector(_)))
 }
 
 /// `None` if it might read at its snapshot after a write, or show its transaction's id.

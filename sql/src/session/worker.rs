@@ -44,6 +44,7 @@ pub(crate) fn stand_in(
         changed_sequences: Vec::new(),
     };
     let context = ExecContext {
+        unordered_scans: 0.into(),
         host: Arc::new(facts),
         database: start.database,
         schemas: Arc::default(),

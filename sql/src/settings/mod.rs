@@ -34,7 +34,7 @@ use crate::error::{SqlError, SqlResult};
 use core_domain::{ClusterVersion, ConsistencyLevel, IsolationLevel};
 use datum::keywords::quote_identifier;
 use datum::{ByteaOutput, Encoding, IntervalStyle, PgVersion, TypeContext};
-use planner::optimize::{Executor, Options};
+use planner::optimize::{Executor, Options, VectorIndexes};
 use registry::{Domain, SPECS, Scope, Spec, at, position};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -68,6 +68,8 @@ pub struct Effective {
     pub reads_by_quorum: bool,
     /// `locking`.
     pub is_optimistic: bool,
+    pub hnsw_ef_search: u16,
+    pub ivfflat_probes: u16,
     /// `executor`, `enable_indexscan` and `parallel_setup_cost`.
     pub planner: Options,
     /// `max_parallel_workers_per_gather`.
@@ -172,6 +174,8 @@ impl Settings {
                 consistency: ConsistencyLevel::Strong,
                 reads_by_quorum: false,
                 is_optimistic: false,
+                hnsw_ef_search: 0,
+                ivfflat_probes: 0,
                 planner: Options::default(),
                 parallel_workers: 0,
                 column_cache: ColumnCacheMode::Auto,
@@ -541,6 +545,8 @@ impl Settings {
             consistency: text(at::CONSISTENCY).parse().unwrap_or_default(),
             reads_by_quorum: position("strong_reads").is_some_and(|at| text(at) == "quorum"),
             is_optimistic: position("locking").is_some_and(|at| text(at) == "optimistic"),
+            hnsw_ef_search: number("hnsw.ef_search").unwrap_or_default() as u16,
+            ivfflat_probes: number("ivfflat.probes").unwrap_or_default() as u16,
             planner: Options {
                 executor: match position("executor").map(text) {
                     Some("row") => Executor::Row,
@@ -548,6 +554,10 @@ impl Settings {
                     _ => Executor::Auto,
                 },
                 avoids_indexes: position("enable_indexscan").is_some_and(|at| text(at) == "off"),
+                vector_indexes: match position("enable_seqscan").map(text) {
+                    Some("off") => VectorIndexes::Preferred,
+                    _ => VectorIndexes::ByCost,
+                },
                 parallel_cost: number("parallel_setup_cost")
                     .filter(|_| parallel_workers > 0)
                     .map(|cost| cost as u64),

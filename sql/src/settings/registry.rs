@@ -16,6 +16,8 @@ const ONE_BUDGET: &str = "query_memory and transaction_memory limit the memory o
 
 const MS: Domain = Domain::Int { min: 0, max: i32::MAX as i64, unit: Unit::Milliseconds };
 const COUNT: Domain = Domain::Int { min: 0, max: i32::MAX as i64, unit: Unit::None };
+const LISTS: Domain = Domain::Int { min: 1, max: 32_768, unit: Unit::None };
+const UNTIL_LIMIT: &str = "a search of a vector index goes on until its LIMIT is met";
 const FRACTION: Domain = Domain::Real { min: 0.0, max: 1.0 };
 const COST: Domain = Domain::Real { min: 0.0, max: 1.797e308 };
 const MEMORY: Domain = Domain::Int { min: 64, max: i32::MAX as i64, unit: Unit::Kilobytes };
@@ -312,6 +314,28 @@ pub static SPECS: &[Spec] = &[
         "Sets the text search configuration for calls that name none.",
     ),
     user(
+        "hnsw.ef_search",
+        "40",
+        Domain::Int { min: 1, max: 1000, unit: Unit::None },
+        "Sets how thoroughly an hnsw index is searched.",
+    ),
+    user(
+        "hnsw.iterative_scan",
+        "off",
+        Domain::Enum(&["off", "relaxed_order", "strict_order"]),
+        NO_EFFECT,
+    ),
+    unused(
+        "hnsw.max_scan_tuples",
+        "20000",
+        Domain::Int { min: 1, max: i32::MAX as i64, unit: Unit::None },
+        UNTIL_LIMIT,
+    ),
+    unused("hnsw.scan_mem_multiplier", "1", Domain::Real { min: 1.0, max: 1000.0 }, UNTIL_LIMIT),
+    user("ivfflat.probes", "1", LISTS, "Sets how thoroughly an ivfflat index is searched."),
+    user("ivfflat.iterative_scan", "off", Domain::Enum(&["off", "relaxed_order"]), NO_EFFECT),
+    unused("ivfflat.max_probes", "32768", LISTS, UNTIL_LIMIT),
+    user(
         "pg_trgm.similarity_threshold",
         "0.3",
         FRACTION,
@@ -391,7 +415,12 @@ pub static SPECS: &[Spec] = &[
     ),
     user("max_parallel_workers", "8", COUNT, NO_EFFECT),
     user("max_parallel_maintenance_workers", "2", COUNT, NO_EFFECT),
-    user("enable_seqscan", "on", Domain::Bool, NO_EFFECT),
+    user(
+        "enable_seqscan",
+        "on",
+        Domain::Bool,
+        "Lets the optimizer scan a table although a vector index would serve.",
+    ),
     user("enable_indexscan", "on", Domain::Bool, "Lets the optimizer use indexes."),
     user("enable_indexonlyscan", "on", Domain::Bool, NO_EFFECT),
     user("enable_bitmapscan", "on", Domain::Bool, NO_EFFECT),
@@ -736,6 +765,12 @@ pub static SPECS: &[Spec] = &[
         "262144",
         Domain::Int { min: 0, max: i32::MAX as i64, unit: Unit::Kilobytes },
         "Sets the memory for the columns that scans have read. 0 turns the column cache off.",
+    ),
+    node(
+        "vector_memory",
+        "262144",
+        Domain::Int { min: 0, max: i32::MAX as i64, unit: Unit::Kilobytes },
+        "Sets the memory for the partitions of vector indexes that were read.",
     ),
     node(
         "max_connections",

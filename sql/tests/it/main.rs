@@ -45,5 +45,6 @@ mod templates_of_databases;
 mod temporary;
 mod transactions;
 mod used_definitions;
+mod vector_indexes;
 mod wide_rows;
 mod window_spilling;

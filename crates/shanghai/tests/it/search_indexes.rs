@@ -1,6 +1,6 @@
-//! Inverted indexes and exclusion constraints under concurrent writers, and how much a search reads.
+//! Inverted and vector indexes and exclusion constraints under concurrent writers, and how much a search reads.
 
-use crate::consistency::has_three_replicas;
+use crate::consistency::{has_three_replicas, until};
 use crate::{binary, node};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -163,4 +163,50 @@ fn common_terms_are_probed_in_batches_and_find_what_a_scan_finds() {
             assert_eq!(indexed, scanned, "{query} after {before}");
         }
     }
+}
+
+#[test]
+fn a_vector_index_is_built_concurrently_restored_and_searched_without_a_majority() {
+    let mut nodes = cluster();
+    let (server, folder) = (nodes[0].server(), tempfile::tempdir().unwrap());
+    psql(
+        &server,
+        "CREATE EXTENSION vector;
+         CREATE TABLE t (id int PRIMARY KEY, v vector(2)) WITH (conflict_resolution = 'last_write_wins');
+         INSERT INTO t SELECT n, ARRAY[n, 0] FROM generate_series(1, 1000) n",
+    );
+    psql(&server, "CREATE INDEX CONCURRENTLY ON t USING hnsw (v vector_l2_ops)");
+    let nearest =
+        |table| format!("SELECT ARRAY(SELECT id FROM {table} ORDER BY v <-> '[50.1,0]' LIMIT 3)");
+    let await_drained = |table| {
+        until(
+            "the queue is empty",
+            &server,
+            &format!("EXPLAIN ANALYZE {}", nearest(table)),
+            |plan| plan.contains("queued=0"),
+        )
+    };
+    await_drained("t");
+    psql(&nodes[1].server(), "DELETE FROM t WHERE id = 51");
+    psql(&server, &format!("BACKUP INTO 'file://{}'", folder.path().display()));
+    psql(
+        &server,
+        &format!("RESTORE TABLE t FROM 'file://{}' AS restored", folder.path().display()),
+    );
+    await_drained("restored");
+    assert_eq!(psql(&nodes[2].server(), &nearest("restored")).trim(), "{50,49,52}");
+
+    let eventual = |sql: &str| format!("SET consistency = 'eventual'\n{sql}");
+    until("the node serves the last schema", &server, &eventual(&nearest("restored")), |rows| {
+        rows == "{50,49,52}"
+    });
+    nodes[1..].iter_mut().for_each(NodeProcess::kill9);
+    // A leader that has yet to notice would wait for the others.
+    std::thread::sleep(std::time::Duration::from_secs(2));
+    let moved = eventual(&format!("UPDATE t SET v = '[50.1,0]' WHERE id = 900\n{}", nearest("t")));
+    until("a provisional row is found", &server, &moved, |rows| rows == "{900,50,49}");
+    nodes[1..].iter_mut().for_each(NodeProcess::start);
+    until("it is merged", &server, &nearest("t"), |rows| rows == "{900,50,49}");
+    await_drained("t");
+    assert_eq!(psql(&server, &nearest("t")).trim(), "{900,50,49}");
 }

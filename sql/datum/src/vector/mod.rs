@@ -140,6 +140,11 @@ impl Vector {
         &self.values
     }
 
+    /// Of a sparse vector's values, from zero.
+    pub fn positions(&self) -> Option<&[u32]> {
+        (self.ty == VectorType::Sparse).then_some(&self.positions)
+    }
+
     pub fn size_bytes(&self) -> usize {
         size_of::<Self>()
             + size_of_val(self.values.as_slice())

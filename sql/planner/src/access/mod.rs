@@ -7,6 +7,7 @@
 //! expressions.rs  where conditions contain an indexed expression
 //! spans.rs        a path's spans of keys, once its values are known
 //! inverted/       the same steps for inverted indexes
+//! nearest.rs      the vector index for an order by distance
 //! oltp.rs         statements over one table that need no optimizer
 //! simplify.rs     EXISTS and IN become semi and anti joins
 //! ```
@@ -17,6 +18,7 @@ mod expressions;
 mod implication;
 pub mod inverted;
 mod keyed;
+pub mod nearest;
 mod oltp;
 pub(crate) mod path;
 mod simplify;

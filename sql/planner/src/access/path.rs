@@ -60,7 +60,7 @@ impl Path {
                 Some(KeyRange { prefix, is_unique: true, ..KeyRange::all(ROWS_INDEX) })
             }
             Access::Index { range, .. } => Some(KeyRange { reverse: false, ..range }),
-            Access::Values(_) | Access::Union(_) | Access::Inverted(_) => None,
+            Access::Values(_) | Access::Union(_) | Access::Inverted(_) | Access::Nearest(_) => None,
         }
     }
 }

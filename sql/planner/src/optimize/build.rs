@@ -5,8 +5,9 @@ use super::conditions::{hash_keys, split_fields, terms_of};
 use super::cost::{self, Wanted, bounded};
 use super::logical::{self, Col, Logical, Output, Scan, Tree, reads};
 use super::system::SystemScan;
-use super::{Executor, deeper, read};
+use super::{Executor, VectorIndexes, deeper, read};
 use crate::Result;
+use crate::access::nearest::distance_of;
 use crate::plan::physical::{
     Aggregate, Apply, Estimate, JoinMethod, JoinType, Limit, Lock, Node, Op, Recursion, Sort, Step,
     WithQuery,
@@ -32,8 +33,7 @@ impl Builder<'_> {
     }
 
     fn logical(&mut self, node: &Logical, wanted: Wanted<'_>) -> Result<Built> {
-        let unordered =
-            Wanted { order: &[], rows: wanted.rows.filter(|_| wanted.order.is_empty()) };
+        let unordered = Wanted::new(&[], wanted.rows.filter(|_| wanted.order.is_empty()));
         Ok(match node {
             Logical::Scan(scan) => self.scan(scan, wanted),
             Logical::Barrier { input } => self.tree(input, wanted)?,
@@ -320,8 +320,7 @@ impl Builder<'_> {
         let runs = self.runs;
         let asking = bounded(left.estimate().rows * self.guarded_share(apply));
         self.runs = bounded(runs * asking);
-        let (mut right, outer) =
-            self.subquery(&apply.right, fields, Wanted { order: &[], rows })?;
+        let (mut right, outer) = self.subquery(&apply.right, fields, Wanted::new(&[], rows))?;
         self.runs = runs;
         let is_volatile = self.volatile != volatile;
         let is_repeatable = outer.is_empty() || !is_volatile;
@@ -397,7 +396,7 @@ impl Builder<'_> {
         let rows = wanted.rows.filter(|_| !keys.is_empty()).map(|rows| rows * ROWS_PER_GROUP);
         let input = match self.extremes(input, groups, calls) {
             Some(ends) => ends,
-            None => self.tree(input, Wanted { order: &keys, rows })?,
+            None => self.tree(input, Wanted::new(&keys, rows))?,
         };
         presorted.truncate(input.sorted);
         let layout = groups.iter().map(|(col, _)| *col).chain(calls.iter().map(|(col, _)| *col));
@@ -473,7 +472,7 @@ impl Builder<'_> {
             let order = [SortKey { expr, descending: name == "max", nulls_first: false }];
             let best = read::best(
                 &self.estimator,
-                &read::Request::new(&own, Wanted { order: &order, rows: Some(1.0) }),
+                &read::Request::new(&own, Wanted::new(&order, Some(1.0))),
             );
             if best.path.sorted == 0 {
                 return None;
@@ -510,10 +509,16 @@ impl Builder<'_> {
         rows: Option<f64>,
         bound: Option<(Expr, Option<Expr>)>,
     ) -> Result<Built> {
-        let input = self.tree(input, Wanted { order: keys, rows })?;
+        let distance = keys.first().and_then(distance_of);
+        let may_be_rough = bound.is_some()
+            && self.estimator.env.options.vector_indexes != VectorIndexes::Unusable
+            && distance
+                .is_some_and(|(_, operands)| operands.iter().any(|own| !input.is_read_by(own)));
+        let input = self.tree(input, Wanted { may_be_rough, ..Wanted::new(keys, rows) })?;
+        let is_rough = may_be_rough && input.sorted == 1;
         let (presorted, below) = (input.sorted, input.estimate());
         let input = Built { sorted: 0, ..input };
-        if presorted == keys.len() {
+        if presorted == keys.len() && !is_rough {
             return Ok(input);
         }
         let kept = rows.filter(|_| bound.is_some());
@@ -528,7 +533,9 @@ impl Builder<'_> {
         // The startup cost belongs to an aggregate or a hash table below.
         let is_parallel = presorted == 0
             && self.is_parallel(Estimate { total: below.total - below.startup, ..below });
-        let sort = |input| Op::Sort(Arc::new(Sort { input, keys, presorted, bound, is_parallel }));
+        let sort = |input| {
+            Op::Sort(Arc::new(Sort { input, keys, presorted, is_rough, bound, is_parallel }))
+        };
         let built = input.under(estimate, sort);
         Ok(Built { node: self.vectorized_if(is_large || is_parallel, built.node), ..built })
     }
@@ -550,7 +557,7 @@ impl Builder<'_> {
             (Logical::Sort { input, keys }, Some(limit)) if is_steady => {
                 self.sort(input, keys, rows, Some((limit.clone(), offset.clone())))?
             }
-            _ => self.tree(input, Wanted { order: &[], rows })?,
+            _ => self.tree(input, Wanted::new(&[], rows))?,
         };
         let mut ties = ties.map(<[SortKey]>::to_vec);
         self.place(ties.iter_mut().flatten().map(|key| &mut key.expr), &input.layout);

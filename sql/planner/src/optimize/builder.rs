@@ -44,7 +44,7 @@ pub(super) struct Builder<'a> {
     pub stateful: usize,
     /// Counts the locks alone.
     pub locks: usize,
-    /// The estimated cost of the scans of inverted indexes so far, which threads cannot share.
+    /// The estimated cost of the scans of inverted and vector indexes so far, which threads cannot share.
     search_cost: f64,
     /// One for each subquery around, the nearest last.
     frames: Vec<Frame>,
@@ -265,7 +265,7 @@ impl Builder<'_> {
     pub fn read(&mut self, scan: &Scan, best: Best, left: &[Col]) -> Built {
         let mut filter = best.filter(scan);
         let mut access = best.path.access;
-        if matches!(access, Access::Inverted(_)) {
+        if matches!(access, Access::Inverted(_) | Access::Nearest(_)) {
             self.search_cost += best.estimate.total;
         }
         let mut keys = access.exprs_mut();

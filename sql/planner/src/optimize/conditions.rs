@@ -261,7 +261,7 @@ fn factor_or(branches: Vec<Expr>, out: &mut Vec<Expr>) {
     out.extend(rest.map(Expr::Or));
 }
 
-pub(super) fn terms_of(branch: &Expr) -> &[Expr] {
+pub(crate) fn terms_of(branch: &Expr) -> &[Expr] {
     match branch {
         Expr::And(terms) => terms,
         other => std::slice::from_ref(other),

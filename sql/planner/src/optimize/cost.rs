@@ -61,9 +61,15 @@ pub(super) struct Wanted<'a> {
     pub order: &'a [SortKey],
     /// The reader stops after about so many rows.
     pub rows: Option<f64>,
+    /// The first key is the distance from a value that the plan does not compute, and a rough order by it will do.
+    pub may_be_rough: bool,
 }
 
-impl Wanted<'_> {
+impl<'a> Wanted<'a> {
+    pub fn new(order: &'a [SortKey], rows: Option<f64>) -> Self {
+        Self { order, rows, may_be_rough: false }
+    }
+
     /// Whether the reader takes all rows of a plan that lacks the order.
     pub fn takes_all(self) -> bool {
         self.rows.is_none() || !self.order.is_empty()

@@ -272,6 +272,7 @@ impl<'j> Search<'j> {
         let is_own =
             |expr: &Expr| matches!(expr, Expr::Column { index, .. } if scan.cols.contains(index));
         let own = self.wanted.order.iter().take_while(|key| is_own(&key.expr)).count();
+        let own = own.max(self.wanted.may_be_rough.into());
         let wanted =
             Wanted { order: self.wanted.order.get(..own).filter(|_| own > 0)?, ..self.wanted };
         let price =

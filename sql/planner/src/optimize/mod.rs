@@ -17,6 +17,7 @@
 //! barrier.rs     conditions at security barriers
 //! guards.rs      conditions behind one with a subquery
 //! partitions.rs  partition pruning            inverted.rs    scans of inverted indexes
+//! nearest.rs     scans of vector indexes
 //! ```
 //!
 //! Apart from switches, statistics and parameter values steer only the estimates: every plan is right for all of them.
@@ -37,6 +38,7 @@ mod join_graph;
 mod join_order;
 mod join_search;
 mod logical;
+mod nearest;
 mod partitions;
 mod prune;
 mod read;
@@ -99,12 +101,23 @@ pub struct Options {
     pub executor: Executor,
     /// `enable_indexscan = off`: every table is read whole.
     pub avoids_indexes: bool,
+    pub vector_indexes: VectorIndexes,
     /// The input of a sort or aggregate runs in parallel from this estimated cost on; `None`: never.
     pub parallel_cost: Option<u64>,
     /// The size of the column cache. Zero if scans do not use it.
     pub column_cache_bytes: usize,
     /// What the transient indexes of one plan may take.
     pub transient_bytes: usize,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum VectorIndexes {
+    #[default]
+    ByCost,
+    /// `enable_seqscan = off`: no table is read whole if one serves.
+    Preferred,
+    /// The transaction cannot search them.
+    Unusable,
 }
 
 /// The setting `executor`.
@@ -251,7 +264,7 @@ pub fn choose_access(
     let scan = Scan { conjuncts, ..columns.add_table(table, &[]) };
     let estimator = Estimator::new(&columns, env);
     // Without a row count, an order that saves the sort is taken to be wanted for its first rows.
-    let wanted = Wanted { order, rows: (!order.is_empty()).then_some(1.0) };
+    let wanted = Wanted::new(order, (!order.is_empty()).then_some(1.0));
     let request = read::Request { needs_rows: true, ..read::Request::new(&scan, wanted) };
     let best = read::best(&estimator, &request);
     let may_be_partial = table.secondary_indexes().any(|index| index.predicate.is_some());

@@ -4,8 +4,8 @@ use super::Executor;
 use super::conditions::{comparison, terms_of};
 use super::cost::{self, Wanted, bounded};
 use super::estimate::Estimator;
-use super::inverted;
 use super::logical::{Col, Scan};
+use super::{inverted, nearest};
 use crate::access::path::{self, Path};
 use crate::access::terms::FOREIGN;
 use crate::plan::physical::Estimate;
@@ -103,6 +103,7 @@ pub(super) fn candidates(estimator: &Estimator<'_>, request: &Request<'_>) -> Ve
             priced.iter_mut().filter(|(path, _)| !matches!(path.access, Access::Inverted(_)));
         others.for_each(|(_, cost)| cost.total += cost.rows * test_cost);
     }
+    nearest::price_rivals(estimator, &mut priced);
     let is_selective =
         priced.iter().any(|(_, cost)| cost.rows < cost::SELECTIVE_SHARE * table_rows);
     let savings =
@@ -118,7 +119,11 @@ pub(super) fn candidates(estimator: &Estimator<'_>, request: &Request<'_>) -> Ve
     let finish = |(path, cost): (Path, Estimate)| {
         let rows = rows.min(cost.rows);
         let keys = request.wanted.order[..path.sorted].iter().map(|key| &key.expr);
-        let run_rows = if path.is_total_order { 1.0 } else { rows / estimator.groups(keys, rows) };
+        let run_rows = if path.is_total_order || matches!(path.access, Access::Nearest(_)) {
+            1.0
+        } else {
+            rows / estimator.groups(keys, rows)
+        };
         Best { path, estimate: Estimate { rows, ..cost }, run_rows, rivals }
     };
     priced.into_iter().map(finish).collect()
@@ -181,7 +186,10 @@ fn paths(estimator: &Estimator<'_>, request: &Request<'_>) -> Vec<(Path, Estimat
         };
         (path, cost)
     });
-    priced.chain(inverted::path(estimator, request, &found)).collect()
+    priced
+        .chain(inverted::path(estimator, request, &found))
+        .chain(nearest::path(estimator, request, &found))
+        .collect()
 }
 
 /// Of an access whose conditions are no longer at hand: they are made again from its keys.
@@ -225,6 +233,7 @@ pub(super) fn estimate_access(estimator: &Estimator<'_>, scan: &Scan, access: &A
         Access::Values(_) | Access::PkGet { .. } => one_row(estimator, scan),
         Access::Index { range, covering } => of_range(range, *covering),
         Access::Inverted(search) => inverted::estimate(estimator, scan, search),
+        Access::Nearest(_) => nearest::estimate(estimator, scan, 1.0),
         Access::Union(ranges) => ranges
             .iter()
             .map(|range| of_range(range, false))

@@ -7,6 +7,7 @@ use super::conditions::{count_with_offset, factored, rejects_nulls};
 use super::logical::{Col, Joins, Logical, Member, Output, Query, Tree, reads, substituted};
 use super::{barrier, deeper, guards, join_graph, partitions, prune};
 use crate::Result;
+use crate::access::nearest::distance_of;
 use crate::plan::physical::JoinType;
 use crate::plan::{SortKey, WindowCall};
 use expr::work::STEP;
@@ -200,7 +201,11 @@ pub(super) fn limit_arms(tree: &mut Tree) -> Result<()> {
     let Logical::Sort { input, keys } = &mut *input.node else { return Ok(()) };
     let Logical::Append { arms, cols } = &mut *input.node else { return Ok(()) };
     let count = count_with_offset(limit, offset.as_ref())?;
-    if count.is_volatile() || !keys.iter().all(|key| matches!(key.expr, Expr::Column { .. })) {
+    if count.is_volatile()
+        || !keys
+            .iter()
+            .all(|key| matches!(key.expr, Expr::Column { .. }) || distance_of(key).is_some())
+    {
         return Ok(());
     }
     for arm in arms {

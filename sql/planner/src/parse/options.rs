@@ -7,14 +7,17 @@ use crate::error::{PlanError, Result};
 use catalog::CheckOption;
 
 /// <https://www.postgresql.org/docs/15/sql-createindex.html#SQL-CREATEINDEX-STORAGE-PARAMETERS>
-const INDEX_PARAMETERS: [&str; 8] = [
+const INDEX_PARAMETERS: [&str; 11] = [
     "autosummarize",
     "buffering",
     "deduplicate_items",
+    "ef_construction",
     "fastupdate",
     "fillfactor",
     "gin_pending_list_limit",
     "length",
+    "lists",
+    "m",
     "pages_per_range",
 ];
 const OPERATOR_CLASS_PARAMETERS: [&str; 5] =
@@ -92,7 +95,16 @@ impl Parser<'_> {
     /// An index's `(name = value, ...)`.
     pub(super) fn index_options(&mut self) -> Result<Vec<(String, String)>> {
         let options = self.known_options(&INDEX_PARAMETERS)?;
-        options.iter().for_each(|(name, value)| self.ignore_storage_parameter(name, value));
+        for (name, value) in &options {
+            match name.as_str() {
+                "lists" => {}
+                "m" | "ef_construction" => self.ignore(
+                    format_args!("storage parameter \"{name}\""),
+                    "a vector index is not a graph; hnsw.ef_search sets its recall",
+                ),
+                _ => self.ignore_storage_parameter(name, value),
+            }
+        }
         Ok(options)
     }
 

@@ -7,6 +7,7 @@
 //! lookup join they also read the left row. Their type may differ from the key column's: see `access::spans`.
 
 use crate::access::inverted::InvertedScan;
+use crate::access::nearest::NearestScan;
 use catalog::IndexId;
 use catalog::table::ROWS_INDEX;
 use expr::{Comparison, Expr};
@@ -26,6 +27,9 @@ pub enum Access {
     /// The rows that a search of inverted indexes finds, in the same order.
     #[serde(skip)]
     Inverted(Box<InvertedScan>),
+    /// The rows of a vector index, roughly in the order of their distances.
+    #[serde(skip)]
+    Nearest(Box<NearestScan>),
 }
 
 impl Access {
@@ -44,7 +48,9 @@ impl Access {
         match self {
             Access::PkGet { .. } => true,
             Access::Index { range, .. } => range.is_unique && range.prefix.iter().all(is_single),
-            Access::Values(_) | Access::Union(_) | Access::Inverted(_) => false,
+            Access::Values(_) | Access::Union(_) | Access::Inverted(_) | Access::Nearest(_) => {
+                false
+            }
         }
     }
 
@@ -57,7 +63,7 @@ impl Access {
             Access::Values(_) | Access::PkGet { .. } => 1,
             Access::Index { range, .. } => of_range(range),
             Access::Union(ranges) => ranges.iter().map(of_range).fold(0, usize::saturating_add),
-            Access::Inverted(_) => usize::MAX,
+            Access::Inverted(_) | Access::Nearest(_) => usize::MAX,
         }
     }
 
@@ -68,6 +74,7 @@ impl Access {
             Access::Index { range, .. } => range.exprs_mut(),
             Access::Union(ranges) => ranges.iter_mut().flat_map(KeyRange::exprs_mut).collect(),
             Access::Inverted(scan) => scan.search.values_mut(),
+            Access::Nearest(scan) => scan.values_mut(),
         }
     }
 }

@@ -276,6 +276,8 @@ pub struct Sort {
     pub keys: Vec<SortKey>,
     /// The input is already sorted by so many of the keys.
     pub presorted: usize,
+    /// That order is only rough, as a vector index gives it. The first rows up to `bound` are taken, and sorted by all keys.
+    pub is_rough: bool,
     /// Only the first rows are read: the LIMIT and OFFSET above.
     pub bound: Option<(Expr, Option<Expr>)>,
     /// As for an [`Aggregate`].

@@ -1,4 +1,4 @@
-//! A cursor over the rows that a search of inverted indexes finds. If terms cannot narrow them, it rechecks every row.
+//! A cursor over the rows that a search of inverted indexes or of a vector index finds. If terms cannot narrow them, it rechecks every row.
 
 use super::{Cursor, PAGE_ROWS, Source};
 use crate::error::SqlResult;
@@ -29,6 +29,16 @@ impl Cursor {
             cursor.source = Source::Postings(Box::new(Merge::new(postings, code)), indexes);
         }
         Ok(Self { covering: scan.covering, recheck: Some(Box::new(recheck)), ..cursor })
+    }
+
+    pub(super) async fn nearest(&mut self, ctx: &ExecContext, rows_max: usize) -> SqlResult<Hits> {
+        let count = self.keys_to_fetch(ctx, rows_max).max(1);
+        let Source::Nearest(scan) = &mut self.source else { return Ok(Hits::default()) };
+        let (hits, counts) = scan.next(count, &self.code, self.read_at, ctx).await?;
+        let (scans, rows) = (std::mem::take(&mut self.uncounted_scans), hits.left() as u64);
+        self.code.index(scan.index)?.usage.count_reads(scans, rows, rows);
+        self.counts += counts;
+        Ok(hits)
     }
 
     /// The next page, before its recheck.

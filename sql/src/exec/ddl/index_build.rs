@@ -7,6 +7,7 @@ use crate::cpu::supervised;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::access::Cursor;
 use crate::exec::context::ExecContext;
+use crate::exec::nearest;
 use crate::exec::rows::{cut_span, readers_max};
 use crate::exec::table_code::TableCode;
 use crate::exec::write::exclusion;
@@ -29,7 +30,7 @@ struct Build {
     readers: usize,
 }
 
-/// Fills the inverted indexes of a table whose rows have been rewritten.
+/// Fills the inverted and vector indexes of a table whose rows have been rewritten.
 pub(super) async fn fill_inverted(table: u32, ctx: &Arc<ExecContext>) -> SqlResult<()> {
     for index in &code_of(table, ctx)?.inverted {
         fill_index(table, index.index.id, ctx).await?;
@@ -46,6 +47,9 @@ pub(super) async fn fill_index(
     let code = code_of(table, ctx)?;
     // The same statement may have dropped it again.
     let Ok(own) = code.index(index) else { return Ok(()) };
+    if own.vector.is_some() {
+        return Box::pin(nearest::build(&code, index, ctx)).await;
+    }
     // Routines run one at a time, in the statement's own task.
     let readers = if own.calls_routine() { 1 } else { readers_max(ctx) };
     // This read also waits for the transaction's own rows that are on their way, which readers cannot do side by side.

@@ -301,7 +301,17 @@ fn check_immutable(old: &TableCode, new: &TableCode) -> SqlResult<()> {
 
 /// A change must not leave behind expressions, kept as text, that nobody can read any more: the table could not be used.
 pub(crate) fn check_texts(table: &Arc<TableDescriptor>, catalog: &Catalog) -> SqlResult<()> {
-    TableCode::new(table, catalog)?.parts(catalog).map(drop)
+    let code = TableCode::new(table, catalog)?;
+    // The transactions that maintain such an index have no session.
+    if let Some(own) = code.inverted.iter().find(|own| own.vector.is_some() && own.calls_routine())
+    {
+        let error = SqlError::unsupported(format!(
+            "calling a routine in vector index \"{}\"",
+            own.index.name
+        ));
+        return Err(error.with_hint("Index a stored generated column instead."));
+    }
+    code.parts(catalog).map(drop)
 }
 
 /// Does the work on data.

@@ -157,7 +157,9 @@ fn is_index_condition(read: &Read, left: &Expr, right: &Expr) -> bool {
     let (key, values): (_, Vec<Option<&Expr>>) = match &read.access {
         Access::PkGet { key } => (ROWS_INDEX, key.iter().map(Some).collect()),
         Access::Index { range, .. } => (range.index, range.prefix.iter().map(equal_to).collect()),
-        Access::Values(_) | Access::Union(_) | Access::Inverted(_) => return false,
+        Access::Values(_) | Access::Union(_) | Access::Inverted(_) | Access::Nearest(_) => {
+            return false;
+        }
     };
     key_ordinals(&read.table, key).iter().zip(values).any(|(ordinal, value)| {
         read.columns.get(*index) == Some(ordinal)

@@ -96,6 +96,12 @@ fn text_entry(
         if reads.cached > 0 {
             line("Column Cache", &format!("rows={}", reads.cached));
         }
+        if reads.partitions + reads.queued > 0 {
+            line(
+                "Vector Index",
+                &format!("partitions={} queued={}", reads.partitions, reads.queued),
+            );
+        }
         if reads.screened > 0 {
             line("Runtime Filters", &format!("dropped={}", reads.screened));
         }
@@ -176,6 +182,10 @@ fn properties(
         out.raw("Store Remote Calls", &reads.remote.to_string());
         if reads.cached > 0 {
             out.raw("Column Cache Rows", &reads.cached.to_string());
+        }
+        if reads.partitions + reads.queued > 0 {
+            out.raw("Vector Partitions", &reads.partitions.to_string());
+            out.raw("Vector Queue Entries", &reads.queued.to_string());
         }
         if reads.screened > 0 {
             out.raw("Rows Dropped by Runtime Filters", &reads.screened.to_string());

@@ -69,6 +69,12 @@ impl Describer<'_> {
             Access::Inverted(scan) => {
                 SearchDescriber { describer: self, table, own: &own, left }.scan(&scan.search, &on)
             }
+            Access::Nearest(scan) => {
+                let operands =
+                    shared(vec![self.printer(&own).print(&scan.key), printer.print(&scan.query)]);
+                index_scan(table, &KeyRange::all(scan.index), false, &on)
+                    .detail("Order By", self.printer(&operands).print(&scan.distance))
+            }
             Access::Values(_) => Entry::new("Result"),
         };
         let mut entry =

@@ -7,7 +7,7 @@ use crate::error::SqlResult;
 use crate::exec::table_code::{IndexCode, TableCode};
 use catalog::ExclusionOperator;
 use catalog::keys::IndexEntry;
-use core_domain::{Key, Span, Value};
+use core_domain::{Key, Span, TxnId, Value};
 use datum::{Datum, RangeSet, memcmp};
 use expr::EvalContext;
 use planner::access::inverted::{Interval, TermKeys, fingerprint, terms_of};
@@ -27,17 +27,26 @@ pub(crate) struct ExclusionKey {
 }
 
 impl IndexCode {
-    /// All entries of a row, for any kind of index.
+    /// All entries that `writer` adds for a row, for any kind of index.
     pub fn entries(
         &self,
         code: &TableCode,
         row: &[Datum],
         key: &Key,
+        writer: TxnId,
         eval: &EvalContext<'_>,
     ) -> SqlResult<impl Iterator<Item = IndexEntry> + use<>> {
-        let (ordered, terms) = match self.index.is_ordered() {
-            true => (self.entry(row, key, eval)?, Vec::new()),
-            false => (None, self.term_entries(code, row, key, eval)?),
+        let (ordered, terms) = match &self.vector {
+            Some(vector) => (
+                None,
+                Vec::from_iter(
+                    self.key_values(row, eval)?
+                        .map(|_| vector.queue.entry(writer, key))
+                        .transpose()?,
+                ),
+            ),
+            None if self.index.is_ordered() => (self.entry(row, key, eval)?, Vec::new()),
+            None => (None, self.term_entries(code, row, key, eval)?),
         };
         let entry = |key| IndexEntry { key, value: Value::new(), exclusive: false };
         Ok(ordered.into_iter().chain(terms.into_iter().map(entry)))
@@ -89,7 +98,11 @@ impl IndexCode {
     }
 
     /// `None` if a partial index leaves the row out.
-    fn key_values(&self, row: &[Datum], eval: &EvalContext<'_>) -> SqlResult<Option<Vec<Datum>>> {
+    pub fn key_values(
+        &self,
+        row: &[Datum],
+        eval: &EvalContext<'_>,
+    ) -> SqlResult<Option<Vec<Datum>>> {
         if let Some(predicate) = &self.predicate
             && !predicate.holds(row, eval)?
         {

@@ -2,12 +2,15 @@
 
 use crate::error::SqlResult;
 use crate::exec::context::ExecContext;
+use crate::exec::nearest;
 use crate::exec::relational::memory;
 use crate::settings::ColumnCacheMode;
 use catalog::statistics::TableStatistics;
 use catalog::{IndexId, TableDescriptor};
 use expr::Expr;
-use planner::optimize::{self, Choice, Environment, Executor, Options, Plans, Tables};
+use planner::optimize::{
+    self, Choice, Environment, Executor, Options, Plans, Tables, VectorIndexes,
+};
 use planner::physical::{Division, Node, Op, Read};
 use planner::{Access, Field, Rel};
 use std::sync::Arc;
@@ -52,6 +55,9 @@ fn in_environment<T>(ctx: &ExecContext, work: impl FnOnce(Environment<'_>) -> T)
     if ctx.calls_routines {
         // Routines run one at a time, and no other task may read meanwhile.
         (options.executor, options.parallel_cost) = (Executor::Row, None);
+    }
+    if !nearest::is_searchable(ctx) {
+        options.vector_indexes = VectorIndexes::Unusable;
     }
     options.transient_bytes = memory::budget() / TRANSIENT_SHARE;
     if !matches!(ctx.host.effective().column_cache, ColumnCacheMode::Off) {

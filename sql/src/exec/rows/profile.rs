@@ -34,6 +34,9 @@ pub(crate) struct ReadCounts {
     pub cached: u64,
     /// The rows that runtime filters dropped in the column cache.
     pub screened: u64,
+    /// The leaves of a vector index that were opened, and the entries of its queue.
+    pub partitions: u64,
+    pub queued: u64,
 }
 
 impl Actual {
@@ -55,6 +58,8 @@ impl std::ops::AddAssign for ReadCounts {
         self.removed += other.removed;
         self.cached += other.cached;
         self.screened += other.screened;
+        self.partitions += other.partitions;
+        self.queued += other.queued;
     }
 }
 

@@ -2,6 +2,8 @@
 //!
 //! Under a LIMIT only the first rows are kept. If the input is sorted by the leading keys, each run of equal values is
 //! sorted and given out as soon as it ends. Rows that turn out too many are handed over to DataFusion, which spills.
+//!
+//! If the input is only roughly sorted, no more rows are read than the LIMIT needs.
 
 use super::context::QueryContext;
 use super::keys::compare;
@@ -11,11 +13,13 @@ use crate::error::SqlResult;
 use crate::exec::outcome::Row;
 use crate::exec::relational::{Vectorized, batch_bytes_max};
 use async_trait::async_trait;
+use datum::Datum;
 use expr::Expr;
 use planner::SortKey;
 use planner::physical::{self, Node};
 use std::cmp::Ordering;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 pub(super) struct Sort {
     node: Arc<Node>,
@@ -32,6 +36,10 @@ pub(super) struct Sort {
     is_done: bool,
     /// The size of the last batch of a presorted input.
     batch_rows: usize,
+    /// Of a roughly sorted input: the rows so far, and the first key of the one at the bound while later rows tie with it.
+    taken: usize,
+    tie: Option<Datum>,
+    has_lost_order: bool,
 }
 
 impl Sort {
@@ -52,6 +60,9 @@ impl Sort {
             handed_over: None,
             is_done: false,
             batch_rows: 0,
+            taken: 0,
+            tie: None,
+            has_lost_order: false,
         }
     }
 
@@ -67,18 +78,37 @@ impl Sort {
         Ok(*self.bound.insert(bound))
     }
 
+    /// How many more rows to read of a roughly sorted input. Further keys choose among all rows that tie at the bound.
+    fn rough_demand(&self, bound: usize) -> usize {
+        match self.taken.checked_sub(bound) {
+            _ if self.has_lost_order => ALL,
+            None => (bound - self.taken).saturating_add((self.plan.keys.len() > 1).into()),
+            Some(beyond) if self.tie.is_some() => beyond + 1,
+            Some(_) => 0,
+        }
+    }
+
     /// Holds a row; answers the rows of the run that it ends.
     fn add(&mut self, mut row: Row, bound: usize, context: &QueryContext) -> SqlResult<Vec<Row>> {
-        let physical::Sort { keys, presorted, .. } = &*self.plan;
+        let physical::Sort { keys, presorted, is_rough, .. } = &*self.plan;
         for key in keys.iter().filter(|key| !matches!(key.expr, Expr::Column { .. })) {
             row.push(key.expr.eval(&row, &context.eval.borrow())?);
         }
+        if *is_rough {
+            self.taken += 1;
+            let first = &row[self.positions[0]];
+            self.tie.take_if(|tie| compare(&keys[0], tie, first).is_ne());
+            if self.taken == bound && keys.len() > 1 {
+                self.tie = Some(first.clone());
+            }
+        }
         let mut ended = Vec::new();
-        if self
-            .held
-            .rows
-            .last()
-            .is_some_and(|last| order(&keys[..*presorted], &self.positions, last, &row).is_ne())
+        if !is_rough
+            && self
+                .held
+                .rows
+                .last()
+                .is_some_and(|last| order(&keys[..*presorted], &self.positions, last, &row).is_ne())
         {
             ended = self.finish(context)?;
         } else if self.is_full
@@ -132,9 +162,16 @@ impl Operator for Sort {
         let bound = self.bound(context)?;
         self.batch_rows = match self.plan.presorted {
             0 => ALL,
+            _ if self.plan.is_rough => self.rough_demand(bound),
             _ => wanted.saturating_add(1).max(self.batch_rows.saturating_mul(2)),
         };
-        let Some(rows) = self.input.next(context, self.batch_rows).await? else {
+        let unordered_scans = context.exec.unordered_scans.load(Relaxed);
+        let batch = match self.batch_rows {
+            0 => None,
+            rows => self.input.next(context, rows).await?,
+        };
+        self.has_lost_order |= context.exec.unordered_scans.load(Relaxed) != unordered_scans;
+        let Some(rows) = batch else {
             self.is_done = true;
             return self.finish(context).map(Some);
         };

@@ -127,7 +127,7 @@ fn index_is_local(index: &IndexDescriptor) -> bool {
     } = index;
     let has_one_entry = match kind {
         IndexKind::Ordered => true,
-        IndexKind::Inverted(_) | IndexKind::Empty => false,
+        IndexKind::Inverted(_) | IndexKind::Vector(_) | IndexKind::Empty => false,
     };
     let is_complete = match state {
         IndexState::Public | IndexState::NewerThanSnapshot => true,

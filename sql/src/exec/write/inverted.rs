@@ -1,4 +1,4 @@
-//! Maintains inverted indexes. An update writes only the entries of the terms that it adds or removes.
+//! Maintains inverted and vector indexes. An update writes only the entries of the terms that it adds or removes.
 
 use super::writer::Writer;
 use crate::error::{SqlError, SqlResult};
@@ -31,6 +31,10 @@ impl Writer<'_> {
             if is_unchanged && !writes_all {
                 continue;
             }
+            if index.vector.is_some() {
+                self.enqueue(index, old, new)?;
+                continue;
+            }
             let before =
                 old.map(|old| self.stored_terms(index, old)).transpose()?.unwrap_or_default();
             let after = match new.filter(|_| index.index.state != IndexState::DeleteOnly) {
@@ -54,6 +58,37 @@ impl Writer<'_> {
                 after.into_iter().filter(|entry| writes_all || before.binary_search(entry).is_err())
             {
                 ctx.txn.put(entry, Value::new())?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits a little if the rows since the last call went into a long queue of a vector index.
+    pub(super) async fn throttle(&self) -> SqlResult<()> {
+        let Some((index, rows)) = self.in_long_queue.lock().take() else { return Ok(()) };
+        Box::pin(self.ctx.host.shared().vector_backlog.throttle(index, rows, self.ctx)).await
+    }
+
+    /// The new row's expressions are evaluated here, so that their errors fail its writer and not the background transaction.
+    fn enqueue(
+        &self,
+        index: &IndexCode,
+        old: Option<Version<'_>>,
+        new: Option<Version<'_>>,
+    ) -> SqlResult<()> {
+        let (ctx, new) = (self.ctx, new.filter(|_| index.index.state != IndexState::DeleteOnly));
+        for (version, is_stored) in [(old, true), (new, false)] {
+            let Some((key, row)) = version else { continue };
+            match index
+                .entries(&self.code, row, key, ctx.txn.id(), &ctx.eval())
+                .map(|mut all| all.next())
+            {
+                Ok(Some(entry)) => ctx.txn.put(entry.key, entry.value)?,
+                Err(error) if !(is_stored && index.may_lack_entries(&error)) => return Err(error),
+                Ok(None) | Err(_) => continue,
+            }
+            if ctx.host.shared().vector_backlog.note(index.index.oid) && !is_stored {
+                self.in_long_queue.lock().get_or_insert((index.index.oid, 0)).1 += 1;
             }
         }
         Ok(())

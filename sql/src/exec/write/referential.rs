@@ -153,6 +153,7 @@ impl Effects {
         rows: impl Iterator<Item = (Option<&'r Row>, &'r Row)> + Send,
     ) -> SqlResult<()> {
         writer.check_exclusions(&self.exclusions).await?;
+        writer.throttle().await?;
         if writer.code.table.enforced_foreign_keys().next().is_none() || !enforces(writer) {
             return Ok(());
         }

@@ -15,6 +15,7 @@ use catalog::keys::IndexEntry;
 use catalog::rows::Lineage;
 use core_domain::{Key, PackedRows, ReadAt, SavepointKind, Value};
 use datum::Datum;
+use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
@@ -31,6 +32,8 @@ pub(crate) struct Writer<'a> {
     /// If routines may run: the moment before the old rows were read.
     pub read_at_mark: Option<ReadMark>,
     pub unchecked: exclusion::Unchecked,
+    /// A vector index that is behind, and the rows for which the statement has yet to wait.
+    pub in_long_queue: Mutex<Option<(catalog::Oid, u32)>>,
 }
 
 #[derive(Clone, Copy)]
@@ -67,6 +70,7 @@ impl<'a> Writer<'a> {
             root: None,
             read_at_mark: None,
             unchecked: exclusion::Unchecked::default(),
+            in_long_queue: Mutex::default(),
         }
     }
 

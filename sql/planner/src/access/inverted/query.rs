@@ -32,7 +32,7 @@ pub(super) fn serves(class: TermClass, operator: &str, key: &SqlType, value: &Sq
                 && !matches!(value, SqlType::Inet | SqlType::Cidr)
         }
         TermClass::Interval => matches!(operator, "&&" | "<<" | "<<=" | ">>" | ">>=" | "="),
-        TermClass::Opaque => false,
+        TermClass::Opaque | TermClass::Distance(_) => false,
     }
 }
 

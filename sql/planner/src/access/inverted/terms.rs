@@ -29,7 +29,7 @@ pub fn terms_of(
     eval: &EvalContext<'_>,
 ) -> Result<Vec<Vec<u8>>> {
     let terms = match (class, value) {
-        (_, Datum::Null) | (TermClass::Opaque, _) => Vec::new(),
+        (_, Datum::Null) | (TermClass::Opaque | TermClass::Distance(_), _) => Vec::new(),
         (TermClass::Scalar, _) => vec![scalar(value, ty)?],
         (TermClass::Array, Datum::Array(array)) if array.is_empty() => vec![Term::new()],
         (TermClass::Array, Datum::Array(array)) => elements(&array.items, ty)?,

@@ -153,6 +153,7 @@ fn access(access: &planner::Access) -> String {
         Access::PkGet { key } => format!("get {}", key.len()),
         Access::Index { range: own, .. } => range(own),
         Access::Inverted(scan) => format!("search of {} matches", scan.search.matches().len()),
+        Access::Nearest(scan) => format!("nearest by index {}", scan.index),
         Access::Union(ranges) => ranges.iter().map(range).collect::<Vec<_>>().join(" or "),
     }
 }

@@ -1,0 +1,107 @@
+//! Drains the queues of vector indexes into their trees, and keeps the cache of those trees within its setting.
+//!
+//! It holds no table lock. Storage that a schema change drops meanwhile is erased only after this transaction's snapshot.
+
+use super::Server;
+use crate::cpu::supervised;
+use crate::error::{SqlError, SqlResult};
+use crate::exec::nearest::{Backlog, QueueState, Snapshot};
+use crate::exec::table_code::TableCode;
+use crate::jobs::store;
+use admission::Priority;
+use catalog::{IndexId, Oid};
+use core_domain::{KvTransaction, LockMode, LockedValue, ReadAt, StatementMode, WaitPolicy};
+use futures::FutureExt;
+use std::panic::AssertUnwindSafe;
+use std::slice::from_ref;
+use std::sync::{Arc, Weak};
+use tokio::task::JoinSet;
+
+/// Queues that a node drains at once, so that one without a leader does not hold up the others.
+const TASKS_MAX: usize = 4;
+
+impl Server {
+    pub(super) fn maintain_vector_indexes(self: &Arc<Self>) {
+        if tokio::runtime::Handle::try_current().is_err() {
+            return;
+        }
+        let (cache, mut settings) = (self.shared.vector_cache.clone(), self.settings.subscribe());
+        let mut tasks = self.background_tasks.lock();
+        tasks.spawn(follow(Arc::downgrade(self), self.shared.vector_backlog.clone()));
+        tasks.spawn(async move {
+            settings.mark_changed();
+            while settings.changed().await.is_ok() {
+                cache.resize(settings.borrow_and_update().number::<u64>("vector_memory") << 10);
+            }
+        });
+    }
+
+    /// Drains one batch, unless another transaction is doing so. Returns the state of the queue before that.
+    pub(crate) async fn drain_vector_queue(&self, index: Oid) -> SqlResult<QueueState> {
+        let txn = store::begin(&*self.kv).await?;
+        let Some((code, id)) = self.table_of_index(index).await? else {
+            return Ok(QueueState::Empty);
+        };
+        let before = Snapshot::new(&code, id, &*txn, &self.shared)?;
+        let state = before.queue_state().await?;
+        if state == QueueState::Empty || !lock_head(&before, &*txn).await? {
+            return Ok(if state.is_long() { QueueState::LongAndBusy } else { state });
+        }
+        // The rows of the new snapshot may need a newer schema.
+        if let Some((newest, _)) = self
+            .table_of_index(index)
+            .await?
+            .filter(|(newest, own)| (newest.table.id, *own) == (code.table.id, id))
+        {
+            Snapshot::new(&newest, id, &*txn, &self.shared)?.drain().await?;
+            txn.commit().await?;
+        }
+        Ok(state)
+    }
+
+    /// As of the last timestamp that this node was given.
+    async fn table_of_index(&self, index: Oid) -> SqlResult<Option<(Arc<TableCode>, IndexId)>> {
+        self.catalog.catch_up().await?;
+        let catalog = self.catalog.current().await?;
+        let Some((table, index)) = catalog.index(index) else { return Ok(None) };
+        Ok(Some((self.shared.codes.get(table, &catalog)?, index.id)))
+    }
+}
+
+/// Locks the tree, and takes a snapshot that has its newest version. False if another transaction is in the way.
+async fn lock_head(snapshot: &Snapshot<'_>, txn: &dyn KvTransaction) -> SqlResult<bool> {
+    let head = snapshot.vector.head_key();
+    let locked =
+        txn.claim(from_ref(&head), LockMode::Exclusive, WaitPolicy::SkipLocked).await?.pop();
+    let Some(LockedValue::Locked { value, .. }) = locked else { return Ok(false) };
+    txn.begin_statement(StatementMode::Write).await?;
+    Ok(txn.get(&head, ReadAt::Snapshot).await? == value)
+}
+
+async fn follow(server: Weak<Server>, backlog: Arc<Backlog>) {
+    let mut tasks = JoinSet::new();
+    loop {
+        for index in backlog.due().await {
+            if tasks.len() == TASKS_MAX {
+                tasks.join_next().await;
+            }
+            admission::controller().admit(Priority::Job).await;
+            let Some(server) = server.upgrade().filter(|server| !server.is_shutting_down()) else {
+                return;
+            };
+            tasks.spawn(supervised(poll(server, index)));
+        }
+    }
+}
+
+async fn poll(server: Arc<Server>, index: Oid) {
+    let drained = AssertUnwindSafe(server.drain_vector_queue(index)).catch_unwind().await;
+    let drained = drained.unwrap_or_else(|_| Err(SqlError::internal("a panic")));
+    let has_changed = server
+        .shared
+        .vector_backlog
+        .report(index, *drained.as_ref().unwrap_or(&QueueState::Unknown));
+    if has_changed && let Err(error) = drained {
+        tracing::warn!(index, %error, "failed to drain the queue of a vector index: will retry");
+    }
+}
