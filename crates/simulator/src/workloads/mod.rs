@@ -20,6 +20,7 @@
 //! | `periods.rs` | The parents of a foreign key with PERIOD cover each child. |
 //! | `feeds.rs` | A slot's stream is the history, at the same positions from every node. A subscription applies each transaction once. |
 //! | `expiry.rs` | Every expired row goes, and none whose life was extended. |
+//! | `vectors.rs` | A vector index has each row of a snapshot once, and no other. |
 //!
 //! These work on the tables of the others, and must change none of their answers:
 //!
@@ -54,6 +55,7 @@ mod registers;
 mod sequences;
 mod snapshots;
 mod table;
+mod vectors;
 
 pub use mix::Mix;
 pub use table::Table;
@@ -147,6 +149,7 @@ const OWNERS: &[Kind] = &[
     Kind::of::<periods::Periods>(),
     Kind::of::<feeds::Feeds>(),
     Kind::of::<expiry::Expiry>(),
+    Kind::of::<vectors::Vectors>(),
 ];
 
 /// Those that work on the others' tables, and in how many of a hundred seeds.
