@@ -22,6 +22,7 @@ clients!(
     jdbc,
     kysely,
     pgcli,
+    pgvector,
     pg_logical_replication,
     psycopg2_feed,
     sequelize,
