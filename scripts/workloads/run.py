@@ -7,8 +7,10 @@ differ. A missed bar is printed, but does not change the exit status.
 """
 
 import argparse
+import importlib
 import signal
 import sys
+from collections.abc import Callable
 
 import applications
 import calls
@@ -23,7 +25,7 @@ import tpcc
 import tpch
 from servers import Pair, Server, StatementError
 
-WORKLOADS = {
+WORKLOADS: dict[str, Callable[[Pair[Server]], bool]] = {
     "sysbench": sysbench.run,
     "tpcc": tpcc.run,
     "tpch": tpch.run,
@@ -36,6 +38,7 @@ WORKLOADS = {
     "catalogs": catalogs.run,
     "overload": overload.run,
     "size": size.run,
+    "vectors": lambda servers: importlib.import_module("vectors").run(servers),  # only it needs NumPy
 }
 
 
