@@ -5,7 +5,8 @@ use super::conditions::{comparison, terms_of};
 use super::cost::{self, Wanted, bounded};
 use super::estimate::Estimator;
 use super::logical::{Col, Scan};
-use super::{inverted, nearest};
+use super::{import, inverted, nearest};
+use crate::access::implies;
 use crate::access::path::{self, Path};
 use crate::access::terms::FOREIGN;
 use crate::plan::physical::Estimate;
@@ -156,8 +157,14 @@ fn paths(estimator: &Estimator<'_>, request: &Request<'_>) -> Vec<(Path, Estimat
     let conjuncts: Vec<Expr> = request.conjuncts().map(|c| by_ordinal(c, scan)).collect();
     let key = |key: &SortKey| SortKey { expr: by_ordinal(&key.expr, scan), ..key.clone() };
     let order: Vec<SortKey> = request.wanted.order.iter().map(key).collect();
-    let predicate_of =
-        |index: &IndexDescriptor| estimator.env.tables.index_predicate(table, index.id);
+    let predicate_of = |index: &IndexDescriptor| {
+        let mut predicate = estimator.env.tables.index_predicate(table, index.id)?;
+        // A query's conditions have their constants folded, as in `x % 10::bigint`.
+        if !implies(&conjuncts, &predicate) {
+            predicate.transform(&mut |part| import::fold(part, estimator.env.eval));
+        }
+        Some(predicate)
+    };
     let expressions_of =
         |index: &IndexDescriptor| estimator.env.tables.index_expressions(table, index.id);
     let columns = (!request.needs_rows).then_some(&scan.output[..]);
