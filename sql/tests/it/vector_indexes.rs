@@ -58,7 +58,7 @@ async fn the_index_serves_the_queries_of_frameworks() {
         "select id from t left join tags using (tag) order by v <-> '[50.2,0]' limit 3",
         "select id from (select id, v <-> '[9.9,0]' d from t) s where id % 2 = 0 order by d limit 3",
         "with q as (select '[9.9,0]'::vector as v) select id from t, q order by t.v <-> q.v limit 3",
-        "select id, rank() over (order by v <-> '[9.9,0]') from (table t order by v <-> '[9.9,0]' limit 3) s",
+        "select id, rank() over (order by v <-> '[9.9,0]') from t order by v <-> '[9.9,0]' limit 3 offset 2",
         "select a.id, b.id from t a, lateral (select id from t order by v <-> a.v, id limit 3) b where a.id in (5, 500)",
     ] {
         assert_exact(&mut c, sql).await;
@@ -156,7 +156,7 @@ async fn an_old_transaction_keeps_its_rows_and_its_late_commit_is_found() {
     )
     .await;
     let before = run(&mut c, NEAREST).await;
-    run(&mut other, "update t set v = v + '[0,500]' where id < 600").await;
+    run(&mut other, "update t set v = v + '[0,50]' where id < 600").await;
     await_drained(&db, NEAREST).await;
     assert_eq!(run(&mut c, NEAREST).await, before);
     run(&mut c, "prepare transaction 'late'").await;
@@ -185,9 +185,9 @@ async fn partitions_policies_and_partial_indexes_are_searched() {
         insert into p table t; update p set id = 900 where id = 99";
     run(&mut c, partitioned).await;
     assert_exact(&mut c, &NEAREST.replace("from t", "from p")).await;
-    run(&mut c, "create index few on t using ivfflat (v) where tag = 3; update t set tag = 7 - tag where id in (3, 4)").await;
+    run(&mut c, "create index few on t using ivfflat (v) where tag % 100::bigint = 3; update t set tag = 7 - tag where id in (3, 4)").await;
     assert!(
-        assert_exact(&mut c, &NEAREST.replace("order", "where tag = 3 order"))
+        assert_exact(&mut c, &NEAREST.replace("order", "where tag % 100::bigint = 3 order"))
             .await
             .contains("using few")
     );

@@ -179,12 +179,10 @@ fn a_vector_index_is_built_concurrently_restored_and_searched_without_a_majority
     let nearest =
         |table| format!("SELECT ARRAY(SELECT id FROM {table} ORDER BY v <-> '[50.1,0]' LIMIT 3)");
     let await_drained = |table| {
-        until(
-            "the queue is empty",
-            &server,
-            &format!("EXPLAIN ANALYZE {}", nearest(table)),
-            |plan| plan.contains("queued=0"),
-        )
+        let explain = format!("EXPLAIN ANALYZE {}", nearest(table));
+        until("the queue is empty", &server, "SELECT", |_| {
+            psql(&server, &explain).contains("queued=0")
+        })
     };
     await_drained("t");
     psql(&nodes[1].server(), "DELETE FROM t WHERE id = 51");

@@ -44,11 +44,15 @@ impl NearestScan {
 
 /// The metric and the operands, if `key` puts the nearest vectors first.
 pub(crate) fn distance_of(key: &SortKey) -> Option<(Metric, [&Expr; 2])> {
-    let Expr::Call { func, args, .. } = &key.expr else { return None };
+    as_distance(&key.expr).filter(|_| !key.descending && !key.nulls_first)
+}
+
+pub(crate) fn as_distance(expr: &Expr) -> Option<(Metric, [&Expr; 2])> {
+    let Expr::Call { func, args, .. } = expr else { return None };
     let [a, b] = &args[..] else { return None };
     let is_of_vectors =
         func.def.is_operator && matches!(a.sql_type(), SqlType::Vector(_) | SqlType::Bit);
-    if !is_of_vectors || key.descending || key.nulls_first || key.expr.is_volatile() {
+    if !is_of_vectors || expr.is_volatile() {
         return None;
     }
     Some((Metric::of_operator(func.def.name)?, [a, b]))

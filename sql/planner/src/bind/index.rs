@@ -208,12 +208,18 @@ impl Binder<'_> {
                     ));
                 }
                 let uses = bound.columns().into_iter().map(|at| row[at].name.clone()).collect();
-                let ty = self.resolver.default_unknown(bound)?.sql_type().clone();
+                let typed = self.resolver.default_unknown(bound)?;
+                let ty = typed.sql_type().clone();
+                // A vector index needs the dimensions.
+                let stored = match catalog::index_method::extension_of_method(method) {
+                    Some("vector") => typed.ty().clone(),
+                    _ => ty.clone().into(),
+                };
                 let sql = self.stored_text(Tree::Expr(ast, None), &notes, &element.key)?;
                 key.name = Some(column_name(ast))
                     .filter(|name| name != "?column?")
                     .unwrap_or_else(|| "expr".to_owned());
-                key.expression = Some((sql, ty.clone().into(), uses));
+                key.expression = Some((sql, stored, uses));
                 (ty, collation)
             }
         };

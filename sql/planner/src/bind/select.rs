@@ -25,6 +25,7 @@ use super::locking::{Handed, locked, not_allowed};
 use super::query::sorted;
 use super::scope::{Clause, Placeholder, placeholders};
 use super::set_calls::{SetCalls, project_sets};
+use crate::access::nearest::as_distance;
 use crate::ast::{
     Distinct, Expr as Ast, ExprKind, Ident, Locking, OrderItem, Pos, Query, Select, SelectItem,
 };
@@ -176,6 +177,12 @@ impl Binder<'_> {
         let mut exprs: Vec<Expr> = outputs.into_iter().map(|o| o.expr).collect();
         let visible = exprs.len();
         exprs.extend(extras);
+        // A vector index needs the result of `ORDER BY v <-> (SELECT ...)` before its first row.
+        if let Some((key, _)) = order.first().filter(|_| !grouped)
+            && as_distance(&exprs[key.position(visible)]).is_some()
+        {
+            self.compute_operands_first(&mut exprs[key.position(visible)]);
+        }
         let mut having = having;
         let sets;
         (rel, sets) = self.compute(rel, grouped.then_some(grouping), &mut having, &mut exprs)?;

@@ -202,7 +202,7 @@ impl Binder<'_> {
         *predicate = Expr::conjunction(conjuncts);
     }
 
-    /// The same for a policy, and any column: `owner = (SELECT ...)` becomes a condition that a scan can test.
+    /// The same for a policy or a sort key, and any column: `owner = (SELECT ...)` becomes a condition that a scan can test.
     pub(super) fn compute_operands_first(&mut self, policy: &mut Expr) {
         let mut params = HashMap::new();
         let mut open = vec![&*policy];

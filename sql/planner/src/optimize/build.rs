@@ -14,6 +14,7 @@ use crate::plan::physical::{
 };
 use crate::plan::{
     AggregateCall, ApplyKind, Field, ProjectItem, SortKey, TableFunctionCall, WindowCall,
+    WindowFunction,
 };
 use datum::SqlType;
 use expr::work::STEP;
@@ -135,7 +136,7 @@ impl Builder<'_> {
             Logical::Aggregate { input, groups, calls } => {
                 self.aggregate(input, groups, calls, wanted)?
             }
-            Logical::Window { input, calls } => self.window(input, calls, wanted)?,
+            Logical::Window { input, calls } => self.window(input, calls, wanted, None)?,
             Logical::Sort { input, keys } => self.sort(input, keys, unordered.rows, None)?,
             Logical::Limit { input, limit, offset, ties } => {
                 self.limit(input, limit.as_ref(), offset.as_ref(), ties.as_deref())?
@@ -237,11 +238,13 @@ impl Builder<'_> {
         Built { sorted: input.sorted, ..built }
     }
 
+    /// `bound`: as for [`sort`](Self::sort), if no call depends on the rows beyond it.
     fn window(
         &mut self,
         input: &Tree,
         calls: &[(Col, WindowCall)],
         wanted: Wanted<'_>,
+        bound: Option<(Expr, Option<Expr>)>,
     ) -> Result<Built> {
         let (cols, mut calls): (Vec<Col>, Vec<WindowCall>) = calls.iter().cloned().unzip();
         let ascending =
@@ -253,9 +256,12 @@ impl Builder<'_> {
             keys.iter().zip(wanted.order).take_while(|(own, wanted)| own == wanted).count();
         let input = match keys.is_empty() {
             true => self.tree(input, Wanted::default())?,
-            false => {
-                self.sort(input, &keys, wanted.rows.filter(|_| sorted == wanted.order.len()), None)?
-            }
+            false => self.sort(
+                input,
+                &keys,
+                wanted.rows.filter(|_| sorted == wanted.order.len()),
+                bound,
+            )?,
         };
         self.place(calls.iter_mut().flat_map(WindowCall::exprs_mut), &input.layout);
         let rows = input.estimate().rows;
@@ -510,6 +516,16 @@ impl Builder<'_> {
         bound: Option<(Expr, Option<Expr>)>,
     ) -> Result<Built> {
         let distance = keys.first().and_then(distance_of);
+        // Hybrid searches number the nearest rows in this way.
+        if distance.is_some()
+            && let Logical::Window { input, calls } = &*input.node
+            && calls.iter().all(|(_, call)| ranks_by(call, keys))
+        {
+            return Ok(Built {
+                sorted: 0,
+                ..self.window(input, calls, Wanted::new(keys, rows), bound)?
+            });
+        }
         let may_be_rough = bound.is_some()
             && self.estimator.env.options.vector_indexes != VectorIndexes::Unusable
             && distance
@@ -581,6 +597,14 @@ fn has_columns_below(mut node: &Node) -> bool {
             other => return matches!(other, Op::Vectorized(_)),
         };
     }
+}
+
+/// Whether its value depends only on the rows that come before in the order of `keys`.
+fn ranks_by(call: &WindowCall, keys: &[SortKey]) -> bool {
+    let WindowFunction::Window { function, .. } = &call.function else { return false };
+    matches!(function.def.name, "row_number" | "rank" | "dense_rank")
+        && call.partition.is_empty()
+        && call.order == keys
 }
 
 /// Each field as a column.
