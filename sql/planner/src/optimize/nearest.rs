@@ -39,8 +39,12 @@ pub(super) fn estimate(estimator: &Estimator<'_>, scan: &Scan, share: f64) -> Es
     }
 }
 
-/// Adjusts the other paths, if one of them is through a vector index.
-pub(super) fn price_rivals(estimator: &Estimator<'_>, priced: &mut Vec<(Path, Estimate)>) {
+/// Adjusts the other paths, if one of them is through a vector index. They compute the distances of the `rows` that pass the filter.
+pub(super) fn price_rivals(
+    estimator: &Estimator<'_>,
+    rows: f64,
+    priced: &mut Vec<(Path, Estimate)>,
+) {
     let is_nearest = |path: &Path| matches!(path.access, Access::Nearest(_));
     if !priced.iter().any(|(path, _)| is_nearest(path)) {
         return;
@@ -49,6 +53,6 @@ pub(super) fn price_rivals(estimator: &Estimator<'_>, priced: &mut Vec<(Path, Es
         priced.retain(|(path, _)| !path.access.is_whole_table());
     }
     for (_, cost) in priced.iter_mut().filter(|(path, _)| !is_nearest(path)) {
-        cost.total += cost.rows * DISTANCE;
+        cost.total += rows.min(cost.rows) * DISTANCE;
     }
 }

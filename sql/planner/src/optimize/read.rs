@@ -104,7 +104,7 @@ pub(super) fn candidates(estimator: &Estimator<'_>, request: &Request<'_>) -> Ve
             priced.iter_mut().filter(|(path, _)| !matches!(path.access, Access::Inverted(_)));
         others.for_each(|(_, cost)| cost.total += cost.rows * test_cost);
     }
-    nearest::price_rivals(estimator, &mut priced);
+    nearest::price_rivals(estimator, rows, &mut priced);
     let is_selective =
         priced.iter().any(|(_, cost)| cost.rows < cost::SELECTIVE_SHARE * table_rows);
     let savings =
