@@ -25,3 +25,5 @@ SELECT relacl FROM pg_class WHERE relname = 'lease';
 SELECT fed.*, relreplident, rowfilter, pubupdate FROM fed, pg_class, pg_publication_tables, pg_publication WHERE relname = 'fed';
 SELECT reloptions FROM pg_class, cart WHERE relname = 'cart';
 SELECT * FROM embedded WHERE v = '[1,-2.5]' UNION ALL SELECT * FROM embedded WHERE s = '{2:-1,9:3}/9';
+SET enable_seqscan = off;
+SELECT n FROM near ORDER BY v <-> (SELECT v FROM near WHERE n = 210), n LIMIT 5;
