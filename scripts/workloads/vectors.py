@@ -90,8 +90,9 @@ def recall(found: list[set[int]], queries: Matrix, rows: Matrix, tags: int = 100
 
 
 def await_empty_queue(server: Server) -> None:
-    explain = "EXPLAIN ANALYZE " + SEARCH.format("true").replace("$1", "(SELECT v FROM items WHERE id = 1)")
     session, began = Session(server), time.monotonic()
+    [(query,)] = session.query("SELECT quote_literal(v) FROM items WHERE id = 1")
+    explain = "EXPLAIN ANALYZE " + SEARCH.format("true").replace("$1", query or "")
     while server.name == "shanghai" and "queued=0" not in str(session.query(explain)):
         time.sleep(0.02 + (time.monotonic() - began) / 4)
 
