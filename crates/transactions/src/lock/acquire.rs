@@ -387,6 +387,10 @@ impl Locker<'_> {
                     values.push(LockedValue::Locked { value, committed_at, there_since });
                     continue;
                 }
+                // Only a request that meets such a transaction ends it, so NOWAIT and SKIP LOCKED must do so too.
+                Some(met) if self.is_abandoned(&self.gate.state.lock(), met.mark.start) => {
+                    return Ok(Err((at, met)));
+                }
                 Some(Met { stage: Stage::Open | Stage::Prepared { .. }, .. })
                     if wait == WaitPolicy::NoWait =>
                 {

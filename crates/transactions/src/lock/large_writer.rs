@@ -19,7 +19,7 @@ const ROOM_WAIT_MAX: Duration = Duration::from_secs(1);
 
 impl RangeContext<'_> {
     /// Whether this leader has not heard of the large transaction `txn` for so long that it has expired.
-    fn is_abandoned(&self, state: &GateState, txn: TxnId) -> bool {
+    pub(super) fn is_abandoned(&self, state: &GateState, txn: TxnId) -> bool {
         let now = self.now();
         now >= state.since + TXN_EXPIRY && !self.node.locks.lock().is_alive(txn, now)
     }

@@ -432,6 +432,28 @@ async fn a_write_without_a_lock_rolls_back_an_abandoned_transaction() {
 }
 
 #[tokio::test]
+async fn a_lock_that_does_not_wait_rolls_back_an_abandoned_transaction() {
+    for wait in [WaitPolicy::NoWait, WaitPolicy::SkipLocked] {
+        let clock = Arc::new(HandClock::default());
+        let leader = led_by(clock.clone());
+        leader.done(leader.insert(1, 1, &[("a", "1")])).await;
+        clock.pass(2 * TXN_EXPIRY);
+        let request = RangeRequest::Lock {
+            txn: TxnId(2),
+            keys: vec![key("a")],
+            held: Vec::new(),
+            mode: LockMode::Exclusive,
+            wait,
+            snapshot: None,
+        };
+        let Ok(RangeResponse::Locked(locked)) = leader.ask(request).await else {
+            panic!("{wait:?} is refused")
+        };
+        assert!(matches!(locked[..], [LockedValue::Locked { value: None, .. }]), "{locked:?}");
+    }
+}
+
+#[tokio::test]
 async fn locks_and_hidden_versions_keep_each_other_out() {
     let leader = Leader::new(RANGE);
     let seen = committed(leader.ask(commit(1, "row", "old", None)).await);
