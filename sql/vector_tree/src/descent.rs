@@ -54,7 +54,8 @@ impl Descent {
         store: &S,
     ) -> Result<Vec<PartitionId>, S::Error> {
         for above in (usize::from(level) + 1..self.frontiers.len()).rev() {
-            let parents = self.take(above, total.max(BEAM_MIN), tree, store).await?;
+            // Each parent has at least two children.
+            let parents = self.take(above, total.div_ceil(2).max(BEAM_MIN), tree, store).await?;
             tree.load(&parents, store).await?;
             self.open(above, &parents, tree);
         }

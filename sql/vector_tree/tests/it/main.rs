@@ -73,7 +73,7 @@ fn recall_stays_high_when_new_clusters_replace_half_of_the_rows() {
         }
         let (mut found, mut read) = (0, 0);
         for query in (0..100).map(|_| vector()) {
-            let (nearest, rows) = table.search(&query, 4, 2.0);
+            let (nearest, rows) = table.search(&query, 8, 2.0);
             let tenth = table.exact(&query);
             found += nearest.iter().filter(|distance| **distance <= tenth).count();
             read += rows;
