@@ -10,7 +10,8 @@ RELEASE := $(CARGO_TARGET_DIR)/release/shanghai
 # ends in what it is compiled for: on x86-64, see .cargo/config.toml.
 ROCKSDB_VERSION := $(shell sed -n '/^name = "librocksdb-sys"/{n;s/.*"\(.*\)"/\1/p}' Cargo.lock)
 export ROCKSDB_LIB_DIR ?= $(HOME)/.cache/shanghai/rocksdb-$(ROCKSDB_VERSION)-$(subst x86_64,x86-64-v2,$(shell uname -m))
-export ROCKSDB_STATIC := 1
+# Without it, rustc leaves the library to the linker, and so the crates compile before it exists.
+unexport ROCKSDB_STATIC
 ARGS ?=
 
 # Cargo's arguments that optimise our crates. Dependencies keep their settings, so they are not compiled again.
@@ -26,20 +27,21 @@ WITH_PLANTED_BUGS := --config profile.dev.package.core_domain.debug-assertions=t
 
 ## env: what to evaluate in a shell that calls cargo directly: eval $(make -s env)
 env:
-	@echo export CARGO_TARGET_DIR=$(CARGO_TARGET_DIR) ROCKSDB_LIB_DIR=$(ROCKSDB_LIB_DIR) ROCKSDB_STATIC=1
+	@echo export CARGO_TARGET_DIR=$(CARGO_TARGET_DIR) ROCKSDB_LIB_DIR=$(ROCKSDB_LIB_DIR)
 
 ## setup: the system packages that are missing (asks apt only if something is)
 setup:
 	@scripts/setup
-	@scripts/rocksdb $(ROCKSDB_LIB_DIR) $(CARGO_TARGET_DIR)
+	@scripts/huge-pages scripts/rocksdb $(ROCKSDB_LIB_DIR)
 
 ## setup-tests: the same for what only tests and linters need
 setup-tests: setup
 	@scripts/setup-tests
 
 ## build: the optimised binary; prints its path last
-build: setup
-	@scripts/huge-pages cargo build --workspace --bin shanghai $(OPTIMISED)
+build:
+	@scripts/setup
+	@scripts/huge-pages scripts/rocksdb $(ROCKSDB_LIB_DIR) cargo build --workspace --bin shanghai $(OPTIMISED)
 	@scripts/refuse-planted-bugs $(CARGO_TARGET_DIR)/debug/shanghai
 	@install -C -D $(CARGO_TARGET_DIR)/debug/shanghai $(BINARY)
 	@echo $(BINARY)
