@@ -29,6 +29,7 @@ use core_domain::key::TABLE_PREFIX;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::time::{cluster_micros, machine_micros};
 use core_domain::{EventBus, Key, KvStore, LocalEvents, NodeId, NodeState, RangeId, Span};
+use futures::future::BoxFuture;
 use placement::Attraction;
 use query::{CLOSE_INTERVAL, TxnCoordinator};
 use replication::{ApplyBacklog, LogDelay, NoTrace, SYSTEM_RANGE, Store, Tuning};
@@ -48,7 +49,11 @@ impl Components {
     ///
     /// # Errors
     /// Of the disk; another copy of the node is running; the configuration does not fit the cluster.
-    pub async fn start(parts: Parts, config: Config) -> Result<Self> {
+    pub fn start(parts: Parts, config: Config) -> BoxFuture<'static, Result<Self>> {
+        Box::pin(Self::take_steps(parts, config))
+    }
+
+    async fn take_steps(parts: Parts, config: Config) -> Result<Self> {
         let mut startup = Startup::identify(parts, config).await?;
         let kv = startup.open_kv().await?;
         startup.start_placement(&kv)?;

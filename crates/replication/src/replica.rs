@@ -38,9 +38,10 @@ use crate::raft_types::{Metrics, MetricsWatch, Proposal, TypeConfig};
 use crate::tuning::Tuning;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{LogSequenceNumber, NodeId, RangeId, ReplicaId};
+use futures::future::BoxFuture;
 use mirror::{Mirror, Watched};
 use openraft::async_runtime::WatchReceiver;
-use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader, RaftError};
+use openraft::errors::{ClientWriteError, Fatal, ForwardReason, ForwardToLeader, RaftError};
 use openraft::type_config::TypeConfigExt;
 use openraft::{LogIdOptionExt, ReadPolicy};
 use parking_lot::{Mutex, RwLock};
@@ -757,7 +758,7 @@ async fn run(
     let enable_elect = !is_marked_for_rebuild(&*around.engine, range)?;
     let config = Arc::new(openraft::Config { enable_elect, ..tuning.raft_config(range)? });
     let raft =
-        Raft::new(id, config, network, log.clone(), machine.clone()).await.map_err(|fatal| {
+        start_raft(id, config, network, log.clone(), machine.clone()).await.map_err(|fatal| {
             match machine.needs_snapshot() {
                 true => ReplicationError::Damaged(fatal.to_string()),
                 false => ReplicationError::Stopped { range, reason: fatal.to_string() },
@@ -765,4 +766,15 @@ async fn run(
         })?;
     let metrics = raft.metrics();
     Ok(Running { raft, machine, log, metrics, pulse, wanted, roused: Notify::new() })
+}
+
+/// Boxed, or each crate that starts a replica would compile openraft's core again.
+fn start_raft(
+    id: ReplicaId,
+    config: Arc<openraft::Config>,
+    network: Network,
+    log: Arc<GroupLog>,
+    machine: Machine,
+) -> BoxFuture<'static, std::result::Result<Raft, Fatal<TypeConfig>>> {
+    Box::pin(Raft::new(id, config, network, log, machine))
 }
