@@ -83,6 +83,14 @@ groups:
         annotations:
           summary: "Writes on {{ $labels.instance }} wait for compactions."
           runbook: docs/runbook.md#a-statement-is-slow
+      - alert: ShanghaiVectorIndexBehind
+        expr: shanghai_vector_indexes_behind > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} uses a vector index whose queue is long or cannot be drained."
+          runbook: docs/runbook.md#a-statement-is-slow
       - alert: ShanghaiConnectionsNearLimit
         expr: shanghai_sessions / shanghai_sessions_max > 0.9
         for: 5m

@@ -30,6 +30,8 @@ tests:
       - { series: 'shanghai_log_fsync_duration_seconds_bucket{instance="well", le="+Inf"}', values: 0+100x20 }
       - { series: 'shanghai_storage_write_stall_seconds_total{instance="sick"}', values: 0+10x20 }
       - { series: 'shanghai_storage_write_stall_seconds_total{instance="well"}', values: 0+1x20 }
+      - { series: 'shanghai_vector_indexes_behind{instance="sick"}', values: 1x20 }
+      - { series: 'shanghai_vector_indexes_behind{instance="well"}', values: 0x10 1x9 }
       - { series: 'shanghai_sessions{instance="sick"}', values: 95x20 }
       - { series: 'shanghai_sessions{instance="well"}', values: 50x20 }
       - { series: 'shanghai_sessions_max{instance="sick"}', values: 100x20 }
@@ -50,7 +52,7 @@ tests:
       - expr: count by (instance) (ALERTS{alertstate="firing"})
         eval_time: 19m
         exp_samples:
-          - { labels: '{instance="sick"}', value: 17 }
+          - { labels: '{instance="sick"}', value: 18 }
     alert_rule_test:
       - alertname: ShanghaiPeerMissing
         eval_time: 3m

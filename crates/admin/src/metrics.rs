@@ -148,6 +148,11 @@ fn samples(node: &Node) -> Vec<Metric> {
             "Memory that the column cache holds.",
             server.column_cache_bytes() as f64,
         ),
+        Metric::gauge(
+            "shanghai_vector_indexes_behind",
+            "Vector indexes in use here whose queue is long or cannot be drained.",
+            server.vector_indexes_behind() as f64,
+        ),
         Metric::counter(
             "shanghai_replicas_replaced_total",
             "Replicas that were damaged or differed from the others, and were emptied to be rebuilt.",

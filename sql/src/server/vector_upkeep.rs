@@ -36,6 +36,11 @@ impl Server {
         });
     }
 
+    /// Of the vector indexes that this node has used lately, those whose queue is long or cannot be drained.
+    pub fn vector_indexes_behind(&self) -> usize {
+        self.shared.vector_backlog.behind()
+    }
+
     /// Drains one batch, unless another transaction is doing so. Returns the state of the queue before that.
     pub(crate) async fn drain_vector_queue(&self, index: Oid) -> SqlResult<QueueState> {
         let txn = store::begin(&*self.kv).await?;

@@ -233,3 +233,21 @@ async fn what_the_background_could_not_index_is_refused() {
         assert!(answer.contains(sqlstate), "{sql}: {answer}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_queue_that_cannot_be_drained_is_counted_until_it_can() {
+    let (db, mut c) = with_rows().await;
+    let define =
+        |rest| format!("create or replace function f(vector) returns vector immutable {rest}");
+    let (inlined, called) = (
+        define("language sql as 'select $1'"),
+        define("language plpgsql as 'begin return $1; end'"),
+    );
+    run(&mut c, &format!("{inlined}; create index on t using ivfflat ((f(v)::vector(2)))")).await;
+    run(&mut c, &format!("{called}; insert into t values (1000, '[100.3,0]')")).await;
+    until("the index is behind", async || db.server.vector_indexes_behind() == 1).await;
+    run(&mut c, &inlined).await;
+    until("it has caught up", async || db.server.vector_indexes_behind() == 0).await;
+    let nearest = NEAREST.replace("v <->", "f(v)::vector(2) <->");
+    assert!(assert_exact(&mut c, &nearest).await.contains("queued=0"));
+}

@@ -77,6 +77,12 @@ impl Backlog {
         Ok(())
     }
 
+    /// How many queues were long at the last attempt to drain them, or failed it.
+    pub fn behind(&self) -> usize {
+        let is_behind = |poll: &&Poll| !matches!(poll.state, QueueState::Empty | QueueState::Short);
+        self.indexes.lock().values().filter(is_behind).count()
+    }
+
     /// Waits until some indexes are due. Each must then be [reported](Self::report).
     pub async fn due(&self) -> Vec<Oid> {
         loop {
