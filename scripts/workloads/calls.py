@@ -1,19 +1,18 @@
 """Calls to other nodes that the shop's queries make at a node that leads none of their ranges."""
 
 import re
-import time
 
 import queries
 import report
 import settings
 import shop
-from servers import Pair, Server, Session, StatementError
+from processes import transfer_leaders
+from servers import Pair, Server, Session
 from shop_data import Shop
 
 # A read of a table takes one call for an index and one for the rows, for each of a few batches of growing size.
 CALLS_PER_READ_MAX = 8
 EXECUTIONS = 5
-TRANSFER_SECONDS = 60
 
 
 def run(servers: Pair[Server]) -> bool:
@@ -23,7 +22,7 @@ def run(servers: Pair[Server]) -> bool:
         session = Session(loaded.shanghai)
         worst = 0.0
         for query in filter(lambda each: each.few_rows, queries.read("shop_queries.sql")):
-            give_leaders_away(session)
+            transfer_leaders(session, to_this_node=False)
             measurement = queries.Measurement(loaded, query, data.parameters(), prepared=False)
             measurement.run(1)
             calls, reads, keys = max(counts(session, measurement.draw().text.decode()) for _ in range(EXECUTIONS))
@@ -39,17 +38,3 @@ def counts(session: Session, sql: str) -> tuple[int, int, int]:
     plan = "\n".join(str(row[0]) for row in session.query(f"EXPLAIN (ANALYZE) {sql}"))
     keys = [int(count) for count in re.findall(r"Store: keys=(\d+)", plan)]
     return sum(int(count) for count in re.findall(r" remote=(\d+)", plan)), len(keys), sum(keys)
-
-
-def give_leaders_away(session: Session) -> None:
-    other = session.query("SELECT min(node_id) FROM shanghai.nodes WHERE NOT is_local")[0][0]
-    led_here = "SELECT range_id FROM shanghai.ranges JOIN shanghai.nodes ON node_id = leader_node WHERE is_local"
-    deadline = time.monotonic() + TRANSFER_SECONDS
-    while ranges := session.query(led_here):
-        try:
-            session.query(f"ALTER RANGE {ranges[0][0]} TRANSFER LEADER TO {other}")
-        except StatementError:
-            # Refused while the other replica is behind.
-            if time.monotonic() > deadline:
-                raise
-            time.sleep(0.2)

@@ -9,10 +9,24 @@ from contextlib import ExitStack
 
 import settings
 from feeds import REST_SECONDS, SCALE, cluster, share
-from servers import Session, StatementError
+from processes import transfer_leaders
+from servers import Server, Session, StatementError
 from size import pgbench, throughput
 
 KEY_VARIABLE = "SHANGHAI_ENCRYPTION_KEY_COMMAND"
+TURN_SECONDS = max(1, settings.SECONDS_EACH // 4)
+
+
+def rate(server: Server) -> float:
+    # Otherwise it would depend on whether the clients' node happens to lead.
+    transfer_leaders(Session(server), to_this_node=True)
+    return throughput("tpcb-like", server, TURN_SECONDS)
+
+
+def share_in_turns(encrypted: Server, plain: Server) -> float:
+    """The turns are symmetric, so that a drift of the machine's speed cancels out."""
+    first, plain_rates, last = rate(encrypted), rate(plain) + rate(plain), rate(encrypted)
+    return (first + last) / plain_rates
 
 
 def measure(name: str, binary: str, count: int) -> None:
@@ -26,7 +40,7 @@ def measure(name: str, binary: str, count: int) -> None:
         for server in (plain, encrypted):
             pgbench(server, "-i", "-q", "-s", SCALE)
         time.sleep(REST_SECONDS)
-        ratios = [throughput("tpcb-like", encrypted) / throughput("tpcb-like", plain) for _ in range(settings.ROUNDS)]
+        ratios = [share_in_turns(encrypted, plain) for _ in range(3 * settings.ROUNDS)]
         share(f"{name}: TPC-B with encryption", ratios, 0.9)
 
 

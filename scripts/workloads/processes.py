@@ -56,6 +56,21 @@ def wait_until(server: Server, condition: str, seconds: float = SETTLE_SECONDS) 
     raise StatementError(server.name, f"{condition}: {problem}")
 
 
+def transfer_leaders(session: Session, *, to_this_node: bool) -> None:
+    """Makes the session's node the leader of all ranges, or of none."""
+    [(target,)] = session.query(f"SELECT min(node_id) FROM shanghai.nodes WHERE is_local = {to_this_node}")
+    misplaced = f"SELECT range_id FROM shanghai.ranges JOIN shanghai.nodes ON node_id = leader_node WHERE is_local <> {to_this_node}"
+    deadline = time.monotonic() + SETTLE_SECONDS
+    while ranges := session.query(misplaced):
+        try:
+            session.query(f"ALTER RANGE {ranges[0][0]} TRANSFER LEADER TO {target}")
+        except StatementError:
+            # Refused while the other replica is behind.
+            if time.monotonic() > deadline:
+                raise
+            time.sleep(0.2)
+
+
 @contextmanager
 def memory_limit(megabytes: int) -> Iterator[list[str]]:
     """The start of a command line whose processes, with their page cache, get that much memory.
