@@ -110,8 +110,8 @@ def insert(server: Server, first: int, vectors: Matrix) -> None:
     await_empty_queue(server)
 
 
-def compare(servers: Pair[Server], vectors: Matrix) -> tuple[Matrix, float]:
-    """Returns the rows that the table then has, and Shanghai's queries a second."""
+def compare(servers: Pair[Server], vectors: Matrix) -> Matrix:
+    """Returns the rows that the table then has."""
     queries, rows, later = vectors[:QUERIES], vectors[QUERIES:-INSERTS], vectors[-INSERTS:]
     for server in servers:
         create(server, rows)
@@ -130,7 +130,7 @@ def compare(servers: Pair[Server], vectors: Matrix) -> tuple[Matrix, float]:
             report.line(f"vectors: filter of {tags / 10} %, {server.name}", text)
     inserts = Pair(*(INSERTS / seconds(partial(insert, own, len(rows), later)) for own in servers))
     report.rate("vectors: inserts a second", inserts, 1)
-    return vectors[QUERIES:], rates.shanghai
+    return vectors[QUERIES:]
 
 
 def replace_half(server: Server, rows: Matrix) -> None:
@@ -150,15 +150,24 @@ def replace_half(server: Server, rows: Matrix) -> None:
     report.line("vectors: half replaced", f"{text}   {report.bar('0.9 of fresh', aged >= 0.9 * fresh)}")
 
 
-def grow(server: Server, rate: float) -> None:
-    queries, rows = np.split(clustered(10 * settings.VECTOR_ROWS + QUERIES, seed=1), [QUERIES])
+def build(server: Server, count: int) -> tuple[Matrix, float]:
+    """Returns queries for the new index, and their rate at the first time."""
+    queries, rows = np.split(clustered(count + QUERIES, seed=1), [QUERIES])
     create(server, rows)
-    build = seconds(partial(server.psql, "-c", INDEX))
-    found, first_rate = search(server, queries)
-    ratio = rate / best_rate(server, queries)
-    text = f"build {build:.0f} s, recall {recall(found, queries, rows):.3f}, time ratio {ratio:.2f}"
-    text += f" (uncached {rate / first_rate:.2f})   {report.bar('at most 3', ratio <= 3)}"
-    report.line("vectors: ten times the rows", text)
+    duration = seconds(partial(server.psql, "-c", INDEX))
+    found, rate = search(server, queries)
+    report.line(f"vectors: {count} rows", f"build {duration:.0f} s, recall {recall(found, queries, rows):.3f}")
+    return queries, rate
+
+
+def grow(small: Server, large: Server) -> None:
+    small_queries, small_rate = build(small, settings.VECTOR_ROWS)
+    large_queries, large_rate = build(large, 10 * settings.VECTOR_ROWS)
+    # In turns, because the machine's speed drifts.
+    ratios = [best_rate(small, small_queries) / best_rate(large, large_queries) for _ in range(3 * settings.ROUNDS)]
+    ratio = statistics.median(ratios)
+    text = f"time ratio {ratio:.2f}, at worst {max(ratios):.2f}, at the first time {small_rate / large_rate:.2f}"
+    report.line("vectors: ten times the rows", f"{text}   {report.bar('at most 3', ratio <= 3)}")
 
 
 def run(servers: Pair[Server]) -> bool:
@@ -166,7 +175,8 @@ def run(servers: Pair[Server]) -> bool:
         if settings.VECTOR_FILE:
             compare(inside, np.load(settings.VECTOR_FILE))
         else:
-            rows, rate = compare(inside, clustered(QUERIES + settings.VECTOR_ROWS + INSERTS, seed=1))
+            rows = compare(inside, clustered(QUERIES + settings.VECTOR_ROWS + INSERTS, seed=1))
             replace_half(inside.shanghai, rows)
-            grow(inside.shanghai, rate)
+            with database(servers, "vectors_large", lambda _: None) as large:
+                grow(inside.shanghai, large.shanghai)
     return True
