@@ -243,6 +243,7 @@ async fn a_queue_that_cannot_be_drained_is_counted_until_it_can() {
         define("language sql as 'select $1'"),
         define("language plpgsql as 'begin return $1; end'"),
     );
+    run(&mut c, "drop index near").await;
     run(&mut c, &format!("{inlined}; create index on t using ivfflat ((f(v)::vector(2)))")).await;
     run(&mut c, &format!("{called}; insert into t values (1000, '[100.3,0]')")).await;
     until("the index is behind", async || db.server.vector_indexes_behind() == 1).await;

@@ -14,6 +14,7 @@ use tokio::sync::Notify;
 /// A short queue is drained so often. Each time, searches lose the partitions that they have cached.
 const INTERVAL: Duration = Duration::from_millis(50);
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(1);
+/// An index is then forgotten, unless its last drain has failed.
 const IDLE_TIME_MAX: Duration = Duration::from_mins(10);
 /// While a queue is long, the sessions of a node together add one row in this time.
 const DELAY_PER_ROW: Duration = Duration::from_millis(1);
@@ -88,7 +89,9 @@ impl Backlog {
         loop {
             let (due, is_idle) = {
                 let (now, mut indexes) = (Instant::now(), self.indexes.lock());
-                indexes.retain(|_, poll| now < poll.active + IDLE_TIME_MAX);
+                indexes.retain(|_, poll| {
+                    poll.state == QueueState::Unknown || now < poll.active + IDLE_TIME_MAX
+                });
                 let mut due = Vec::new();
                 for (index, poll) in indexes
                     .iter_mut()
@@ -138,6 +141,6 @@ impl Poll {
             QueueState::Empty | QueueState::Short | QueueState::LongAndBusy => INTERVAL,
             QueueState::Unknown => PAUSE_AFTER_FAILURE,
         };
-        least.max(self.polled.saturating_duration_since(self.active) / 2)
+        least.max(self.polled.saturating_duration_since(self.active).min(IDLE_TIME_MAX) / 2)
     }
 }
