@@ -85,3 +85,16 @@ fn recall_stays_high_when_new_clusters_replace_half_of_the_rows() {
         );
     }
 }
+
+#[test]
+fn splits_move_rows_to_their_nearest_leaves() {
+    let (mut random, mut table) = (StdRng::seed_from_u64(1), Table::new(8, 32));
+    let vectors = Vec::from_iter((0..4000).map(|_| around(&[0.0; 8], 1.0, &mut random)));
+    for (id, vector) in (0..).zip(&vectors) {
+        let row = table.set(id, Some(table.position(vector)));
+        table.refresh(vec![row]);
+    }
+    let found = vectors.iter().filter(|own| table.search(own, 1, 9.0).0[0] == 0.0).count();
+    // Without the moves that follow a split, about 3,300 are.
+    assert!(found >= 3700, "{found} of 4000 rows are in the leaf that is nearest to them");
+}

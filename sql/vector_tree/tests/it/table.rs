@@ -108,7 +108,8 @@ impl Table {
             );
             found.sort_by(f32::total_cmp);
             if found.len() == before {
-                return (found[..10].to_vec(), before);
+                found.truncate(10);
+                return (found, before);
             }
         }
     }
