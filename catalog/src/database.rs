@@ -110,13 +110,6 @@ pub struct MembershipOptions {
     pub set: Option<bool>,
 }
 
-impl MembershipOptions {
-    /// Whether storing them needs [`core_domain::Feature::LateSql`].
-    pub fn is_late(self) -> bool {
-        self.inherit.is_some() || self.set == Some(false)
-    }
-}
-
 /// What a comment is attached to, addressed as in pg_description: the catalog that lists the
 /// object (1259 for relations, 1262 for databases, ...), its OID, and a column number or zero.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

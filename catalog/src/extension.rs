@@ -1,6 +1,7 @@
 //! Extensions. All of them are built in; CREATE EXTENSION makes their types and functions visible in one schema.
 
 use crate::{Catalog, Oid};
+use datum::Since;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -22,8 +23,7 @@ pub struct Extension {
     pub comment: &'static str,
     /// Its OID, if every database has it in `pg_catalog` from the start.
     pub preinstalled: Option<Oid>,
-    /// It came with format 8.
-    pub is_late: bool,
+    pub since: Since,
     /// An extension that must be created first.
     pub requires: Option<&'static str>,
     types: &'static [&'static str],
@@ -35,7 +35,7 @@ pub static EXTENSIONS: [Extension; 18] = [
         name: "bloom",
         version: "1.0",
         comment: "bloom access method - signature file based index",
-        is_late: true,
+        since: Since(8),
         ..Extension::PLAIN
     },
     Extension {
@@ -61,7 +61,7 @@ pub static EXTENSIONS: [Extension; 18] = [
         name: "cube",
         version: "1.5",
         comment: "data type for multidimensional cubes",
-        is_late: true,
+        since: Since(8),
         types: &["cube"],
         functions: &[
             "cube",
@@ -87,7 +87,7 @@ pub static EXTENSIONS: [Extension; 18] = [
         name: "earthdistance",
         version: "1.1",
         comment: "calculate great-circle distances on the surface of the Earth",
-        is_late: true,
+        since: Since(8),
         requires: Some("cube"),
         types: &["earth"],
         functions: &[
@@ -107,7 +107,7 @@ pub static EXTENSIONS: [Extension; 18] = [
         name: "fuzzystrmatch",
         version: "1.1",
         comment: "determine similarities and distance between strings",
-        is_late: true,
+        since: Since(8),
         functions: &[
             "difference",
             "dmetaphone",
@@ -156,7 +156,7 @@ pub static EXTENSIONS: [Extension; 18] = [
         name: "intarray",
         version: "1.5",
         comment: "functions, operators, and index support for 1-D arrays of integers",
-        is_late: true,
+        since: Since(8),
         types: &["query_int"],
         functions: &[
             "icount",
@@ -174,7 +174,7 @@ pub static EXTENSIONS: [Extension; 18] = [
         name: "ltree",
         version: "1.2",
         comment: "data type for hierarchical tree-like structures",
-        is_late: true,
+        since: Since(8),
         types: &["lquery", "ltree", "ltxtquery"],
         functions: &["index", "lca", "ltree2text", "nlevel", "subltree", "subpath", "text2ltree"],
         ..Extension::PLAIN
@@ -241,7 +241,7 @@ pub static EXTENSIONS: [Extension; 18] = [
         name: "tablefunc",
         version: "1.0",
         comment: "functions that manipulate whole tables, including crosstab",
-        is_late: true,
+        since: Since(8),
         functions: &["connectby", "crosstab", "crosstab2", "crosstab3", "crosstab4", "normal_rand"],
         ..Extension::PLAIN
     },
@@ -274,7 +274,7 @@ pub static EXTENSIONS: [Extension; 18] = [
         name: "vector",
         version: "0.8.1",
         comment: "vector data type and ivfflat and hnsw access methods",
-        is_late: true,
+        since: Since(8),
         types: &["halfvec", "sparsevec", "vector"],
         functions: &[
             "binary_quantize",
@@ -300,7 +300,7 @@ impl Extension {
         version: "",
         comment: "",
         preinstalled: None,
-        is_late: false,
+        since: Since::ALWAYS,
         requires: None,
         types: &[],
         functions: &[],

@@ -79,12 +79,6 @@ impl TableDescriptor {
     pub fn is_read_mostly(&self) -> bool {
         self.options.iter().any(|(name, value)| name == READ_MOSTLY && boolean(value) == Some(true))
     }
-
-    /// Whether it has options that nodes below [`Feature::Regions`](core_domain::Feature::Regions) do not obey.
-    pub fn needs_regions(&self) -> bool {
-        let is_inherited = |name| self.is_partitioned() && placement::is_placement(name);
-        self.options.iter().any(|(name, _)| name == READ_MOSTLY || is_inherited(name))
-    }
 }
 
 pub(crate) fn boolean(value: &str) -> Option<bool> {

@@ -70,7 +70,7 @@ pub struct TableDescriptor {
     /// Of a partition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partition_of: Option<PartitionOf>,
-    /// What CREATE STATISTICS has defined. It needs [`core_domain::Feature::StatisticsObjects`].
+    /// What CREATE STATISTICS has defined.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub statistics: Vec<StatisticsObject>,
     #[serde(default, skip_serializing_if = "Inheritance::is_empty")]

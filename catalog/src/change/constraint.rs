@@ -184,9 +184,12 @@ impl CatalogChange {
                 free_name(&edited.name, part, "check", |n| edited.constraint_named(n).is_some())
             }
         };
-        let no_inherit = new.no_inherit && !self.has_older_nodes;
-        let check =
-            CheckConstraint { sql: new.sql, columns, no_inherit, not_enforced: new.not_enforced };
+        let check = CheckConstraint {
+            sql: new.sql,
+            columns,
+            no_inherit: new.no_inherit,
+            not_enforced: new.not_enforced,
+        };
         if let Some(inherited) = self.declare_inherited_check(table, &name, &check)? {
             return Ok(inherited);
         }
@@ -197,7 +200,7 @@ impl CatalogChange {
             self.notice(format!("merging constraint \"{name}\" with inherited definition"));
             return Ok(own.oid);
         }
-        if !no_inherit {
+        if !new.no_inherit {
             self.refuse_only_parent(table, "constraint must be added to child tables too")?;
         }
         let oid = self.attach_constraint(table, name, kind, !new.not_valid, false, false)?;

@@ -205,7 +205,7 @@ impl CatalogChange {
         &self.catalog
     }
 
-    /// Leaves out what the previous release accepts and does not store: options of indexes, and NO INHERIT.
+    /// Stores nothing that the previous release would misread.
     pub fn suit_older_nodes(&mut self) {
         self.has_older_nodes = true;
     }

@@ -41,7 +41,7 @@ impl CatalogChange {
     /// 42710 if the name is taken, 55000 if the column's constraint was given another name.
     pub fn add_not_null(&mut self, table: Oid, column: &str, name: Option<&str>) -> Result<()> {
         self.set_not_null(table, column)?;
-        let Some(name) = name.filter(|_| !self.has_older_nodes) else { return Ok(()) };
+        let Some(name) = name else { return Ok(()) };
         let own = self.table(table)?;
         let given = own.column_named(column).and_then(|(_, found)| found.not_null_name.as_deref());
         let has_parent = own.parent().is_some() || !own.inheritance.parents.is_empty();
@@ -84,12 +84,6 @@ impl CatalogChange {
         let own = self.table(table)?;
         let found = own.not_null_named(from).filter(|_| own.constraint_named(from).is_none());
         let Some(column) = found else { return Ok(false) };
-        if self.has_older_nodes {
-            return Err(CatalogError::new(
-                "55000",
-                "names of not-null constraints need cluster version 8",
-            ));
-        }
         if self.inherits_not_null(&own, &column.name) {
             let message = format!("cannot rename inherited constraint \"{from}\"");
             return Err(CatalogError::new("42P16", message));

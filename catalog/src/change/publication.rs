@@ -123,11 +123,6 @@ impl CatalogChange {
         let mut table = self.edit_table(table)?;
         table.publishing.identity = match identity {
             ReplicaIdentity::Default => ReplicaIdentity::Default,
-            _ if self.has_older_nodes => {
-                let message = "REPLICA IDENTITY is ignored: change feeds need cluster version 8";
-                self.notices_push("01000", message.to_owned(), None);
-                return Ok(());
-            }
             ReplicaIdentity::Nothing => ReplicaIdentity::Nothing,
             ReplicaIdentity::Full => ReplicaIdentity::Full,
             ReplicaIdentity::Index(name) => ReplicaIdentity::Index(identity_index(&table, name)?),

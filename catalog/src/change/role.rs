@@ -93,13 +93,6 @@ impl CatalogChange {
             let what = "role \"pg_database_owner\" cannot have explicit members or be a member of any role";
             return Err(CatalogError::new("0LP01", what));
         }
-        let mut late = [predefined::MAINTAIN, predefined::CREATE_SUBSCRIPTION].into_iter();
-        if self.has_older_nodes
-            && let Some(late) = late.find(|own| [role, member].contains(own))
-        {
-            let message = format!("{} needs cluster version 8", self.catalog.role_name(late));
-            return Err(CatalogError::new("55000", message));
-        }
         if self.catalog.member_roles(role).contains(&member) {
             let name = |oid| self.catalog.role_name(oid);
             let (role, member) = (name(role), name(member));

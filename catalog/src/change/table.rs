@@ -172,7 +172,7 @@ impl CatalogChange {
             identity: None,
             default_sequences,
             collation: new.collation,
-            not_null_name: new.not_null_name.filter(|_| !self.has_older_nodes),
+            not_null_name: new.not_null_name,
             ty: new.ty,
         });
         self.put_table(edited);
@@ -334,9 +334,6 @@ impl CatalogChange {
         self.settle_collations(&table, &mut index);
         self.check_key_equality(&table, &index)?;
         index.oid = self.allocate_oid();
-        if self.has_older_nodes {
-            index.options.clear();
-        }
         if index.id == 0 {
             index.id = table.next_index;
             table.next_index += 1;

@@ -34,7 +34,7 @@ pub(super) fn extension_users(catalog: &Catalog, oid: Oid, add: &mut impl FnMut(
     let is_meant = |name: &str, sql: &str| {
         let overloads =
             catalog.resolve_routines(own.database, &[], catalog.schema_name(own.schema), name);
-        let may_lack_mark = Extension::named(&own.name).is_none_or(|own| !own.is_late);
+        let may_lack_mark = Extension::named(&own.name).is_none_or(|own| !own.since.is_late());
         overloads.is_empty()
             || may_lack_mark
             || Extension::with_type(name).is_some()

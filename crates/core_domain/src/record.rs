@@ -24,7 +24,7 @@ use thiserror::Error;
 
 /// The format of the data that this release writes (docs/formats.md). A data directory records it,
 /// and nodes compare it when they connect, because they copy records to each other.
-pub const FORMAT: u32 = 8;
+pub const FORMAT: u32 = 9;
 
 /// The deepest nesting of structs, lists and variants that [`decode`] accepts.
 pub const DEPTH_MAX: usize = 128;

@@ -4,9 +4,9 @@
 //! before, which is what lets an operator upgrade one node at a time:
 //!
 //! ```text
-//! binaries   7 7 7 ─▶ 8 7 7 ─▶ 8 8 7 ─▶ 8 8 8 ─▶ 8 8 8
-//! cluster      7        7        7        7        8
-//!            ◀──── a node can return to 7 ────▶  no way back
+//! binaries   8 8 8 ─▶ 9 8 8 ─▶ 9 9 8 ─▶ 9 9 9 ─▶ 9 9 9
+//! cluster      8        8        8        8        9
+//!            ◀──── a node can return to 8 ────▶  no way back
 //! ```
 //!
 //! A node sends no message and stores no record of a [`Feature`] before [`ClusterVersion::allows`] it.
@@ -25,44 +25,22 @@ use thiserror::Error;
 pub enum Feature {
     /// Hash partitions that route arrays, jsonb and other composite values as PostgreSQL does.
     CompositeHashes,
-    /// Every node with listeners records how far it has read the notification queue, so the rest can be deleted early.
-    NotifyReaders,
     /// Requests carry the schema epoch, and commits prove what they relied on. Strong table locks are recorded instead of fenced.
     CommitChecks,
     /// The registry records the nodes that were replaced, and lost ranges can be given up.
     Replacements,
     /// Nodes measure the offsets of their clocks, and the oracle follows the majority's.
     ClockOffsets,
-    /// Continuous backups record the checks of their chains.
-    CheckedChains,
-    /// Restore jobs that bring back a schema, or the dependents of tables.
-    RestoredDependents,
-    /// Commits that take their locks themselves.
-    OptimisticLocking,
-    /// Placement rules of partitioned tables and of the cluster's leaders, and read-mostly tables.
-    Regions,
     /// Log entries that hold a part of a large transaction compressed, for the replicas to ingest.
     PackedParts,
-    /// Statistics objects in the descriptors of tables.
-    StatisticsObjects,
-    /// Requests for the keys that have changed between two timestamps, which keep the column cache current.
-    ChangeLists,
-    /// Parts of a query's plan that run on other nodes.
-    DistributedQueries,
     /// Types, functions, extensions and clauses that older nodes do not know, in what the catalog stores.
     LateSql,
-    /// The records of prepared transactions, and lock intents that stay after their commit.
-    PreparedTransactions,
-    /// Publications, change logs, replication slots and subscriptions.
-    Feeds,
-    /// Older nodes would ignore them, and admit clients that they reject.
-    LoginRules,
-    /// The `ttl_` options of tables, and their jobs.
-    Expiry,
-    /// Encrypted backups, and turning encryption on in a directory that has data.
-    Encryption,
-    /// One request for the sizes of many tables.
-    TableSizes,
+    /// Expiry expressions that are stored in their bound form.
+    BoundExpiry,
+    /// One membership for each grantor.
+    Grantors,
+    /// The setting that refuses nodes without an encryption key.
+    RequiredEncryption,
 }
 
 impl Feature {
@@ -70,25 +48,11 @@ impl Feature {
     pub fn since(self) -> u32 {
         match self {
             Self::CompositeHashes
-            | Self::NotifyReaders
             | Self::CommitChecks
             | Self::Replacements
             | Self::ClockOffsets
-            | Self::CheckedChains
-            | Self::RestoredDependents
-            | Self::OptimisticLocking
-            | Self::Regions
-            | Self::PackedParts
-            | Self::StatisticsObjects
-            | Self::ChangeLists
-            | Self::DistributedQueries
-            | Self::PreparedTransactions
-            | Self::Feeds
-            | Self::LoginRules
-            | Self::Expiry
-            | Self::TableSizes
-            | Self::Encryption
-            | Self::LateSql => 8,
+            | Self::PackedParts => 8,
+            Self::LateSql | Self::BoundExpiry | Self::Grantors | Self::RequiredEncryption => 9,
         }
     }
 }
@@ -97,24 +61,13 @@ impl fmt::Display for Feature {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::CompositeHashes => "hash partitions on composite values",
-            Self::NotifyReaders => "records of the nodes that read notifications",
             Self::CommitChecks => "checks of locks and schemas at commit",
             Self::Replacements => "replacements of lost nodes and ranges",
             Self::ClockOffsets => "measurements of clock offsets",
-            Self::CheckedChains => "checks of backup chains",
-            Self::RestoredDependents => "restores of schemas and of dependent objects",
-            Self::OptimisticLocking => "transactions with optimistic locking",
-            Self::Regions => "read-mostly tables, and placement rules of partitioned tables or of the cluster's leaders,",
             Self::PackedParts => "compressed parts of large transactions",
-            Self::StatisticsObjects => "statistics objects",
-            Self::ChangeLists => "scans of the column cache",
-            Self::DistributedQueries => "distributed queries",
-            Self::PreparedTransactions => "prepared transactions",
-Self::Feeds => "publications, replication slots and subscriptions",
-            Self::LoginRules => "login rules",
-            Self::Expiry => "rows that expire",
-            Self::TableSizes => "the sizes of all tables",
-            Self::Encryption => "encrypted backups",
+            Self::BoundExpiry => "bound expiry expressions",
+            Self::Grantors => "memberships with several grantors",
+            Self::RequiredEncryption => "clusters that require encryption",
             Self::LateSql => "definitions with the types, functions and clauses of this release",
         })
     }

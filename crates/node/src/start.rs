@@ -335,8 +335,7 @@ impl Startup {
         let founding = Founding {
             has_credentials: self.config.has_credentials,
             has_password: self.password.is_some(),
-            follows_postgresql_18: self.config.binary_version
-                >= core_domain::Feature::LateSql.since(),
+            follows_postgresql_18: true,
         };
         let (own, version) = (&self.saved.identity, self.config.binary_version);
         loop {

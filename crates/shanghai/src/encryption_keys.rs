@@ -70,7 +70,8 @@ pub fn check(files: &[FileKey], keyring: &Keyring, format: Option<u32>) -> Resul
     }
     let is_plain = files.iter().any(|file| file.bytes > 0)
         && files.iter().all(|file| file.key == KeyId::Plain);
-    let needed = core_domain::Feature::Encryption.since();
+    // The first format with encrypted files.
+    let needed = 8;
     if is_plain && keyring.active() != KeyId::Plain && format < Some(needed) {
         bail!(
             "encryption needs cluster version {needed}: finish the upgrade without a key first, or empty the directory if the node has never joined a cluster. Nothing was changed"

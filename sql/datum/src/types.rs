@@ -300,18 +300,6 @@ impl SqlType {
         }
     }
 
-    /// Whether it, or its element type, came with format 8. Older nodes do not know it, and users may have given its name to a type of theirs.
-    pub fn is_late(&self) -> bool {
-        match self {
-            SqlType::Array(element) => element.is_late(),
-            SqlType::Range(range) => matches!(range, RangeType::Defined(_)),
-            SqlType::Multirange(_) | SqlType::Macaddr8 | SqlType::Figure(_) | SqlType::Xml => true,
-            SqlType::Ltree | SqlType::Lquery | SqlType::Ltxtquery | SqlType::QueryInt => true,
-            SqlType::PgLsn | SqlType::Regoper | SqlType::Regoperator | SqlType::Vector(_) => true,
-            other => matches!(other, SqlType::Cube | SqlType::Earth | SqlType::Tid),
-        }
-    }
-
     /// Whether it, or its element type, is visible only after CREATE EXTENSION.
     pub fn is_of_extension(&self) -> bool {
         matches!(self.oid(), 8900..9000 | 16_300..16_384)

@@ -97,15 +97,6 @@ pub fn declared(from: &SqlType, to: &SqlType) -> Option<CoercionContext> {
     }
 }
 
-/// Whether the cast came with format 8, although older nodes know both of its types.
-pub fn is_late(from: &SqlType, to: &SqlType) -> bool {
-    match (from, to) {
-        (SqlType::Array(from), SqlType::Array(to)) => is_late(from, to),
-        (SqlType::Bytea, other) | (other, SqlType::Bytea) => other.is_integer(),
-        _ => false,
-    }
-}
-
 fn between_figures(from: FigureType, to: FigureType) -> Option<CoercionContext> {
     use FigureType::{Box, Circle, Lseg, Path, Point, Polygon};
     match (from, to) {

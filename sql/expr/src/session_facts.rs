@@ -100,11 +100,6 @@ pub trait SessionFacts: Send + Sync {
     fn call_routine(&self, routine: &Arc<BoundRoutine>, _args: &[Datum]) -> Result<Vec<Datum>> {
         Err(ExprError::unsupported(format!("calling function {} here", routine.name)))
     }
-    /// Fails with 55000 while the cluster may have nodes that cannot read the values that came with format 8.
-    fn require_late_values(&self) -> Result<()> {
-        Err(ExprError::unsupported("storing this jsonpath outside a session"))
-    }
-
     /// How many triggers are running inside each other.
     fn trigger_depth(&self) -> u32 {
         0

@@ -16,8 +16,7 @@ use backup::{BackupError, Chain, DataWriter, Destination, Link, Manifest, format
 use core_domain::history::{Export, encode_hold, hold_key};
 use core_domain::key::TABLE_PREFIX;
 use core_domain::{
-    DomainEvent, Feature, Key, KvStore, KvTransaction, Span, StatementMode, Timeline, Timestamp,
-    TxnOptions,
+    DomainEvent, Key, KvStore, KvTransaction, Span, StatementMode, Timeline, Timestamp, TxnOptions,
 };
 use encryption::KeyId;
 use serde::{Deserialize, Serialize};
@@ -69,9 +68,6 @@ impl BackupTask {
         let (server, destination) =
             (&run.server, run.server.open_destination(&self.url)?.with_patience(Run::PATIENCE));
         destination.check_is_lasting().await?;
-        if destination.active_key() != KeyId::Plain {
-            server.require_feature(Feature::Encryption)?;
-        }
         if let Some(link) = self.writing {
             link.remove_unfinished(&destination).await?;
         }

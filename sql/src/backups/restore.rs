@@ -17,7 +17,6 @@ use crate::jobs::{Run, Task};
 use backup::{BackupError, Chain, Destination, Part, Rows};
 use bytes::{BufMut, BytesMut};
 use catalog::change::restore::{Reservation, Selection, Source};
-use catalog::partition::HashVersion;
 use catalog::{Catalog, CatalogChange, CatalogUpdate, Oid};
 use core_domain::key::TABLE_PREFIX;
 use core_domain::{
@@ -136,16 +135,7 @@ impl RestoreTask {
         let reservation = change.reserve(source)?;
         // What would fail at the end fails now, before any row is read.
         let trial = Publication { task: self, run, snapshot, source, reservation: &reservation };
-        let (trial, _) = trial.change(change.catalog())?;
-        if trial.catalog.tables().any(|table| table.hash_version() == HashVersion::Composites) {
-            run.server.require_feature(core_domain::Feature::CompositeHashes)?;
-        }
-        if trial.catalog.tables().any(|table| table.needs_regions()) {
-            run.server.require_feature(core_domain::Feature::Regions)?;
-        }
-        if trial.catalog.tables().any(|table| !table.statistics.is_empty()) {
-            run.server.require_feature(core_domain::Feature::StatisticsObjects)?;
-        }
+        trial.change(change.catalog())?;
         // Any stored text may call what older nodes cannot bind.
         if snapshot.data_format > run.server.config.cluster_view.cluster_version().active() {
             run.server.require_feature(core_domain::Feature::LateSql)?;

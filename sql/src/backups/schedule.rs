@@ -10,7 +10,7 @@ use crate::server::Server;
 use crate::session::now_micros;
 use backup::Link;
 use core_domain::history::hold_key;
-use core_domain::{Feature, Key, KvTransaction, NodeId, Timestamp};
+use core_domain::{Key, KvTransaction, NodeId, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -184,17 +184,11 @@ pub(super) async fn known_fault(server: &Server, url: &str) -> SqlResult<Option<
 pub(super) async fn note_broken(server: &Server, url: &str, reason: &str) -> SqlResult<()> {
     let txn = store::begin(&*server.kv).await?;
     let mut state: State = store::lock_record(&*txn, &key()).await?.unwrap_or_default();
-    if !server.config.cluster_view.cluster_version().allows(Feature::CheckedChains) {
-        // Nodes of format 7 would drop the new field. They report this one.
-        let schedule = state.schedule.iter_mut().filter(|schedule| schedule.url == url);
-        schedule.for_each(|schedule| schedule.error = Some(format!("{BROKEN}{reason}")));
-    } else {
-        let settings = server.settings.current();
-        let scheduled = settings.text("backup_destination");
-        state.broken.take_if(|broken| broken.url != scheduled);
-        let (url, reason) = (url.to_owned(), reason.to_owned());
-        state.broken.get_or_insert(BrokenChain { url, reason });
-    }
+    let settings = server.settings.current();
+    let scheduled = settings.text("backup_destination");
+    state.broken.take_if(|broken| broken.url != scheduled);
+    let (url, reason) = (url.to_owned(), reason.to_owned());
+    state.broken.get_or_insert(BrokenChain { url, reason });
     store::put_record(&*txn, key(), &state)?;
     txn.commit().await?;
     server.jobs.backups.lock().is_chain_broken = true;

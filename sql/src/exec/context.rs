@@ -14,7 +14,7 @@ use crate::settings::Delegate;
 use catalog::virtual_tables::{CursorInfo, PreparedInfo};
 use catalog::{Catalog, TableDescriptor};
 use core_domain::{
-    Feature, Key, KvResult, KvTransaction, ReadAt, SavepointKind, Span, Timestamp, WaitPolicy,
+    Key, KvResult, KvTransaction, ReadAt, SavepointKind, Span, Timestamp, WaitPolicy,
 };
 use datum::{Datum, TypeContext};
 use expr::{EvalContext, OwnedContext};
@@ -84,15 +84,12 @@ datum::thread_safe!(ExecContext);
 impl ExecContext {
     /// The codecs and constraints of `table`.
     pub fn code(&self, table: &Arc<TableDescriptor>) -> SqlResult<Arc<TableCode>> {
-        if table.has_xmin() {
-            self.host.require_feature(Feature::LateSql)?;
-        }
         self.host.shared().codes.get(table, &self.catalog)
     }
 
-    /// For the rows that the statement writes. `None` while nodes of the previous release may read them.
-    pub fn xmin(&self) -> Option<u32> {
-        self.host.has_feature(Feature::LateSql).then(|| catalog::xmin::of(self.txn.id()))
+    /// For the rows that the statement writes.
+    pub fn xmin(&self) -> u32 {
+        catalog::xmin::of(self.txn.id())
     }
 
     /// Reads at a freshly allocated timestamp. With optimistic locking it is the snapshot, and the commit validates the read.

@@ -14,7 +14,7 @@ use crate::server::Server;
 use crate::session::SessionCore;
 use catalog::feeds::Slot;
 use core_domain::history::{encode_hold, slot_hold_key};
-use core_domain::{AuditKind, Feature, TableId, Timestamp};
+use core_domain::{AuditKind, TableId, Timestamp};
 use std::sync::Arc;
 
 /// What `max_replication_slots` shows.
@@ -31,7 +31,6 @@ pub(crate) async fn create(
     plugin: &str,
     is_temporary: bool,
 ) -> SqlResult<Timestamp> {
-    server.require_feature(Feature::Feeds)?;
     slots::check_name(name)?;
     if plugin != "pgoutput" {
         return Err(SqlError::unsupported(format!("the output plugin \"{plugin:.63}\""))

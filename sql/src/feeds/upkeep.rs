@@ -12,7 +12,7 @@ use catalog::Oid;
 use catalog::feeds::{Slot, SlotInfo};
 use core_domain::change_log::entries;
 use core_domain::history::slot_hold_key;
-use core_domain::{Feature, NodeState, ScanOptions, TableId, Timestamp, TxnId};
+use core_domain::{NodeState, ScanOptions, TableId, Timestamp, TxnId};
 use datum::Lsn;
 use serde::Serialize;
 use std::collections::HashMap;
@@ -62,9 +62,7 @@ pub(crate) async fn follow(server: Weak<Server>) {
     loop {
         tokio::time::sleep(INTERVAL).await;
         let Some(server) = server.upgrade() else { return };
-        if server.require_feature(Feature::Feeds).is_ok()
-            && let Err(error) = upkeep.round(&server).await
-        {
+        if let Err(error) = upkeep.round(&server).await {
             tracing::debug!(%error, "failed to look after the replication slots");
         }
     }

@@ -306,7 +306,7 @@ mod tests {
     const FROM: Sender = Sender { database: 5, pid: 7 };
 
     fn queue(kv: &Arc<TxnCoordinator>) -> Queue {
-        Queue::new(kv.clone(), Readers::new(kv.clone(), Default::default(), core_domain::NodeId(1)))
+        Queue::new(kv.clone(), Readers::new(kv.clone(), core_domain::NodeId(1)))
     }
 
     fn message(payload: String) -> Message {

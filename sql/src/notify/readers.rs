@@ -15,10 +15,9 @@
 
 use super::queue::KEPT;
 use crate::error::{SqlError, SqlResult};
-use core_domain::version::Feature;
 use core_domain::{
-    ClusterVersion, Key, KvReads, KvResult, KvStore, KvTransaction, LockMode, NodeId, ScanOptions,
-    Span, StatementMode, Timestamp, TxnOptions, WaitPolicy, record,
+    Key, KvReads, KvResult, KvStore, KvTransaction, LockMode, NodeId, ScanOptions, Span,
+    StatementMode, Timestamp, TxnOptions, WaitPolicy, record,
 };
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -41,19 +40,17 @@ struct Reader {
 /// One process's view of the records.
 pub(crate) struct Readers {
     kv: Arc<dyn KvStore>,
-    version: ClusterVersion,
     node: NodeId,
     own: Key,
 }
 
 impl Readers {
-    pub fn new(kv: Arc<dyn KvStore>, version: ClusterVersion, node: NodeId) -> Self {
+    pub fn new(kv: Arc<dyn KvStore>, node: NodeId) -> Self {
         let own = Key::system(&format!("{READERS}{:016x}", core_domain::random::<u64>()));
-        Self { kv, version, node, own }
+        Self { kv, node, own }
     }
 
-    /// Stores this process's position; `None`: it reads no more. Earlier releases ignore the records, so this does not wait
-    /// for the cluster version: they must be complete when that rises.
+    /// Stores this process's position; `None`: it reads no more.
     ///
     /// # Errors
     /// 58030.
@@ -105,10 +102,6 @@ impl Readers {
         txn: &dyn KvTransaction,
         now: Timestamp,
     ) -> SqlResult<Option<u64>> {
-        if !self.version.allows(Feature::NotifyReaders) {
-            // A node of the previous release may be listening, without a record.
-            return Ok(Some(0));
-        }
         let oldest = now.minus(KEPT + RENEWAL_INTERVAL);
         let readers = all(txn).await?.into_iter().map(|(_, reader)| reader);
         Ok(readers.filter(|reader| reader.written >= oldest).map(|reader| reader.position).min())

@@ -4,8 +4,7 @@ use super::Server;
 use crate::error::{SqlError, SqlResult};
 use crate::settings::registry::{SPECS, position};
 use crate::settings::system::{self, Source};
-use catalog::placement::LEADER_LOCALITIES;
-use core_domain::{DomainEvent, Feature};
+use core_domain::DomainEvent;
 
 impl Server {
     /// Sets `name` to `value`. Without a value it is reset; without a name all are. `by` names the actor for the event.
@@ -29,16 +28,8 @@ impl Server {
         let value =
             setting.zip(value).map(|(at, value)| system::normalise(at, value)).transpose()?;
         let name = setting.map(|at| SPECS[at].name);
-        if name == Some(LEADER_LOCALITIES) && value.is_some() {
-            self.require_feature(Feature::Regions)?;
-        }
-        if let Some((name, value)) = name.zip(value.as_deref()) {
-            let cluster = self.config.cluster_view.cluster_version();
-            crate::settings::version::require_known(name, value, &cluster)?;
-        }
         let mut roles = None;
         if name.is_some_and(|name| login::SETTINGS.contains(&name)) {
-            self.require_feature(Feature::LoginRules)?;
             roles = Some(self.catalog.refresh().await?);
         }
         let changed = self.settings.change(|values| {

@@ -351,7 +351,7 @@ impl Server {
             tasks.spawn(column_upkeep::refresh(shared.columns.clone(), kv.clone()));
             tasks.spawn(settings.clone().follow());
         }
-        let readers = Readers::new(kv.clone(), config.cluster_view.cluster_version(), config.node);
+        let readers = Readers::new(kv.clone(), config.node);
         let server = Arc::new(Self {
             catalog,
             oids: oids::OidBlock::default(),
@@ -501,8 +501,7 @@ impl Server {
             // Shanghai's own statements are written for one version.
             core.settings.lock().pin_version(datum::PgVersion::V15);
         } else {
-            let cluster = self.config.cluster_view.cluster_version();
-            core.settings.lock().choose_version(cluster).map_err(fatal)?;
+            core.settings.lock().choose_version().map_err(fatal)?;
         }
         if params.is_client() {
             self.logins.enter(core.pid, role, &database, &self.settings.current())?;

@@ -76,12 +76,12 @@ pub(crate) enum Question {
     OpenTransactions {
         table: Oid,
     },
-    /// Answered in the same way. It needs [`core_domain::Feature::Feeds`].
+    /// Answered in the same way.
     OpenInDatabase {
         database: Oid,
         asker: i32,
     },
-    /// Answered as [`ClusterView::stored_bytes`](crate::ClusterView::stored_bytes) is. It needs [`core_domain::Feature::TableSizes`].
+    /// Answered as [`ClusterView::stored_bytes`](crate::ClusterView::stored_bytes) is.
     StoredBytes(Vec<(Oid, Span)>),
 }
 

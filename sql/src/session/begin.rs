@@ -25,8 +25,8 @@ use crate::session::prepared::{Prepared, VersionedPlan};
 use catalog::FIRST_NORMAL_OID;
 use catalog::temporary::is_temporary;
 use core_domain::{
-    ConsistencyLevel, Feature, Key, KvStatements, KvTransaction, ReadAt, ReadWish, ReplicationMode,
-    Span, StatementMode, Timestamp, TxnId, TxnSettings,
+    ConsistencyLevel, Key, KvStatements, KvTransaction, ReadAt, ReadWish, ReplicationMode, Span,
+    StatementMode, Timestamp, TxnId, TxnSettings,
 };
 use datum::{Datum, TypeContext};
 use planner::{Access, Plan};
@@ -243,9 +243,6 @@ impl Session {
         let defers_locks = self.effective.is_optimistic
             && self.txn.isolation.keeps_snapshot()
             && self.txn.kv.is_none();
-        if defers_locks {
-            self.server.require_feature(Feature::OptimisticLocking)?;
-        }
         let kv = self.txn.open(&self.server).await?;
         kv.configure(TxnSettings {
             memory_bytes_max: Some(self.effective.transaction_memory),

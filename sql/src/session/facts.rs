@@ -239,10 +239,6 @@ impl SessionFacts for Facts {
         self.call_blocking(routine, args)
     }
 
-    fn require_late_values(&self) -> expr::Result<()> {
-        Ok(self.server.require_feature(core_domain::Feature::LateSql)?)
-    }
-
     fn trigger_depth(&self) -> u32 {
         self.core.trigger_depth.load(std::sync::atomic::Ordering::Relaxed)
     }

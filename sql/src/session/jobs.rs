@@ -10,7 +10,7 @@ use crate::server::Server;
 use backup::{BackupError, Chain, Checker, Finding, Unpaced, format_time};
 use catalog::bootstrap::BOOTSTRAP_ROLE;
 use catalog::change::restore::Selection;
-use core_domain::{AuditKind, Feature, Timestamp};
+use core_domain::{AuditKind, Timestamp};
 use datum::Datum;
 use planner::{JobPlan, Tag};
 use std::sync::Arc;
@@ -121,9 +121,6 @@ impl Session {
         url: &str,
         as_of: Option<&str>,
     ) -> SqlResult<RestoreTask> {
-        if selection.cascades() {
-            self.server.require_feature(Feature::RestoredDependents)?;
-        }
         let destination = self.server.open_destination(url)?;
         let (chain, at) = match as_of {
             Some(text) => self.chain_at(&destination, text).await?,

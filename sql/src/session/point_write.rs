@@ -230,7 +230,6 @@ impl Session {
                 self.server.shared.numbers.take(1, code.table.row_id_min).map(|ids| ids.start)
             },
             bytes_max: usize::try_from(room).ok()?,
-            stores_xmin: self.server.require_feature(core_domain::Feature::LateSql).is_ok(),
         })?;
         facts.keep();
         drop(telemetry::trace::span("single-row path"));

@@ -14,7 +14,7 @@ use catalog::change::ListEdit;
 use catalog::feeds::{Secret, SubscribedTable, Subscription};
 use catalog::privileges::predefined::CREATE_SUBSCRIPTION;
 use catalog::{Catalog, Privileges, Rights, Securable};
-use core_domain::{AuditKind, Feature, KvTransaction, ReplicationMode, StatementMode, WaitPolicy};
+use core_domain::{AuditKind, KvTransaction, ReplicationMode, StatementMode, WaitPolicy};
 use datum::Lsn;
 use futures::future::BoxFuture;
 use pgstream::Mode;
@@ -119,7 +119,6 @@ impl Command<'_> {
         mut options: Options,
     ) -> SqlResult<()> {
         let (server, txn) = (&self.session.server, &*self.txn);
-        server.require_feature(Feature::Feeds)?;
         if !self.rights.is_unrestricted() && !self.rights.inherits(CREATE_SUBSCRIPTION) {
             return Err(SqlError::new("42501", "permission denied to create subscription")
                 .with_detail("Only roles with privileges of the \"pg_create_subscription\" role may create subscriptions."));

@@ -14,8 +14,8 @@ use catalog::placement::REPLICATION_FACTOR;
 use catalog::temporary::is_temporary;
 use core_domain::prepared::{Verdict, name_key};
 use core_domain::{
-    Feature, IsolationLevel, Key, KvStore, KvTransaction, LockMode, LockedValue, ReplicationMode,
-    Span, TxnOptions, WaitPolicy,
+    IsolationLevel, Key, KvStore, KvTransaction, LockMode, LockedValue, ReplicationMode, Span,
+    TxnOptions, WaitPolicy,
 };
 use planner::{DdlPlan, TableLockMode};
 use std::sync::atomic::Ordering;
@@ -33,7 +33,6 @@ impl Session {
     /// # Errors
     /// 0A000, 22023, 42710, 53200, 55000. The caller rolls back.
     pub(super) async fn describe_prepared(&mut self, name: &str) -> SqlResult<PreparedTransaction> {
-        self.server.require_feature(Feature::PreparedTransactions)?;
         if let Some(what) = self.unpreparable() {
             return Err(SqlError::new(
                 "0A000",

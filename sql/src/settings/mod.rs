@@ -31,7 +31,7 @@ pub use identity::{Actor, Identity};
 pub(crate) use routine::RoutineSettings;
 
 use crate::error::{SqlError, SqlResult};
-use core_domain::{ClusterVersion, ConsistencyLevel, IsolationLevel};
+use core_domain::{ConsistencyLevel, IsolationLevel};
 use datum::keywords::quote_identifier;
 use datum::{ByteaOutput, Encoding, IntervalStyle, PgVersion, TypeContext};
 use planner::optimize::{Executor, Options, VectorIndexes};
@@ -113,7 +113,6 @@ pub struct Settings {
     restriction: Restriction,
     system: Arc<SystemSettings>,
     version: PgVersion,
-    cluster_version: ClusterVersion,
     slots: Vec<Slot>,
     /// `SET myapp.tenant = ...`: names with a dot that nobody knows.
     custom: BTreeMap<String, Slot>,
@@ -163,7 +162,6 @@ impl Settings {
             restriction: Restriction::None,
             system,
             version: PgVersion::V15,
-            cluster_version: ClusterVersion::default(),
             slots: vec![Slot::default(); SPECS.len()],
             custom: BTreeMap::new(),
             undo: Vec::new(),
@@ -385,7 +383,6 @@ impl Settings {
             }
             Name::Known(at) => {
                 let value = domain::normalise(&SPECS[at], value, self.effective.types.date_style)?;
-                version::require_known(SPECS[at].name, &value, &self.cluster_version)?;
                 Ok((SPECS[at].name.to_owned(), value))
             }
             Name::Custom(name) => Ok((name, value.to_owned())),

@@ -3,8 +3,7 @@
 use super::Settings;
 use super::registry::{SERVER_VERSION, SERVER_VERSION_NUM, SPECS, position};
 use super::system::SystemSettings;
-use crate::error::{SqlError, SqlResult};
-use core_domain::{ClusterVersion, Feature};
+use crate::error::SqlResult;
 use datum::PgVersion;
 
 pub(crate) const NAME: &str = "postgresql_version";
@@ -27,20 +26,6 @@ pub(crate) fn text(version: PgVersion) -> String {
     format!("PostgreSQL {}, a distributed SQL database", values(version)[1])
 }
 
-/// # Errors
-/// 55000 if this asks for version 18 while a node may not know it.
-pub(crate) fn require_known(name: &str, value: &str, cluster: &ClusterVersion) -> SqlResult<()> {
-    if name != NAME || value != "18" || cluster.allows(Feature::LateSql) {
-        return Ok(());
-    }
-    let message = format!(
-        "{NAME} 18 needs cluster version {}, and this cluster has version {}",
-        Feature::LateSql.since(),
-        cluster.active()
-    );
-    Err(SqlError::new("55000", message))
-}
-
 /// Whether SET and RESET refuse the setting although roles, databases and connections may give it a value.
 pub(super) fn is_pinned(setting: usize) -> bool {
     SPECS[setting].name == NAME
@@ -48,13 +33,8 @@ pub(super) fn is_pinned(setting: usize) -> bool {
 
 impl Settings {
     /// Takes the version that the cluster, the database, the role or the connection has asked for.
-    ///
-    /// # Errors
-    /// As [`require_known`].
-    pub(crate) fn choose_version(&mut self, cluster: ClusterVersion) -> SqlResult<()> {
+    pub(crate) fn choose_version(&mut self) -> SqlResult<()> {
         let asked = self.show(NAME)?;
-        require_known(NAME, &asked, &cluster)?;
-        self.cluster_version = cluster;
         self.pin_version(if asked == "18" { PgVersion::V18 } else { PgVersion::V15 });
         Ok(())
     }

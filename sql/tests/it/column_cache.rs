@@ -110,15 +110,6 @@ async fn by_default_it_serves_large_tables_but_no_plain_copies() {
     assert_eq!(without_replica.server.column_cache_bytes(), 0);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn it_is_off_until_the_cluster_has_version_8() {
-    let db = Database::with(|options| options.cluster_version = 7);
-    let mut c = db.connect_with("shanghai", "-c column_cache=on").await.unwrap();
-    run(&mut c, "create table t (v int); insert into t values (3)").await;
-    assert_eq!(value(&mut c, SUM).await, "1|3");
-    assert_eq!(db.server.column_cache_bytes(), 0);
-}
-
 const QUERIES: [&str; 12] = [
     "select count(*) from m",
     "select count(*), sum(a), min(b), sum(n), max(s), count(u) from m where a between 3 and 70",

@@ -226,16 +226,3 @@ async fn only_the_owner_of_a_table_changes_its_statistics_objects() {
     ])
     .await;
 }
-
-#[tokio::test(flavor = "multi_thread")]
-async fn statistics_objects_need_cluster_version_8() {
-    let db = Database::with(|options| options.cluster_version = 7);
-    let mut c = db.connect().await;
-    let create = "create statistics s on a, b from t";
-    succeed(&mut c, "create table t (a int, b int)").await;
-    let answer = c.run(create).await;
-    assert!(answer.starts_with("ERROR 55000: statistics objects need"), "{answer}");
-    let upgraded = db.restart();
-    upgraded.version.raise(8).unwrap();
-    succeed(&mut upgraded.connect().await, create).await;
-}

@@ -61,14 +61,3 @@ async fn a_node_that_is_behind_misses_nothing_and_holds_nothing_after_its_restar
     until("the record goes", async || stored(&here, "notify/readers/").await == 0).await;
     send(&mut notifier, 1).await;
 }
-
-#[tokio::test(flavor = "multi_thread")]
-async fn everything_is_kept_while_a_node_may_have_the_previous_release() {
-    let database = Database::with(|options| options.cluster_version = 7);
-    let mut notifier = database.connect().await;
-    send(&mut notifier, BURSTS_THAT_FIT).await;
-    let refused = notifier.run(BURST).await;
-    assert!(refused.starts_with("ERROR 54000"), "{refused}");
-    database.version.raise(8).unwrap();
-    send(&mut notifier, 1).await;
-}

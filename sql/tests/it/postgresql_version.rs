@@ -39,16 +39,6 @@ async fn a_session_keeps_the_version_that_it_connected_with() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn version_18_waits_for_the_upgrade() {
-    let db = Database::with(|options| options.cluster_version = 7);
-    let mut c = db.connect().await;
-    expect_error(&mut c, "alter system set postgresql_version = 18", "55000").await;
-    expect_error(&mut c, "alter role shanghai set postgresql_version = 18", "55000").await;
-    let refused = db.connect_with("shanghai", "-c postgresql_version=18").await;
-    assert!(refused.is_err_and(|error| error.sqlstate == "55000"));
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn not_null_is_a_constraint_only_at_18() {
     const LIST: &str = "select concat_ws(' ', conrelid::regclass::text, conislocal::text, coninhcount, \
         pg_get_constraintdef(oid)) from pg_constraint where conname = 'nn' order by 1";

@@ -100,15 +100,6 @@ async fn what_cannot_be_kept_is_refused_and_rolled_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn prepared_transactions_need_cluster_version_8() {
-    let db = Database::with(|options| options.cluster_version = 7);
-    let mut client = db.connect().await;
-    succeed(&mut client, &["begin"]).await;
-    let answer = client.run("prepare transaction 'p'").await;
-    assert!(answer.starts_with("ERROR 55000: prepared transactions need"), "{answer}");
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_prepares_no_write_that_one_lost_node_would_strand() {
     let [first, _second, _third] = Database::cluster();
     let mut client = first.connect().await;

@@ -185,10 +185,6 @@ impl RangeSender {
         self.transport.cluster_version().allows(Feature::PackedParts)
     }
 
-    pub(crate) fn allows_change_lists(&self) -> bool {
-        self.transport.cluster_version().allows(Feature::ChangeLists)
-    }
-
     pub(crate) fn envelope(&self, range: RangeId, request: RangeRequest) -> Envelope {
         let (from, epoch) = (self.node(), self.evaluator.catalog_changed());
         match self.sends_epoch() {

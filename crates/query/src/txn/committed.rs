@@ -58,7 +58,7 @@ impl Transaction {
     ) -> bool {
         let sender = &self.context.sender;
         // Filling the cache from another node would move the rows that a pushdown leaves there.
-        if !sender.allows_change_lists() || sender.store.group(descriptor.range).is_none() {
+        if sender.store.group(descriptor.range).is_none() {
             return false;
         }
         // No majority has confirmed the reads that filled the cache.

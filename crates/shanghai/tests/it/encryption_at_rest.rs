@@ -226,8 +226,7 @@ fn a_wrong_or_missing_key_is_refused_and_changes_nothing() {
     node.wait_ready();
     assert_eq!(marked_rows(&node.server()), "10");
 
-    let mut old = node_with(&["--act-as-previous-release"]);
-    old.kill9();
+    let mut old = unpack(&file("tests/data/format-7.tar.xz"));
     assert_has(&refusal(&mut old, &keys.flags()), &["finish the upgrade"]);
 }
 

@@ -10,7 +10,7 @@ mod lexer;
 mod parser;
 mod print;
 
-use crate::{Datum, Jsonb, SqlType};
+use crate::Jsonb;
 
 #[derive(Debug)]
 pub struct JsonPath {
@@ -19,8 +19,6 @@ pub struct JsonPath {
     pub root: Node,
     /// The pattern and the flags of each `like_regex`, which the parser cannot check.
     pub patterns: Vec<(Box<str>, Box<str>)>,
-    /// It has a [`Step::Convert`], which came with format 8. Older nodes cannot read it.
-    is_late: bool,
     /// The text that was parsed, which is what rows store.
     source: Box<str>,
 }
@@ -28,25 +26,6 @@ pub struct JsonPath {
 impl JsonPath {
     pub fn source(&self) -> &str {
         &self.source
-    }
-
-    /// Whether `text` is a path that nodes from before format 8 cannot read.
-    pub fn is_late_text(text: &str) -> bool {
-        text.contains('$') && text.contains('(') && Self::parse(text).is_ok_and(|own| own.is_late)
-    }
-
-    /// Whether `value` is or contains such a path.
-    pub fn is_late_in(value: &Datum) -> bool {
-        match value {
-            Datum::Jsonpath(path) => path.is_late,
-            Datum::Array(array)
-                if array.element == SqlType::Jsonpath || array.element.is_record() =>
-            {
-                array.items.iter().any(Self::is_late_in)
-            }
-            Datum::Record(record) => record.fields.iter().any(Self::is_late_in),
-            _ => false,
-        }
     }
 }
 

@@ -36,20 +36,13 @@ impl JsonPath {
             filters: 0,
             subscripts: 0,
             patterns: Vec::new(),
-            is_late: false,
         };
         let is_strict = !parser.accept_word("lax")? && parser.accept_word("strict")?;
         let root = parser.node(Precedence::Or)?;
         if parser.token != Token::End {
             return Err(parser.unexpected());
         }
-        Ok(Self {
-            is_strict,
-            root,
-            patterns: parser.patterns,
-            is_late: parser.is_late,
-            source: input.into(),
-        })
+        Ok(Self { is_strict, root, patterns: parser.patterns, source: input.into() })
     }
 }
 
@@ -64,7 +57,6 @@ struct Parser<'a> {
     filters: usize,
     subscripts: usize,
     patterns: Vec<(Box<str>, Box<str>)>,
-    is_late: bool,
 }
 
 impl Parser<'_> {
@@ -274,7 +266,6 @@ impl Parser<'_> {
     /// After the opening parenthesis.
     fn conversion(&mut self, method: Conversion) -> Result<Step> {
         use Conversion::{Decimal, Time, TimeTz, Timestamp, TimestampTz};
-        self.is_late = true;
         let arguments_max = match method {
             Decimal => 2,
             Time | TimeTz | Timestamp | TimestampTz => 1,

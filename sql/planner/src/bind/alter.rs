@@ -190,14 +190,11 @@ impl Binder<'_> {
                 cascade: *cascade,
             },
             A::ValidateConstraint(name) => AlterTable::ValidateConstraint(name.name.clone()),
-            A::AlterConstraint { name, deferral, enforced } => {
-                self.note_late(*enforced == Some(false));
-                AlterTable::AlterConstraint {
-                    name: name.name.clone(),
-                    deferral: *deferral,
-                    enforced: *enforced,
-                }
-            }
+            A::AlterConstraint { name, deferral, enforced } => AlterTable::AlterConstraint {
+                name: name.name.clone(),
+                deferral: *deferral,
+                enforced: *enforced,
+            },
             A::RenameConstraint { from, to } => {
                 AlterTable::RenameConstraint { from: from.name.clone(), to: to.name.clone() }
             }
@@ -379,7 +376,6 @@ impl Binder<'_> {
                 AlterRelation::RenameColumn { from: from.name.clone(), to: to.name.clone() }
             }
             AlterObjectAction::Options(changes) if kind == ObjectKind::Index => {
-                self.note_late(true);
                 AlterRelation::IndexOptions(changes.clone())
             }
             AlterObjectAction::Options(changes) => {

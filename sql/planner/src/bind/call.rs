@@ -10,7 +10,7 @@ use crate::plan::{AggregateCall, Collation, SetCall, SortKey};
 use catalog::extension::Extension;
 use catalog::routine::RoutineDescriptor;
 use catalog::search_guard::SearchGuard;
-use datum::{ColumnType, SqlType};
+use datum::{ColumnType, Since, SqlType};
 use expr::{CallOptions, Expr, FunctionKind, ResolvedCall, Resolver};
 
 /// Functions that are found in the schema `shanghai` too.
@@ -223,7 +223,7 @@ impl Binder<'_> {
         match self.resolver.resolve_function(name, args, &options) {
             Ok(mut resolved) => {
                 self.settle_position(call, &mut resolved)?;
-                self.note_late(is_late(&resolved));
+                self.note_since(since(&resolved));
                 if let ResolvedCall::Scalar(call) = &mut resolved {
                     self.compare_by_keys(call, &collation)?;
                 }
@@ -568,19 +568,14 @@ pub(crate) fn set_type(set: &expr::SetCall) -> ColumnType {
     }
 }
 
-fn is_late(call: &ResolvedCall) -> bool {
+fn since(call: &ResolvedCall) -> Since {
     match call {
         ResolvedCall::Scalar(Expr::Call { func, .. })
         | ResolvedCall::Set(expr::SetCall { bound: func, .. })
-        | ResolvedCall::Aggregate(expr::AggregateCall { bound: func, .. }) => func.def.is_late,
+        | ResolvedCall::Aggregate(expr::AggregateCall { bound: func, .. }) => func.def.since,
         // A type's name as a function.
-        ResolvedCall::Scalar(Expr::Cast { cast, .. })
-            if expr::cast::is_late(&cast.from.ty, &cast.to.ty) =>
-        {
-            true
-        }
-        ResolvedCall::Scalar(cast) => cast.sql_type().is_late(),
-        ResolvedCall::Window(_) => false,
+        ResolvedCall::Scalar(cast) => cast.sql_type().since(),
+        ResolvedCall::Window(_) => Since::ALWAYS,
     }
 }
 

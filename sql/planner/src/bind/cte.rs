@@ -124,10 +124,7 @@ impl Binder<'_> {
             CteBody::Insert(insert) => self.bind_insert(insert)?,
             CteBody::Update(update) => self.bind_update(update)?,
             CteBody::Delete(delete) => self.bind_delete(delete)?,
-            CteBody::Merge(merge) => {
-                self.note_late(true);
-                self.bind_merge(merge)?
-            }
+            CteBody::Merge(merge) => self.bind_merge(merge)?,
             CteBody::Query(_) => return Ok(()),
         };
         let on_conflict = match &mut write.op {

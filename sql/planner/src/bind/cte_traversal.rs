@@ -44,7 +44,6 @@ impl Binder<'_> {
         if def.search.is_none() && def.cycle.is_none() {
             return Ok(None);
         }
-        self.note_late(true);
         self.check_added_names(def, fields)?;
         let mut traversal = Traversal {
             def,

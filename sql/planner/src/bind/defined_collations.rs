@@ -69,10 +69,7 @@ impl Binder<'_> {
                 own if own.oid == DEFAULT_COLLATION => {
                     Err(PlanError::new("42P17", "collation \"default\" cannot be copied"))
                 }
-                own => {
-                    self.note_late(!own.locale.is_deterministic());
-                    Ok(own.locale.clone())
-                }
+                own => Ok(own.locale.clone()),
             };
         }
         let required =
@@ -87,7 +84,6 @@ impl Binder<'_> {
         match deterministic.map(str::to_ascii_lowercase).as_deref() {
             None | Some("true" | "on" | "1") => {}
             Some("false" | "off" | "0") => {
-                self.note_late(true);
                 locale = locale.nondeterministic()?;
             }
             Some(_) => return Err(PlanError::syntax("deterministic requires a Boolean value")),

@@ -114,7 +114,6 @@ impl<'a> Binder<'a> {
         }) {
             return Err(PlanError::unsupported("another subtype_opclass than the default one"));
         }
-        self.note_late(true);
         Ok(NewRange {
             collation: self.declared_collation(collation, &element)?,
             element,

@@ -58,11 +58,7 @@ impl Binder<'_> {
             ExprKind::Int(digits) | ExprKind::Decimal(digits) => {
                 Ok(Expr::number(digits).map_err(|e| e.at(at))?)
             }
-            ExprKind::Str(text) => {
-                // Its type is not known yet.
-                self.note_late(datum::JsonPath::is_late_text(text.as_str()));
-                Ok(Expr::unknown(text.as_str(), at))
-            }
+            ExprKind::Str(text) => Ok(Expr::unknown(text.as_str(), at)),
             ExprKind::Bits(digits) => Ok(self.resolver.coerce(
                 Expr::unknown(digits.as_str(), at),
                 &SqlType::Bit.into(),
@@ -147,7 +143,9 @@ impl Binder<'_> {
                 Quantified::Array(array) => {
                     let (left, array) = (self.expr(left)?, self.expr(array)?);
                     let test = self.quantified_array(op, left, array, *all)?;
-                    self.note_late(matches!(&test, Expr::AnyAll { op, .. } if op.def.is_late));
+                    if let Expr::AnyAll { op, .. } = &test {
+                        self.note_since(op.def.since);
+                    }
                     Ok(test)
                 }
             },
@@ -168,7 +166,6 @@ impl Binder<'_> {
                     National::Unmet | National::Typed => self.national = National::Typed,
                 }
                 let ty = self.ty(ty)?;
-                self.note_late(datum::JsonPath::is_late_text(text.as_str()));
                 let cast = self.resolver.cast(Expr::unknown(text.as_str(), at), &ty, at)?;
                 self.as_domain(cast, &ty)
             }
@@ -243,7 +240,7 @@ impl Binder<'_> {
         let at = self.at(op.pos);
         let call = self.resolver.resolve_operator(&op.name, left, right, Position(at))?;
         let Expr::Call { func, .. } = &call else { return Ok(call) };
-        self.note_late(func.def.is_late);
+        self.note_since(func.def.since);
         let func = func.clone();
         self.check_row_from_json(call, &func)
     }
@@ -363,9 +360,6 @@ impl Binder<'_> {
             }
         }
         let arg = self.explicit_operand(arg, &target.ty)?;
-        self.note_late(expr::cast::is_late(arg.sql_type(), &target.ty));
-        let is_to_vector = matches!(target.ty, SqlType::OidVector | SqlType::Int2Vector);
-        self.note_late(is_to_vector && matches!(arg.sql_type(), SqlType::Array(_)));
         Ok(self.resolver.cast(arg, &target, at)?)
     }
 

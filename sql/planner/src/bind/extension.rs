@@ -87,7 +87,7 @@ impl Binder<'_> {
             )
             .hint("Use CREATE EXTENSION ... CASCADE to install required extensions too."));
         }
-        self.note_late(extension.is_late);
+        self.note_since(extension.since);
         let schema = match schema {
             Some(schema) => self.schema(&schema.name, schema.pos)?,
             None => catalog.creation_schema(database, &self.search_path)?,

@@ -39,7 +39,6 @@ impl Binder<'_> {
             && (table.schema != virtual_tables::SystemSchema::PgCatalog
                 || self.routines_for(call)?.is_empty())
         {
-            self.note_late(table.schema == virtual_tables::SystemSchema::PgCatalog);
             return self.named(virtual_scan(table), &call.name, alias);
         }
         self.push_level(Scope::default(), Clause::From);

@@ -28,7 +28,6 @@ impl<'a> Binder<'a> {
             version: self.context.types.version,
         };
         let items = &stmt.privileges;
-        self.note_late(items.iter().any(|item| item.name.name == "maintain"));
         let targets = match &stmt.on {
             GrantOn::Future { kind, roles, schemas } => {
                 return self.default_privileges(grant, items, *kind, roles, schemas);

@@ -83,7 +83,6 @@ impl Binder<'_> {
                 .find(|own| own.sql() == symbol);
             found.ok_or_else(|| PlanError::unsupported(format!("operator {symbol} in EXCLUDE")))
         };
-        self.note_late(elements.iter().any(|(_, symbol)| symbol == O::Adjacent.sql()));
         Ok(NewExclusion {
             index: NewIndex {
                 name: clause.name.as_ref().map(|own| own.name.clone()),
@@ -104,7 +103,6 @@ impl Binder<'_> {
         primary: bool,
         row: &[NamedType],
     ) -> Result<NewExclusion> {
-        self.note_late(true);
         let period = row.iter().find(|own| Some(&own.name) == key.columns.last());
         if let Some(own) = period
             && !matches!(own.ty.ty, SqlType::Range(_) | SqlType::Multirange(_))

@@ -39,7 +39,6 @@ impl Binder<'_> {
     }
 
     pub(super) fn parent_table(&mut self, name: &ObjectName) -> Result<Arc<TableDescriptor>> {
-        self.note_late(true);
         match self.relation(name)? {
             Relation::Table(table) => Ok(table.clone()),
             Relation::Virtual(_) => Err(PlanError::unsupported("inheriting from a system table")),

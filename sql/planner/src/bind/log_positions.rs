@@ -27,7 +27,6 @@ impl Binder<'_> {
         if self.binds_stored_text() && call.overload.is_none() {
             *value = self.position_as_text(value.clone())?;
         } else {
-            self.note_late(true);
             self.note(|notes| _ = notes.log_positions.insert(call.name.pos()));
         }
         Ok(())
@@ -41,7 +40,6 @@ impl Binder<'_> {
         };
         match self.view_of_text() {
             None => {
-                self.note_late(true);
                 self.note_use(table.oid, Some(first));
                 Ok(scan)
             }

@@ -120,7 +120,6 @@ impl Binder<'_> {
         rel: &Rel,
         target_row: &Range<usize>,
     ) -> Result<Option<Returning>> {
-        self.note_late(!merge.returning.items.is_empty());
         let (start, width) = (target_row.start, target.table.columns.len());
         let is_own = |at: usize| (start..start + width).contains(&at);
         let place = |at: usize| if is_own(at) { at - start } else { width + 1 + at };
@@ -146,7 +145,6 @@ impl Binder<'_> {
         let (mut columns, mut fields) = (columns_of(&rel), rel.fields.clone());
         let source_mark = has(MergeMatch::NotBySource).then_some(rel.width());
         if let Some(mark) = source_mark {
-            self.note_late(true);
             columns.push(Expr::bool(true));
             fields.push(Field::new("", SqlType::Bool.into()));
             for table in scope.tables.iter_mut().filter(|own| own.presence == Presence::Always) {

@@ -232,7 +232,8 @@ fn bind_once(
     planned.depends_on_literals = binder.depends_on_literals;
     planned.failure = binder.failure.take();
     planned.notifies = binder.notifies;
-    planned.is_late = binder.is_late.get() || planned.params.iter().any(SqlType::is_late);
+    planned.params.iter().for_each(|ty| binder.note_since(ty.since()));
+    planned.is_late = binder.is_late.get();
     planned.acts_until_end = binder.acts_until_end;
     if let Some(as_of) = &statement.as_of {
         if !reads_only(&planned.plan) {
@@ -416,8 +417,8 @@ impl<'a> Binder<'a> {
     }
 
     /// For [`Planned::is_late`].
-    pub(crate) fn note_late(&self, is_late: bool) {
-        self.is_late.set(self.is_late.get() || is_late);
+    pub(crate) fn note_since(&self, since: datum::Since) {
+        self.is_late.set(self.is_late.get() || since.0 > core_domain::version::PREVIOUS);
     }
 
     pub(crate) fn fresh_cte(&mut self) -> crate::plan::CteId {

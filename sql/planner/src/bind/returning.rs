@@ -61,7 +61,6 @@ impl Binder<'_> {
             exprs.push(self.resolver.default_unknown(output.expr)?);
         }
         let has_versions = level.mentions.keys().any(|column| *column >= versions_at);
-        self.note_late(has_versions || clause.aliases.iter().any(Option::is_some));
         let is_read = level.has_read(width) || has_versions;
         let mut input = [&own, extras].concat();
         for _ in 0..if has_versions { 2 } else { 0 } {

@@ -32,7 +32,6 @@ impl Binder<'_> {
             return Err(PlanError::unsupported("SYSTEM_USER in a stored definition")
                 .hint("Write pg_catalog.system_user() instead."));
         }
-        self.note_late(true);
         Ok(self.resolver.resolve_scalar("system_user", Vec::new(), self.at(pos))?)
     }
 
@@ -99,7 +98,6 @@ impl Binder<'_> {
                 Ok(ddl(DdlPlan::DropRoles { roles, missing }, "DROP ROLE"))
             }
             Stmt::GrantRole { roles, to, options, grantor, revoke } => {
-                self.note_late(options.is_late());
                 let (rights, catalog) = (self.context.rights, self.context.catalog);
                 let named = grantor.as_ref().and_then(|grantor| self.role(grantor).ok());
                 let recorded =

@@ -122,7 +122,9 @@ impl Binder<'_> {
             )?;
             let (left, column) = (Some(left.clone()), column.clone());
             let mut test = self.resolver.resolve_operator(op, left, column, Position(at))?;
-            self.note_late(matches!(&test, Expr::Call { func, .. } if func.def.is_late));
+            if let Expr::Call { func, .. } = &test {
+                self.note_since(func.def.since);
+            }
             let of_left = match &self.collation {
                 row @ Collation::Record(_) if !is_record => self.field_collation(row, 0),
                 other => other.clone(),

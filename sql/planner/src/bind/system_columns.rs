@@ -134,7 +134,6 @@ impl Binder<'_> {
         // These have no ACL of their own.
         let width = catalog.relation_by_oid(relation).map_or(0, |found| found.columns().len());
         self.need_each(Privileges::SELECT, relation, &Vec::from_iter(0..width));
-        self.note_late(matches!(column, "ctid" | "xmin"));
         if let Some(position) = position {
             return Ok(Some(self.read(level, position, name.pos)));
         }

@@ -301,7 +301,6 @@ impl Binder<'_> {
         is_virtual: bool,
     ) -> Result<(String, Vec<String>)> {
         let bound = self.over_row(text, table, row, Clause::Generated)?;
-        self.note_late(is_virtual);
         if !is_virtual {
             return Ok(bound);
         }
@@ -487,7 +486,6 @@ impl Binder<'_> {
             options: clause.index_options.clone(),
         };
         let not_enforced = clause.enforced == Some(false);
-        self.note_late(not_enforced);
         Ok(match &clause.kind {
             ConstraintClauseKind::NotNull(column) => {
                 NewConstraint::NotNull { column: column.name.clone(), name }
@@ -538,10 +536,7 @@ impl Binder<'_> {
                 has_period,
             } => NewConstraint::ForeignKey(NewForeignKey {
                 has_period: *has_period,
-                set_on_delete: {
-                    self.note_late(!set_on_delete.is_empty() || *has_period);
-                    names(set_on_delete)
-                },
+                set_on_delete: names(set_on_delete),
                 name,
                 columns: names(columns),
                 referenced_table: self.referenced_table(referenced, table_name)?,

@@ -52,7 +52,7 @@ impl Binder<'_> {
         let built_in =
             self.in_stored_text().then(|| resolve(&[])).flatten().filter(|own| own.ty.is_late());
         let ty = built_in.or_else(|| resolve(&self.search_path));
-        self.note_late(ty.as_ref().is_some_and(|own| own.ty.is_late()));
+        ty.iter().for_each(|own| self.note_since(own.ty.since()));
         self.types.borrow_mut().extend(ty.as_ref().and_then(ColumnType::defined_oid));
         Ok(ty)
     }
@@ -80,7 +80,6 @@ impl Binder<'_> {
             let message = format!("cannot cast type {} to anyarray", value.sql_type());
             return Err(self.error("42846", message, name.pos));
         }
-        self.note_late(true);
         self.note(|notes| _ = notes.types.insert(name.pos, value.ty().clone()));
         Ok(value)
     }

@@ -86,7 +86,7 @@ pub struct Planned {
     pub types: Vec<Oid>,
     /// AS OF SYSTEM TIME: what it reads is read as of then.
     pub as_of: Option<std::sync::Arc<str>>,
-    /// Uses a type, a function or a clause that came with format 8. Older nodes could not read what a schema change stores of it.
+    /// Uses a type, a function or a clause that came with this release. Older nodes could not read what a schema change stores of it.
     pub is_late: bool,
     /// Calls `pg_notify`.
     pub notifies: bool,

@@ -49,5 +49,4 @@ fn a_view_of_format_7_keeps_log_positions_as_text() {
     world.plan("select coalesce(a, b, c, '0/0'::pg_lsn) from recent").unwrap();
     // Built-in functions and operators take either type.
     world.plan("select length(r.a), r.a like '0/%', r.a < o.a, pg_wal_lsn_diff(r.a, o.a) from recent r, old o").unwrap();
-    assert!(world.plan("create view gated as select pg_current_wal_lsn()").unwrap().is_late);
 }

@@ -3,7 +3,7 @@
 use super::{programs, role};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
-use catalog::change::{DatabaseCopy, StatisticsChange};
+use catalog::change::DatabaseCopy;
 use catalog::keys::SequenceState;
 use catalog::partition::{HashVersion, PartitionBound};
 use catalog::placement;
@@ -132,15 +132,9 @@ pub(super) fn apply(
         DdlPlan::Trigger(relation, own) => programs::change_trigger(*relation, own, change)?,
         DdlPlan::Policy(table, own) => programs::change_policy(*table, own, change)?,
         DdlPlan::Publication(own) => {
-            if matches!(own, catalog::change::PublicationChange::Create { .. }) {
-                ctx.host.require_feature(Feature::Feeds)?;
-            }
             change.change_publication(own)?;
         }
         DdlPlan::Statistics(own) => {
-            if matches!(own, StatisticsChange::Create(_)) {
-                ctx.host.require_feature(Feature::StatisticsObjects)?;
-            }
             change.change_statistics(own)?;
         }
         DdlPlan::AttachIndex { parent, index } => change.attach_partition_index(*parent, *index)?,

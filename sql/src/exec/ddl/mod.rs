@@ -103,15 +103,8 @@ impl SchemaChange {
             .filter_map(|(_, new)| new)
             .filter(|table| table.has_expiry_options())
         {
-            ctx.host.require_feature(Feature::Expiry)?;
             catalog::expiry::check_levels(table, &update.catalog)?;
             planner::check_expiration(&update.catalog, table)?;
-        }
-        if !ctx.host.has_feature(Feature::Regions) {
-            let mut tables = ctx.catalog.changed_tables(&update.catalog).filter_map(|(_, new)| new);
-            if tables.any(|table| table.needs_regions()) {
-                ctx.host.require_feature(Feature::Regions)?;
-            }
         }
         Ok(Self { update, more, job_index: None, copies_at: None })
     }

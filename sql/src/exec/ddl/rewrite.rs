@@ -72,7 +72,7 @@ pub(super) async fn rewrite(
     let shared = ctx.host.shared();
     let _sampling = shared.statistics.activity.sampling(old_table.id);
     let mut sample = Sample::new(code.table.clone(), shared.kv.now().await?);
-    let lineage = Lineage { xmin: ctx.xmin(), ..Lineage::default() };
+    let lineage = Lineage { xmin: Some(ctx.xmin()), ..Lineage::default() };
     let mut pages = Pages::open(&from, ctx)?;
     while let Some(mut hits) = pages.next().await? {
         ctx.check_cancel()?;

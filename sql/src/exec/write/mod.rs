@@ -353,7 +353,7 @@ fn assignments(plan: &WritePlan) -> Vec<&(usize, Expr)> {
 
 /// `xmin` of the rows that the statement writes.
 fn own_xmin(ctx: &ExecContext) -> Datum {
-    Datum::Oid(ctx.xmin().unwrap_or(catalog::xmin::FROZEN))
+    Datum::Oid(ctx.xmin())
 }
 
 fn joined<'r>(row: &'r [Datum], extra: &[Datum]) -> Cow<'r, [Datum]> {

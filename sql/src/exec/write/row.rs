@@ -38,9 +38,6 @@ impl Rules<'_> {
         eval: &EvalContext<'_>,
     ) -> SqlResult<()> {
         self.generate(row, eval)?;
-        if row.iter().any(datum::JsonPath::is_late_in) {
-            eval.facts.require_late_values()?;
-        }
         if let Some(at) = ordinals.find(|at| code.table.columns[*at].not_null && row[*at].is_null())
         {
             return Err(violation::not_null(code, at, row, eval.types));

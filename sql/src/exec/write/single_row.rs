@@ -51,8 +51,6 @@ pub(crate) struct Execution<'a> {
     pub row_id: &'a dyn Fn() -> Option<i64>,
     /// The transaction's buffer can take so many bytes without refusing any.
     pub bytes_max: usize,
-    /// All nodes can read a row that has its `xmin`.
-    pub stores_xmin: bool,
 }
 
 /// `None` deletes.
@@ -270,7 +268,7 @@ impl Execution<'_> {
     }
 
     fn stamped(&self, lineage: Lineage) -> Lineage {
-        Lineage { xmin: self.stores_xmin.then(|| catalog::xmin::of(self.txn.id())), ..lineage }
+        Lineage { xmin: Some(catalog::xmin::of(self.txn.id())), ..lineage }
     }
 
     fn delete(&self, (key, stored): (Key, Value), writes: &mut Writes) -> Option<Row> {

@@ -383,7 +383,7 @@ impl<'a> Writer<'a> {
     }
 
     fn stamped(&self, lineage: Lineage) -> Lineage {
-        Lineage { xmin: self.ctx.xmin(), ..lineage }
+        Lineage { xmin: Some(self.ctx.xmin()), ..lineage }
     }
 
     /// Removes rows whose keys are locked.

@@ -7,7 +7,7 @@ use crate::server::peers::Question;
 use catalog::keys::{IndexKeys, RowKeys};
 use catalog::virtual_tables::UsageInfo;
 use catalog::{Oid, TableDescriptor};
-use core_domain::{Feature, Span};
+use core_domain::Span;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -75,7 +75,6 @@ impl Server {
         order: TableOrder,
         limit: usize,
     ) -> SqlResult<Tables> {
-        self.require_feature(Feature::TableSizes)?;
         let (catalog, filter) = (self.catalog.current().await?, filter.to_lowercase());
         let mut named =
             Vec::from_iter(catalog.tables().map(|table| (table_name(table, &catalog), table)));

@@ -302,7 +302,6 @@ impl<'a> Binder<'a> {
         operands: Vec<RoutineType>,
         returns: RoutineType,
     ) -> Result<RoutineChange> {
-        self.note_late(true);
         let parameter = |ty| Parameter { name: None, mode: ParameterMode::In, ty, default: None };
         let mut routine = Box::new(RoutineDescriptor {
             kind,

@@ -85,7 +85,6 @@ impl Binder<'_> {
                 let is_built_in =
                     !ty.array && ty.name.schema().is_none_or(|own| own == "pg_catalog");
                 if is_built_in && let Some(pseudo) = PseudoType::named(name) {
-                    self.note_late(name.ends_with("multirange"));
                     return Ok(RoutineType::Pseudo(pseudo));
                 }
                 if is_built_in && MISSING_TYPES.contains(&name) {

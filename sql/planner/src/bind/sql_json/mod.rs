@@ -22,7 +22,6 @@ impl Binder<'_> {
     }
 
     pub(super) fn json_call(&mut self, call: &Call, json: &JsonCall, pos: Pos) -> Result<Expr> {
-        self.note_late(true);
         let is_aggregate = matches!(json.kind, JsonKind::ObjectAgg | JsonKind::ArrayAgg { .. });
         let has_clause = call.filter.is_some() || call.over.is_some();
         if !call.within_group.is_empty() || (has_clause && !is_aggregate) {

@@ -27,7 +27,6 @@ impl Binder<'_> {
         else {
             return Err(self.misplaced_json_table(pos));
         };
-        self.note_late(true);
         let raises_errors = match json.clauses.on_error {
             None => false,
             Some(own) if own.behavior == Behavior::EmptyArray => false,

@@ -43,7 +43,7 @@ pub(crate) use runs::Runs;
 use crate::exec::context::ExecContext;
 use crate::exec::rows::{QueryContext, table_plan};
 use crate::settings::Distribution;
-use core_domain::{Feature, KvCommitted, SharedSnapshot};
+use core_domain::{KvCommitted, SharedSnapshot};
 use placer::Placer;
 use planner::OltpPlan;
 use planner::optimize::Executor;
@@ -128,7 +128,6 @@ fn is_allowed(cost: f64, ctx: &ExecContext) -> bool {
         && settings.planner.executor != Executor::Row
         && !ctx.calls_routines
         && ctx.txn.summary().is_distributed
-        && ctx.host.has_feature(Feature::DistributedQueries)
 }
 
 /// `None` if other nodes cannot read as the statement does.
