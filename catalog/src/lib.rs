@@ -76,9 +76,9 @@ pub mod xmin;
 
 pub use change::{
     AutoIncrement, CatalogChange, CatalogNotice, CatalogUpdate, DropBehavior, DropKind, Grant,
-    NewCheck, NewColumn, NewExclusion, NewForeignKey, NewIndex, NewIndexColumn, NewInheritance,
-    NewKeyConstraint, NewPartitionKey, NewSequence, NewTable, NewView, PrimaryKeyPlacement,
-    Rewrite, SequenceOptions, Validation,
+    MembershipRules, NewCheck, NewColumn, NewExclusion, NewForeignKey, NewIndex, NewIndexColumn,
+    NewInheritance, NewKeyConstraint, NewPartitionKey, NewSequence, NewTable, NewView,
+    PrimaryKeyPlacement, Rewrite, RoleGrant, SequenceOptions, Validation,
 };
 pub use conflict::Resolution;
 pub use database::{

@@ -30,6 +30,7 @@ mod grant;
 mod index_state;
 mod inheritance;
 mod key_equality;
+mod membership;
 pub(crate) mod name;
 mod namespace;
 mod not_null;
@@ -60,6 +61,7 @@ pub use definition::{
 };
 pub use dependency::{DropBehavior, DropKind, relation_comment};
 pub use grant::Grant;
+pub use membership::{MembershipRules, RoleGrant};
 pub use publication::{
     ListEdit, NewListing, PublicationChange, PublicationObjects, boolean_option,
 };

@@ -4,7 +4,7 @@
 
 use super::constants::Constants;
 use super::dependency::Object;
-use super::{CatalogChange, DropBehavior, TypeChange};
+use super::{CatalogChange, DropBehavior, MembershipRules, TypeChange};
 use crate::bootstrap::BOOTSTRAP_ROLE;
 use crate::extension::ExtensionDescriptor;
 use crate::privileges::{DefaultAcl, Rights, Securable, SecurableKind, predefined};
@@ -55,6 +55,7 @@ impl CatalogChange {
         roles: &[Oid],
         behavior: DropBehavior,
         rights: &Rights,
+        rules: MembershipRules,
     ) -> Result<()> {
         let mut owned = Vec::new();
         for &role in roles {
@@ -70,6 +71,7 @@ impl CatalogChange {
         {
             self.remove_publication(publication.oid)?;
         }
+        self.revoke_grants_by(roles, rules)?;
         self.drop_securables(&owned, roles, behavior)
     }
 

@@ -1,8 +1,8 @@
-//! Roles and their memberships.
+//! CREATE, ALTER and DROP ROLE.
 
-use super::CatalogChange;
+use super::{CatalogChange, MembershipRules};
 use crate::bootstrap::BOOTSTRAP_ROLE;
-use crate::database::{MembershipOptions, RoleDescriptor, RoleMembership};
+use crate::database::RoleDescriptor;
 use crate::error::CatalogError;
 use crate::persistence::ObjectKey;
 use crate::privileges::predefined;
@@ -36,8 +36,15 @@ impl CatalogChange {
     /// DROP ROLE.
     ///
     /// # Errors
-    /// 2BP01 if it owns something or has privileges, 55006 if it is the session's own.
-    pub fn drop_role(&mut self, oid: Oid) -> Result<()> {
+    /// 2BP01 if one owns something, has privileges or has granted a membership; 55006 if one is the session's own.
+    pub fn drop_roles(&mut self, roles: &[Oid], rules: MembershipRules) -> Result<()> {
+        let mut grants = self.grants_outliving(roles, rules);
+        roles
+            .iter()
+            .try_for_each(|oid| self.drop_role(*oid, grants.remove(oid).unwrap_or_default()))
+    }
+
+    fn drop_role(&mut self, oid: Oid, grants: Vec<String>) -> Result<()> {
         let role = self.catalog.role(oid);
         let role = role.ok_or_else(|| CatalogError::no_role(&oid.to_string()))?;
         if oid == self.role {
@@ -50,7 +57,7 @@ impl CatalogChange {
             );
             return Err(CatalogError::new("2BP01", what));
         }
-        let owned = self.dependents_of_role(oid);
+        let owned = [self.dependents_of_role(oid), grants].concat();
         if oid == BOOTSTRAP_ROLE || !owned.is_empty() {
             let what = format!(
                 "role \"{}\" cannot be dropped because some objects depend on it",
@@ -72,77 +79,6 @@ impl CatalogChange {
         self.touched.insert(ObjectKey::Role(oid));
         self.drop_comments(class::AUTHID, oid, None);
         Ok(())
-    }
-
-    /// GRANT role TO member.
-    pub fn grant_role(&mut self, role: Oid, member: Oid, admin_option: bool) -> Result<()> {
-        let admin = admin_option.then_some(true);
-        let options = MembershipOptions { admin, ..MembershipOptions::default() };
-        self.grant_role_with(role, member, options, None)
-    }
-
-    /// The same with any options. An existing membership keeps its grantor, and the options that are not named.
-    pub fn grant_role_with(
-        &mut self,
-        role: Oid,
-        member: Oid,
-        options: MembershipOptions,
-        grantor: Option<Oid>,
-    ) -> Result<()> {
-        if role == predefined::DATABASE_OWNER || member == predefined::DATABASE_OWNER {
-            let what = "role \"pg_database_owner\" cannot have explicit members or be a member of any role";
-            return Err(CatalogError::new("0LP01", what));
-        }
-        if self.catalog.member_roles(role).contains(&member) {
-            let name = |oid| self.catalog.role_name(oid);
-            let (role, member) = (name(role), name(member));
-            let what = format!("role \"{role}\" is a member of role \"{member}\"");
-            return Err(CatalogError::new("0LP01", what));
-        }
-        let grantor = grantor.unwrap_or(self.role);
-        let mut was_member = false;
-        self.alter_role(member, |descriptor| {
-            match descriptor.member_of.iter_mut().find(|m| m.role == role) {
-                Some(existing) => {
-                    let before = existing.clone();
-                    // The creator of a role has only the ADMIN OPTION. Its own grant is a second membership in PostgreSQL.
-                    if grantor == member && existing.grantor != member && existing.admin_option {
-                        (existing.inherit_option, existing.forbids_set) = (None, false);
-                        existing.grantor = member;
-                    }
-                    existing.apply(options);
-                    was_member = *existing == before;
-                }
-                None => {
-                    let mut membership = RoleMembership::new(role, grantor);
-                    membership.apply(options);
-                    descriptor.member_of.push(membership);
-                }
-            }
-        })?;
-        if was_member {
-            let name = |oid| self.catalog.role_name(oid);
-            let message =
-                format!("role \"{}\" is already a member of role \"{}\"", name(member), name(role));
-            self.notice(message);
-        }
-        Ok(())
-    }
-
-    /// REVOKE role FROM member. If `options` names any, the membership stays and loses only those.
-    pub fn revoke_role(
-        &mut self,
-        role: Oid,
-        member: Oid,
-        options: MembershipOptions,
-    ) -> Result<()> {
-        self.alter_role(member, |descriptor| {
-            if options == MembershipOptions::default() {
-                descriptor.member_of.retain(|m| m.role != role);
-            } else if let Some(m) = descriptor.member_of.iter_mut().find(|m| m.role == role) {
-                m.apply(options);
-            }
-        })
     }
 
     pub(super) fn put_role(&mut self, role: RoleDescriptor) {

@@ -6,7 +6,7 @@
 //! | `change/<record>`                | any change of the record                         | a new foreign key to it   |
 //! | `name/<kind>/<scope>/<name>`     | an object takes the name                         | a call in stored text     |
 //! | `role/<oid>/password`            | a new password                                   |                           |
-//! | `role/<oid>/in/<role>`           | this membership changes                          |                           |
+//! | `role/<oid>/in/<role>`           | this membership changes                          | a grant depends on it     |
 //! | `role/<oid>/joins`               | it joins a role                                  | a role joins below it     |
 //! | `use/<oid>`                      | DROP, or a change that a reference could notice  | a new reference           |
 //! | `use/catalog`                    | RESTORE CLUSTER                                  | a new object              |
@@ -15,6 +15,7 @@
 
 use super::attributes;
 use super::references::{Reference, new_references};
+use crate::bootstrap::BOOTSTRAP_ROLE;
 use crate::extension::Extension;
 use crate::persistence::ObjectKey;
 use crate::{Catalog, Oid, Securable, TableDescriptor};
@@ -229,12 +230,27 @@ impl Derivation<'_> {
         let (old, new) = (self.before.memberships(oid), self.after.memberships(oid));
         for changed in old.iter().chain(new).filter(|it| old.contains(it) != new.contains(it)) {
             self.exclusive(Resource::Membership(oid, changed.role));
+            self.add_grantors(oid, changed.role);
         }
         // Two new memberships can close a cycle only if the member of one is above the other.
         for joined in new.iter().filter(|it| old.iter().all(|was| was.role != it.role)) {
             self.exclusive(Resource::Joins(oid));
             for above in self.after.member_roles(joined.role) {
                 self.add(Resource::Joins(above), LockMode::Share);
+            }
+        }
+    }
+
+    /// The memberships that `member` keeps in `role` last only as long as those of their grantors, and of theirs in turn.
+    fn add_grantors(&mut self, member: Oid, role: Oid) {
+        let (after, mut open) = (self.after, vec![member]);
+        let mut seen = BTreeSet::from([member, BOOTSTRAP_ROLE]);
+        while let Some(next) = open.pop() {
+            for grant in after.memberships(next).iter().filter(|grant| grant.role == role) {
+                if seen.insert(grant.grantor) {
+                    self.add(Resource::Membership(grant.grantor, role), LockMode::Share);
+                    open.push(grant.grantor);
+                }
             }
         }
     }

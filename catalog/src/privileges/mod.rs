@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! acl.rs         access control lists, and how GRANT and REVOKE change them
+//! grants.rs      the grants of one role, and their grantors
 //! rights.rs      what one role may do, through all of its memberships
 //! predefined.rs  pg_read_all_data, pg_monitor and the other built-in roles
 //! ```
@@ -12,10 +13,12 @@
 //! Nothing here knows whether privileges are enforced. Where they are not, callers use [`Rights::unrestricted`].
 
 mod acl;
+mod grants;
 pub mod predefined;
 mod rights;
 
 pub use acl::{Acl, AclItem, PUBLIC, Privileges};
+pub(crate) use grants::RoleGrants;
 pub use rights::Rights;
 
 use crate::bootstrap::{BOOTSTRAP_ROLE, PUBLIC_SCHEMA};

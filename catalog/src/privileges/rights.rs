@@ -107,11 +107,7 @@ impl Rights {
 
     /// Whether it may grant `role`: the ADMIN OPTION belongs to a role whose privileges it has, now or after SET ROLE.
     pub fn may_administer(&self, role: Oid, catalog: &Catalog) -> bool {
-        let settable = catalog.settable_roles(self.role).into_iter();
-        let mut grants = settable
-            .flat_map(|own| catalog.inherited_roles(own))
-            .flat_map(|own| catalog.memberships(own));
-        self.is_unrestricted() || grants.any(|grant| grant.role == role && grant.admin_option)
+        self.is_unrestricted() || catalog.administrator(self.role, role).is_some()
     }
 
     /// Whether it, or a role that it is a member of, holds `role` WITH ADMIN OPTION.
@@ -271,6 +267,19 @@ impl Catalog {
     /// `role` and the roles whose privileges it has. A membership that is not inherited ends a chain.
     pub fn inherited_roles(&self, role: Oid) -> Vec<Oid> {
         self.reachable_roles(role, |member, grant| grant.inherit_option.unwrap_or(member.inherit))
+    }
+
+    /// Whether `member` itself has been granted `role` WITH ADMIN OPTION.
+    pub(crate) fn holds_admin_option(&self, member: Oid, role: Oid) -> bool {
+        self.memberships(member).iter().any(|grant| grant.role == role && grant.admin_option)
+    }
+
+    /// The nearest holder of the ADMIN OPTION on `role` whose privileges `actor` has, now or after SET ROLE.
+    pub(crate) fn administrator(&self, actor: Oid, role: Oid) -> Option<Oid> {
+        let settable = self.settable_roles(actor).into_iter();
+        settable
+            .flat_map(|own| self.inherited_roles(own))
+            .find(|own| self.holds_admin_option(*own, role))
     }
 
     /// `role` and the roles that it may SET ROLE to. SET FALSE ends a chain.

@@ -104,6 +104,7 @@ pub mod class {
     pub const PROC: Oid = 1255;
     pub const RELATION: Oid = 1259;
     pub const AUTHID: Oid = 1260;
+    pub const AUTH_MEMBERS: Oid = 1261;
     pub const DATABASE: Oid = 1262;
     pub const ATTRDEF: Oid = 2604;
     pub const CAST: Oid = 2605;

@@ -1,12 +1,13 @@
-//! pg_shdepend: the objects of all databases that depend on a role, as its property, by an ACL, or as the target of a policy.
+//! pg_shdepend: the objects of all databases that depend on a role, as its property, by an ACL, as a grantor, or as the target of a policy.
 //!
 //! As in PostgreSQL, the roles that cannot be dropped have no rows, and an owner has none for its own privileges.
 
+use super::memberships::membership_oid;
 use super::row::Row;
 use super::{VirtualContext, VirtualTable, class};
 use crate::bootstrap::BOOTSTRAP_ROLE;
 use crate::privileges::predefined::is_predefined;
-use crate::privileges::{Acl, PUBLIC};
+use crate::privileges::{Acl, PUBLIC, RoleGrants};
 use crate::types::TypeKind;
 use crate::{Catalog, Oid};
 use datum::{Datum, PgVersion};
@@ -40,6 +41,12 @@ pub(super) fn pg_shdepend(
     for (on, policy) in catalog.policies() {
         let address = (class::POLICY, policy.oid, 0);
         edges.extend(policy.roles.iter().map(|role| (on.database, address, b'r', *role)));
+    }
+    if context.types.version == PgVersion::V18 {
+        for (member, own) in RoleGrants::of_all(catalog).values().flat_map(RoleGrants::iter) {
+            let address = (class::AUTH_MEMBERS, membership_oid(member, own), 0);
+            edges.insert((0, address, b'a', own.grantor));
+        }
     }
     edges.retain(|&(.., role)| role != PUBLIC && role != BOOTSTRAP_ROLE && !is_predefined(role));
     let rows = edges.into_iter().map(|(database, (class, oid, column), how, role)| {

@@ -489,16 +489,22 @@ fn roles_have_members_and_owners_stay() {
     let mut f = Fixture::new();
     let (alice, _) = f.run(|c| c.create_role(RoleDescriptor::named("alice")));
     let (staff, _) = f.run(|c| c.create_role(RoleDescriptor::named("staff")));
-    f.run(|c| c.grant_role(staff, alice, false));
+    let rules = catalog::MembershipRules::Postgres18;
+    let grant = |change: &mut catalog::CatalogChange, role, member| {
+        let (members, options) = (&[member], catalog::MembershipOptions::default());
+        let grant = catalog::RoleGrant { role, members, options, grantor: None, rules };
+        change.grant_role(grant, &catalog::privileges::Rights::unrestricted(0))
+    };
+    f.run(|c| grant(c, staff, alice));
     assert_eq!(f.catalog.memberships(alice)[0].role, staff);
-    let error = f.refuse(|c| c.grant_role(alice, staff, false));
+    let error = f.refuse(|c| grant(c, alice, staff));
     assert_eq!(error.message, "role \"alice\" is a member of role \"staff\"");
     let (t, _) = f.run(|c| c.create_table(table("t", vec![column("a", SqlType::Int4)])));
     f.run(|c| c.set_owner(t, alice));
-    let error = f.refuse(|c| c.drop_role(alice));
+    let error = f.refuse(|c| c.drop_roles(&[alice], rules));
     assert_eq!(error.sqlstate, "2BP01");
     assert_eq!(error.detail.as_deref(), Some("owner of table t"));
-    f.run(|c| c.drop_role(staff));
+    f.run(|c| c.drop_roles(&[staff], rules));
     assert!(f.catalog.memberships(alice).is_empty());
     let error = f.refuse(|c| c.create_role(RoleDescriptor::named("alice")));
     assert_eq!(

@@ -99,6 +99,8 @@ pub(crate) trait Host: SessionFacts {
 
     fn node(&self) -> NodeId;
 
+    fn membership_rules(&self) -> catalog::MembershipRules;
+
     /// Whether every node of the cluster understands `feature`.
     fn has_feature(&self, feature: Feature) -> bool;
 

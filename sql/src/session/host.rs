@@ -90,6 +90,15 @@ impl Host for Facts {
         self.server.config.node
     }
 
+    fn membership_rules(&self) -> catalog::MembershipRules {
+        use catalog::MembershipRules::{Postgres15, Postgres18, Upgrading};
+        match crate::settings::version::of_cluster(&self.server.settings.current()) {
+            datum::PgVersion::V15 => Postgres15,
+            datum::PgVersion::V18 if self.has_feature(Feature::Grantors) => Postgres18,
+            datum::PgVersion::V18 => Upgrading,
+        }
+    }
+
     fn has_feature(&self, feature: Feature) -> bool {
         self.server.config.cluster_view.cluster_version().allows(feature)
     }

@@ -25,14 +25,6 @@ pub(super) async fn roles(options: &Options, existing: &HashSet<String>) -> Resu
     let wanted = statements(&tokens).filter(|own| {
         !(is_word(own, 1, "role") && name_at(own, 2).is_some_and(|name| existing.contains(name)))
     });
-    // The grantor may have no right to grant here.
-    let wanted = wanted.map(|own| {
-        if is_word(own, own.len().saturating_sub(3), "granted") {
-            &own[..own.len() - 3]
-        } else {
-            own
-        }
-    });
     Ok(wanted.map(|own| text(&script, own).to_owned()).collect())
 }
 

@@ -231,6 +231,7 @@ pub enum Stmt {
         options: catalog::MembershipOptions,
         grantor: Option<RoleSpec>,
         revoke: bool,
+        cascade: bool,
     },
     Grant(Box<GrantStmt>),
     ReassignOwned {

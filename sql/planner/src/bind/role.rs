@@ -50,6 +50,21 @@ impl Binder<'_> {
         roles.iter().map(|role| self.role(role)).collect()
     }
 
+    /// The role of GRANTED BY; `None` if the clause is ignored. A dump's GRANT may name a superuser that only its source has.
+    fn membership_grantor(&mut self, grantor: &RoleSpec, is_revoke: bool) -> Result<Option<Oid>> {
+        let named = self.role(grantor);
+        if self.context.privilege_rules == datum::PgVersion::V18 && (is_revoke || named.is_ok()) {
+            return named.map(Some);
+        }
+        let (rights, catalog) = (self.context.rights, self.context.catalog);
+        let recorded =
+            named.ok().filter(|oid| rights.inherits(*oid) || rights.may_become(*oid, catalog));
+        if recorded.is_none() && !is_revoke {
+            self.ignore("GRANTED BY", "the current role cannot act for such a role");
+        }
+        Ok(recorded)
+    }
+
     pub(crate) fn role_statement(&mut self, stmt: &Stmt) -> Result<Planned> {
         match stmt {
             Stmt::CreateRole { name, options, member_of, members, admins } => {
@@ -97,22 +112,20 @@ impl Binder<'_> {
                 }
                 Ok(ddl(DdlPlan::DropRoles { roles, missing }, "DROP ROLE"))
             }
-            Stmt::GrantRole { roles, to, options, grantor, revoke } => {
-                let (rights, catalog) = (self.context.rights, self.context.catalog);
-                let named = grantor.as_ref().and_then(|grantor| self.role(grantor).ok());
-                let recorded =
-                    named.filter(|oid| rights.inherits(*oid) || rights.may_become(*oid, catalog));
-                if grantor.is_some() && recorded.is_none() && !*revoke {
-                    self.ignore("GRANTED BY", "the current role cannot act for such a role");
-                }
+            Stmt::GrantRole { roles, to, options, grantor, revoke, cascade } => {
+                let grantor = match grantor {
+                    Some(grantor) => self.membership_grantor(grantor, *revoke)?,
+                    None => None,
+                };
                 let roles: Result<Vec<Oid>> =
                     roles.iter().map(|r| self.role(&RoleSpec::Name(r.clone()))).collect();
                 let plan = DdlPlan::GrantRole {
                     roles: roles?,
                     to: self.role_list(to)?,
                     options: *options,
-                    grantor: recorded,
+                    grantor,
                     revoke: *revoke,
+                    cascade: *cascade,
                 };
                 Ok(ddl(plan, if *revoke { "REVOKE ROLE" } else { "GRANT ROLE" }))
             }

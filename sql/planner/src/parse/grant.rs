@@ -47,7 +47,7 @@ impl Parser<'_> {
             options.admin = Some(false);
         }
         let grantor = self.granted_by()?;
-        self.cascade();
+        let cascade = self.cascade();
         if privileges.iter().any(|item| !item.columns.is_empty()) {
             return Err(PlanError::new(
                 "0LP01",
@@ -55,7 +55,7 @@ impl Parser<'_> {
             ));
         }
         let roles = privileges.into_iter().map(|item| item.name).collect();
-        Ok(Stmt::GrantRole { roles, to, options, grantor, revoke })
+        Ok(Stmt::GrantRole { roles, to, options, grantor, revoke, cascade })
     }
 
     /// `ADMIN OPTION, INHERIT TRUE, SET FALSE`

@@ -117,7 +117,14 @@ impl Parser<'_> {
             let to = self.role_specs()?;
             let RoleSpec::Name(role) = role else { return Err(self.unexpected()) };
             let options = catalog::MembershipOptions::default();
-            return Ok(Stmt::GrantRole { roles: vec![role], to, options, grantor: None, revoke });
+            return Ok(Stmt::GrantRole {
+                roles: vec![role],
+                to,
+                options,
+                grantor: None,
+                revoke,
+                cascade: false,
+            });
         }
         self.accept_word("with");
         let mut options = RoleOptions::default();

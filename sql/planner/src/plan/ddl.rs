@@ -165,6 +165,7 @@ pub enum DdlPlan {
         /// GRANTED BY.
         grantor: Option<Oid>,
         revoke: bool,
+        cascade: bool,
     },
     /// ALTER ROLE/DATABASE ... SET/RESET. `role` 0: every one; `database` 0: every one.
     /// `setting` `None`: RESET ALL.

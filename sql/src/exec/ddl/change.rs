@@ -215,9 +215,12 @@ pub(super) fn apply(
         DdlPlan::ReassignOwned { roles, to } => {
             roles.iter().try_for_each(|role| change.reassign_owned(*role, *to))?;
         }
-        DdlPlan::DropOwned { roles, cascade } => {
-            change.drop_owned(roles, behavior(*cascade), ctx.host.rights())?
-        }
+        DdlPlan::DropOwned { roles, cascade } => change.drop_owned(
+            roles,
+            behavior(*cascade),
+            ctx.host.rights(),
+            ctx.host.membership_rules(),
+        )?,
         DdlPlan::Drop { kind, objects, missing, cascade, .. } => {
             for name in missing {
                 let word = kind.word();

@@ -7,7 +7,7 @@ use crate::exec::context::ExecContext;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use catalog::bootstrap::BOOTSTRAP_ROLE;
-use catalog::{CatalogChange, MembershipOptions, RoleDescriptor};
+use catalog::{CatalogChange, DropBehavior, MembershipOptions, RoleDescriptor, RoleGrant};
 use datum::{Datum, SqlType};
 use hmac::{Hmac, KeyInit, Mac};
 use planner::{DdlPlan, RoleOptions};
@@ -26,28 +26,28 @@ pub(super) fn apply(
     change: &mut CatalogChange,
     ctx: &ExecContext,
 ) -> SqlResult<()> {
+    let (rights, rules) = (ctx.host.rights(), ctx.host.membership_rules());
     match plan {
         DdlPlan::CreateRole { name, options, member_of, members, admins, creator } => {
             let mut role = RoleDescriptor::named(name.clone());
             set_options(&mut role, options, ctx)?;
             role.password = new_password(options, change)?.flatten();
             let oid = change.create_role(role)?;
+            let mut grant = |role, members: &[u32], options, grantor| {
+                change.grant_role(RoleGrant { role, members, options, grantor, rules }, rights)
+            };
+            let plain = MembershipOptions::default();
+            let admin = MembershipOptions { admin: Some(true), ..plain };
+            let only_admin = MembershipOptions { inherit: Some(false), set: Some(false), ..admin };
             for of in member_of {
-                change.grant_role(*of, oid, false)?;
+                grant(*of, &[oid], plain, None)?;
             }
-            if let Some(creator) = creator {
-                let (admin, inherit, set) = (Some(true), Some(false), Some(false));
-                let mut options = MembershipOptions { admin, inherit, set };
-                if members.contains(creator) || admins.contains(creator) {
-                    options = MembershipOptions { admin, ..MembershipOptions::default() };
-                }
-                change.grant_role_with(oid, *creator, options, Some(BOOTSTRAP_ROLE))?;
-            }
-            for member in members {
-                change.grant_role(oid, *member, false)?;
-            }
-            for admin in admins {
-                change.grant_role(oid, *admin, true)?;
+            grant(oid, creator.as_slice(), only_admin, Some(BOOTSTRAP_ROLE))?;
+            grant(oid, members, plain, None)?;
+            for member in admins {
+                // The creator has the option already, and cannot grant it to itself.
+                let options = if Some(*member) == *creator { plain } else { admin };
+                grant(oid, &[*member], options, None)?;
             }
         }
         DdlPlan::AlterRole { role, options } => {
@@ -66,7 +66,6 @@ pub(super) fn apply(
             }
         }
         DdlPlan::RenameRole { role, name } => {
-            let rights = ctx.host.rights();
             if rights.is_enforced() && *role == ctx.host.effective().identity.session_actor.role {
                 return Err(SqlError::new("0A000", "session user cannot be renamed"));
             }
@@ -85,16 +84,17 @@ pub(super) fn apply(
                 {
                     return Err(SqlError::new("55006", "session user cannot be dropped"));
                 }
-                change.drop_role(*role)?;
             }
+            change.drop_roles(roles, rules)?;
         }
-        DdlPlan::GrantRole { roles, to, options, grantor, revoke } => {
-            for role in roles {
-                for member in to {
-                    match revoke {
-                        true => change.revoke_role(*role, *member, *options)?,
-                        false => change.grant_role_with(*role, *member, *options, *grantor)?,
-                    }
+        DdlPlan::GrantRole { roles, to, options, grantor, revoke, cascade } => {
+            for &role in roles {
+                let grant =
+                    RoleGrant { role, members: to, options: *options, grantor: *grantor, rules };
+                match (revoke, cascade) {
+                    (true, true) => change.revoke_role(grant, DropBehavior::Cascade, rights)?,
+                    (true, false) => change.revoke_role(grant, DropBehavior::Restrict, rights)?,
+                    (false, _) => change.grant_role(grant, rights)?,
                 }
             }
         }

@@ -1,0 +1,105 @@
+//! All grants of one role, and which of them depend on which.
+//!
+//! A grant is *supported* if its grantor is the bootstrap superuser, or holds a supported grant WITH ADMIN OPTION:
+//!
+//! ```text
+//! bootstrap ──admin──▶ lead ──admin──▶ deputy ──▶ friend      without the first grant, the other two have no support
+//! ```
+//!
+//! The rules of PostgreSQL 15, and formats before 9, store any role as the grantor, and keep a grant when its grantor loses the
+//! option or is dropped. Such a grant counts as the bootstrap superuser's, so every grant that is read here is supported.
+
+use crate::bootstrap::BOOTSTRAP_ROLE;
+use crate::{Catalog, Oid, RoleMembership};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// By grantor and member.
+#[derive(Clone, Default)]
+pub(crate) struct RoleGrants(BTreeMap<(Oid, Oid), RoleMembership>);
+
+impl RoleGrants {
+    pub fn of(role: Oid, catalog: &Catalog) -> Self {
+        Self::read(catalog, |own| own == role).remove(&role).unwrap_or_default()
+    }
+
+    /// By the granted role.
+    pub fn of_all(catalog: &Catalog) -> BTreeMap<Oid, Self> {
+        Self::read(catalog, |_| true)
+    }
+
+    /// Each grant with its member.
+    pub fn iter(&self) -> impl Iterator<Item = (Oid, &RoleMembership)> {
+        self.0.iter().map(|((_, member), grant)| (*member, grant))
+    }
+
+    pub fn get(&self, grantor: Oid, member: Oid) -> Option<&RoleMembership> {
+        self.0.get(&(grantor, member))
+    }
+
+    pub fn insert(&mut self, member: Oid, grant: RoleMembership) {
+        self.0.insert((grant.grantor, member), grant);
+    }
+
+    /// `keeps` gets the member and the grant, whose options it may change.
+    pub fn retain(&mut self, mut keeps: impl FnMut(Oid, &mut RoleMembership) -> bool) {
+        self.0.retain(|(_, member), grant| keeps(*member, grant));
+    }
+
+    /// Returns whether there were any.
+    pub fn remove_unsupported(&mut self) -> bool {
+        let (grantors, count) = (self.possible_grantors(), self.0.len());
+        self.retain(|_, grant| grantors.contains(&grant.grantor));
+        self.0.len() < count
+    }
+
+    /// The roles whose grants are supported.
+    pub fn possible_grantors(&self) -> BTreeSet<Oid> {
+        let (mut found, mut open) = (BTreeSet::from([BOOTSTRAP_ROLE]), vec![BOOTSTRAP_ROLE]);
+        while let Some(grantor) = open.pop() {
+            for ((_, member), grant) in self.0.range((grantor, 0)..=(grantor, Oid::MAX)) {
+                if grant.admin_option && found.insert(*member) {
+                    open.push(*member);
+                }
+            }
+        }
+        found
+    }
+
+    fn read(catalog: &Catalog, is_wanted: impl Fn(Oid) -> bool) -> BTreeMap<Oid, Self> {
+        let mut all = BTreeMap::<Oid, Self>::new();
+        for member in catalog.roles() {
+            for grant in member.member_of.iter().filter(|grant| is_wanted(grant.role)) {
+                all.entry(grant.role).or_default().insert(member.oid, grant.clone());
+            }
+        }
+        for grants in all.values_mut() {
+            grants.adopt(|member, grant| {
+                !catalog.holds_admin_option(grant.grantor, grant.role)
+                    || (grant.admin_option && grant.grantor == member)
+            });
+            // What lacks support now hangs on a cycle of grantors.
+            let grantors = grants.possible_grantors();
+            grants.adopt(|_, grant| grant.admin_option && !grantors.contains(&grant.grantor));
+        }
+        all
+    }
+
+    /// Makes the bootstrap superuser the grantor of some grants. Their members keep every option.
+    fn adopt(&mut self, is_orphan: impl Fn(Oid, &RoleMembership) -> bool) {
+        let orphans = self
+            .iter()
+            .filter(|(member, grant)| grant.grantor != BOOTSTRAP_ROLE && is_orphan(*member, grant));
+        let orphans: Vec<_> = orphans.map(|(member, grant)| (member, grant.clone())).collect();
+        for (member, mut grant) in orphans {
+            self.0.remove(&(grant.grantor, member));
+            if let Some(other) = self.get(BOOTSTRAP_ROLE, member) {
+                grant.admin_option |= other.admin_option;
+                grant.forbids_set &= other.forbids_set;
+                if other.inherit_option == Some(true) || grant.inherit_option == Some(false) {
+                    grant.inherit_option = other.inherit_option;
+                }
+            }
+            self.insert(member, RoleMembership { grantor: BOOTSTRAP_ROLE, ..grant });
+        }
+    }
+}
