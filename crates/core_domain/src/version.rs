@@ -41,6 +41,8 @@ pub enum Feature {
     Grantors,
     /// The setting that refuses nodes without an encryption key.
     RequiredEncryption,
+    /// A stored `max_prepared_transactions`, which older nodes would ignore.
+    PreparedLimit,
 }
 
 impl Feature {
@@ -52,7 +54,11 @@ impl Feature {
             | Self::Replacements
             | Self::ClockOffsets
             | Self::PackedParts => 8,
-            Self::LateSql | Self::BoundExpiry | Self::Grantors | Self::RequiredEncryption => 9,
+            Self::LateSql
+            | Self::BoundExpiry
+            | Self::Grantors
+            | Self::RequiredEncryption
+            | Self::PreparedLimit => 9,
         }
     }
 }
@@ -60,6 +66,7 @@ impl Feature {
 impl fmt::Display for Feature {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
+            Self::PreparedLimit => "limits on prepared transactions",
             Self::CompositeHashes => "hash partitions on composite values",
             Self::CommitChecks => "checks of locks and schemas at commit",
             Self::Replacements => "replacements of lost nodes and ranges",

@@ -4,7 +4,7 @@ use super::Server;
 use crate::error::{SqlError, SqlResult};
 use crate::settings::registry::{SPECS, position};
 use crate::settings::system::{self, Source};
-use core_domain::DomainEvent;
+use core_domain::{DomainEvent, Feature};
 
 impl Server {
     /// Sets `name` to `value`. Without a value it is reset; without a name all are. `by` names the actor for the event.
@@ -28,6 +28,9 @@ impl Server {
         let value =
             setting.zip(value).map(|(at, value)| system::normalise(at, value)).transpose()?;
         let name = setting.map(|at| SPECS[at].name);
+        if name == Some("max_prepared_transactions") && value.is_some() {
+            self.require_feature(Feature::PreparedLimit)?;
+        }
         let mut roles = None;
         if name.is_some_and(|name| login::SETTINGS.contains(&name)) {
             roles = Some(self.catalog.refresh().await?);

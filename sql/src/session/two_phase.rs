@@ -21,8 +21,6 @@ use planner::{DdlPlan, TableLockMode};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// What `max_prepared_transactions` shows. Transactions that are prepared at the same moment do not count each other.
-const PREPARED_MAX: usize = 1000;
 /// PostgreSQL's GIDSIZE, less its terminator.
 const NAME_BYTES_MAX: usize = 199;
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
@@ -43,6 +41,11 @@ impl Session {
             let message = format!("transaction identifier \"{name}\" is too long");
             return Err(SqlError::new("22023", message));
         }
+        let limit: usize = self.server.settings.current().number("max_prepared_transactions");
+        if limit == 0 {
+            return Err(SqlError::new("55000", "prepared transactions are disabled")
+                .with_hint("Set \"max_prepared_transactions\" to a nonzero value."));
+        }
         let (server, core, limits) = (self.server.clone(), self.core.clone(), self.limits());
         let others = tokio::select! {
             biased;
@@ -52,7 +55,8 @@ impl Session {
         if others.iter().any(|other| other.name == name) {
             return Err(name_in_use(name));
         }
-        if others.len() >= PREPARED_MAX {
+        // Transactions that are prepared at the same moment do not count each other.
+        if others.len() >= limit {
             return Err(SqlError::new("53200", "maximum number of prepared transactions reached")
                 .with_hint("Commit or roll back some of those in pg_prepared_xacts."));
         }

@@ -229,10 +229,11 @@ pub static SPECS: &[Spec] = &[
     fixed("block_size", "8192", "Shows the size of a disk block."),
     fixed("max_identifier_length", "63", "Shows the maximum identifier length."),
     fixed("max_index_keys", "32", "Shows the maximum number of index keys."),
-    fixed(
+    node(
         "max_prepared_transactions",
         "1000",
-        "Shows the maximum number of prepared transactions in the cluster.",
+        Domain::Int { min: 0, max: 262_143, unit: Unit::None },
+        "Sets the maximum number of prepared transactions in the cluster. 0 turns PREPARE TRANSACTION off.",
     ),
     fixed("max_function_args", "100", "Shows the maximum number of function arguments."),
     fixed("data_checksums", "on", "Shows whether data checksums are turned on."),

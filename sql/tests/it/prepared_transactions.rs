@@ -128,3 +128,26 @@ async fn a_sequence_cannot_restart_under_a_prepared_transaction() {
     client.expect(&[("select nextval('t_id_seq')", "2\nSELECT 1")]).await;
     succeed(&mut client, &["commit prepared 'p'", "alter sequence t_id_seq restart"]).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_limit_can_be_lowered_to_zero() {
+    let db = Database::new();
+    prepare_insert(&db).await;
+    let mut client = db.connect().await;
+    for (limit, expected) in [(1, "ERROR 53200"), (2, "PREPARE TRANSACTION"), (0, "ERROR 55000")] {
+        let set = format!("alter system set max_prepared_transactions = {limit}");
+        succeed(&mut client, &[&set, "begin", "insert into t values (1)"]).await;
+        let answer = client.run(&format!("prepare transaction 'at {limit}'")).await;
+        assert!(answer.starts_with(expected), "{limit}: {answer}");
+    }
+    assert!(client.run("set max_prepared_transactions = 5").await.starts_with("ERROR 55P02"));
+    succeed(&mut client, &["commit prepared 'p'", "rollback prepared 'at 2'"]).await;
+    client.expect(&[("select v from t", "7\nSELECT 1")]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_limit_waits_until_every_node_obeys_it() {
+    let db = Database::with(|options| options.cluster_version = 8);
+    let answer = db.connect().await.run("alter system set max_prepared_transactions = 0").await;
+    assert!(answer.starts_with("ERROR 55000"), "{answer}");
+}
