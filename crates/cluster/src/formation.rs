@@ -60,6 +60,9 @@ pub struct Hello {
     /// It was given an initial password.
     #[serde(default)]
     pub has_password: bool,
+    /// It encrypts its data. A node of format 8 does not say.
+    #[serde(default)]
+    pub has_keys: Option<bool>,
     /// How long the process has run. A node of format 7 does not say.
     #[serde(default)]
     pub uptime: Option<Duration>,
@@ -109,10 +112,14 @@ pub fn decide(nonce: u64, join: &[String], heard: &BTreeMap<String, Hello>) -> S
             other.join
         ));
     }
-    // Any founder may write the cluster's record, which says whether clients need passwords.
+    // Any founder may write the cluster's record, which says whether clients need passwords, and nodes keys.
     let having = |wanted| heard.iter().find(|(_, hello)| hello.has_password == wanted);
     if let (Some((with, _)), Some((without, _))) = (having(true), having(false)) {
         return Step::Wait(format!("{with} has an initial password, but {without} has none"));
+    }
+    let having = |wanted| heard.iter().find(|(_, hello)| hello.has_keys == Some(wanted));
+    if let (Some((with, _)), Some((without, _))) = (having(true), having(false)) {
+        return Step::Wait(format!("{with} has an encryption key, but {without} has none"));
     }
     let node = NodeId(position as u64 + 1);
     let has_own_id = |hello: &Hello| {
@@ -145,6 +152,7 @@ pub struct Greeter {
     /// The entries of `join` that did not answer in the last round.
     silent: RwLock<Vec<String>>,
     has_password: AtomicBool,
+    has_keys: AtomicBool,
     history: RwLock<Option<HistoryReader>>,
 }
 
@@ -159,6 +167,7 @@ impl Greeter {
             alias: RwLock::default(),
             silent: RwLock::default(),
             has_password: AtomicBool::default(),
+            has_keys: AtomicBool::default(),
             history: RwLock::default(),
         })
     }
@@ -184,6 +193,10 @@ impl Greeter {
         self.has_password.store(has_password, Ordering::Relaxed);
     }
 
+    pub fn set_has_keys(&self, has_keys: bool) {
+        self.has_keys.store(has_keys, Ordering::Relaxed);
+    }
+
     pub fn set_history(&self, history: HistoryReader) {
         *self.history.write() = Some(history);
     }
@@ -203,6 +216,7 @@ impl Greeter {
             join: self.join.read().clone(),
             identity: self.identity.read().clone(),
             has_password: self.has_password.load(Ordering::Relaxed),
+            has_keys: Some(self.has_keys.load(Ordering::Relaxed)),
             uptime: Some(self.started.elapsed()),
             history: self.history.read().as_ref().and_then(|read| read()),
         }
@@ -341,6 +355,7 @@ mod tests {
             join: list(),
             identity: None,
             has_password: false,
+            has_keys: None,
             uptime: None,
             history: None,
         }

@@ -1,6 +1,6 @@
 //! Where a keyring comes from, and the one that a node uses now.
 
-use crate::{EncryptionError, Keyring, Result};
+use crate::{EncryptionError, KeyId, Keyring, Result};
 use parking_lot::RwLock;
 use std::fs::File;
 use std::io::{self, Read};
@@ -33,6 +33,11 @@ impl Keys {
 
     pub fn current(&self) -> Arc<Keyring> {
         self.0.read().clone()
+    }
+
+    /// Whether new files get a key.
+    pub fn encrypts(&self) -> bool {
+        self.current().active() != KeyId::Plain
     }
 
     pub fn replace(&self, keyring: Keyring) {

@@ -60,6 +60,14 @@ pub trait Host: Send + Sync + 'static {
         None
     }
 
+    /// Whether the engine's new files get a key.
+    fn encrypts(&self) -> bool {
+        self.keys().is_some_and(|keys| keys.encrypts())
+    }
+
+    /// Applies the setting `require_encryption` to later changes of the keys.
+    fn require_encryption(&self, _is_required: bool) {}
+
     /// Which encryption keys the engine's files need. Blocks on the disk.
     fn key_usage(&self) -> Vec<sql::KeyUsage> {
         Vec::new()

@@ -28,8 +28,10 @@ pub async fn take_identity(
     engine: &dyn Engine,
     transport: &dyn Transport,
     greeter: &Arc<Greeter>,
+    has_keys: bool,
 ) -> Result<(Saved, Vec<String>)> {
     greeter.set_has_password(config.initial_password.is_some());
+    greeter.set_has_keys(has_keys);
     if let Some(saved) = identity::load(engine)? {
         let Resolved { addresses, failure } = discovery::resolve(&config.join).await;
         if let Some(failure) = failure {
@@ -58,7 +60,7 @@ pub async fn take_identity(
         let reason = match (greeter.step(transport).await, obstacle(&resolved, config.expect_nodes))
         {
             (Step::Join { via }, _) => {
-                match registry::ask_to_join(transport, &via, greeter.listed_as()).await {
+                match registry::ask_to_join(transport, &via, greeter.listed_as(), has_keys).await {
                     Ok(identity) => {
                         tracing::info!(node = %identity.node, %via, "joining the cluster");
                         let is_founder = identity.node.0 as usize <= identity.founders.len();

@@ -30,6 +30,7 @@ use core_domain::{
 use futures::future::BoxFuture;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use sql::settings::system::{ClusterSettings, NodeSettings, REQUIRE_ENCRYPTION, SystemSettings};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -41,6 +42,7 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 const ATTEMPTS_MAX: usize = 20;
 const CLOSED: &str = "this node asks clients for passwords, but anything that reaches its RPC port could join and read all data. \
                       It admits new nodes only with --cluster-secret-file, or with --insecure";
+const UNENCRYPTED: &str = "require_encryption is on, and the new node has no active encryption key: start it with --encryption-key-file";
 
 /// What makes a cluster itself.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -65,6 +67,23 @@ pub struct Founding {
     /// Cluster version 8 or later. `postgresql_version` is then 18.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub follows_postgresql_18: bool,
+    /// Encryption keys, at cluster version 9 or later. Every node then needs some.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_keys: bool,
+}
+
+impl Founding {
+    /// The settings whose defaults it changes.
+    pub(crate) fn defaults(self) -> impl Iterator<Item = (&'static str, String)> {
+        let all = [
+            (self.has_credentials || self.has_password, "privileges", "enforced"),
+            (!self.follows_postgresql_18, "postgresql_version", "15"),
+            (self.has_keys, REQUIRE_ENCRYPTION, "on"),
+        ];
+        all.into_iter()
+            .filter(|(applies, ..)| *applies)
+            .map(|(_, name, value)| (name, value.to_owned()))
+    }
 }
 
 /// Where a node is reached.
@@ -81,6 +100,9 @@ struct JoinRequest {
     /// What `--join` calls the node, which may not be what it advertises.
     #[serde(default)]
     listed_as: Option<String>,
+    /// It encrypts its data. A node of format 8 does not say.
+    #[serde(default)]
+    has_keys: bool,
 }
 
 /// A value in the registry.
@@ -106,6 +128,17 @@ impl Entry for NodeRecord {
 
     fn decode(key: &Key, value: &[u8]) -> Result<Self, KvError> {
         decode_record::<version1::NodeRecord, _>(key, value)
+    }
+}
+
+impl Entry for ClusterSettings {
+    fn encode(&self) -> Value {
+        record::encode(self).into()
+    }
+
+    fn decode(_: &Key, value: &[u8]) -> Result<Self, KvError> {
+        record::decode("the cluster's settings", value)
+            .map_err(|error| KvError::Corruption(error.to_string()))
     }
 }
 
@@ -248,6 +281,7 @@ pub struct JoinService {
     pub version: ClusterVersion,
     /// If false, only a founder that comes late gets an identity.
     pub admits_new_nodes: bool,
+    pub settings: NodeSettings,
     /// The address that was refused last. It asks again several times a second.
     pub refused: Mutex<Option<String>>,
 }
@@ -264,6 +298,9 @@ impl Handler for JoinService {
 
 impl JoinService {
     async fn admit(&self, request: &JoinRequest) -> Result<Identity> {
+        if !request.has_keys && self.requires_encryption().await? {
+            return Err(self.refusal(request, UNENCRYPTED));
+        }
         let founders = &self.record.founders;
         let position = founders.iter().position(|founder| {
             *founder == request.address || Some(founder) == request.listed_as.as_ref()
@@ -300,20 +337,31 @@ impl JoinService {
             })
         })
         .await?;
-        let Some(node) = node else {
-            if self.refused.lock().is_ok_and(|mut last| {
-                last.replace(request.address.clone()).as_ref() != Some(&request.address)
-            }) {
-                tracing::warn!(node = request.address, "refused a new node: {CLOSED}");
-            }
-            return Err(anyhow!(CLOSED));
-        };
+        let node = node.ok_or_else(|| self.refusal(request, CLOSED))?;
         Ok(Identity {
             node,
             cluster: Some(self.record.cluster),
             founders: founders.clone(),
             recovery: self.recovery.load(Ordering::Acquire),
         })
+    }
+
+    /// By the stored settings, because this node's copy of them may be out of date.
+    async fn requires_encryption(&self) -> Result<bool> {
+        let stored: Option<ClusterSettings> = in_transaction(&*self.kv, |txn| {
+            Box::pin(async move { read_locked(&*txn, &ClusterSettings::key()).await })
+        })
+        .await?;
+        Ok(SystemSettings::new(&self.settings, stored.unwrap_or_default()).requires_encryption())
+    }
+
+    fn refusal(&self, request: &JoinRequest, reason: &'static str) -> anyhow::Error {
+        if self.refused.lock().is_ok_and(|mut last| {
+            last.replace(request.address.clone()).as_ref() != Some(&request.address)
+        }) {
+            tracing::warn!(node = request.address, "refused a new node: {reason}");
+        }
+        anyhow!(reason)
     }
 }
 
@@ -322,8 +370,10 @@ pub async fn ask_to_join(
     transport: &dyn Transport,
     via: &str,
     listed_as: Option<String>,
+    has_keys: bool,
 ) -> Result<Identity> {
-    let request = JoinRequest { address: transport.local_address().to_owned(), listed_as };
+    let request =
+        JoinRequest { address: transport.local_address().to_owned(), listed_as, has_keys };
     let payload = record::encode(&request).into();
     let answer = transport.call(via, JOIN_SERVICE, payload, JOIN_TIMEOUT).await?;
     Ok(record::decode("the answer to the join request", &answer)?)
@@ -415,6 +465,7 @@ mod tests {
             recovery: Arc::default(),
             version: ClusterVersion::default(),
             admits_new_nodes: true,
+            settings: NodeSettings::default(),
             refused: Mutex::default(),
         }
     }
@@ -430,7 +481,7 @@ mod tests {
         let service = service(kv, record);
         let join = async |address: &str| {
             service
-                .admit(&JoinRequest { address: address.into(), listed_as: None })
+                .admit(&JoinRequest { address: address.into(), listed_as: None, has_keys: false })
                 .await
                 .unwrap()
                 .node

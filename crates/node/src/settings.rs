@@ -95,6 +95,7 @@ impl Knobs {
         self.apply_backlog_max.set(settings.number("probe_apply_backlog_max"));
         self.memory_free_min.set(settings.number("probe_memory_free_min"));
         self.stalled_share_max.set(settings.number("probe_stalled_share_max"));
+        self.host.require_encryption(settings.requires_encryption());
         if let Err(error) = self.host.set_log_filter(settings.text("log_filter")) {
             tracing::warn!(error, "failed to change the log filter");
         }

@@ -8,7 +8,7 @@
 //! A node that has been a member before waits for no other node, and serves what it has at once.
 
 use crate::components::Components;
-use crate::config::{Config, Parts};
+use crate::config::{Config, Host, Parts};
 use crate::decommission::Decommissions;
 use crate::identity::{self, Others, Saved};
 use crate::key_usage::{KEY_USAGE_SERVICE, KeyUsageService};
@@ -28,11 +28,12 @@ use cluster::{
 use core_domain::key::TABLE_PREFIX;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::time::{cluster_micros, machine_micros};
-use core_domain::{EventBus, Key, KvStore, LocalEvents, NodeId, NodeState, RangeId, Span};
+use core_domain::{EventBus, Feature, Key, KvStore, LocalEvents, NodeId, NodeState, RangeId, Span};
 use futures::future::BoxFuture;
 use placement::Attraction;
 use query::{CLOSE_INTERVAL, TxnCoordinator};
 use replication::{ApplyBacklog, LogDelay, NoTrace, SYSTEM_RANGE, Store, Tuning};
+use sql::settings::system::SystemSettings;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -133,9 +134,17 @@ impl Startup {
     async fn identify(parts: Parts, mut config: Config) -> Result<Self> {
         let (engine, transport) = (&*parts.engine, &*parts.transport);
         config.settings.saved = identity::load_settings(engine)?;
+        let saved_record = identity::load_cluster(engine)?;
+        config
+            .settings
+            .defaults
+            .extend(saved_record.iter().flat_map(|record| record.founding.defaults()));
+        check_encryption(
+            &SystemSettings::new(&config.settings, config.settings.saved.clone()),
+            &*parts.host,
+        )?;
         let knobs = Knobs::new(&config.settings, parts.host.clone());
         overload::start(&parts.engine, knobs.write_throttle_threshold.clone());
-        let saved_record = identity::load_cluster(engine)?;
         let password = match config.initial_password.clone() {
             // A member needs it no more, so its file may be gone.
             password if saved_record.is_some() => password.and_then(std::result::Result::ok),
@@ -144,7 +153,8 @@ impl Startup {
 
         let greeter = Greeter::new(Vec::new(), None);
         let (mut saved, mut join) =
-            joining::take_identity(&config, engine, transport, &greeter).await?;
+            joining::take_identity(&config, engine, transport, &greeter, parts.host.encrypts())
+                .await?;
         let advertised = [transport.local_address().to_owned()];
         let own = discovery::resolve(&advertised).await.addresses;
         join.retain(|address| !own.contains(address));
@@ -336,6 +346,8 @@ impl Startup {
             has_credentials: self.config.has_credentials,
             has_password: self.password.is_some(),
             follows_postgresql_18: true,
+            has_keys: self.parts.host.encrypts()
+                && self.config.binary_version >= Feature::RequiredEncryption.since(),
         };
         let (own, version) = (&self.saved.identity, self.config.binary_version);
         loop {
@@ -351,7 +363,7 @@ impl Startup {
     /// Takes on the cluster's id and version, and answers other nodes as a member from now on.
     fn adopt_cluster(&mut self, kv: &KvLayers, record: &ClusterRecord) -> Result<()> {
         let Parts { transport, engine, .. } = &self.parts;
-        let Founding { has_credentials, has_password, follows_postgresql_18 } = record.founding;
+        let has_password = record.founding.has_password;
         if self.password.is_some() && !has_password && self.config.requires_passwords.is_none() {
             bail!(
                 "this cluster was founded without an initial password, and takes none now. Start the node without it, \
@@ -368,11 +380,8 @@ impl Startup {
         self.greeter.set_identity(self.saved.identity.clone());
         self.greeter.set_history(identity::history_reader(engine));
         transport.register(HELLO_SERVICE, self.greeter.clone());
-        if has_credentials || has_password {
-            self.config.settings.defaults.push(("privileges", "enforced".to_owned()));
-        }
-        if !follows_postgresql_18 {
-            self.config.settings.defaults.push(("postgresql_version", "15".to_owned()));
+        if self.saved_record.is_none() {
+            self.config.settings.defaults.extend(record.founding.defaults());
         }
         let join_service = JoinService {
             recovery: self.recovery.clone(),
@@ -382,6 +391,7 @@ impl Startup {
             admits_new_nodes: !self.requires_passwords(record)
                 || self.config.has_credentials
                 || self.config.is_insecure,
+            settings: self.config.settings.clone(),
             refused: Default::default(),
         };
         transport.register(JOIN_SERVICE, Arc::new(join_service));
@@ -474,6 +484,7 @@ impl Startup {
         let engine = &self.parts.engine;
         if self.saved_record.is_none() {
             load_settings_and_set_password(server, self.password.as_deref()).await?;
+            check_encryption(&server.system_settings().borrow(), &*self.parts.host)?;
             identity::save_settings(&**engine, server.system_settings().borrow().cluster())?;
             // Last: with this record the node starts without asking the cluster. And a founder that is not registered could
             // take its position twice.
@@ -548,6 +559,16 @@ impl Startup {
         };
         upgrade.start().await;
     }
+}
+
+fn check_encryption(settings: &SystemSettings, host: &dyn Host) -> Result<()> {
+    if settings.requires_encryption() && !host.encrypts() {
+        bail!(
+            "require_encryption is on, and this node has no active encryption key. Start it with --encryption-key-file, or \
+             with --set require_encryption=off to store its data in clear"
+        );
+    }
+    Ok(())
 }
 
 fn founders(identity: &Identity) -> Vec<(NodeId, String)> {

@@ -5,6 +5,7 @@ use clap::Args;
 use encryption::{KeyId, KeySource, Keyring, Keys};
 use sql::KeyUsage;
 use std::collections::BTreeMap;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -52,6 +53,19 @@ pub fn source_of(file: Option<PathBuf>, command: Option<String>) -> Result<Optio
         bail!("give either --encryption-key-file or --encryption-key-command");
     }
     Ok(file.map(KeySource::File).or(command.map(KeySource::Command)))
+}
+
+/// Warns of a file that every user can read. Access for a group, as to a Kubernetes secret, is taken to be intended.
+///
+/// # Errors
+/// The keys cannot be loaded.
+pub fn load(source: &KeySource) -> Result<Keyring> {
+    if let KeySource::File(path) = source
+        && path.metadata().is_ok_and(|file| file.permissions().mode() & 0o004 != 0)
+    {
+        tracing::warn!(file = %path.display(), "every user of this machine can read the encryption key file: chmod o-r it");
+    }
+    Ok(source.load()?)
 }
 
 /// `format` is that of the directory.
@@ -103,6 +117,7 @@ pub struct Rotator {
     pub engine: Store,
     pub engine_dir: PathBuf,
     pub version: core_domain::ClusterVersion,
+    pub requires_encryption: core_domain::Live<bool>,
 }
 
 impl Rotator {
@@ -131,11 +146,14 @@ impl Rotator {
     }
 
     fn reload(&self) -> Result<()> {
-        let (keyring, active) = (self.source.load()?, self.keys.current().active());
+        let (keyring, active) = (load(&self.source)?, self.keys.current().active());
         check(&storage::file_keys(&self.engine_dir)?, &keyring, Some(self.version.active()))?;
         // A file may have been created since the listing.
         if active != KeyId::Plain && !keyring.contains(active) {
             bail!("key {active} is active, and must stay until another one has replaced it");
+        }
+        if keyring.active() == KeyId::Plain && self.requires_encryption.get() {
+            bail!("the first line is \"plain\", and require_encryption is on");
         }
         self.keys.replace(keyring);
         Ok(())

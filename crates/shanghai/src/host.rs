@@ -12,6 +12,7 @@ pub struct Process {
     pub data_dir: PathBuf,
     pub log_filter: LogFilter,
     pub keys: Option<Keys>,
+    pub requires_encryption: Live<bool>,
 }
 
 impl node::Host for Process {
@@ -38,6 +39,10 @@ impl node::Host for Process {
 
     fn keys(&self) -> Option<Keys> {
         self.keys.clone()
+    }
+
+    fn require_encryption(&self, is_required: bool) {
+        self.requires_encryption.set(is_required);
     }
 
     fn key_usage(&self) -> Vec<KeyUsage> {

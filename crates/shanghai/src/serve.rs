@@ -8,14 +8,14 @@ use crate::budget::Budget;
 use crate::config::Config;
 use crate::credentials::{self, Credentials};
 use crate::data_dir;
-use crate::encryption_keys::Rotator;
+use crate::encryption_keys::{self, Rotator};
 use crate::host::Process;
 use crate::shutdown::{self, Signals};
 use admin::logging::LogFilter;
 use anyhow::{Context, Result};
 use cluster::{BoundedListener, GrpcTransport};
-use core_domain::{ClusterVersion, SystemClock};
-use encryption::{KeySource, Keys};
+use core_domain::{ClusterVersion, Live, SystemClock};
+use encryption::Keys;
 use node::{Components, Parts};
 use sql::settings::system::NodeSettings;
 use std::net::SocketAddr;
@@ -30,16 +30,24 @@ use wire::{Authentication, CancellationToken, Drain, WireConfig};
 /// Whatever keeps it from starting or from ending cleanly.
 pub async fn run(config: Config, log_filter: LogFilter) -> Result<()> {
     let budget = Budget::of_this_process()?;
-    let keys = config.key_source.as_ref().map(KeySource::load).transpose()?.map(Keys::new);
+    let keys = config.key_source.as_ref().map(encryption_keys::load).transpose()?.map(Keys::new);
     let options = RocksOptions { keys: keys.clone(), ..budget.engine_options() };
     let (engine, version) = data_dir::open(&config, &options).map_err(data_dir::advise)?;
     let engine = Arc::new(CachedEngine::with_row_cache(engine, budget.memory.row_cache));
+    let requires_encryption = Live::<bool>::default();
     if let Some((source, keys)) = config.key_source.clone().zip(keys.clone()) {
         let engine_dir = config.data_dir.join(data_dir::ENGINE);
-        Rotator { source, keys, engine: engine.clone(), engine_dir, version: version.clone() }
-            .start()?;
+        Rotator {
+            source,
+            keys,
+            engine: engine.clone(),
+            engine_dir,
+            version: version.clone(),
+            requires_encryption: requires_encryption.clone(),
+        }
+        .start()?;
     }
-    let host = Process { data_dir: config.data_dir.clone(), log_filter, keys };
+    let host = Process { data_dir: config.data_dir.clone(), log_filter, keys, requires_encryption };
     serve(&config, &budget, engine.clone(), version, host).await.map_err(data_dir::advise)?;
     engine.inner().close();
     tracing::info!("stopped");

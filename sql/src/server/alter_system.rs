@@ -31,6 +31,13 @@ impl Server {
         if name == Some("max_prepared_transactions") && value.is_some() {
             self.require_feature(Feature::PreparedLimit)?;
         }
+        if name == Some(system::REQUIRE_ENCRYPTION) && value.as_deref() == Some("on") {
+            self.require_feature(Feature::RequiredEncryption)?;
+            if !self.config.keys.as_ref().is_some_and(encryption::Keys::encrypts) {
+                return Err(SqlError::new("55000", "this node has no active encryption key")
+                    .with_hint("Give every node the keys first. A node without them could not start again."));
+            }
+        }
         let mut roles = None;
         if name.is_some_and(|name| login::SETTINGS.contains(&name)) {
             roles = Some(self.catalog.refresh().await?);
@@ -39,13 +46,12 @@ impl Server {
             match (name, &value) {
                 (Some(name), Some(value)) => drop(values.insert(name.to_owned(), value.clone())),
                 (Some(name), None) => drop(values.remove(name)),
-                // As in PostgreSQL, where they are files.
-                (None, _) => values.retain(|name, _| login::SETTINGS.contains(&name.as_str())),
+                (None, _) => values.retain(|name, _| survives_reset_all(name)),
             }
             roles.map_or(Ok(()), |catalog| super::login_rules::check_access(self, values, &catalog))
         });
         let mut before = changed.await?;
-        before.retain(|name, _| !login::SETTINGS.contains(&name.as_str()));
+        before.retain(|name, _| !survives_reset_all(name));
         let names = name.map_or_else(|| before.into_keys().collect(), |name| vec![name.to_owned()]);
         let set = setting.zip(value.as_deref());
         let shown = set.map(|(at, value)| system::display(at, value));
@@ -71,4 +77,9 @@ impl Server {
         }
         Ok(warnings)
     }
+}
+
+/// The login settings are files in PostgreSQL. The default of `require_encryption` could keep decrypted nodes from starting.
+fn survives_reset_all(name: &str) -> bool {
+    login::SETTINGS.contains(&name) || name == system::REQUIRE_ENCRYPTION
 }

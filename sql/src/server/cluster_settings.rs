@@ -5,7 +5,7 @@
 
 use crate::error::{SqlError, SqlResult};
 use crate::exec::relational::memory;
-use crate::settings::system::{ClusterSettings, NodeSettings, SystemSettings};
+use crate::settings::system::{ClusterSettings, NodeSettings, REQUIRE_ENCRYPTION, SystemSettings};
 use core_domain::{
     DomainEvent, EventBus, Key, KvStore, KvTransaction, LockMode, LockedValue, ReadAt, SeenEvent,
     StatementMode, TxnOptions, Value, WaitPolicy, record,
@@ -33,7 +33,7 @@ pub(crate) struct SettingsService {
 }
 
 pub(crate) fn key() -> Key {
-    Key::system("settings")
+    ClusterSettings::key()
 }
 
 fn decode(stored: Option<&[u8]>) -> SqlResult<ClusterSettings> {
@@ -69,6 +69,8 @@ pub(crate) async fn restore(
 ) -> SqlResult<Option<&'static str>> {
     let mut restored = decode(stored.map(|stored| &stored[..]))?.values;
     restored.remove("backup_destination");
+    // It describes the old cluster's disks.
+    restored.remove(REQUIRE_ENCRYPTION);
     let has_login_rules = restored.contains_key(login::RULES);
     for (name, value) in founding {
         restored.entry((*name).to_owned()).or_insert_with(|| (*value).to_owned());

@@ -804,6 +804,12 @@ pub static SPECS: &[Spec] = &[
         "Sets how long a stopping node waits for open transactions.",
     ),
     node(
+        "require_encryption",
+        "off",
+        Domain::Bool,
+        "Refuses nodes that would store data without an encryption key. A cluster founded with keys defaults to on.",
+    ),
+    node(
         "privileges",
         "open",
         Domain::Enum(&["open", "enforced"]),

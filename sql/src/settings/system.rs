@@ -9,12 +9,15 @@
 use super::registry::{SPECS, Scope, at, position};
 use super::{domain, not_changeable, unrecognized};
 use crate::error::{SqlError, SqlResult};
+use core_domain::Key;
 use datum::TypeContext;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
+
+pub const REQUIRE_ENCRYPTION: &str = "require_encryption";
 
 /// What ALTER SYSTEM has stored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,6 +26,13 @@ pub struct ClusterSettings {
     pub version: u64,
     /// By the registry's names.
     pub values: BTreeMap<String, String>,
+}
+
+impl ClusterSettings {
+    /// Where the system range holds them.
+    pub fn key() -> Key {
+        Key::system("settings")
+    }
 }
 
 /// What a node knows at its start.
@@ -149,6 +159,10 @@ impl SystemSettings {
     /// If the registry has no such setting.
     pub fn is_set(&self, name: &str) -> bool {
         self.source(known(name)) != Source::Default
+    }
+
+    pub fn requires_encryption(&self) -> bool {
+        self.text(REQUIRE_ENCRYPTION) == "on"
     }
 
     /// What these were made from.

@@ -65,6 +65,7 @@ fn the_pinned_greeting_decodes() {
         join: vec!["a:1".into()],
         identity: Some(identity),
         has_password: false,
+        has_keys: None,
         uptime: None,
         history: None,
     };
