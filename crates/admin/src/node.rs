@@ -20,6 +20,7 @@ pub struct Node {
     pub server: Arc<sql::Server>,
     pub host: Arc<dyn Host>,
     pub rivals: Arc<Rivals>,
+    pub requires_passwords: bool,
     /// Only then are the process's figures those of the node.
     pub has_own_process: bool,
     /// The release and commit of the binary.
@@ -49,6 +50,7 @@ impl Node {
             transport: started.transport.clone(),
             server: started.server.clone(),
             host: started.host.clone(),
+            requires_passwords: started.requires_passwords,
             has_own_process: false,
             build: env!("CARGO_PKG_VERSION"),
             rivals: Rivals::watch(started.transport.clone(), criteria),

@@ -68,6 +68,9 @@ fn render(health: &Health) -> String {
     for cause in &health.causes {
         text += &format!("  - {}. {}\n", cause.message, cause.advice);
     }
+    for warning in &health.warnings {
+        text += &format!("Warning: {}. {}\n", warning.message, warning.advice);
+    }
     if health.nodes.is_empty() {
         return text;
     }

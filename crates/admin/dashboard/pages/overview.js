@@ -42,17 +42,19 @@ export function overview() {
   };
 }
 
-function verdictOf({ status, causes }) {
+function verdictOf({ status, causes, warnings }) {
   const cause = ({ status, message, advice, ranges, kind }) => {
     const page = kind === "open_conflicts" ? "#/conflicts" : kind.startsWith("backup_") && "#/jobs";
     const link = page || (ranges.length > 0 && "#/ranges/problems");
     return h(`li.${STATUS_TONES[status]}`, h(link ? "a" : "strong", { href: link }, format.sentence(message)), h("span", advice));
   };
+  const warning = ({ message, advice }) => h("li.warn", h("strong", format.sentence(message)), h("span", advice));
   return h(
     `section.card.verdict.${STATUS_TONES[status]}`,
     h("h1", `The cluster is ${status}`),
     h("p", SUMMARIES[status]),
     causes.length > 0 && h("ul.causes", causes.map(cause)),
+    warnings.length > 0 && h("ul.causes", warnings.map(warning)),
   );
 }
 

@@ -7,6 +7,7 @@
 //! therefore means that the ranges cover the keyspace, and that each has its full number of voters, all caught up.
 
 use super::placement::Expectations;
+use super::protection;
 use super::survey::{Survey, SurveyedNode, SurveyedRange};
 use core_domain::NodeState;
 use core_domain::placement::Rules;
@@ -43,6 +44,17 @@ pub struct Health {
     /// Of the newest backup. `None` if there is none.
     #[serde(default)]
     pub backup_age_ms: Option<u64>,
+    #[serde(default)]
+    pub warnings: Vec<Warning>,
+}
+
+/// A risky configuration. Unlike a [`Cause`] it leaves the status alone, because scripts wait for `healthy`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Warning {
+    pub kind: String,
+    pub message: String,
+    pub advice: String,
+    pub nodes: Vec<u64>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -133,6 +145,7 @@ impl Health {
             ranges: 0,
             open_conflicts: None,
             backup_age_ms: None,
+            warnings: Vec::new(),
         }
     }
 }
@@ -151,6 +164,7 @@ pub(super) fn judge(
     causes
         .extend(range_causes(survey, &Expectations::new(&members, size, limits.rules.as_deref())));
     causes.extend(registry_causes(survey, limits));
+    causes.extend(protection::causes(&members));
     let reports = members.iter().filter(|node| node.is_heard).flat_map(|node| &node.report);
     for cause in reports.flat_map(|report| &report.supplement.causes) {
         if !causes.iter().any(|known| known.kind == cause.kind && known.message == cause.message) {
@@ -173,6 +187,7 @@ pub(super) fn judge(
         ranges: survey.ranges.len(),
         open_conflicts,
         backup_age_ms: backups.age().map(|age| age.as_millis() as u64),
+        warnings: protection::warnings(&members),
     }
 }
 

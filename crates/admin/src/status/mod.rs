@@ -16,12 +16,13 @@
 mod health;
 mod history;
 mod placement;
+mod protection;
 mod report;
 mod roster;
 mod sources;
 mod survey;
 
-pub use health::{Cause, Disk, Health, NodeHealth, Status};
+pub use health::{Cause, Disk, Health, NodeHealth, Status, Warning};
 pub(crate) use history::{MINUTE_MS, Series};
 pub(crate) use report::{RangeReport, ReplicaDetail, Report};
 pub(crate) use survey::Survey;

@@ -2,6 +2,7 @@
 
 use super::health::{Cause, Disk};
 use super::history::Entry;
+use super::protection::Protection;
 use crate::node::{Node, RoundTrip, now_ms};
 use core_domain::{RangeId, Span};
 use parking_lot::Mutex;
@@ -46,6 +47,8 @@ pub(crate) struct Supplement {
     pub is_draining: bool,
     /// `None` from a node of format 7.
     pub round_trips: Option<Vec<RoundTrip>>,
+    /// `None` from a node of format 8.
+    pub protection: Option<Protection>,
     /// The samples that the asker lacks.
     pub(super) history: Vec<Entry>,
 }
@@ -126,6 +129,7 @@ impl Reporter {
             supplement: Supplement {
                 causes: super::sources::causes(node),
                 round_trips: Some(node.round_trips()),
+                protection: Some(Protection::of(node)),
                 history: Vec::new(),
                 behind: node.store.groups().iter().filter_map(|it| voters_behind(it)).collect(),
                 is_draining: self.is_draining.load(Ordering::Acquire),
