@@ -71,20 +71,33 @@ impl<'a> Names<'a> {
         let oid = ty.defined_oid().unwrap_or_else(|| element.as_ref().unwrap_or(&ty.ty).oid());
         let Some(place) = catalog.type_place(self.database, oid) else {
             let own = element.as_ref().unwrap_or(&ty.ty);
-            let found =
-                || catalog.resolve_type(self.database, self.search_path, None, own.sql_name());
+            let found = || self.find_type(catalog, own.sql_name());
             let is_hidden = own.is_late() && found().is_some_and(|found| found.ty != *own);
             return if is_hidden { format!("pg_catalog.{ty}") } else { ty.name() };
         };
         let brackets = if element.is_some() { "[]" } else { "" };
-        let name = match catalog.resolve_type(self.database, self.search_path, None, place.name) {
-            Some(found) if found.oid() == oid => quote_identifier(place.name).into_owned(),
+        // Stored text has no search path, and there a built-in type comes even before a temporary one.
+        let is_taken = || {
+            self.search_path.is_empty()
+                && SqlType::from_name(place.name).is_some()
+                && crate::temporary::is_temporary(oid)
+        };
+        let name = match self.find_type(catalog, place.name) {
+            Some(found) if found.oid() == oid && !is_taken() => {
+                quote_identifier(place.name).into_owned()
+            }
             _ => qualified(catalog, place.schema, place.name),
         };
         match ty.defined_oid().is_none() && ty.typmod >= 0 {
             true => format!("{name}({}){brackets}", ty.typmod),
             false => format!("{name}{brackets}"),
         }
+    }
+
+    /// What an unqualified name means for any role that [may use it](crate::shadowing).
+    fn find_type(&self, catalog: &Catalog, name: &str) -> Option<ColumnType> {
+        let shadowing = catalog.shadowing_type(self.database, self.search_path, name);
+        shadowing.or_else(|| catalog.resolve_type(self.database, self.search_path, None, name))
     }
 
     /// [`format_type`] for all types.
@@ -106,11 +119,7 @@ impl<'a> Names<'a> {
         let Some(place) = catalog.type_place(self.database, element.oid()) else {
             return Some(true);
         };
-        Some(
-            !self.hides(element.oid())
-                && catalog.resolve_type(self.database, self.search_path, None, place.name)
-                    == Some(element),
-        )
+        Some(!self.hides(element.oid()) && self.find_type(catalog, place.name) == Some(element))
     }
 
     /// Every search path finds a temporary relation, but stored text must name its schema like any other.

@@ -64,6 +64,7 @@ pub mod relation;
 pub mod routine;
 pub mod rows;
 pub mod search_guard;
+pub mod shadowing;
 pub mod snapshot;
 pub mod statistics;
 pub mod table;

@@ -400,7 +400,9 @@ impl Catalog {
     pub fn settings_for(&self, database: Oid, role: Oid) -> Vec<(&str, &str)> {
         let scopes = [(database, 0), (0, role), (database, role)];
         let lists = scopes.iter().filter_map(|scope| self.settings.get(scope));
-        let of_sessions = lists.flatten().filter(|(name, _)| !crate::placement::is_placement(name));
+        let of_sessions = lists.flatten().filter(|(name, _)| {
+            !crate::placement::is_placement(name) && name != crate::shadowing::TRUSTED_OWNER
+        });
         of_sessions.map(|(name, value)| (name.as_str(), value.as_str())).collect()
     }
 

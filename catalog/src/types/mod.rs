@@ -289,7 +289,7 @@ impl Catalog {
         SqlType::from_name(name).map(|ty| ty.oid()).filter(|_| installed.schema == schema)
     }
 
-    /// What a type's name means in a session. `name` is as in `pg_type`, so `_a` is the array of `a`.
+    /// What a type's name means by PostgreSQL's rules. `name` is as in `pg_type`, so `_a` is the array of `a`.
     pub fn resolve_type(
         &self,
         database: Oid,
@@ -297,35 +297,47 @@ impl Catalog {
         schema: Option<&str>,
         name: &str,
     ) -> Option<ColumnType> {
-        let plain = |schema: Oid, name: &str| match SystemSchema::by_oid(schema) {
+        match schema {
+            Some(schema) => self.type_or_array_in(self.schema_oid(database, schema)?, name),
+            None => self.types_in_path(database, search_path, name).next(),
+        }
+    }
+
+    /// The user's type that [shadows](crate::shadowing) the late built-in one which `name` means.
+    pub(crate) fn shadowing_type(
+        &self,
+        database: Oid,
+        search_path: &[String],
+        name: &str,
+    ) -> Option<ColumnType> {
+        let mut found = self.types_in_path(database, search_path, name);
+        let first = found.next().filter(|own| own.defined_oid().is_none())?;
+        // The type of an extension appears only when a user asks for it.
+        if !first.ty.is_late() || first.ty.is_of_extension() {
+            return None;
+        }
+        found.find(|own| own.defined_oid().is_some())
+    }
+
+    fn types_in_path(
+        &self,
+        database: Oid,
+        search_path: &[String],
+        name: &str,
+    ) -> impl Iterator<Item = ColumnType> {
+        let guard = crate::search_guard::SearchGuard::in_path(search_path, database, self);
+        let mut schemas = self.search_schemas(database, search_path);
+        schemas.retain(|schema| guard.is_none_or(|own| own.admits_type(*schema, name)));
+        schemas.into_iter().filter_map(move |schema| self.type_or_array_in(schema, name))
+    }
+
+    fn type_or_array_in(&self, schema: Oid, name: &str) -> Option<ColumnType> {
+        let plain = |name: &str| match SystemSchema::by_oid(schema) {
             Some(SystemSchema::PgCatalog) => built_in(name),
             Some(_) => None,
             None => self.column_type(self.type_in(schema, name)?),
         };
-        let within = |schema: Oid| {
-            let array = || plain(schema, name.strip_prefix('_')?).map(ColumnType::array);
-            plain(schema, name).or_else(array)
-        };
-        match schema {
-            Some(schema) => within(self.schema_oid(database, schema)?),
-            None => {
-                let guard = crate::search_guard::SearchGuard::in_path(search_path, database, self);
-                let mut schemas = self.search_schemas(database, search_path);
-                schemas.retain(|schema| guard.is_none_or(|own| own.admits_type(*schema, name)));
-                let mut found = schemas.into_iter().filter_map(within);
-                // A user's type hides a late built-in one, so that the name keeps the meaning that it had before format 8.
-                let first = found.next()?;
-                let is_hidable = first.ty.is_late()
-                    && first.defined_oid().is_none()
-                    && !first.ty.is_of_extension();
-                Some(
-                    is_hidable
-                        .then(|| found.find(|own| own.defined_oid().is_some()))
-                        .flatten()
-                        .unwrap_or(first),
-                )
-            }
-        }
+        plain(name).or_else(|| plain(name.strip_prefix('_')?).map(ColumnType::array))
     }
 
     /// Whether the schema has a range or multirange type of this name, which can be called like a function.

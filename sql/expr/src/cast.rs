@@ -374,7 +374,7 @@ fn parse_reg(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> EvalResult {
         SqlType::Regclass => ctx.facts.relation_oid(name).ok_or_else(|| {
             ExprError::new("42P01", format!("relation \"{}\" does not exist", display_name(name)))
         }),
-        SqlType::Regtype => type_oid(name, ctx)
+        SqlType::Regtype => type_oid(name, ctx)?
             .ok_or_else(|| ExprError::new("42704", format!("type \"{name}\" does not exist"))),
         SqlType::Regproc | SqlType::Regprocedure => routines::parse(ty, name, ctx),
         SqlType::Regoper | SqlType::Regoperator => crate::regoper::parse(ty, name, ctx),
@@ -402,10 +402,11 @@ pub(crate) fn display_name(name: &str) -> String {
     out
 }
 
-pub(crate) fn type_oid(name: &str, ctx: &EvalContext<'_>) -> Option<u32> {
-    if let Some(oid) = ctx.facts.type_oid(name) {
-        return Some(oid);
-    }
+pub(crate) fn type_oid(name: &str, ctx: &EvalContext<'_>) -> Result<Option<u32>> {
+    Ok(ctx.facts.type_oid(name)?.or_else(|| built_in_type_oid(name)))
+}
+
+fn built_in_type_oid(name: &str) -> Option<u32> {
     let lower = name.trim_blanks().to_ascii_lowercase();
     let plain = lower.strip_prefix("pg_catalog.").unwrap_or(&lower);
     // A modifier is allowed and ignored: 'numeric(10,2)'::regtype.

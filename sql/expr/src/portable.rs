@@ -38,7 +38,7 @@ impl Expr {
     }
 }
 
-/// OIDs may change between releases, so the signature is sent, too.
+/// Functions outside the registry share OIDs, so the signature is sent, too.
 impl Serialize for FuncRef {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         if self.reads_session || self.volatility == Volatility::Volatile {

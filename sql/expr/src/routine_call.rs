@@ -147,7 +147,7 @@ static STAND_INS: LazyLock<Vec<FunctionDef>> = LazyLock::new(|| {
                 volatility,
                 reads_session: true,
                 kind: kind.clone(),
-                is_late: false,
+                since: datum::Since::ALWAYS,
                 oid: 0,
             }));
         }

@@ -130,14 +130,20 @@ pub(crate) fn parse(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> Result<u
     };
     ctx.facts.authorize_lookup(name.trim_blanks())?;
     let defined = ctx.facts.routines_named(name.trim_blanks());
-    let name = cast::display_name(name.trim_blanks());
+    let written = name.trim_blanks();
+    let name = cast::display_name(written);
     let name = name.strip_prefix("pg_catalog.").unwrap_or(&name);
     let fits = |own: &Vec<u32>| arguments.as_ref().is_none_or(|types| types == own);
-    let hides_late = defined.iter().any(|(_, own)| fits(own));
-    let is_hidden = |oid: u32| hides_late && built_in(oid).is_some_and(|def| def.is_late);
-    let built_ins = BY_OID.values().filter(|own| own.name == name && !is_hidden(own.oid));
-    let built_ins = built_ins.map(|own| (own.oid, own.arguments.clone()));
-    let mut found = built_ins.chain(defined).filter(|(_, own)| fits(own));
+    let rival = defined.iter().find(|(_, own)| fits(own));
+    let mut built_ins = Vec::new();
+    for own in BY_OID.values().filter(|own| own.name == name && fits(&own.arguments)) {
+        match (rival, built_in(own.oid)) {
+            (Some((routine, _)), Some(def))
+                if ctx.facts.hides_built_in(written, *routine, def)? => {}
+            _ => built_ins.push((own.oid, own.arguments.clone())),
+        }
+    }
+    let mut found = built_ins.into_iter().chain(defined).filter(|(_, own)| fits(own));
     match (found.next(), found.next()) {
         (None, _) => Err(ExprError::new("42883", format!("function \"{text}\" does not exist"))),
         (Some(_), Some(_)) if arguments.is_none() => {
@@ -168,6 +174,6 @@ pub(crate) fn argument_names(text: &str) -> Result<Vec<&str>> {
 
 pub(crate) fn argument_type(name: &str, ctx: &EvalContext<'_>) -> Result<u32> {
     ctx.charge(SqlType::SCALARS.len() * crate::work::STEP)?;
-    cast::type_oid(name, ctx)
+    cast::type_oid(name, ctx)?
         .ok_or_else(|| ExprError::new("42704", format!("type \"{name}\" does not exist")))
 }

@@ -170,8 +170,18 @@ pub trait SessionFacts: Send + Sync {
         None
     }
     /// Any type that the session's search path finds.
-    fn type_oid(&self, _name: &str) -> Option<u32> {
-        None
+    fn type_oid(&self, _name: &str) -> Result<Option<u32>> {
+        Ok(None)
+    }
+    /// Whether `name` means this routine of the catalog, although a built-in function has the same arguments.
+    /// Fails with 42725 if the name is ambiguous.
+    fn hides_built_in(
+        &self,
+        _name: &str,
+        _routine: u32,
+        _built_in: &crate::registry::FunctionDef,
+    ) -> Result<bool> {
+        Ok(false)
     }
     /// Only of types that are in no system schema.
     fn type_name(&self, _oid: u32) -> Option<String> {

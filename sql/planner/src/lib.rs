@@ -34,8 +34,8 @@ pub use bind::deparse::{
     print_definition, respell_definition, row_filter, view_shape,
 };
 pub use bind::{
-    bind, body_statements, bound_routine, column_type, constant, conversion, partition_constraint,
-    partition_tree, type_named,
+    bind, body_statements, bound_routine, column_type, constant, conversion, hides_built_in,
+    partition_constraint, partition_tree, type_named,
 };
 pub use error::{PlanError, Result};
 pub use parse::lexer::{Tok, Token, tokenize};

@@ -385,8 +385,18 @@ impl SessionFacts for Facts {
         self.catalog.role(oid).map(|role| role.name.clone())
     }
 
-    fn type_oid(&self, name: &str) -> Option<u32> {
-        planner::type_named(&self.catalog, self.database, &self.authority.schemas, name)
+    fn type_oid(&self, name: &str) -> expr::Result<Option<u32>> {
+        planner::type_named(self.authority.name_scope(self.database, &self.catalog), name)
+    }
+
+    fn hides_built_in(
+        &self,
+        name: &str,
+        routine: u32,
+        built_in: &expr::registry::FunctionDef,
+    ) -> expr::Result<bool> {
+        let scope = self.authority.name_scope(self.database, &self.catalog);
+        planner::hides_built_in(scope, name, routine, built_in)
     }
 
     fn type_name(&self, oid: u32) -> Option<String> {

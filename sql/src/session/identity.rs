@@ -6,6 +6,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::settings::registry::{SPECS, at, is_for_superusers, position};
 use crate::settings::{Actor, Delegate, Effective, Restriction};
 use catalog::routine::{PseudoType, RoutineDescriptor, RoutineType};
+use catalog::shadowing::NameScope;
 use catalog::{Catalog, Oid, Privileges, Rights, Securable};
 use planner::TableLockMode;
 use std::sync::Arc;
@@ -33,6 +34,10 @@ impl Authority {
     pub fn new(effective: &Effective, database: Oid, catalog: &Catalog) -> Self {
         let rights = effective.identity.actor.rights(database, catalog);
         Self::with(rights, &effective.schemas, database, catalog)
+    }
+
+    pub fn name_scope<'a>(&'a self, database: Oid, catalog: &'a Catalog) -> NameScope<'a> {
+        NameScope { catalog, database, search_path: &self.schemas, rights: &self.rights }
     }
 
     fn with(rights: Rights, path: &Arc<[String]>, database: Oid, catalog: &Catalog) -> Self {

@@ -192,7 +192,7 @@ impl Facts {
             ObjectKind::Database => {
                 (self.catalog.database_named(name).map(|found| found.oid), "3D000", "database")
             }
-            ObjectKind::Type => (self.type_oid(name), "42704", "type"),
+            ObjectKind::Type => (self.type_oid(name)?, "42704", "type"),
             ObjectKind::Language => (among(&LANGUAGES), "42704", "language"),
             ObjectKind::Tablespace => (among(&TABLESPACES), "42704", "tablespace"),
             _ => {

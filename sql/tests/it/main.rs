@@ -37,6 +37,7 @@ mod schema;
 mod set_config;
 mod settings;
 mod settings_reference;
+mod shadowing;
 mod side_by_side;
 mod spilling;
 mod statements;

@@ -4,6 +4,7 @@
 
 use super::candidate::{Candidate, Choice, choose_with_casts};
 use super::overload::{Overload, place};
+use super::rivals::{BuiltIns, Rivals};
 use super::{CallOptions, Resolver, function};
 use crate::error::{ExprError, Result};
 use crate::registry::{self, ArgPattern, FunctionDef};
@@ -27,29 +28,26 @@ impl Resolver<'_> {
     pub fn choose_operator(
         symbol: &str,
         overloads: Vec<Vec<ArgPattern>>,
-        with_built_ins: bool,
+        built_ins: &dyn BuiltIns,
         types: &[SqlType],
         casts: &[ImplicitCast],
     ) -> Result<Option<ChosenOperator>> {
-        // The registry has the operators of every extension, but the catalog's come first for the ordinary types.
-        let has_late_type = types.iter().any(SqlType::is_late);
-        let is_rival = |def: &&FunctionDef| {
-            with_built_ins
-                && crate::functions::hstore::is_candidate(def, types)
-                && (has_late_type || !(def.is_late || is_of_trigrams(def)))
-        };
-        let built_ins = registry::operators(symbol).iter().filter(is_rival);
-        let mut all: Vec<Candidate<Option<usize>>> = built_ins
-            .map(|def| Candidate { def: None, is_variadic: false, args: def.args.clone() })
-            .collect();
-        for (at, args) in overloads.into_iter().enumerate() {
-            if all.iter().all(|earlier| earlier.args != args) {
-                all.push(Candidate { def: Some(at), is_variadic: false, args });
+        let mut rivals = Rivals::operators(symbol, types, built_ins, casts);
+        for def in registry::operators(symbol) {
+            if crate::functions::hstore::is_candidate(def, types) {
+                rivals.add_built_in(
+                    def,
+                    def.args.clone(),
+                    def.extension_of_operator() == Some("pg_trgm"),
+                );
             }
         }
-        match choose_with_casts(all, types, true, casts) {
+        for (at, args) in overloads.into_iter().enumerate() {
+            rivals.add_routine(at, at, false, args);
+        }
+        match rivals.choose()? {
             Choice::One(own) => {
-                Ok(Some(ChosenOperator { overload: own.def, parameters: own.args }))
+                Ok(Some(ChosenOperator { overload: own.def.routine, parameters: own.args }))
             }
             Choice::None => Ok(None),
             Choice::Ambiguous => {
@@ -93,7 +91,20 @@ impl Resolver<'_> {
     }
 }
 
-fn is_of_trigrams(def: &FunctionDef) -> bool {
-    (def.name.contains('%') || def.name.contains("<->"))
-        && def.args.iter().all(|arg| *arg == ArgPattern::Exact(SqlType::Text))
+impl FunctionDef {
+    /// The extension that has this operator, if it takes only types that need none.
+    pub fn extension_of_operator(&self) -> Option<&'static str> {
+        let takes = |ty: SqlType| {
+            self.args
+                .iter()
+                .filter(|arg| matches!(arg, ArgPattern::Exact(own) if *own == ty))
+                .count()
+        };
+        if (self.name.contains('%') || self.name.contains("<->")) && takes(SqlType::Text) == 2 {
+            return Some("pg_trgm");
+        }
+        let is_of_integers =
+            takes(SqlType::array_of(SqlType::Int4)) > 0 && takes(SqlType::QueryInt) == 0;
+        is_of_integers.then_some("intarray")
+    }
 }

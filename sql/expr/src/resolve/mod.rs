@@ -22,9 +22,11 @@ mod function;
 mod operator;
 mod overload;
 mod polymorphic;
+mod rivals;
 
 pub use defined::{ChosenOperator, ImplicitCast};
 pub use overload::{Overload, OverloadParameter, Placement};
+pub use rivals::BuiltIns;
 
 use crate::context::EvalContext;
 use crate::error::{ExprError, Result};

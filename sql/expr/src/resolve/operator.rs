@@ -50,7 +50,7 @@ impl Resolver<'_> {
             .filter(|def| def.args.len() == types.len())
             .filter(|def| crate::functions::hstore::is_candidate(def, types))
             // A late operator must not make `$1 ?| $2` ambiguous.
-            .filter(|def| !def.is_late || types.iter().any(|ty| *ty != SqlType::Unknown))
+            .filter(|def| !def.since.is_late() || types.iter().any(|ty| *ty != SqlType::Unknown))
             .map(|def| Candidate { def, is_variadic: def.variadic, args: def.args.clone() })
             .collect();
         let describe = || match types {

@@ -1,8 +1,9 @@
 //! Choosing among the routines of the catalog, and between them and the built-in functions of the same name.
 
-use super::candidate::{Candidate, Choice, choose};
+use super::candidate::{Candidate, Choice};
 use super::function::{self, not_unique};
 use super::operator::undetermined;
+use super::rivals::{BuiltIns, Rivals};
 use super::{CallOptions, Resolver, polymorphic};
 use crate::error::Result;
 use crate::registry::ArgPattern;
@@ -14,7 +15,7 @@ pub struct Overload<'a> {
     pub parameters: Vec<OverloadParameter<'a>>,
     /// The last parameter is an array that collects the remaining arguments.
     pub is_variadic: bool,
-    /// The position of its schema in the search path, from one. Built-in functions come first.
+    /// How many of the overloads are in earlier schemas of the search path.
     pub rank: usize,
 }
 
@@ -32,7 +33,6 @@ pub struct Placement {
     pub parameters: Vec<usize>,
     /// The arguments of the last parameter are the elements of its array.
     pub collects: bool,
-    rank: usize,
 }
 
 impl Resolver<'_> {
@@ -43,37 +43,31 @@ impl Resolver<'_> {
     pub fn choose_overload(
         name: &str,
         overloads: &[Overload<'_>],
-        with_built_ins: bool,
+        built_ins: Option<&dyn BuiltIns>,
         args: &[Expr],
         options: &CallOptions,
     ) -> Result<Option<Placement>> {
-        let placed = overloads.iter().enumerate();
-        let mut all: Vec<Candidate<Option<Placement>>> =
-            placed.filter_map(|(at, overload)| place(at, overload, args.len(), options)).collect();
-        if with_built_ins && options.names.is_empty() {
-            let built_ins = function::candidates(name, args.to_vec(), options).1.into_iter();
-            // Any routine that fits hides the late ones, in a call that an older program can have made.
-            let is_late_call = args.iter().any(|arg| arg.sql_type().is_late());
-            all.extend(built_ins.filter(|own| is_late_call || !own.def.is_late).map(|mut own| {
-                own.args.truncate(args.len());
-                Candidate { def: None, args: own.args, is_variadic: own.is_variadic }
-            }));
-        }
-        // Of those with the same arguments, the earlier schema wins, and then the fixed signature.
-        let precedence = |own: &Candidate<Option<Placement>>| {
-            own.def.as_ref().map_or((0, false), |placed| (placed.rank, placed.collects))
-        };
-        let is_hidden = |own: &Candidate<Option<Placement>>| {
-            all.iter().any(|other| other.args == own.args && precedence(other) < precedence(own))
-        };
-        let visible: Vec<_> = all.iter().filter(|own| !is_hidden(own)).cloned().collect();
         let types: Vec<SqlType> = args.iter().map(|arg| arg.sql_type().clone()).collect();
-        let is_unique =
-            |args: &[ArgPattern]| visible.iter().filter(|own| own.args == args).count() == 1;
-        match choose(visible.clone(), &types, false) {
-            Choice::None | Choice::One(Candidate { def: None, .. }) => Ok(None),
-            Choice::One(chosen) if is_unique(&chosen.args) => Ok(chosen.def),
-            Choice::One(_) | Choice::Ambiguous => Err(not_unique(name, args, options)),
+        let mut rivals = Rivals::functions(name, &types, built_ins);
+        let placed = |at: usize| place(at, &overloads[at], args.len(), options);
+        for Candidate { def, args, .. } in (0..overloads.len()).filter_map(placed) {
+            rivals.add_routine(def.overload, overloads[def.overload].rank, def.collects, args);
+        }
+        for own in
+            built_ins.iter().flat_map(|_| function::candidates(name, args.to_vec(), options).1)
+        {
+            let parameter = |at: usize| {
+                let name = options.names.get(at).and_then(Option::as_deref);
+                let named = own.def.arg_names.iter().position(|own| Some(*own) == name);
+                own.args.get(named.unwrap_or(at)).cloned()
+            };
+            let in_call_order = (0..args.len()).filter_map(parameter).collect();
+            rivals.add_built_in(own.def, in_call_order, !options.names.is_empty());
+        }
+        match rivals.choose().map_err(|error| error.at(options.position))? {
+            Choice::None => Ok(None),
+            Choice::One(own) => Ok(own.def.routine.and_then(placed).map(|own| own.def)),
+            Choice::Ambiguous => Err(not_unique(name, args, options)),
         }
     }
 
@@ -110,7 +104,7 @@ pub(super) fn place(
     overload: &Overload<'_>,
     count: usize,
     options: &CallOptions,
-) -> Option<Candidate<Option<Placement>>> {
+) -> Option<Candidate<Placement>> {
     let declared = &overload.parameters;
     let collects = overload.is_variadic && !options.variadic && count >= declared.len();
     let (mut parameters, mut args) = (Vec::new(), Vec::new());
@@ -133,6 +127,6 @@ pub(super) fn place(
     if !(0..declared.len()).all(is_filled) {
         return None;
     }
-    let placement = Placement { overload: at, parameters, collects, rank: overload.rank };
-    Some(Candidate { def: Some(placement), args, is_variadic: false })
+    let placement = Placement { overload: at, parameters, collects };
+    Some(Candidate { def: placement, args, is_variadic: false })
 }

@@ -48,7 +48,7 @@ static DEFINITIONS: LazyLock<Vec<FunctionDef>> = LazyLock::new(|| {
     let twice =
         |def: FunctionDef| {
             [(0, Volatility::Immutable), (1, Volatility::Stable)].map(|(oid, volatility)| {
-                FunctionDef { oid, volatility, is_late: true, ..def.clone() }
+                FunctionDef { oid, volatility, since: datum::Since(8), ..def.clone() }
             })
         };
     functions.into_iter().flat_map(twice).collect()

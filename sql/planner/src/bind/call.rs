@@ -145,7 +145,7 @@ impl Binder<'_> {
     pub(crate) fn resolve_call(&mut self, call: &Call, name: &str, pos: Pos) -> Result<Bound> {
         let at = self.at(pos);
         let routines = self.routines_for(call)?;
-        if routines.is_empty() && self.constructed_type(call).is_none() {
+        if routines.is_empty() && self.constructed_type(call)?.is_none() {
             self.check_function_schema(call, pos)?;
         }
         self.notifies |= name == "pg_notify";
@@ -212,7 +212,7 @@ impl Binder<'_> {
                 return Ok(resolved);
             }
             if self.check_function_schema(call, pos).is_err()
-                && self.constructed_type(call).is_none()
+                && self.constructed_type(call)?.is_none()
             {
                 return Err(self.resolver.missing(&call.name.to_string(), &args, &options).into());
             }
@@ -259,22 +259,18 @@ impl Binder<'_> {
     }
 
     /// The range or multirange type of the catalog that has the name of the function. Built-in functions come first.
-    fn constructed_type(&self, call: &Call) -> Option<ColumnType> {
-        let (context, name) = (self.context, &call.name);
+    fn constructed_type(&self, call: &Call) -> Result<Option<ColumnType>> {
+        let name = &call.name;
         if call.special || (name.schema().is_none() && Resolver::exists(name.name())) {
-            return None;
+            return Ok(None);
         }
-        let ty = context.catalog.resolve_type(
-            context.database,
-            &self.search_path,
-            name.schema(),
-            name.name(),
-        )?;
-        (ty.ty.defined_range().is_some() && ty.domain.is_none()).then_some(ty)
+        Ok(self
+            .resolve_type(name)?
+            .filter(|ty| ty.ty.defined_range().is_some() && ty.domain.is_none()))
     }
 
     fn range_constructor(&self, call: &Call, args: &[Expr], pos: Pos) -> Result<Option<Expr>> {
-        let Some(ty) = self.constructed_type(call) else { return Ok(None) };
+        let Some(ty) = self.constructed_type(call)? else { return Ok(None) };
         self.find_type(&call.name)?;
         self.note(|notes| _ = notes.types.insert(call.name.pos(), ty.clone()));
         let found = self.resolver.construct_range(&ty.ty, args, call.variadic, self.at(pos))?;

@@ -291,7 +291,7 @@ impl Binder<'_> {
                 };
                 let table = ObjectName { parts: table.to_vec() };
                 let composite = self
-                    .find_type(&table)?
+                    .find_row_type(&table)?
                     .and_then(|ty| self.context.catalog.defined_type(ty.oid()));
                 if let Some(ty) = composite.filter(|ty| !ty.attributes().is_empty()) {
                     let at = ty.attributes().iter().position(|own| own.name == column.name);

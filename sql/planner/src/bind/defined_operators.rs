@@ -5,6 +5,7 @@
 //! these.
 
 use super::Binder;
+use super::built_in_names::WrittenName;
 use super::routine_call::pattern;
 use crate::ast::{Expr as Ast, ExprKind, Ident, ObjectName, Operator, Pos};
 use crate::error::{PlanError, Result};
@@ -291,7 +292,9 @@ impl<'a> Binder<'a> {
             if self.resolver.bind_operator(&op.name, types, None).is_ok() {
                 return Ok(None);
             }
-            let after_casts = Resolver::choose_operator(&op.name, Vec::new(), true, types, &casts);
+            let alone = WrittenName::new(self.name_scope(), None, &[]);
+            let after_casts =
+                Resolver::choose_operator(&op.name, Vec::new(), &alone, types, &casts);
             if !matches!(after_casts, Ok(None)) {
                 operators.clear();
             }
@@ -301,9 +304,9 @@ impl<'a> Binder<'a> {
             .iter()
             .map(|own| own.inputs().map(|input| pattern(&input.ty)).collect())
             .collect();
-        let with_built_ins = op.schema.as_deref().is_none_or(|schema| schema == "pg_catalog")
-            || types.iter().any(SqlType::is_of_extension);
-        let chosen = Resolver::choose_operator(&op.name, overloads, with_built_ins, types, &casts);
+        let mut name = WrittenName::new(self.name_scope(), op.schema.as_deref(), &operators);
+        name.has_extension_operand = types.iter().any(SqlType::is_of_extension);
+        let chosen = Resolver::choose_operator(&op.name, overloads, &name, types, &casts);
         let Some(chosen) = chosen.map_err(|error| error.at(self.at(op.pos)))? else {
             return Ok(None);
         };

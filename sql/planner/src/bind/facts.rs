@@ -1,8 +1,10 @@
 //! Looks up names for the constants that the binder evaluates.
 
-use super::type_named;
+use super::{hides_built_in, type_named};
 use crate::BindContext;
 use ::expr::SessionFacts;
+use ::expr::registry::FunctionDef;
+use catalog::shadowing::NameScope;
 use catalog::{Privileges, Securable};
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -11,6 +13,18 @@ pub(super) struct BindFacts<'a> {
     pub context: &'a BindContext<'a>,
     /// A view or a default is being bound. Its creator has looked up the names in it.
     pub is_stored_text: AtomicBool,
+}
+
+impl BindFacts<'_> {
+    pub fn name_scope(&self) -> NameScope<'_> {
+        let BindContext { catalog, database, search_path, rights, .. } = self.context;
+        NameScope { catalog, database: *database, search_path, rights }
+    }
+
+    /// Stored text qualifies the objects of users, so none of them hides a built-in one there.
+    fn binds_stored_text(&self) -> bool {
+        self.is_stored_text.load(Ordering::Relaxed) || self.context.rights.is_for_stored_text()
+    }
 }
 
 impl SessionFacts for BindFacts<'_> {
@@ -54,9 +68,23 @@ impl SessionFacts for BindFacts<'_> {
         Some(self.context.catalog.relation_by_oid(oid)?.name().to_string())
     }
 
-    fn type_oid(&self, name: &str) -> Option<u32> {
-        let BindContext { catalog, database, search_path, .. } = self.context;
-        type_named(catalog, *database, search_path, name)
+    fn type_oid(&self, name: &str) -> ::expr::Result<Option<u32>> {
+        let scope = self.name_scope();
+        if self.binds_stored_text()
+            && let Some(oid) = type_named(NameScope { search_path: &[], ..scope }, name)?
+        {
+            return Ok(Some(oid));
+        }
+        type_named(scope, name)
+    }
+
+    fn hides_built_in(
+        &self,
+        name: &str,
+        routine: u32,
+        built_in: &FunctionDef,
+    ) -> ::expr::Result<bool> {
+        Ok(!self.binds_stored_text() && hides_built_in(self.name_scope(), name, routine, built_in)?)
     }
 
     fn type_name(&self, oid: u32) -> Option<String> {

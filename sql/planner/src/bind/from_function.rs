@@ -37,7 +37,7 @@ impl Binder<'_> {
                 call.name.name(),
             )
             && (table.schema != virtual_tables::SystemSchema::PgCatalog
-                || self.routines_for(call)?.is_empty())
+                || !self.is_syntax_shadowed(call)?)
         {
             return self.named(virtual_scan(table), &call.name, alias);
         }

@@ -27,6 +27,7 @@
 //! assembled, each placeholder becomes the column where the node below delivers the value.
 
 mod alter;
+mod built_in_names;
 mod built_in_routines;
 mod call;
 mod catalog_update;
@@ -102,6 +103,7 @@ use crate::plan::{OutColumn, Plan, Planned, QueryPlan, Rel, RelationUse, Tag};
 use crate::position::Positions;
 use crate::{BindContext, Statement};
 use ::expr::{EvalContext, ParamTypes, Resolver};
+pub use built_in_names::{hides_built_in, type_named};
 use catalog::{Oid, Privileges, Relation, Securable, ViewDescriptor};
 use cte::CteBinding;
 use datum::{ColumnType, Datum, SqlType};
@@ -253,18 +255,6 @@ pub fn constant(ty: &SqlType, text: &str, context: &BindContext<'_>) -> Result<D
     let facts = BindFacts { context, is_stored_text: AtomicBool::default() };
     let eval = EvalContext::new(context.types, &facts);
     Ok(::expr::cast::parse_input(&ColumnType::plain(ty.clone()), text, &eval)?)
-}
-
-/// The OID of the type that `text` names, as for `regtype`.
-pub fn type_named(
-    catalog: &catalog::Catalog,
-    database: Oid,
-    search_path: &[String],
-    text: &str,
-) -> Option<Oid> {
-    let name = crate::parse::parse_type_name(text)?;
-    let ty = catalog.resolve_type(database, search_path, name.name.schema(), name.name.name())?;
-    Some(if name.array { ty.array() } else { ty }.oid())
 }
 
 /// Whether the statement is one that may read the past.

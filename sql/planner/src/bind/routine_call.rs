@@ -1,5 +1,6 @@
 //! Calls of user-defined functions, aggregates and procedures: overloads, defaults and polymorphic types.
 
+use super::built_in_names::{StoredName, WrittenName};
 use super::call::Bound;
 use super::scope::{Clause, Scope};
 use super::{Binder, planned};
@@ -14,7 +15,7 @@ use catalog::routine::{
 };
 use catalog::{Catalog, Privileges, Securable};
 use datum::{ColumnType, Datum, SqlType};
-use expr::resolve::{Overload, OverloadParameter, Placement};
+use expr::resolve::{BuiltIns, Overload, OverloadParameter, Placement};
 use expr::{
     AggregateSteps, ArgPattern, BoundRoutine, CallOptions, CoercionContext, Expr, Position,
     ResolvedCall, Resolver, RoutineForm, Volatility,
@@ -118,7 +119,7 @@ impl<'a> Binder<'a> {
             || PlanError::new("42804", format!("{} does not take these types", routine.name));
         let options = CallOptions { variadic: true, ..CallOptions::default() };
         let placement =
-            choose(&routine.name, &[routine], false, &args, &options)?.ok_or_else(unfit)?;
+            choose(&routine.name, &[routine], None, &args, &options)?.ok_or_else(unfit)?;
         let filled = self.fill(routine, &placement, &args)?;
         if let Some(pos) = symbol {
             let types = filled.args.iter().map(|arg| arg.sql_type().clone()).collect();
@@ -167,10 +168,13 @@ impl<'a> Binder<'a> {
         options: &CallOptions,
         pos: Pos,
     ) -> Result<Option<Bound>> {
-        let with_built_ins =
-            call.overload.is_none() && self.check_function_schema(call, pos).is_ok();
-        let Some(placement) =
-            choose(&call.name.to_string(), routines, with_built_ins, args, options)?
+        let written = WrittenName::new(self.name_scope(), call.name.schema(), routines);
+        let built_ins: Option<&dyn BuiltIns> = match self.binds_stored_text() {
+            true => call.overload.is_none().then_some(&StoredName as _),
+            false => Some(&written),
+        };
+        let built_ins = built_ins.filter(|_| self.check_function_schema(call, pos).is_ok());
+        let Some(placement) = choose(&call.name.to_string(), routines, built_ins, args, options)?
         else {
             return Ok(None);
         };
@@ -388,7 +392,7 @@ impl<'a> Binder<'a> {
         let routine = self.context.catalog.routine(oid).ok_or_else(unfit)?;
         let options = CallOptions { variadic: true, ..CallOptions::default() };
         let placement =
-            choose(&routine.name, &[routine], false, &args, &options)?.ok_or_else(unfit)?;
+            choose(&routine.name, &[routine], None, &args, &options)?.ok_or_else(unfit)?;
         let filled = self.arrange(routine, &placement, &args)?;
         match self.function_call(routine, filled, None)? {
             ResolvedCall::Scalar(call) => Ok((call, routine.strict)),
@@ -407,7 +411,7 @@ impl<'a> Binder<'a> {
         let options =
             CallOptions { names, variadic: call.variadic, ..CallOptions::at(self.at(pos)) };
         let routines = self.routines_for(call)?;
-        let placement = match choose(&call.name.to_string(), &routines, false, &args, &options)? {
+        let placement = match choose(&call.name.to_string(), &routines, None, &args, &options)? {
             Some(placement) if routines[placement.overload].is_procedure() => placement,
             None if !Resolver::exists(call.name.name()) => {
                 return Err(self.error("42883", format!("procedure {} does not exist", spelled(call, &args)), pos).hint(
@@ -475,13 +479,13 @@ impl<'a> Binder<'a> {
 pub(super) fn choose(
     name: &str,
     routines: &[&Arc<RoutineDescriptor>],
-    with_built_ins: bool,
+    built_ins: Option<&dyn BuiltIns>,
     args: &[Expr],
     options: &CallOptions,
 ) -> Result<Option<Placement>> {
-    let built_in = routines.first().filter(|_| with_built_ins).map(|own| own.name.as_str());
+    let built_in = routines.first().filter(|_| built_ins.is_some()).map(|own| own.name.as_str());
     let name = built_in.unwrap_or(name);
-    Ok(Resolver::choose_overload(name, &overloads(routines), with_built_ins, args, options)?)
+    Ok(Resolver::choose_overload(name, &overloads(routines), built_ins, args, options)?)
 }
 
 /// `routines` are in the order of the search path.
@@ -496,10 +500,7 @@ pub(super) fn overloads<'r>(routines: &[&'r Arc<RoutineDescriptor>]) -> Vec<Over
         overloads.push(Overload {
             parameters: parameters.collect(),
             is_variadic: passed(routine).any(|own| own.mode == ParameterMode::Variadic),
-            rank: 1 + routines
-                .iter()
-                .take_while(|earlier| earlier.schema != routine.schema)
-                .count(),
+            rank: routines.iter().take_while(|earlier| earlier.schema != routine.schema).count(),
         });
     }
     overloads

@@ -46,15 +46,19 @@ impl Binder<'_> {
         if !self.facts.is_stored_text.load(Ordering::Relaxed) {
             self.check_usage(name)?;
         }
-        let (catalog, database) = (self.context.catalog, self.context.database);
-        let resolve = |path| catalog.resolve_type(database, path, name.schema(), name.name());
-        // Stored text qualifies the types of users, so none of them hides a built-in one there.
-        let built_in =
-            self.in_stored_text().then(|| resolve(&[])).flatten().filter(|own| own.ty.is_late());
-        let ty = built_in.or_else(|| resolve(&self.search_path));
+        let ty = self.resolve_type(name)?;
         ty.iter().for_each(|own| self.note_since(own.ty.since()));
         self.types.borrow_mut().extend(ty.as_ref().and_then(ColumnType::defined_oid));
         Ok(ty)
+    }
+
+    /// The type of a name that stands for a relation or a composite type. No built-in type is either.
+    pub(super) fn find_row_type(&self, name: &ObjectName) -> Result<Option<ColumnType>> {
+        let catalog = self.context.catalog;
+        match self.find_relation(name)?.and_then(|own| catalog.column_type(own.oid())) {
+            Some(row) if SqlType::from_name(name.name()).is_some() => Ok(Some(row)),
+            _ => self.find_type(name),
+        }
     }
 
     /// Whether `name` is the pseudo-type `anyarray`, and not a user's type of that name.

@@ -7,6 +7,7 @@ use catalog::change::DatabaseCopy;
 use catalog::keys::SequenceState;
 use catalog::partition::{HashVersion, PartitionBound};
 use catalog::placement;
+use catalog::shadowing::{TRUSTED_OWNER, trust_mark};
 use catalog::temporary::TEMPORARY_SCHEMA;
 use catalog::virtual_tables::{VirtualTable, constraint_row};
 use catalog::{Catalog, CatalogChange, CommentKey, DropBehavior, PrimaryKeyPlacement};
@@ -557,6 +558,14 @@ fn alter_settings(
         return Ok(());
     };
     ctx.host.authorize_stored_setting(name)?;
+    if role != 0 && name.eq_ignore_ascii_case(TRUSTED_OWNER) {
+        let mark = match value {
+            SettingValue::Default => None,
+            SettingValue::Values(values) => Some(trust_mark(&values.join(","))?),
+        };
+        change.set_setting(database, role, TRUSTED_OWNER, mark);
+        return Ok(());
+    }
     if placement::is_placement(&name.to_ascii_lowercase()) {
         return alter_placement(role, database, &name.to_ascii_lowercase(), value, change);
     }

@@ -135,21 +135,29 @@ impl Binder<'_> {
 
     fn step_candidates(&self, name: &ObjectName) -> Result<Vec<Step>> {
         let may_be_built_in = name.schema().is_none_or(|schema| schema == "pg_catalog");
-        let built_in = expr::registry::functions(name.name())
-            .iter()
-            .filter(|own| may_be_built_in && !own.is_aggregate() && !own.is_window())
-            .map(|own| Step {
-                function: FunctionRef::BuiltIn(own.name.to_owned()),
-                parameters: own.args.clone(),
-                returns: own.returns.clone(),
-                returns_set: own.returns_set(),
-                is_strict: own.strict,
-            });
-        let defined = self
-            .routines_named(name)?
-            .into_iter()
-            .filter(|own| own.kind == RoutineKind::Function)
-            .map(|own| Step {
+        let (routines, mut visible) = (self.routines_named(name)?, Vec::new());
+        for own in expr::registry::functions(name.name()) {
+            let oids = Vec::from_iter(own.args.iter().map(ArgPattern::oid));
+            let is_hidden = match routines.iter().find(|routine| routine.input_oids() == oids) {
+                // Here the built-ins of format 8 have always come first.
+                Some(routine) => {
+                    self.hides_built_in(name, routine, own, own.since > datum::Since(8))?
+                }
+                None => !may_be_built_in,
+            };
+            if !is_hidden && !own.is_aggregate() && !own.is_window() {
+                visible.push(own);
+            }
+        }
+        let built_in = visible.into_iter().map(|own| Step {
+            function: FunctionRef::BuiltIn(own.name.to_owned()),
+            parameters: own.args.clone(),
+            returns: own.returns.clone(),
+            returns_set: own.returns_set(),
+            is_strict: own.strict,
+        });
+        let defined =
+            routines.into_iter().filter(|own| own.kind == RoutineKind::Function).map(|own| Step {
                 function: FunctionRef::Routine(own.oid),
                 parameters: own.inputs().map(|input| pattern(&input.ty)).collect(),
                 returns: pattern(&own.returns),

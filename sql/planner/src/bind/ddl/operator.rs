@@ -191,7 +191,7 @@ impl<'a> Binder<'a> {
         if may_be_built_in
             && expr::registry::operators(wanted.name.name())
                 .iter()
-                .any(|own| own.args == patterns && !own.is_late)
+                .any(|own| own.args == patterns && !own.since.is_late())
         {
             return Err(PlanError::unsupported("changing a built-in operator"));
         }
@@ -219,18 +219,21 @@ impl<'a> Binder<'a> {
     ) -> Result<(FunctionRef, RoutineType)> {
         let patterns = Vec::from_iter(types.iter().map(pattern));
         let may_be_built_in = name.schema().is_none_or(|schema| schema == "pg_catalog");
-        let built_in = expr::registry::functions(name.name())
-            .iter()
-            .find(|own| may_be_built_in && own.args == patterns);
+        let built_in =
+            expr::registry::functions(name.name()).iter().find(|own| own.args == patterns);
         let is_of_extension = Extension::with_function(name.name()).is_some();
         let oids = Vec::from_iter(types.iter().map(RoutineType::oid));
         let defined = self.routines_named(name)?.into_iter().find(|own| own.input_oids() == oids);
         let signature = self.signature_text(name, types);
         let unfit =
             || PlanError::unsupported(format!("function {signature} for an operator or a cast"));
-        if let Some(own) =
-            built_in.filter(|own| defined.is_none() || !(own.is_late || is_of_extension))
-        {
+        let is_hidden = match built_in.zip(defined) {
+            Some((own, routine)) => {
+                self.hides_built_in(name, routine, own, own.since.is_late() || is_of_extension)?
+            }
+            None => !may_be_built_in,
+        };
+        if let Some(own) = built_in.filter(|_| !is_hidden) {
             let is_plain = matches!(own.kind, FunctionKind::Scalar(_))
                 && !own.variadic
                 && !is_of_extension

@@ -108,7 +108,7 @@ impl Binder<'_> {
 
     fn type_of_column(&self, name: &ObjectName) -> Result<ColumnType> {
         let table = ObjectName { parts: name.parts[..name.parts.len() - 1].to_vec() };
-        let row = self.find_type(&table)?;
+        let row = self.find_row_type(&table)?;
         let Some(row) = row.as_ref().and_then(|row| row.ty.composite()) else {
             return Err(match self.relation(&table)? {
                 Relation::Virtual(_) => PlanError::unsupported("%TYPE of a system table's column"),

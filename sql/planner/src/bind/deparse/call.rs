@@ -2,6 +2,7 @@
 
 use super::{Printer, Style};
 use crate::ast::{Call, Expr as Ast, ExprKind, FrameEdge, OrderItem, Over, WindowSpec};
+use crate::bind::built_in_names::StoredName;
 use crate::bind::routine_call::{choose, overload_mark};
 use crate::error::Result;
 use crate::plan::{FrameExclude, FrameMode};
@@ -125,7 +126,8 @@ impl Printer<'_> {
             names.clear();
         }
         let options = CallOptions { names, variadic: call.variadic, ..CallOptions::default() };
-        let chosen = choose(name, &overloads, with_built_ins, &args, &options).ok().flatten();
+        let built_ins = with_built_ins.then_some(&StoredName as _);
+        let chosen = choose(name, &overloads, built_ins, &args, &options).ok().flatten();
         let is_chosen = chosen.is_some_and(|own| overloads[own.overload].oid == routine.oid);
         (!is_chosen).then(|| overload_mark(routine, catalog))
     }
@@ -167,11 +169,24 @@ impl Printer<'_> {
         };
         let schema = match provider {
             Some(schema) => self.catalog.schema_name(schema).filter(|_| !is_visible(&schema)),
-            None => given,
+            None => given.or_else(|| self.is_contested(call).then_some("pg_catalog")),
         };
         let schema =
             schema.map_or_else(String::new, |schema| format!("{}.", quote_identifier(schema)));
         format!("{schema}{}", quote_identifier(name))
+    }
+
+    /// Whether the bare name of a built-in function may mean a routine of the catalog.
+    fn is_contested(&self, call: &Call) -> bool {
+        let (catalog, database, path) = (self.catalog, self.names.database, self.names.search_path);
+        let routines = catalog.resolve_routines(database, path, None, call.name.name());
+        let overloads = expr::registry::functions(call.name.name());
+        let may_win = path.iter().skip(1).any(|schema| schema == "pg_catalog")
+            || overloads.iter().any(|own| own.since.is_late());
+        may_win
+            && routines.iter().any(|own| {
+                own.input_oids().into_iter().eq(self.argument_types(call).iter().map(SqlType::oid))
+            })
     }
 
     /// What the function takes; nothing if the arguments are not in its order.

@@ -100,7 +100,7 @@ impl Printer<'_> {
         let args =
             Vec::from_iter(types.iter().map(|ty| expr::Expr::column(0, catalog.current_type(ty))));
         let chosen =
-            choose(&routine.name, &all, false, &args, &expr::CallOptions::default()).ok().flatten();
+            choose(&routine.name, &all, None, &args, &expr::CallOptions::default()).ok().flatten();
         let is_chosen = chosen.is_some_and(|own| all[own.overload].oid == routine.oid);
         (!is_chosen).then(|| overload_mark(routine, catalog))
     }

@@ -18,7 +18,7 @@ impl Binder<'_> {
     /// The SQL/JSON form of a call, unless it has none or a user's routine of that name hides it.
     pub(super) fn json_form<'c>(&self, call: &'c Call) -> Result<Option<&'c JsonCall>> {
         let Some(json) = call.json.as_deref() else { return Ok(None) };
-        Ok(self.routines_for(call)?.is_empty().then_some(json))
+        Ok((!self.is_syntax_shadowed(call)?).then_some(json))
     }
 
     pub(super) fn json_call(&mut self, call: &Call, json: &JsonCall, pos: Pos) -> Result<Expr> {

@@ -1,0 +1,173 @@
+//! Where the built-in functions and operators stand in the search path, for a name that routines of the catalog have, too.
+
+use super::Binder;
+use crate::ast::{Call, ObjectName};
+use crate::error::{PlanError, Result};
+use catalog::extension::Extension;
+use catalog::routine::RoutineDescriptor;
+use catalog::shadowing::NameScope;
+use catalog::virtual_tables::SystemSchema;
+use catalog::{CatalogError, Oid};
+use datum::ColumnType;
+use expr::ExprError;
+use expr::registry::FunctionDef;
+use expr::resolve::BuiltIns;
+use std::sync::Arc;
+
+/// A name as a client has written it.
+#[derive(Clone, Copy)]
+pub(super) struct WrittenName<'a> {
+    scope: NameScope<'a>,
+    schema: Option<&'a str>,
+    /// Those that it finds, in the order of the search path.
+    routines: &'a [&'a Arc<RoutineDescriptor>],
+    /// Any schema reaches the built-in operators, since the operands show which extension is meant.
+    pub has_extension_operand: bool,
+}
+
+/// A name in a stored definition. Its schema and its overload mark keep the meaning that its creator gave it.
+pub(super) struct StoredName;
+
+impl BuiltIns for StoredName {
+    fn routines_before(&self, _: Option<&FunctionDef>) -> Option<usize> {
+        Some(0)
+    }
+
+    fn admit_shadow(&self, _: usize, _: &str) -> expr::Result<()> {
+        Ok(())
+    }
+}
+
+impl BuiltIns for WrittenName<'_> {
+    fn routines_before(&self, def: Option<&FunctionDef>) -> Option<usize> {
+        let NameScope { catalog, database, search_path, .. } = self.scope;
+        let home = match def.and_then(|def| self.extension_of(def)) {
+            Some(extension) => catalog.extension_named(database, extension)?.schema,
+            None => SystemSchema::PgCatalog.oid(),
+        };
+        let is_reached = match self.schema {
+            Some(schema) => {
+                self.has_extension_operand || catalog.schema_oid(database, schema) == Some(home)
+            }
+            None => catalog.search_schemas(database, search_path).contains(&home),
+        };
+        is_reached.then(|| self.scope.count_before(self.routines, home))
+    }
+
+    fn admit_shadow(&self, routine: usize, built_in: &str) -> expr::Result<()> {
+        self.scope.admit_routine(self.routines[routine], built_in).map_err(expr_error)
+    }
+}
+
+impl<'a> WrittenName<'a> {
+    pub fn new(
+        scope: NameScope<'a>,
+        schema: Option<&'a str>,
+        routines: &'a [&'a Arc<RoutineDescriptor>],
+    ) -> Self {
+        Self { scope: scope.within(schema), schema, routines, has_extension_operand: false }
+    }
+
+    fn extension_of(&self, def: &FunctionDef) -> Option<&'static str> {
+        if def.is_operator {
+            return def.extension_of_operator();
+        }
+        let is_in_pg_catalog = Extension::is_also_built_in(def.name) && self.schema.is_none();
+        Extension::with_function(def.name).filter(|_| !is_in_pg_catalog).map(|own| own.name)
+    }
+
+    /// Whether the name means the first routine, which has the same parameters as `built_in`.
+    fn hides(&self, built_in: &FunctionDef, may_be_shadowed: bool) -> expr::Result<bool> {
+        match self.routines_before(Some(built_in)) {
+            Some(0) if may_be_shadowed => {
+                self.admit_shadow(0, &built_in.signature()).map(|()| true)
+            }
+            Some(0) => Ok(false),
+            Some(_) | None => Ok(true),
+        }
+    }
+}
+
+/// For [`expr::SessionFacts::hides_built_in`].
+///
+/// # Errors
+/// 42725.
+pub fn hides_built_in(
+    scope: NameScope<'_>,
+    name: &str,
+    routine: Oid,
+    built_in: &FunctionDef,
+) -> expr::Result<bool> {
+    let Some(routine) = scope.catalog.routine(routine) else { return Ok(false) };
+    let parts = crate::parse::identifiers(name).unwrap_or_default();
+    let schema = parts.iter().nth_back(1).map(String::as_str);
+    WrittenName::new(scope, schema, &[routine]).hides(built_in, built_in.since.is_late())
+}
+
+/// The OID of the type that `text` names, as for `regtype`.
+///
+/// # Errors
+/// 42725.
+pub fn type_named(scope: NameScope<'_>, text: &str) -> expr::Result<Option<Oid>> {
+    let Some(name) = crate::parse::parse_type_name(text) else { return Ok(None) };
+    let ty = scope.resolve_type(name.name.schema(), name.name.name()).map_err(expr_error)?;
+    Ok(ty.map(|ty| if name.array { ty.array() } else { ty }.oid()))
+}
+
+fn expr_error(error: CatalogError) -> ExprError {
+    let plain = ExprError::new(error.sqlstate, error.message);
+    let detailed = error.detail.into_iter().fold(plain, ExprError::with_detail);
+    error.hint.into_iter().fold(detailed, ExprError::with_hint)
+}
+
+impl Binder<'_> {
+    pub(super) fn name_scope(&self) -> NameScope<'_> {
+        NameScope { search_path: &self.search_path, ..self.facts.name_scope() }
+    }
+
+    /// # Errors
+    /// 42725.
+    pub(super) fn resolve_type(&self, name: &ObjectName) -> Result<Option<ColumnType>> {
+        let scope = self.name_scope();
+        // Stored text qualifies the types of users, so none of them hides a built-in one there.
+        if name.schema().is_none()
+            && self.binds_stored_text()
+            && let Some(ty) =
+                scope.catalog.resolve_type(scope.database, &[], Some("pg_catalog"), name.name())
+        {
+            return Ok(Some(ty));
+        }
+        let found = scope.resolve_type(name.schema(), name.name());
+        found.map_err(|error| PlanError::from(error).at(self.at(name.pos())))
+    }
+
+    /// Whether `name` means `routine`, which has the same parameters as `built_in`.
+    ///
+    /// # Errors
+    /// 42725.
+    pub(super) fn hides_built_in(
+        &self,
+        name: &ObjectName,
+        routine: &Arc<RoutineDescriptor>,
+        built_in: &FunctionDef,
+        may_be_shadowed: bool,
+    ) -> Result<bool> {
+        Ok(WrittenName::new(self.name_scope(), name.schema(), &[routine])
+            .hides(built_in, may_be_shadowed)?)
+    }
+
+    /// Whether routines take the place of a built-in that only looks like a function, such as `json_array(...)`.
+    ///
+    /// # Errors
+    /// 42725.
+    pub(super) fn is_syntax_shadowed(&self, call: &Call) -> Result<bool> {
+        let routines = self.routines_for(call)?;
+        if call.name.schema().is_none() {
+            let built_in = format!("{}(...)", call.name);
+            let admitted =
+                routines.iter().try_for_each(|own| self.name_scope().admit_routine(own, &built_in));
+            admitted.map_err(|error| PlanError::from(error).at(self.at(call.name.pos())))?;
+        }
+        Ok(!routines.is_empty())
+    }
+}
