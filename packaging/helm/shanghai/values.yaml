@@ -1,7 +1,7 @@
 image:
   # Required: where you have pushed the image of `make image`.
   repository: ""
-  # Default: the chart's appVersion.
+  # Default: the chart's appVersion. Put it in quotes: YAML reads 1.10 as 1.1, and 010 as 8.
   tag: ""
   pullPolicy: IfNotPresent
   pullSecrets: []

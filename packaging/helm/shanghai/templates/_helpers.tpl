@@ -7,8 +7,17 @@
 {{ include "shanghai.name" . }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
+{{/* A value as it was written. Helm reads a file's numbers as floats, and would print large ones with an exponent. */}}
+{{- define "shanghai.text" -}}
+{{- if and (kindIs "float64" .) (ge . 9007199254740992.0) }}
+{{- fail (printf "the number %.0f has too many digits: put it in quotes" .) }}
+{{- else if not (kindIs "invalid" .) }}
+{{- ternary . (toJson .) (kindIs "string" .) }}
+{{- end }}
+{{- end }}
+
 {{- define "shanghai.secret" -}}
-{{ .Values.existingSecret | default (include "shanghai.name" .) }}
+{{ .Values.existingSecret | default (include "shanghai.name" .) | include "shanghai.text" }}
 {{- end }}
 
 {{/* The entries of a flow mapping. */}}
@@ -17,7 +26,7 @@ app.kubernetes.io/name: shanghai, app.kubernetes.io/instance: {{ quote .Release.
 {{- end }}
 
 {{- define "shanghai.container" -}}
-image: {{ print (required "set image.repository" .Values.image.repository) ":" (.Values.image.tag | default .Chart.AppVersion) | quote }}
+image: {{ print (required "set image.repository" .Values.image.repository) ":" (include "shanghai.text" .Values.image.tag | default .Chart.AppVersion) | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext:

@@ -3,6 +3,8 @@
 {{- $labels := printf "{ %s }" (include "shanghai.labels" .) }}
 {{- $service := print $name "." .Release.Namespace }}
 {{- $names := list $name $service (print $service ".svc") (print $service ".svc." .Values.clusterDomain) }}
+{{- $encrypts := .Values.encryption }}
+{{- if kindIs "map" $encrypts }}{{ $encrypts = $encrypts.enabled }}{{ end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: { name: {{ $name }}, labels: {{ $labels }} }
@@ -18,7 +20,7 @@ spec:
         accessModes: [ReadWriteOnce]
         resources: { requests: { storage: {{ quote .Values.storage.size }} } }
         {{- with .Values.storage.className }}
-        storageClassName: {{ quote . }}
+        storageClassName: {{ include "shanghai.text" . | quote }}
         {{- end }}
   template:
     metadata:
@@ -72,7 +74,7 @@ spec:
             - { name: SHANGHAI_TLS_NAMES, value: {{ concat $names .Values.service.tlsNames | join "," | quote }} }
             - { name: SHANGHAI_CLUSTER_SECRET_FILE, value: /etc/shanghai/cluster-secret }
             - { name: SHANGHAI_INITIAL_PASSWORD_FILE, value: /etc/shanghai/password }
-            {{- if .Values.encryption }}
+            {{- if $encrypts }}
             {{- $_ := required "encryption needs existingSecret" .Values.existingSecret }}
             - { name: SHANGHAI_ENCRYPTION_KEY_FILE, value: /etc/shanghai/encryption-keys }
             {{- end }}
@@ -83,7 +85,7 @@ spec:
             - {{ toJson . }}
             {{- end }}
           {{- with .Values.backup.credentialsSecret }}
-          envFrom: [secretRef: { name: {{ quote . }} }]
+          envFrom: [secretRef: { name: {{ include "shanghai.text" . | quote }} }]
           {{- end }}
           ports:
             - { name: sql, containerPort: 5432 }
@@ -107,7 +109,7 @@ spec:
                   - |
                     {{- .Files.Get "scripts/await-safe-stop.sh" | nindent 20 }}
                   - await-safe-stop
-                  - {{ quote .Values.safeStopSeconds }}
+                  - {{ int .Values.safeStopSeconds | quote }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
