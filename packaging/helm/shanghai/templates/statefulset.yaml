@@ -110,6 +110,7 @@ spec:
                     {{- .Files.Get "scripts/await-safe-stop.sh" | nindent 20 }}
                   - await-safe-stop
                   - {{ int .Values.safeStopSeconds | quote }}
+                  - "5480"
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
