@@ -65,7 +65,7 @@ tolerations: {{ toJson .Values.tolerations }}
 volumes:
   - { name: scratch, emptyDir: {} }
   - name: secret
-    secret: { secretName: {{ include "shanghai.secret" . | quote }}, defaultMode: 0440 }
+    secret: { secretName: {{ include "shanghai.secret" . | quote }}, defaultMode: 0440{{ if .isSecretOptional }}, optional: true{{ end }} }
   - name: api
     projected:
       sources:

@@ -1,4 +1,5 @@
 {{- $name := include "shanghai.name" . }}
+{{- $beforeJob := toJson (dict "argocd.argoproj.io/sync-wave" "-2") }}
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -6,11 +7,17 @@ metadata:
   annotations:
     helm.sh/hook: pre-upgrade,pre-rollback
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    # Argo CD would run a pre-upgrade hook before its first sync has created the job's account. So it gets three waves:
+    # the account and the right to read the scale, this job, and everything else.
+    argocd.argoproj.io/hook: Sync
+    argocd.argoproj.io/hook-delete-policy: BeforeHookCreation,HookSucceeded
+    argocd.argoproj.io/sync-wave: "-1"
 spec:
   backoffLimit: 0
   template:
     spec:
-      {{- include "shanghai.pod" . | nindent 6 }}
+      {{- /* Only a decommission needs the secret, which may not exist before the first sync. */}}
+      {{- include "shanghai.pod" (dict "Values" .Values "Release" .Release "isSecretOptional" true) | nindent 6 }}
       serviceAccountName: {{ $name }}-scale-down
       restartPolicy: Never
       containers:
@@ -24,9 +31,20 @@ spec:
 ---
 apiVersion: v1
 kind: ServiceAccount
-metadata: { name: {{ $name }}-scale-down }
+metadata: { name: {{ $name }}-scale-down, annotations: {{ $beforeJob }} }
 ---
-# The job of the next revision runs with this role.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: { name: {{ $name }}-read-scale, annotations: {{ $beforeJob }} }
+rules: [{ apiGroups: [apps], resources: [statefulsets/scale], resourceNames: [{{ $name }}], verbs: [get] }]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: { name: {{ $name }}-read-scale, annotations: {{ $beforeJob }} }
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-read-scale }
+subjects: [{ kind: ServiceAccount, name: {{ $name }}-scale-down, namespace: {{ quote .Release.Namespace }} }]
+---
+# The job of the next revision runs with this role, so it must change after the job.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: { name: {{ $name }}-scale-down }
