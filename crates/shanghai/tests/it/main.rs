@@ -31,6 +31,7 @@ mod guards;
 mod handoff;
 mod health;
 mod heavy_sql;
+mod helm_chart;
 mod histories;
 mod hostile;
 mod isolation;
