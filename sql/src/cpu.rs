@@ -81,6 +81,7 @@ pub async fn supervised<F: Future>(future: F) -> F::Output {
         let since = Instant::now();
         ready!(meter.poll_ready(since, context));
         let _polling = Polling(RUNNING.replace(Running::OnWorker { since }));
+        metering::begin_task();
         SHORT_WORK_LEFT.set(short_work_left);
         let polled = future.as_mut().poll(context);
         meter.charge(since);

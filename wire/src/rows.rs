@@ -31,8 +31,11 @@ impl Outgoing {
         self.u16(row.len() as u16);
         for (index, (value, column)) in row.iter().zip(columns).enumerate() {
             let binary = formats.is_binary(index);
+            // The buffer may double.
+            let bytes = self.bytes.len() + value.as_str().map_or(0, str::len);
             // The text of each value may be far larger than the value.
-            if let Err(error) = self.value(value, &column.ty.ty, binary, session) {
+            let write = || self.value(value, &column.ty.ty, binary, session);
+            if let Err(error) = metering::bounded(bytes, write) {
                 self.bytes.truncate(mark - 1);
                 return Err(sql_error(error));
             }
@@ -64,7 +67,9 @@ impl Outgoing {
                 Field::Value(value) => {
                     let (ty, is_binary) = (&columns[index].ty.ty, formats.is_binary(index));
                     if failure.is_none() {
-                        failure = self.value(&value, ty, is_binary, session).err();
+                        failure =
+                            metering::bounded(0, || self.value(&value, ty, is_binary, session))
+                                .err();
                     }
                 }
             }
@@ -190,6 +195,7 @@ impl Outgoing {
                     &mut text,
                     &mut |_| Ok(()),
                 )?;
+                metering::reserve(text.len());
                 self.bytes.extend_from_slice(text.as_bytes());
                 if text.capacity() <= SCRATCH_BYTES_MAX {
                     self.scratch = text;

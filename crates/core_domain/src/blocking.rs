@@ -76,6 +76,10 @@ pub fn block_in_place<T>(work: impl FnOnce() -> T) -> T {
 
 /// Runs `future` to its end, for code that cannot await. The calling task must be [`suspendable`].
 pub fn block_on<F: Future>(future: F) -> F::Output {
+    metering::unguarded(|| wait_for(future))
+}
+
+fn wait_for<F: Future>(future: F) -> F::Output {
     let Some(scheduler) = scheduler() else {
         return tokio::task::block_in_place(|| Handle::current().block_on(future));
     };

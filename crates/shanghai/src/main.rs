@@ -34,6 +34,7 @@ mod demo;
 mod encryption_keys;
 mod format;
 mod host;
+mod memory_gauge;
 mod migrate;
 mod operator;
 mod recover;
@@ -48,7 +49,8 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 #[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+static ALLOCATOR: metering::Counting<tikv_jemallocator::Jemalloc> =
+    metering::Counting(tikv_jemallocator::Jemalloc);
 
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (commit ", env!("SHANGHAI_COMMIT"), ")");
 
@@ -124,6 +126,7 @@ fn print_completions(shell: clap_complete::Shell) -> anyhow::Result<()> {
 const SOCKETS_INTERVAL: std::time::Duration = std::time::Duration::from_millis(50);
 
 fn start(options: config::Options) -> anyhow::Result<()> {
+    memory_gauge::install()?;
     let config = config::Config::resolve(options)?;
     let format = config.log_format.parse().map_err(anyhow::Error::msg)?;
     let log_filter =

@@ -49,6 +49,10 @@ impl Encoder {
     }
 
     pub fn row(&mut self, row: &[Datum], out: &mut Vec<u8>) -> Result<()> {
+        metering::bounded(0, || self.write_row(row, out))
+    }
+
+    fn write_row(&mut self, row: &[Datum], out: &mut Vec<u8>) -> Result<()> {
         if self.options.format == CopyFormat::Binary {
             return self.binary_row(row, out);
         }
@@ -76,6 +80,7 @@ impl Encoder {
                     "a row of COPY output can have at most 1 GiB",
                 ));
             }
+            metering::reserve(2 * text.len());
             self.field(i, &text, false, out);
         }
         out.push(b'\n');

@@ -46,6 +46,7 @@ const NUMERIC_NEG_INFINITY: u16 = 0xf000;
 
 /// Appends the payload without its length. NULL appends nothing; the caller writes length -1.
 pub fn encode(datum: &Datum, ty: &SqlType, out: &mut Vec<u8>) {
+    metering::reserve(datum.flat_bytes());
     match datum {
         Datum::Null => {}
         Datum::Bool(v) => out.push(u8::from(*v)),
@@ -88,6 +89,7 @@ pub fn encode(datum: &Datum, ty: &SqlType, out: &mut Vec<u8>) {
         Datum::Jsonb(v) => {
             let mut text = String::new();
             json::format(v, &mut text);
+            metering::reserve(text.len());
             out.push(1);
             out.extend_from_slice(text.as_bytes());
         }
@@ -205,6 +207,10 @@ fn encode_numeric(n: &Numeric, out: &mut Vec<u8>) {
 
 /// Reads one payload that must be consumed exactly. The type's modifier is applied by the rules of assignment.
 pub fn decode(ty: &ColumnType, input: &[u8]) -> Result<Datum> {
+    crate::input::guarded(input.len(), || decode_fitted(ty, input))
+}
+
+fn decode_fitted(ty: &ColumnType, input: &[u8]) -> Result<Datum> {
     let mut reader = Reader { rest: input };
     let datum = read(&ty.ty, &mut reader)?;
     if !reader.rest.is_empty() {
@@ -223,6 +229,7 @@ pub(crate) struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     pub(crate) fn take(&mut self, length: usize) -> Result<&'a [u8]> {
+        metering::step();
         let (head, rest) = self.rest.split_at_checked(length).ok_or_else(|| {
             DatumError::new(sqlstate::PROTOCOL_VIOLATION, "insufficient data left in message")
         })?;
@@ -534,6 +541,7 @@ fn read_array(element: &SqlType, r: &mut Reader<'_>) -> Result<Datum> {
         return Err(bad_format());
     }
     let ty = ColumnType::plain(element.clone());
+    metering::reserve(total as usize * size_of::<Datum>());
     let mut items = Vec::with_capacity(total as usize);
     for _ in 0..total {
         items.push(match r.sized()? {
@@ -572,6 +580,7 @@ fn read_record(r: &mut Reader<'_>) -> Result<Datum> {
     if count > r.rest.len() / 8 {
         return Err(bad_format());
     }
+    metering::reserve(2 * count * size_of::<(SqlType, Datum)>());
     let (mut types, mut fields) = (Vec::with_capacity(count), Vec::with_capacity(count));
     for _ in 0..count {
         let oid = r.i32()? as u32;

@@ -28,11 +28,12 @@ pub mod sqlstate {
     pub const SYNTAX_ERROR: &str = "42601";
     pub const DATATYPE_MISMATCH: &str = "42804";
     pub const UNDEFINED_OBJECT: &str = "42704";
+    pub const OUT_OF_MEMORY: &str = "53200";
     pub const PROGRAM_LIMIT_EXCEEDED: &str = "54000";
     pub const DATA_CORRUPTED: &str = "XX001";
 }
 
-/// Deterministic: the same input under the same `TypeContext` fails in the same way on every node.
+/// Deterministic, apart from 53200: the same input under the same `TypeContext` fails in the same way on every node.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{message}")]
 pub struct DatumError {
@@ -88,5 +89,11 @@ impl DatumError {
 
     pub fn corrupted(what: impl Into<String>) -> Self {
         Self::new(sqlstate::DATA_CORRUPTED, what)
+    }
+}
+
+impl From<metering::OutOfMemory> for DatumError {
+    fn from(refusal: metering::OutOfMemory) -> Self {
+        Self::new(sqlstate::OUT_OF_MEMORY, "out of memory").with_detail(refusal.to_string())
     }
 }

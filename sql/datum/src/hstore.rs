@@ -5,16 +5,21 @@
 
 use crate::binary::{Reader, text_of};
 use crate::{DatumError, Result, sqlstate};
+use metering::Metered;
 
 /// Keys are unique, and sorted by length and then by bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Hstore(Vec<(Box<str>, Option<Box<str>>)>);
 
 /// Of pairs with equal keys the first stays.
-impl<K: Into<Box<str>>, V: Into<Box<str>>> FromIterator<(K, Option<V>)> for Hstore {
+impl<K: AsRef<str>, V: AsRef<str>> FromIterator<(K, Option<V>)> for Hstore {
     fn from_iter<I: IntoIterator<Item = (K, Option<V>)>>(pairs: I) -> Self {
         let mut own = Self(
-            pairs.into_iter().map(|(key, value)| (key.into(), value.map(Into::into))).collect(),
+            pairs
+                .into_iter()
+                .map(|(key, value)| (copied(key), value.map(copied)))
+                .metered()
+                .collect(),
         );
         own.0.sort_by(|(a, _), (b, _)| (a.len(), a).cmp(&(b.len(), b)));
         own.0.dedup_by(|a, b| a.0 == b.0);
@@ -46,6 +51,7 @@ impl Hstore {
     pub(crate) fn parse(input: &str) -> Result<Self> {
         let (mut s, mut pairs) = (Scanner { input, rest: input }, Vec::new());
         while s.has_more() {
+            metering::step();
             let key = s.text('=')?;
             s.expect("=>")?;
             let is_quoted = s.has_more() && s.rest.starts_with('"');
@@ -74,6 +80,7 @@ impl Hstore {
     pub(crate) fn write(&self, out: &mut Vec<u8>) {
         out.extend((self.0.len() as i32).to_be_bytes());
         for text in self.texts() {
+            metering::reserve(text.map_or(0, str::len));
             out.extend(text.map_or(-1, |text| text.len() as i32).to_be_bytes());
             out.extend(text.unwrap_or_default().as_bytes());
         }
@@ -92,6 +99,7 @@ impl Hstore {
 
     /// Bytes in PostgreSQL's order of values: by all their characters first.
     pub(crate) fn sort_key(&self) -> Vec<u8> {
+        metering::reserve(2 * self.size_bytes());
         let mut key: Vec<u8> = self.texts().flatten().flat_map(str::bytes).chain([0]).collect();
         key.extend((self.0.len() as u32).to_be_bytes());
         for text in self.texts() {
@@ -101,7 +109,13 @@ impl Hstore {
     }
 }
 
+fn copied(text: impl AsRef<str>) -> Box<str> {
+    metering::reserve(text.as_ref().len());
+    text.as_ref().into()
+}
+
 fn quote(text: &str, out: &mut String) {
+    metering::reserve(2 * text.len());
     out.push('"');
     for c in text.chars() {
         out.extend(matches!(c, '"' | '\\').then_some('\\'));

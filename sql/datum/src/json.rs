@@ -17,6 +17,7 @@ pub fn validate(input: &str) -> Result<()> {
 }
 
 pub fn parse(input: &str) -> Result<Jsonb> {
+    metering::reserve(input.len());
     Parser { text: input, at: 0, keep: true, depth: 0, values: 0 }.document()
 }
 
@@ -103,6 +104,7 @@ impl Parser<'_> {
     }
 
     fn value(&mut self) -> Result<Jsonb> {
+        metering::step();
         self.values += usize::from(self.keep);
         if self.values > VALUES_MAX {
             let message = format!("a jsonb value has more than {VALUES_MAX} parts");
@@ -329,6 +331,7 @@ fn is_json_number(token: &str) -> bool {
 
 /// jsonb's output: `{"a": 1, "b": [1, 2]}`.
 pub fn format(value: &Jsonb, out: &mut String) {
+    metering::step();
     match value {
         Jsonb::Array(items) => {
             out.push('[');
@@ -362,6 +365,7 @@ pub fn format_pretty(value: &Jsonb, out: &mut String) {
 }
 
 fn pretty(value: &Jsonb, level: usize, out: &mut String) {
+    metering::step();
     let line = |level: usize, out: &mut String| {
         out.push('\n');
         out.extend(std::iter::repeat_n(' ', level * 4));
@@ -411,6 +415,7 @@ fn format_scalar(value: &Jsonb, out: &mut String) {
 
 /// Appends a JSON string literal with its quotes, escaped as PostgreSQL does.
 pub fn escape(s: &str, out: &mut String) {
+    metering::reserve(2 * s.len());
     out.push('"');
     for c in s.chars() {
         match c {
@@ -422,6 +427,7 @@ pub fn escape(s: &str, out: &mut String) {
             '\r' => out.push_str("\\r"),
             '\t' => out.push_str("\\t"),
             c if (c as u32) < 0x20 => {
+                metering::step();
                 let _ = write!(out, "\\u{:04x}", c as u32);
             }
             c => out.push(c),

@@ -2,7 +2,7 @@
 
 use crate::Numeric;
 
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub enum Jsonb {
     Null,
     Bool(bool),
@@ -10,6 +10,32 @@ pub enum Jsonb {
     String(Box<str>),
     Array(Vec<Jsonb>),
     Object(JsonbObject),
+}
+
+/// A copy is deep, and a value's size is not known in constant time. So each part passes a checkpoint.
+impl Clone for Jsonb {
+    fn clone(&self) -> Self {
+        match self {
+            Self::Null => Self::Null,
+            Self::Bool(value) => Self::Bool(*value),
+            Self::Number(number) => Self::Number(number.clone()),
+            Self::String(text) => {
+                metering::reserve(text.len());
+                Self::String(text.clone())
+            }
+            Self::Array(items) => {
+                metering::reserve(size_of_val(items.as_slice()));
+                metering::charge(items.len());
+                Self::Array(items.clone())
+            }
+            Self::Object(object) => {
+                let keys: usize = object.entries.iter().map(|(key, _)| key.len()).sum();
+                metering::reserve(keys + size_of_val(object.entries()));
+                metering::charge(keys);
+                Self::Object(object.clone())
+            }
+        }
+    }
 }
 
 /// Entries sorted by key length, then by key bytes; keys are unique.
@@ -21,6 +47,7 @@ pub struct JsonbObject {
 impl JsonbObject {
     /// Normalises: of equal keys the last one stays.
     pub fn from_entries(mut entries: Vec<(Box<str>, Jsonb)>) -> Self {
+        metering::reserve(size_of_val(entries.as_slice()));
         entries.sort_by(|(a, _), (b, _)| (a.len(), a.as_bytes()).cmp(&(b.len(), b.as_bytes())));
         // The sort is stable, so of a run of equal keys the last was written last.
         let mut unique: Vec<(Box<str>, Jsonb)> = Vec::with_capacity(entries.len());
@@ -50,10 +77,8 @@ impl JsonbObject {
     }
 
     pub fn get(&self, key: &str) -> Option<&Jsonb> {
-        let order = |k: &str| (k.len(), k.as_bytes().to_vec());
-        let wanted = order(key);
         self.entries
-            .binary_search_by(|(k, _)| (k.len(), k.as_bytes()).cmp(&(wanted.0, &wanted.1)))
+            .binary_search_by(|(k, _)| (k.len(), k.as_bytes()).cmp(&(key.len(), key.as_bytes())))
             .ok()
             .map(|at| &self.entries[at].1)
     }

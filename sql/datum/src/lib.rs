@@ -37,6 +37,7 @@ mod error;
 pub mod figure;
 pub mod float;
 mod hstore;
+mod input;
 mod interval;
 pub mod json;
 mod jsonb;

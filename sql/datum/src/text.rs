@@ -28,6 +28,10 @@ pub const NAME_BYTES_MAX: usize = 63;
 /// The type's input function. A type modifier is applied by the rules of assignment (too long a text is an error);
 /// explicit casts parse without modifier and then call [`typmod::apply`]. Never yields NULL.
 pub fn parse(ty: &ColumnType, input: &str, ctx: &TypeContext) -> Result<Datum> {
+    crate::input::guarded(input.len(), || parse_fitted(ty, input, ctx))
+}
+
+fn parse_fitted(ty: &ColumnType, input: &str, ctx: &TypeContext) -> Result<Datum> {
     let datum = match &ty.ty {
         SqlType::Interval => {
             Datum::Interval(datetime::parse_interval_in(ctx.interval_style, input, ty.typmod)?)
@@ -152,6 +156,7 @@ fn parse_search_name(ty: &SqlType, input: &str) -> Result<u32> {
 ///
 /// The text of an array or a record is cut short beyond 1 GiB. A result must come from [`try_format`] instead.
 pub fn format(datum: &Datum, ty: &SqlType, ctx: &TypeContext, out: &mut String) {
+    metering::reserve(datum.flat_bytes());
     match datum {
         Datum::Null => {}
         Datum::Bool(v) => out.push(if *v { 't' } else { 'f' }),
@@ -405,6 +410,7 @@ pub fn format_bytea(bytes: &[u8], form: ByteaOutput, out: &mut String) {
         }
         ByteaOutput::Escape => {
             for &byte in bytes {
+                metering::charge(1);
                 match byte {
                     b'\\' => out.push_str("\\\\"),
                     0x20..=0x7e => out.push(char::from(byte)),
@@ -418,6 +424,7 @@ pub fn format_bytea(bytes: &[u8], form: ByteaOutput, out: &mut String) {
 }
 
 pub fn push_hex(bytes: &[u8], out: &mut String) {
+    metering::reserve(bytes.len() * 2);
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     out.reserve(bytes.len() * 2);
     for byte in bytes {

@@ -9,6 +9,7 @@ use crate::{
 /// Fits a value to the type's modifier. `explicit` casts cut texts that are too long; assignment refuses them (22001)
 /// unless only blanks are cut. The value must be of the type already.
 pub fn apply(datum: Datum, ty: &ColumnType, explicit: bool) -> Result<Datum> {
+    metering::step();
     if ty.typmod < 0 {
         return Ok(datum);
     }

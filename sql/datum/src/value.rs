@@ -143,10 +143,12 @@ impl ArrayValue {
 
 impl Datum {
     pub fn text(s: impl AsRef<str>) -> Datum {
+        metering::reserve(s.as_ref().len());
         Datum::Text(Arc::from(s.as_ref()))
     }
 
     pub fn bytea(b: impl AsRef<[u8]>) -> Datum {
+        metering::reserve(b.as_ref().len());
         Datum::Bytea(Arc::from(b.as_ref()))
     }
 
@@ -283,6 +285,19 @@ impl Datum {
         }
     }
 
+    /// What its output takes, roughly, unless it has parts that pass checkpoints of their own.
+    #[inline]
+    pub(crate) fn flat_bytes(&self) -> usize {
+        match self {
+            Datum::Text(s) | Datum::Json(s) | Datum::Citext(s) | Datum::Ltree(s) => s.len(),
+            Datum::Bytea(bytes) => bytes.len(),
+            Datum::Bits(bits) => metering::ALLOWANCE * bits.len(),
+            Datum::Figure(figure) => 2 * size_of_val(figure.vertices()),
+            Datum::Jsonpath(_) | Datum::Tsquery(_) | Datum::Tsvector(_) => self.size_bytes(),
+            _ => 0,
+        }
+    }
+
     /// Heap and inline bytes, roughly; for memory accounting and row size limits.
     pub fn size_bytes(&self) -> usize {
         let heap = match self {
@@ -388,7 +403,7 @@ impl From<&str> for Datum {
 
 impl From<String> for Datum {
     fn from(value: String) -> Datum {
-        Datum::Text(value.into())
+        Datum::text(value)
     }
 }
 

@@ -94,6 +94,7 @@ fn well_formed(tokens: Tokenizer<'_>, needs_element: bool) -> Result<(), String>
     // `None` if an external subset may declare any.
     let mut entities = Some(HashSet::from(PREDEFINED_ENTITIES));
     for token in tokens {
+        metering::step();
         match token.map_err(|error| error.to_string())? {
             Token::ElementStart { prefix, local, .. } => {
                 open.push((prefix.as_str(), local.as_str()));

@@ -7,11 +7,13 @@ use crate::functions::{geometry, hstore, network, vectors};
 use crate::registry::Volatility;
 use crate::resolve::CoercionContext;
 use crate::routines;
+use crate::work::weight_of;
 use datum::blanks::TrimBlanks;
 use datum::datetime::{self, MICROS_PER_DAY as DAY};
 use datum::{
     ArrayValue, BitString, Category, ColumnType, Datum, FigureType, Multirange, Numeric, SqlType,
 };
+use metering::ALLOWANCE;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -218,11 +220,18 @@ impl BoundCast {
 
     pub fn apply(&self, value: Datum, ctx: &EvalContext<'_>) -> EvalResult {
         if let Some(constraints) = &self.constraints {
+            ctx.charge_for(std::slice::from_ref(&value))?;
             return constraints.check(&value, ctx).map(|()| value);
         }
         if value.is_null() || self.method == Method::Relabel {
             return Ok(value);
         }
+        ctx.guarded(weight_of(std::slice::from_ref(&value)), ALLOWANCE, || {
+            self.converted(value, ctx)
+        })
+    }
+
+    fn converted(&self, value: Datum, ctx: &EvalContext<'_>) -> EvalResult {
         if let Datum::Jsonb(json) = &value
             && matches!(**json, datum::Jsonb::Null)
             && ctx.types.version == datum::PgVersion::V18
@@ -294,6 +303,10 @@ impl BoundCast {
 
 /// A type's input function, `regclass` and its kin included (they need the session's catalog).
 pub fn parse_input(ty: &ColumnType, text: &str, ctx: &EvalContext<'_>) -> EvalResult {
+    ctx.guarded(text.len(), 1, || read_input(ty, text, ctx))
+}
+
+fn read_input(ty: &ColumnType, text: &str, ctx: &EvalContext<'_>) -> EvalResult {
     use SqlType::*;
     match ty.ty {
         _ if ty.ty.is_reg() => parse_reg(&ty.ty, text, ctx),
@@ -359,6 +372,7 @@ pub fn write_output(
 }
 
 fn parse_reg(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> EvalResult {
+    metering::reserve(2 * ALLOWANCE * text.len());
     let name = text.trim_blanks();
     if name == "-" && !ty.names_operator() {
         return Ok(Datum::Oid(0));
@@ -442,6 +456,7 @@ pub(crate) fn reg_name(ty: &SqlType, oid: u32, ctx: &EvalContext<'_>) -> Option<
 
 /// Leaves the type modifier to the caller, except that an integer needs it to become bits.
 fn convert(value: Datum, from: &SqlType, target: &ColumnType, ctx: &EvalContext<'_>) -> EvalResult {
+    metering::step();
     let to = &target.ty;
     if let (Datum::Array(array), SqlType::Array(element)) = (&value, to) {
         return convert_array(

@@ -127,12 +127,23 @@ impl From<DatumError> for ExprError {
     }
 }
 
+impl From<metering::OutOfMemory> for ExprError {
+    fn from(refusal: metering::OutOfMemory) -> Self {
+        DatumError::from(refusal).into()
+    }
+}
+
 /// Bytes in one value, about what PostgreSQL allows.
 pub(crate) const VALUE_BYTES_MAX: usize = 0x3fff_ffff;
 
 /// # Errors
-/// 54000: a value may not have so many bytes. To be asked before they are allocated.
+/// 54000: a value may not have so many bytes. To be asked before they are allocated, because it also reserves them.
 pub(crate) fn check_bytes(bytes: usize) -> Result<()> {
+    check_length(bytes).map(|()| metering::reserve(bytes))
+}
+
+/// As [`check_bytes`], for a value that exists already.
+pub(crate) fn check_length(bytes: usize) -> Result<()> {
     if bytes > VALUE_BYTES_MAX { Err(too_large()) } else { Ok(()) }
 }
 

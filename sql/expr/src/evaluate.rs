@@ -1,11 +1,13 @@
 //! `Expr` on one row of values. Three-valued logic; subexpressions that need not run do not.
 
 use crate::context::EvalContext;
-use crate::error::{EvalResult, ExprError, Result, check_bytes, too_large};
+use crate::error::{EvalResult, ExprError, Result, check_length, too_large};
 use crate::registry::{BoundFunction, Volatility};
 use crate::tree::{BoolTest, Comparison, Expr, RowPair, Subscript};
 use crate::value_set::ValueSet;
+use crate::work::weight_of;
 use datum::{ArrayDim, ArrayValue, Datum, SqlType};
+use metering::ALLOWANCE;
 use std::sync::Arc;
 
 impl Expr {
@@ -21,11 +23,7 @@ impl Expr {
             }),
             Self::Param { index, .. } => ctx.param(*index),
             Self::Call { func, args, .. } => call(func, args, row, ctx),
-            Self::Cast { cast, arg, .. } => {
-                let value = arg.eval(row, ctx)?;
-                ctx.charge_for(std::slice::from_ref(&value))?;
-                cast.apply(value, ctx)
-            }
+            Self::Cast { cast, arg, .. } => cast.apply(arg.eval(row, ctx)?, ctx),
             Self::And(terms) => and(terms, row, ctx),
             Self::Or(terms) => or(terms, row, ctx),
             Self::Not(arg) => Ok(not(arg.eval(row, ctx)?)),
@@ -174,7 +172,7 @@ fn eval_all(args: &[Expr], row: &[Datum], ctx: &EvalContext<'_>) -> Result<Vec<D
     for arg in args {
         let value = arg.eval(row, ctx)?;
         bytes += value.size_bytes();
-        check_bytes(bytes)?;
+        check_length(bytes)?;
         values.push(value);
     }
     Ok(values)
@@ -339,7 +337,7 @@ fn array(elements: &[Expr], ty: &SqlType, row: &[Datum], ctx: &EvalContext<'_>) 
     if !nested {
         return Ok(Datum::array(element, values));
     }
-    stack_arrays(element, values)
+    ctx.guarded(weight_of(&values), ALLOWANCE, || stack_arrays(element, values))
 }
 
 /// Arrays of equal shape become the slices of one with a dimension more.
@@ -458,13 +456,14 @@ fn subscript(
     for dim in &array.dims[bounds.len()..] {
         bounds.push((dim.lower, dim.lower + dim.length - 1));
     }
-    Ok(Datum::Array(Arc::new(slice(&array, &bounds))))
+    ctx.guarded(0, 0, || Ok(Datum::Array(Arc::new(slice(&array, &bounds)))))
 }
 
 fn slice(array: &ArrayValue, bounds: &[(i32, i32)]) -> ArrayValue {
     let mut items = Vec::new();
     let mut at: Vec<i32> = bounds.iter().map(|(from, _)| *from).collect();
     'all: loop {
+        metering::step();
         items.push(array.get(&at).cloned().unwrap_or_default());
         for axis in (0..at.len()).rev() {
             if at[axis] < bounds[axis].1 {

@@ -140,6 +140,7 @@ fn write_array<'a>(
 
 /// `to_jsonb(value)`.
 pub(crate) fn to_jsonb(value: &Datum, ty: &SqlType, ctx: &EvalContext<'_>) -> Result<Jsonb> {
+    metering::reserve(value.as_str().map_or(0, str::len));
     Ok(match value {
         Datum::Null => Jsonb::Null,
         Datum::Bool(v) => Jsonb::Bool(*v),

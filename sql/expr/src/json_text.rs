@@ -8,6 +8,7 @@ use std::sync::Arc;
 const PARTS_MAX: usize = 1 << 25;
 
 fn check_parts(count: usize) -> Result<()> {
+    metering::step();
     if count > PARTS_MAX { Err(too_large()) } else { Ok(()) }
 }
 

@@ -1,22 +1,24 @@
-//! Accounting of CPU work, so that every long computation hears cancel requests and time-outs.
+//! Accounting of work, so that every long computation hears cancel requests and time-outs, and stops before memory runs out.
 //!
 //! Code that loops without awaiting calls [`EvalContext::charge`] with a rough cost. A unit is the cost of looking at
 //! one byte. Every function call and cast is charged for its arguments, so a kernel that is linear in them needs
 //! nothing more; one that is not charges inside its loop. Whenever a thread has accumulated [`UNITS_PER_CHECK`], the
 //! session is asked whether the statement may go on.
+//!
+//! Functions, casts and aggregates run under a guard of [`metering`], which reserves [`ALLOWANCE`] times their arguments. A kernel
+//! that allocates more must pass a checkpoint first: `charge`, `check_bytes`, or one of `metering` itself.
+//! `tests/it/hostile_arguments` holds everything in the registry to both rules.
 
 use crate::context::EvalContext;
-use crate::error::{ExprError, Result, check_bytes};
-use datum::{Datum, Jsonb};
+use crate::error::{ExprError, Result, check_length};
+use crate::registry::Invocation;
+use datum::{Datum, Jsonb, SqlType};
+use metering::{ALLOWANCE, UNITS_PER_CHECK};
 use std::cell::Cell;
 use std::cmp::Ordering;
 use std::panic::{self, AssertUnwindSafe};
 
-/// The cost of a small step: a function call, a comparison, one row.
-pub const STEP: usize = 32;
-
-/// Work between two checks: some tens of microseconds.
-const UNITS_PER_CHECK: usize = 64 << 10;
+pub use metering::STEP;
 
 /// A single charge of this size announces a computation that may not check again for milliseconds.
 const UNITS_LONG: usize = 256 << 10;
@@ -26,13 +28,86 @@ thread_local! {
     static UNCHECKED: Cell<usize> = const { Cell::new(0) };
 }
 
+/// Functions that get no allowance, because they reserve all that they allocate. So they work on a value that fills most of the memory.
+const FRUGAL: &[&str] = &[
+    "length",
+    "char_length",
+    "character_length",
+    "octet_length",
+    "cardinality",
+    "array_length",
+    "array_upper",
+    "npoints",
+    "md5",
+    "sha256",
+    "left",
+    "right",
+    "substr",
+    "repeat",
+    "strpos",
+    "starts_with",
+    "get_byte",
+];
+
+/// For lighter arguments the allowance is too small to matter.
+const FRUGAL_WEIGHT_MIN: usize = 2 << 10;
+
+impl Invocation<'_> {
+    /// The one way into a kernel.
+    #[inline]
+    pub(crate) fn run<T>(
+        &self,
+        kernel: fn(&[Datum], &Invocation<'_>) -> Result<T>,
+        args: &[Datum],
+    ) -> Result<T> {
+        let weight = weight_of(args);
+        if weight == 0 && is_number(self.result_type()) && !self.bound.def.returns_set() {
+            self.ctx.charge(STEP)?;
+            return kernel(args, self);
+        }
+        let allowance =
+            if weight >= FRUGAL_WEIGHT_MIN && self.is_frugal(args) { 0 } else { ALLOWANCE };
+        self.ctx.guarded(weight, allowance, || kernel(args, self))
+    }
+
+    fn is_frugal(&self, args: &[Datum]) -> bool {
+        let name = self.bound.def.name;
+        match args {
+            [Datum::Text(_), Datum::Text(_)] if matches!(name, "=" | "<>" | "||") => true,
+            _ => self.bound.routine.is_some() || FRUGAL.contains(&name),
+        }
+    }
+}
+
 impl EvalContext<'_> {
+    /// Runs `work` on input of this `weight`, with `allowance` times as many bytes reserved.
+    ///
+    /// # Errors
+    /// Those of `work` and [`charge`](Self::charge); 53200.
+    #[inline]
+    pub(crate) fn guarded<T>(
+        &self,
+        weight: usize,
+        allowance: usize,
+        work: impl FnOnce() -> Result<T>,
+    ) -> Result<T> {
+        self.charge(STEP + weight)?;
+        metering::guarded(
+            || self.facts.check_cancel(),
+            || {
+                metering::reserve(allowance * weight);
+                work()
+            },
+        )
+    }
+
     /// Accounts for `units` of work that the caller is about to do.
     ///
     /// # Errors
     /// 57014 after a cancel request or when the statement's time is over.
     #[inline]
     pub fn charge(&self, units: usize) -> Result<()> {
+        metering::reserve(0);
         let unchecked = UNCHECKED.get().saturating_add(units);
         if unchecked < UNITS_PER_CHECK {
             UNCHECKED.set(unchecked);
@@ -47,7 +122,7 @@ impl EvalContext<'_> {
     /// As [`charge`](Self::charge).
     #[inline]
     pub fn charge_for(&self, values: &[Datum]) -> Result<()> {
-        self.charge(STEP + values.iter().map(weight).sum::<usize>())
+        self.charge(STEP + weight_of(values))
     }
 
     #[cold]
@@ -86,7 +161,7 @@ impl EvalContext<'_> {
         for part in parts {
             deepest = deepest.max(self.measure(part, depth, bytes)?);
         }
-        check_bytes(*bytes).map(|()| deepest)
+        check_length(*bytes).map(|()| deepest)
     }
 
     /// A stable sort that can be cancelled. After an error `items` are in any order.
@@ -109,6 +184,16 @@ impl EvalContext<'_> {
     }
 }
 
+fn is_number(ty: &SqlType) -> bool {
+    use SqlType::{Bool, Float4, Float8, Int2, Int4, Int8};
+    matches!(ty, Bool | Int2 | Int4 | Int8 | Float4 | Float8)
+}
+
+#[inline]
+pub(crate) fn weight_of(values: &[Datum]) -> usize {
+    values.iter().map(weight).sum()
+}
+
 /// The cost of one pass over a value, estimated in constant time.
 #[inline]
 fn weight(value: &Datum) -> usize {
@@ -116,7 +201,8 @@ fn weight(value: &Datum) -> usize {
         Datum::Text(text) | Datum::Json(text) | Datum::Citext(text) | Datum::Ltree(text) => {
             text.len()
         }
-        Datum::Multirange(set) => set.ranges().len() * STEP,
+        Datum::Multirange(set) => size_of_val(set.ranges()),
+        Datum::Jsonpath(_) | Datum::Range(_) | Datum::Vector(_) => value.size_bytes(),
         Datum::Figure(figure) => figure.vertices().len() * STEP,
         Datum::Tsvector(vector) => vector.stored().len(),
         Datum::Tsquery(query) => query.node_count() * STEP,

@@ -751,6 +751,7 @@ impl SessionFacts for Facts {
     fn check_cancel(&self) -> expr::Result<()> {
         let now = Instant::now();
         self.check_limits(now)?;
+        metering::check()?;
         crate::cpu::checkpoint(now.into_std(), || self.check_limits(Instant::now()).is_err());
         Ok(())
     }

@@ -22,10 +22,12 @@ pub(super) struct PlanningLimits<'a> {
 
 impl PlanningLimits<'_> {
     /// # Errors
-    /// 57014, or 57P01 if the session is terminated.
+    /// 53200, 57014, or 57P01 if the session is terminated.
     pub(super) fn check(&self) -> planner::Result<()> {
         let now = Instant::now();
         self.check_at(now)?;
+        metering::check()
+            .map_err(|why| PlanError::new("53200", "out of memory").detail(why.to_string()))?;
         cpu::checkpoint(now, || self.check_at(Instant::now()).is_err());
         Ok(())
     }

@@ -22,6 +22,7 @@ impl Figure {
         out.push_str(open);
         let group = if self.ty() == FigureType::Line { 1 } else { 2 };
         for (at, numbers) in self.numbers().chunks(group).enumerate() {
+            metering::step();
             out.extend((at > 0).then_some(','));
             out.extend((numbers.len() == 2).then_some('('));
             for (at, number) in numbers.iter().enumerate() {
@@ -62,6 +63,7 @@ impl<'a> Scanner<'a> {
     }
 
     pub fn number(&mut self) -> Result<f64> {
+        metering::step();
         let end = self.rest.find(|c| is_blank(c) || ",()[]<>{}".contains(c));
         let (digits, rest) = self.rest.split_at(end.unwrap_or(self.rest.len()));
         self.rest = rest.trim_start_blanks();

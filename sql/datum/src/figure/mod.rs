@@ -108,6 +108,7 @@ impl Figure {
 
     /// In the order of the binary form.
     pub fn numbers(&self) -> Vec<f64> {
+        metering::reserve(size_of_val(self.vertices()));
         let of = |points: &[Point]| points.iter().flat_map(|own| [own.x, own.y]).collect();
         match self {
             Self::Point(point) => of(&[*point]),

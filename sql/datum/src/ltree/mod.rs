@@ -13,7 +13,7 @@ const LABELS_MAX: usize = 65_535;
 
 /// The empty path has none.
 pub fn labels(path: &str) -> impl DoubleEndedIterator<Item = &str> {
-    path.split('.').filter(|label| !label.is_empty())
+    path.split('.').filter(|label| !label.is_empty()).inspect(|_| metering::step())
 }
 
 /// # Errors

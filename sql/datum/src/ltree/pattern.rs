@@ -100,6 +100,7 @@ impl<'a> Level<'a> {
 
 impl<'a> LabelPattern<'a> {
     pub fn parse(text: &'a str) -> Option<Self> {
+        metering::step();
         let (text, flags) = text.split_at(text.trim_end_matches(['%', '@', '*']).len());
         let is_valid = (1..=LABEL_CHARS_MAX).contains(&text.chars().count());
         (is_valid && text.chars().all(is_label_char)).then(|| Self {
@@ -143,6 +144,7 @@ impl fmt::Display for Level<'_> {
         f.write_str(if is_star { "*" } else { "" })?;
         f.write_str(if self.is_negated { "!" } else { "" })?;
         for (at, choice) in self.choices.iter().enumerate() {
+            metering::step();
             write!(f, "{}{choice}", if at > 0 { "|" } else { "" })?;
         }
         match (self.min, self.max) {

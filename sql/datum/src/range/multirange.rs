@@ -5,6 +5,7 @@
 use super::{Cut, Range, RangeType};
 use crate::blanks::TrimBlanks;
 use crate::{DatumError, Result, TypeContext, sqlstate};
+use metering::Metered;
 
 /// The derived order is PostgreSQL's: range by range.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -18,7 +19,11 @@ impl Multirange {
     /// The union of `ranges`.
     pub fn new(ty: RangeType, mut ranges: Vec<Range>) -> Self {
         ranges.retain(|range| range.cuts.is_some());
-        ranges.sort();
+        metering::reserve(size_of_val(ranges.as_slice()));
+        ranges.sort_by(|a, b| {
+            metering::step();
+            a.cmp(b)
+        });
         ranges.dedup_by(|next, last| match (&mut next.cuts, &mut last.cuts) {
             (Some(next), Some(last)) if next.0 <= last.1 => {
                 if last.1 < next.1 {
@@ -45,13 +50,14 @@ impl Multirange {
             DatumError::new(sqlstate::INVALID_TEXT_REPRESENTATION, message).with_detail(detail)
         })?;
         let ranges = texts.into_iter().map(|text| Range::parse(ty, text, ctx));
-        Ok(Self::new(ty.clone(), ranges.collect::<Result<_>>()?))
+        Ok(Self::new(ty.clone(), ranges.metered().collect::<Result<_>>()?))
     }
 
     pub(crate) fn format(&self, ctx: &TypeContext, out: &mut String) {
         out.push('{');
         for (at, range) in self.ranges.iter().enumerate() {
             out.extend((at > 0).then_some(','));
+            metering::step();
             range.format(ctx, out);
         }
         out.push('}');
@@ -120,6 +126,7 @@ fn split(input: &str) -> Result<Vec<&str>, &'static str> {
         rest = rest.trim_start_blanks();
         if !(texts.is_empty() && rest.starts_with('}')) {
             let (text, after) = rest.split_at(range_length(rest)?);
+            metering::step();
             texts.push(text);
             rest = after.trim_start_blanks();
         }

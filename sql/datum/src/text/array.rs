@@ -76,6 +76,7 @@ impl Reader<'_> {
     fn bounds(&mut self) -> Result<Vec<ArrayDim>> {
         let mut dims = Vec::new();
         while let Some(rest) = self.rest.strip_prefix('[') {
+            metering::step();
             if !rest
                 .trim_start_blanks()
                 .starts_with(|c: char| c.is_ascii_digit() || c == '-' || c == '+')
@@ -202,6 +203,7 @@ impl Reader<'_> {
     }
 
     fn item(&mut self) -> Result<Datum> {
+        metering::step();
         let mut text = String::new();
         let mut quoted = false;
         let mut closed = false;

@@ -185,6 +185,7 @@ impl<E: From<DatumError>> Writer<'_, '_, E> {
         if !within.needs_quotes(&self.out[start..], ty) {
             return Ok(());
         }
+        metering::reserve(self.out.len() - start);
         let text = self.out.split_off(start);
         self.in_quotes(within, |writer| writer.escaped(&text))
     }
@@ -244,6 +245,7 @@ impl<E: From<DatumError>> Writer<'_, '_, E> {
     }
 
     fn check_length(&self, bytes: usize) -> Result<(), E> {
+        metering::reserve(bytes.min(TEXT_BYTES_MAX));
         if self.out.len() + bytes <= self.length_max {
             return Ok(());
         }

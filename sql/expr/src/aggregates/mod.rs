@@ -14,7 +14,9 @@ pub(crate) use logic::register_extremes;
 use crate::context::EvalContext;
 use crate::error::{EvalResult, ExprError, Result};
 use crate::registry::{BoundFunction, Registry};
+use crate::work::{STEP, weight_of};
 use datum::Datum;
+use metering::ALLOWANCE;
 
 /// The state of one aggregate for one group.
 pub trait Accumulator: Send + Sync {
@@ -34,6 +36,20 @@ pub trait Accumulator: Send + Sync {
     /// For memory accounting.
     fn size_bytes(&self) -> usize {
         64
+    }
+}
+
+/// What executors call: the same under a [guard](crate::work).
+impl dyn Accumulator {
+    pub fn add_row(&mut self, args: &[Datum], ctx: &EvalContext<'_>) -> Result<()> {
+        match weight_of(args) {
+            0 => ctx.charge(STEP).and_then(|()| self.update(args, ctx)),
+            weight => ctx.guarded(weight, ALLOWANCE, || self.update(args, ctx)),
+        }
+    }
+
+    pub fn result(&self, ctx: &EvalContext<'_>) -> EvalResult {
+        ctx.guarded(self.size_bytes(), ALLOWANCE, || self.finish(ctx))
     }
 }
 

@@ -7,6 +7,7 @@ use crate::registry::{Invocation, Registry, Volatility};
 use crate::work::STEP;
 use datum::{Datum, Interval, Numeric, SqlType, TimeZone};
 use datum::{datetime, keywords};
+use metering::Metered;
 
 type Rows = Result<Vec<Vec<Datum>>>;
 
@@ -123,13 +124,17 @@ fn zero_step() -> ExprError {
 /// Rows of one value.
 pub(super) fn one_column(items: impl ExactSizeIterator<Item = Datum>) -> Rows {
     check_rows(items.len())?;
-    Ok(items.map(|item| vec![item]).collect())
+    Ok(items.map(|item| vec![item]).metered().collect())
 }
 
 /// # Errors
 /// 54000 beyond [`ROWS_MAX`].
 pub(crate) fn check_rows(count: usize) -> Result<()> {
-    if count > ROWS_MAX { Err(too_many()) } else { Ok(()) }
+    if count > ROWS_MAX {
+        return Err(too_many());
+    }
+    metering::reserve(count * size_of::<(Vec<Datum>, Datum)>());
+    Ok(())
 }
 
 fn too_many() -> ExprError {

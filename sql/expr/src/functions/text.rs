@@ -7,6 +7,7 @@ use crate::registry::{Invocation, Registry};
 use datum::blanks::TrimBlanks;
 use datum::keywords::quote_identifier;
 use datum::{Datum, SqlType};
+use metering::Metered;
 use std::collections::HashMap;
 
 pub(super) fn register(r: &mut Registry) {
@@ -154,14 +155,14 @@ fn split_part(s: &str, delimiter: &str, n: i32) -> EvalResult {
     let part = if n > 0 {
         s.split(delimiter).nth(n as usize - 1)
     } else {
-        let parts: Vec<&str> = s.split(delimiter).collect();
-        parts.len().checked_sub(n.unsigned_abs() as usize).map(|at| parts[at])
+        let at = s.split(delimiter).count().checked_sub(n.unsigned_abs() as usize);
+        at.and_then(|at| s.split(delimiter).nth(at))
     };
     Ok(Datum::text(part.unwrap_or("")))
 }
 
 fn trim(args: &[Datum], start: bool, end: bool) -> EvalResult {
-    let mut set: Vec<char> = text_or(args, 1, " ")?.chars().collect();
+    let mut set: Vec<char> = text_or(args, 1, " ")?.chars().metered().collect();
     set.sort_unstable();
     set.dedup();
     let within = |c: char| set.binary_search(&c).is_ok();
@@ -268,6 +269,8 @@ fn pad(args: &[Datum], left: bool, call: &Invocation<'_>) -> EvalResult {
     if length >= wanted {
         return Ok(Datum::text(&s[..offset(s, wanted)]));
     }
+    let char_bytes = fill.chars().map(char::len_utf8).max().unwrap_or(0);
+    metering::reserve(metering::ALLOWANCE * (s.len() + char_bytes * wanted));
     let padding: String =
         fill.chars().cycle().take(if fill.is_empty() { 0 } else { wanted - length }).collect();
     Ok(if left { format!("{padding}{s}") } else { format!("{s}{padding}") }.into())
@@ -360,6 +363,7 @@ fn parse_ident(name: &str) -> EvalResult {
     let mut parts: Vec<String> = Vec::new();
     let mut rest = name.trim_blanks();
     loop {
+        metering::step();
         if let Some(quoted) = rest.strip_prefix('"') {
             let mut part = String::new();
             let mut chars = quoted.char_indices().peekable();

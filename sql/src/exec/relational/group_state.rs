@@ -70,10 +70,10 @@ impl GroupState {
 
     /// One input row: the arguments, then the sort keys.
     pub fn update(&mut self, row: &[Datum], context: &EvalContext<'_>) -> expr::Result<()> {
-        context.charge_for(row)?;
         if !self.shape.keeps_rows() {
-            return self.inner.update(row, context);
+            return self.inner.add_row(row, context);
         }
+        context.charge_for(row)?;
         self.row_bytes += bytes_of(row);
         self.rows.push(row.into());
         if self.shape.distinct
@@ -103,11 +103,9 @@ impl GroupState {
         }
         self.row_bytes = 0;
         for row in std::mem::take(&mut self.rows) {
-            context.charge_for(&row)?;
-            self.inner.update(&row[..self.shape.arguments.len()], context)?;
+            self.inner.add_row(&row[..self.shape.arguments.len()], context)?;
         }
-        context.charge(self.inner.size_bytes())?;
-        self.inner.finish(context)
+        self.inner.result(context)
     }
 
     /// What has been fed, as values for [`merge`](Self::merge).

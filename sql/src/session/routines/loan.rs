@@ -112,7 +112,9 @@ impl Facts {
         args: &[Datum],
     ) -> expr::Result<Vec<Datum>> {
         let mut call = self.run_function(routine, args);
-        let result = unconstrained(&mut call).now_or_never().unwrap_or_else(|| block_on(call));
+        let result = metering::unguarded(|| {
+            unconstrained(&mut call).now_or_never().unwrap_or_else(|| block_on(call))
+        });
         result.map_err(|error| ExprError::from(error.clone()).with_original(error))
     }
 }

@@ -7,6 +7,7 @@ use crate::error::{EvalResult, ExprError, Result, check_bytes};
 use crate::registry::{Invocation, Registry};
 use datum::figure::{Point, Rectangle, Segment, is_close};
 use datum::{Datum, Figure, FigureType, SqlType};
+use metering::Metered;
 use std::f64::consts::{PI, SQRT_2};
 
 /// Of the polygon that a circle is cast to.
@@ -110,7 +111,7 @@ fn inscribed(center: Point, radius: f64, count: i32) -> Result<Figure> {
         let angle = 2.0 * PI / f64::from(count) * f64::from(at);
         Point { x: center.x - radius * angle.cos(), y: center.y + radius * angle.sin() }
     };
-    Ok(Figure::Polygon((0..count).map(vertex).collect()))
+    Ok(Figure::Polygon((0..count).map(vertex).metered().collect()))
 }
 
 fn with_closed(args: &[Datum], is_closed: bool) -> EvalResult {

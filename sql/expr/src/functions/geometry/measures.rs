@@ -167,7 +167,10 @@ fn are_same_lines(a: Line, b: Line) -> bool {
 fn are_same_cycles(a: &[Point], b: &[Point]) -> bool {
     let count = a.len();
     let agrees = |start: usize, step: usize| {
-        a.iter().enumerate().all(|(at, own)| own.is_close_to(b[(start + at * step) % count]))
+        a.iter()
+            .inspect(|_| metering::step())
+            .enumerate()
+            .all(|(at, own)| own.is_close_to(b[(start + at * step) % count]))
     };
     count == b.len() && (0..count).any(|start| agrees(start, 1) || agrees(start, count - 1))
 }

@@ -64,7 +64,10 @@ pub(super) fn point(args: &[Datum], index: usize) -> Result<Point> {
 /// 22003 if `result` has a number that is not finite, although `args` have none.
 fn checked(result: impl Into<Datum>, args: &[Datum]) -> EvalResult {
     let is_finite = |value: &Datum| match value {
-        Datum::Figure(figure) => figure.numbers().iter().all(|own| own.is_finite()),
+        Datum::Figure(figure) => match figure.vertices() {
+            [] => figure.numbers().iter().all(|own| own.is_finite()),
+            points => points.iter().all(|own| own.x.is_finite() && own.y.is_finite()),
+        },
         other => other.as_f64().is_none_or(f64::is_finite),
     };
     let result = result.into();
