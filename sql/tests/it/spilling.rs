@@ -147,3 +147,36 @@ async fn a_hash_join_of_any_kind_spills() {
     assert!(refused.starts_with("ERROR 53200"), "{refused:.200}");
     assert_eq!(db.server.query_bytes(), 0);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sorts_spill_under_the_smallest_budgets() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_db, mut c) = connect(directory.path(), 1 << 30).await;
+    for budget in ["1MB", "8MB", "12MB"] {
+        c.expect(&[(&format!("alter system set query_memory = '{budget}'"), "ALTER SYSTEM")]).await;
+        c.expect(&[(
+            "select setting::int <= 12288 from pg_settings where name = 'query_memory'",
+            "t\nSELECT 1",
+        )])
+        .await;
+        for key in ["g", "lpad(g::text, 20, '0')", "lpad(g::text, 200, '0')"] {
+            let sql = format!(
+                "select count(*) from (select g, row_number() over (order by {key} desc) n
+                 from generate_series(1, 60000) g) sorted where g + n = 60001"
+            );
+            c.expect(&[(&sql, "60000\nSELECT 1")]).await;
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_value_that_the_rows_of_a_set_share_counts_once() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_db, mut c) = connect(directory.path(), 1 << 30).await;
+    let sql = "
+        select count(*), sum(id), min(title) from (
+            select jsonb_build_object('title', 't', 'items', jsonb_agg(jsonb_build_object('id', g, 'name', 'n' || g))) doc
+            from generate_series(1, 3000) g) d,
+        json_table(doc, '$' columns (title text, nested '$.items[*]' columns (id int))) t";
+    c.expect(&[(sql, "3000|4501500|t\nSELECT 1")]).await;
+}

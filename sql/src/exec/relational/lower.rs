@@ -40,7 +40,7 @@ pub(super) const TOP_ROWS_MAX: usize = 10_000;
 /// row, and sets so many aside for spilling.
 const SORTS_SHARE: usize = 3;
 const SORTED_ROW_BYTES: usize = 48;
-const SORT_RESERVE_BYTES: usize = 10 << 20;
+pub(super) const SORT_RESERVE_BYTES: usize = 10 << 20;
 
 /// The fields of a node that the plan above reads.
 pub(super) type Needed = BTreeSet<usize>;

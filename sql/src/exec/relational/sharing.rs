@@ -3,6 +3,7 @@
 //! Copies of a large value share one allocation. A function that passes its argument down through a thousand calls uses
 //! that memory once, so only the holder that has the value first counts it.
 
+use crate::exec::outcome::Row;
 use datum::Datum;
 use std::sync::Arc;
 
@@ -12,6 +13,21 @@ pub(crate) fn own_bytes(value: &Datum) -> usize {
         Some(_) => 0,
         None => value.size_bytes(),
     }
+}
+
+/// The bytes of the rows of a set-returning function. A value that a row shares with the row before it counts once, as the
+/// parent of nested items in JSON_TABLE does.
+pub(crate) fn set_bytes(rows: &[Row]) -> usize {
+    let (mut bytes, mut previous): (usize, &[Datum]) = (size_of_val(rows), &[]);
+    for row in rows {
+        for (at, value) in row.iter().enumerate() {
+            let above = previous.get(at).and_then(shared_address);
+            let is_repeated = above.is_some() && above == shared_address(value);
+            bytes += if is_repeated { size_of::<Datum>() } else { value.size_bytes() };
+        }
+        previous = row;
+    }
+    bytes
 }
 
 /// The address of the value's allocation, if another `Datum` refers to it too.

@@ -8,9 +8,10 @@
 //!                         └─ wide rows ───▶ `wide_runs.rs` ────┘
 //! ```
 //!
-//! Most sorts have no wide row, and skip the merge.
+//! Most sorts have no wide row, and skip the merge. DataFusion's sort also needs memory of a fixed size to spill at all, so a sort
+//! that begins while the budget is short treats all its rows as wide.
 
-use super::lower::BATCH_ROWS;
+use super::lower::{BATCH_ROWS, SORT_RESERVE_BYTES};
 use super::memory;
 use super::stage::{Batches, Plan, consuming, replayed};
 use super::wide_runs::WideRuns;
@@ -33,6 +34,9 @@ use tokio::sync::oneshot;
 /// A full batch of narrow rows takes at most this share of the memory budget.
 const NARROW_BATCH_SHARE: usize = 16;
 
+/// DataFusion's sort is used if so much of the budget is free.
+const FREE_BYTES_MIN: usize = 3 * SORT_RESERVE_BYTES;
+
 /// Keys are first computed for so many rows. Each further slice may have this many times more.
 const FIRST_SLICE_ROWS: usize = 8;
 const SLICE_GROWTH: usize = 8;
@@ -40,7 +44,10 @@ const SLICE_GROWTH: usize = 8;
 /// The same sort, in batches that fit its rows.
 pub(super) fn of_any_width(sort: SortExec, facts: &Arc<dyn SessionFacts>) -> Plan {
     let (input, facts) = (sort.input().clone(), facts.clone());
-    if !may_be_wide(&input.schema(), sort.expr().iter().map(|key| &key.expr)) {
+    // The other sorts of the plan have reserved nothing yet.
+    if free_bytes() >= 8 * FREE_BYTES_MIN
+        && !may_be_wide(&input.schema(), sort.expr().iter().map(|key| &key.expr))
+    {
         return Arc::new(sort);
     }
     consuming(input, sort.schema(), move |input, context| {
@@ -64,7 +71,8 @@ async fn sorted(
             drop(sender.send(wide));
             return Ok(None);
         };
-        let narrow = divert_wide_rows(batch, &mut wide).await?;
+        let width_max = *keyed.narrow_width_max.get_or_insert_with(narrow_width_max);
+        let narrow = divert_wide_rows(batch, width_max, &mut wide).await?;
         Ok(Some((narrow, (keyed, wide, sender))))
     });
     let narrow = narrow_sort(&schema, &keys, narrow.boxed())?.with_fetch(sort.fetch());
@@ -76,9 +84,24 @@ async fn sorted(
     Ok(wide.merge_with(narrow).await?.map(move |batch| Ok(batch?.project(&columns)?)).boxed())
 }
 
+fn free_bytes() -> usize {
+    memory::budget().saturating_sub(memory::kept_bytes())
+}
+
+fn narrow_width_max() -> usize {
+    if free_bytes() < FREE_BYTES_MIN {
+        0
+    } else {
+        memory::budget() / NARROW_BATCH_SHARE / BATCH_ROWS
+    }
+}
+
 /// Returns the narrow rows.
-async fn divert_wide_rows(batch: RecordBatch, wide: &mut WideRuns) -> Result<RecordBatch> {
-    let width_max = memory::budget() / NARROW_BATCH_SHARE / BATCH_ROWS;
+async fn divert_wide_rows(
+    batch: RecordBatch,
+    width_max: usize,
+    wide: &mut WideRuns,
+) -> Result<RecordBatch> {
     let widths = row_widths(&batch);
     if widths.iter().all(|width| *width <= width_max) {
         return Ok(batch);
@@ -111,6 +134,8 @@ struct Keyed {
     /// What is left of the input's last batch.
     rest: Option<RecordBatch>,
     slice_rows: usize,
+    /// Chosen when the first rows arrive.
+    narrow_width_max: Option<usize>,
 }
 
 impl Keyed {
@@ -128,7 +153,15 @@ impl Keyed {
             computed.push(key.expr.clone());
         }
         let schema = Arc::new(Schema::new(fields));
-        Ok(Self { input, schema, keys, computed, rest: None, slice_rows: FIRST_SLICE_ROWS })
+        Ok(Self {
+            input,
+            schema,
+            keys,
+            computed,
+            rest: None,
+            slice_rows: FIRST_SLICE_ROWS,
+            narrow_width_max: None,
+        })
     }
 
     async fn next(&mut self) -> Result<Option<RecordBatch>> {

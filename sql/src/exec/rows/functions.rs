@@ -5,6 +5,7 @@ use super::operator::{BATCH_ROWS, Batch, Input, Operator};
 use crate::error::SqlResult;
 use crate::exec::calls;
 use crate::exec::outcome::Row;
+use crate::exec::relational::sharing::set_bytes;
 use crate::exec::relational::{Kept, batch_bytes_max, row_bytes};
 use async_trait::async_trait;
 use datum::{Datum, SqlType};
@@ -66,7 +67,7 @@ impl Operator for Functions {
             }
             Some(functions) => {
                 let rows = table_function(functions, self.ordinality, context).await?;
-                self.kept.rows_once(&rows)?;
+                self.kept.bytes(set_bytes(&rows))?;
                 return Ok(Some(rows));
             }
             None => {}
@@ -207,6 +208,7 @@ async fn project_set(
         }
         let before = out.len();
         for index in 0..longest {
+            context.eval.borrow().charge(filled.len() * expr::work::STEP)?;
             out.push(
                 filled
                     .iter()
@@ -217,7 +219,7 @@ async fn project_set(
                     .collect(),
             );
         }
-        kept.rows_once(&out[before..])?;
+        kept.bytes(set_bytes(&out[before..]))?;
     }
     Ok(out)
 }
@@ -258,16 +260,16 @@ async fn table_function(
                 }
             }
         };
-        sets.rows_once(&rows)?;
+        sets.bytes(set_bytes(&rows))?;
         sources.push((rows, function.width));
     }
     let longest = sources.iter().map(|(rows, _)| rows.len()).max().unwrap_or(0);
     let mut out = Vec::with_capacity(longest);
     for index in 0..longest {
         let mut row = Vec::new();
-        for (rows, width) in &sources {
-            match rows.get(index) {
-                Some(values) => row.extend(values.iter().cloned()),
+        for (rows, width) in &mut sources {
+            match rows.get_mut(index) {
+                Some(values) => row.extend(std::mem::take(values)),
                 None => row.extend(std::iter::repeat_n(Datum::Null, *width)),
             }
         }
