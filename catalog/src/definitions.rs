@@ -3,6 +3,7 @@
 //! The planner writes it with every name qualified, so it means the same under any search path. Formats 1 to 4 kept
 //! it as it was typed. The catalog does not parse it; a [`Printer`] binds it and prints it for people and tools.
 
+use crate::BoundSql;
 use crate::change::name::qualified_calls;
 use crate::deparse::Names;
 use crate::routine::RoutineDescriptor;
@@ -73,6 +74,7 @@ pub(crate) enum Place {
     /// A default, by the parameter's position.
     Parameter(usize),
     Body,
+    Expiration,
 }
 
 impl TableDescriptor {
@@ -97,6 +99,7 @@ impl TableDescriptor {
             let keys = index.expressions.iter().enumerate();
             all.extend(keys.map(|(at, key)| (Place::IndexKey(index.oid, at), row(&key.sql))));
         }
+        all.extend(self.expiration().map(|sql| (Place::Expiration, row(sql))));
         all.extend(self.query().map(|query| (Place::Query, query)));
         all.extend(conditions(&self.triggers, Context::Trigger(self)));
         for policy in &self.row_security.policies {
@@ -112,7 +115,7 @@ impl TableDescriptor {
         all
     }
 
-    pub(crate) fn definition_mut(&mut self, place: Place) -> Option<&mut String> {
+    pub(crate) fn definition_mut(&mut self, place: Place) -> Option<&mut BoundSql> {
         let mut policies = self.row_security.policies.iter_mut();
         match place {
             Place::Default(id) => self.columns.iter_mut().find(|c| c.id == id)?.default.as_mut(),
@@ -149,6 +152,7 @@ impl TableDescriptor {
             Place::PartitionKey(at) => {
                 Some(&mut self.partition_key.as_mut()?.parts.get_mut(at)?.expression_mut()?.sql)
             }
+            Place::Expiration => self.options.expiration.as_mut(),
             Place::Parameter(_) | Place::Body => None,
         }
     }
@@ -174,7 +178,7 @@ impl ViewDescriptor {
             .collect()
     }
 
-    pub(crate) fn definition_mut(&mut self, place: Place) -> Option<&mut String> {
+    pub(crate) fn definition_mut(&mut self, place: Place) -> Option<&mut BoundSql> {
         match place {
             Place::When(oid) => self.triggers.iter_mut().find(|own| own.oid == oid)?.when.as_mut(),
             _ => Some(&mut self.definition),
@@ -201,10 +205,10 @@ impl RoutineDescriptor {
         defaults.chain(self.standard_body.as_ref().map(|_| (Place::Body, body))).collect()
     }
 
-    pub(crate) fn definition_mut(&mut self, place: Place) -> Option<&mut String> {
+    pub(crate) fn definition_mut(&mut self, place: Place) -> Option<&mut BoundSql> {
         match place {
             Place::Parameter(at) => self.parameters.get_mut(at)?.default.as_mut(),
-            _ => Some(&mut self.body),
+            _ => Some(self.body.standard_mut()),
         }
     }
 }
@@ -225,7 +229,7 @@ impl TypeDescriptor {
         default.chain(checks).collect()
     }
 
-    pub(crate) fn definition_mut(&mut self, place: Place) -> Option<&mut String> {
+    pub(crate) fn definition_mut(&mut self, place: Place) -> Option<&mut BoundSql> {
         let TypeKind::Domain(domain) = &mut self.kind else { return None };
         match place {
             Place::Check(oid) => Some(&mut domain.checks.iter_mut().find(|c| c.oid == oid)?.sql),

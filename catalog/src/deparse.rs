@@ -441,7 +441,7 @@ pub fn expression(
         let policies = table.row_security.policies.iter();
         policies
             .flat_map(|own| own.using.iter().chain(&own.with_check))
-            .any(|own| own.sql == stored)
+            .any(|own| own.sql.as_str() == stored)
     };
     let context = table.filter(has_it_in_policy).map_or(Context::Row(table), Context::Policy);
     Vec::from_iter(

@@ -1,5 +1,6 @@
 //! The options by which a table's rows expire. Their names are CockroachDB's.
 
+use crate::BoundSql;
 use crate::options::boolean;
 use crate::temporary::is_temporary;
 use crate::{Catalog, CatalogError, Result, TableDescriptor};
@@ -13,8 +14,8 @@ pub(crate) fn is_option(name: &str) -> bool {
 
 impl TableDescriptor {
     /// The expression for the time at which a row expires.
-    pub fn expiration(&self) -> Option<&String> {
-        self.options.iter().find(|(name, _)| name == EXPRESSION).map(|(_, sql)| sql)
+    pub fn expiration(&self) -> Option<&BoundSql> {
+        self.options.expiration.as_ref()
     }
 
     /// Whether its expired rows are to be deleted now.
@@ -27,12 +28,12 @@ impl TableDescriptor {
     }
 
     pub fn has_expiry_options(&self) -> bool {
-        self.options.iter().any(|(name, _)| is_option(name))
+        self.options.texts().any(|(name, _)| is_option(name))
     }
 
     pub(crate) fn pause_expiry(&mut self) {
-        self.options.retain(|(name, _)| name != PAUSE);
-        self.options.push((PAUSE.to_owned(), "true".to_owned()));
+        self.options.plain.retain(|(name, _)| name != PAUSE);
+        self.options.plain.push((PAUSE.to_owned(), "true".to_owned()));
     }
 }
 

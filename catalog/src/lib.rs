@@ -8,7 +8,7 @@
 //! routine.rs      functions, procedures and aggregates      trigger.rs, policy.rs  parts of tables
 //! partition/      partition keys and bounds, and the routing of rows
 //! publication.rs  what change feeds carry                  feeds.rs  the records of slots and subscriptions
-//! definitions.rs  the SQL text that descriptors keep
+//! definitions.rs  the SQL text that descriptors keep       bound_sql.rs  its type
 //! snapshot.rs     Catalog: one immutable version of everything, with its look-ups and reverse index
 //! maps.rs         the persistent maps of the look-ups      difference.rs  what differs between two catalogs
 //! bootstrap.rs    what a new cluster contains
@@ -36,6 +36,7 @@
 //! permanent objects are never reused.
 
 pub mod bootstrap;
+mod bound_sql;
 pub mod change;
 pub mod collation;
 pub mod conflict;
@@ -75,6 +76,7 @@ pub mod view_shape;
 pub mod virtual_tables;
 pub mod xmin;
 
+pub use bound_sql::{BoundSql, RoutineBody};
 pub use change::{
     AutoIncrement, CatalogChange, CatalogNotice, CatalogUpdate, DropBehavior, DropKind, Grant,
     MembershipRules, NewCheck, NewColumn, NewExclusion, NewForeignKey, NewIndex, NewIndexColumn,
@@ -88,7 +90,7 @@ pub use database::{
 };
 pub use error::CatalogError;
 pub use index_method::IndexKind;
-pub use options::{check_option_value, has_effect};
+pub use options::{TableOptions, check_option_value, has_effect};
 pub use privileges::{Privileges, Rights, Securable, SecurableKind};
 pub use relation::{
     CheckOption, Dependency, Materialized, Relation, SequenceDescriptor, ViewColumn,

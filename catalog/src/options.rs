@@ -1,5 +1,6 @@
 //! What `WITH (...)` of a table may say.
 
+use crate::BoundSql;
 use crate::Result;
 use crate::conflict::{MERGE, RESOLUTION, Resolution};
 use crate::error::CatalogError;
@@ -8,6 +9,7 @@ use crate::placement;
 use crate::table::TableDescriptor;
 use crate::temporary::is_temporary;
 use datum::{SqlType, TypeContext, text};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// False turns off the table's automatic analysis.
 const AUTOVACUUM: &str = "autovacuum_enabled";
@@ -43,14 +45,70 @@ const POSTGRESQLS: [&str; 23] = [
     "vacuum_truncate",
 ];
 
+/// A table's options. They are stored as one list of names and texts.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TableOptions {
+    /// Those that are not SQL, as given.
+    pub plain: Vec<(String, String)>,
+    /// The time at which a row expires.
+    pub expiration: Option<BoundSql>,
+}
+
+impl TableOptions {
+    /// The plain options.
+    pub fn iter(&self) -> impl Iterator<Item = &(String, String)> {
+        self.plain.iter()
+    }
+
+    /// All options, as `WITH (...)` would give them.
+    pub(crate) fn texts(&self) -> impl Iterator<Item = (&str, &str)> {
+        let expiration = self.expiration.iter().map(|sql| (expiry::EXPRESSION, sql.as_str()));
+        expiration.chain(self.iter().map(|(name, value)| (name.as_str(), value.as_str())))
+    }
+}
+
+impl Serialize for TableOptions {
+    fn serialize<S: Serializer>(&self, serializer: S) -> std::result::Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.texts())
+    }
+}
+
+impl<'de> Deserialize<'de> for TableOptions {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> std::result::Result<Self, D::Error> {
+        let mut options = Self::default();
+        for (name, value) in Vec::<(String, BoundSql)>::deserialize(deserializer)? {
+            if name == expiry::EXPRESSION {
+                options.expiration.get_or_insert(value);
+            } else {
+                options.plain.push((name, value.to_string()));
+            }
+        }
+        Ok(options)
+    }
+}
+
+/// What an option that has an effect takes. None takes free text.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ValueKind {
+    Boolean,
+    Placement,
+    Strategy,
+    /// It has a field of its own in [`TableOptions`].
+    Expression,
+}
+
+fn value_kind(name: &str) -> Option<ValueKind> {
+    match name {
+        AUTOVACUUM | READ_MOSTLY | expiry::PAUSE => Some(ValueKind::Boolean),
+        expiry::EXPRESSION => Some(ValueKind::Expression),
+        _ if name == RESOLUTION || name.starts_with(MERGE) => Some(ValueKind::Strategy),
+        _ => placement::is_placement(name).then_some(ValueKind::Placement),
+    }
+}
+
 /// Whether a table's option of this name changes what happens.
 pub fn has_effect(name: &str) -> bool {
-    name == RESOLUTION
-        || name == AUTOVACUUM
-        || name == READ_MOSTLY
-        || name.starts_with(MERGE)
-        || expiry::is_option(name)
-        || placement::is_placement(name)
+    value_kind(name).is_some()
 }
 
 /// Checks the value of an option as a statement gives it. Stored options may predate this check.
@@ -61,7 +119,7 @@ pub fn check_option_value(name: &str, value: &str) -> Result<()> {
     if name.starts_with("ttl_") && !expiry::is_option(name) {
         return Err(CatalogError::unsupported(format_args!("the option {name}")));
     }
-    if [AUTOVACUUM, READ_MOSTLY, expiry::PAUSE].contains(&name) && boolean(value).is_none() {
+    if value_kind(name) == Some(ValueKind::Boolean) && boolean(value).is_none() {
         let message = format!("invalid value for boolean option \"{name}\": {value}");
         return Err(CatalogError::new("22023", message));
     }
@@ -88,7 +146,10 @@ pub(crate) fn boolean(value: &str) -> Option<bool> {
 /// # Errors
 /// 22023 for a name that is none, and what [`Resolution::of`] says.
 pub(crate) fn check(table: &TableDescriptor) -> Result<()> {
-    for (name, _) in &table.options {
+    for (name, _) in &table.options.plain {
+        if value_kind(name) == Some(ValueKind::Expression) {
+            return Err(CatalogError::new("XX000", format!("option \"{name}\" was not bound")));
+        }
         let plain = name.strip_prefix("toast.").unwrap_or(name);
         if !has_effect(name) && !POSTGRESQLS.contains(&plain) {
             let message = format!("unrecognized parameter \"{name}\"");

@@ -81,7 +81,7 @@ impl Catalog {
             let mut rule = of_databases.get(&table.database).unwrap_or(&default).clone();
             let ancestors: Vec<_> = self.ancestors(table.oid).collect();
             for own in ancestors.into_iter().rev().chain([table]) {
-                rule = refine(&rule, &own.options).unwrap_or(rule);
+                rule = refine(&rule, &own.options.plain).unwrap_or(rule);
             }
             rules.set(Span::prefix(Key::table_prefix(table.id)), rule);
         }

@@ -1,5 +1,6 @@
 //! Row-level security: the policies of a table, and the roles that they bind.
 
+use crate::BoundSql;
 use crate::{Catalog, Dependency, Oid, Rights, TableDescriptor};
 use serde::{Deserialize, Serialize};
 
@@ -37,7 +38,7 @@ pub enum PolicyCommand {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PolicyExpression {
     /// SQL text over the table's row. It may have subqueries.
-    pub sql: String,
+    pub sql: BoundSql,
     /// The relations and columns that it reads, those of its own table included.
     pub dependencies: Vec<Dependency>,
 }

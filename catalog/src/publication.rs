@@ -3,6 +3,7 @@
 //! A publication is part of its database's record. A table that it names has a [`Listing`] in its own record, so the listing
 //! follows the table's columns, and goes with it.
 
+use crate::BoundSql;
 use crate::temporary::is_temporary;
 use crate::{Catalog, ColumnDescriptor, ColumnId, IndexDescriptor, Oid, TableDescriptor};
 use crate::{CatalogError, Result};
@@ -63,7 +64,7 @@ pub struct Listing {
     /// Ascending. Empty: there is no column list.
     pub columns: Vec<ColumnId>,
     /// SQL text over the table's row.
-    pub filter: Option<String>,
+    pub filter: Option<BoundSql>,
     pub filter_columns: Vec<ColumnId>,
 }
 

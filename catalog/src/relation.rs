@@ -1,5 +1,6 @@
 //! Sequences, views, and what a relation name may mean.
 
+use crate::BoundSql;
 use crate::Oid;
 use crate::table::{ColumnId, IndexDescriptor, TableDescriptor, column_type_serde};
 use crate::virtual_tables::VirtualTable;
@@ -53,7 +54,7 @@ pub struct ViewDescriptor {
     pub owner: Oid,
     pub columns: Vec<ViewColumn>,
     /// The SELECT, without a trailing semicolon.
-    pub definition: String,
+    pub definition: BoundSql,
     /// The search path under which `definition` was bound; it is bound again under this one.
     pub search_path: Vec<String>,
     pub dependencies: Vec<Dependency>,
@@ -95,7 +96,7 @@ impl CheckOption {
 /// What makes a table a materialized view. The fields are those of a view.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Materialized {
-    pub definition: String,
+    pub definition: BoundSql,
     pub search_path: Vec<String>,
     pub dependencies: Vec<Dependency>,
     pub is_populated: bool,

@@ -3,6 +3,8 @@
 //! A routine is identified by its schema, its name and the types of its input parameters. The catalog keeps its body as
 //! text and does not parse it.
 
+use crate::BoundSql;
+use crate::RoutineBody;
 use crate::deparse::{Names, qualified};
 use crate::operator::{ALL_CASTS, Cast, Operator};
 use crate::table::column_type_serde;
@@ -34,7 +36,7 @@ pub struct RoutineDescriptor {
     pub returns: RoutineType,
     pub returns_set: bool,
     /// The string after AS, or the whole of `RETURN ...` or `BEGIN ATOMIC ... END`.
-    pub body: String,
+    pub body: RoutineBody,
     /// Present if the body is in the SQL standard's form.
     pub standard_body: Option<StandardBody>,
     pub volatility: Volatility,
@@ -73,7 +75,7 @@ pub struct Parameter {
     /// Without a type modifier. For VARIADIC, the array type.
     pub ty: RoutineType,
     /// SQL text in the stored form.
-    pub default: Option<String>,
+    pub default: Option<BoundSql>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -176,7 +178,7 @@ impl RoutineDescriptor {
             parameters: Vec::new(),
             returns: RoutineType::Concrete(ColumnType::plain(SqlType::Void)),
             returns_set: false,
-            body: String::new(),
+            body: RoutineBody::default(),
             standard_body: None,
             volatility: Volatility::Volatile,
             strict: false,

@@ -4,6 +4,7 @@
 //! rows), since ids survive renames and drops; execution works with *ordinals*, positions in
 //! `TableDescriptor::columns`. `ordinal` and the `*_ordinals` methods translate.
 
+use crate::BoundSql;
 use crate::Oid;
 use crate::collation::KeyCollation;
 use crate::index_method::IndexKind;
@@ -46,8 +47,7 @@ pub struct TableDescriptor {
     /// The primary key's index too; `IndexDescriptor::id == ROWS_INDEX` if the rows are its entries.
     pub indexes: Vec<IndexDescriptor>,
     pub constraints: Vec<ConstraintDescriptor>,
-    /// `WITH (...)` options, as given.
-    pub options: Vec<(String, String)>,
+    pub options: crate::TableOptions,
     /// Counts this table's schema changes; part of plan-cache keys.
     pub version: u64,
     /// New hidden row ids must be at least this. A restored table has ids from another cluster's counter.
@@ -95,7 +95,7 @@ pub struct ColumnDescriptor {
     pub not_null: bool,
     /// DEFAULT as SQL text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub default: Option<String>,
+    pub default: Option<BoundSql>,
     /// What rows written before `ADD COLUMN ... DEFAULT constant` read as: a value, encoded by
     /// `datum::codec`. Such rows are never rewritten.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -119,7 +119,7 @@ pub struct ColumnDescriptor {
 /// GENERATED ALWAYS AS (sql).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Generated {
-    pub sql: String,
+    pub sql: BoundSql,
     pub uses: Vec<ColumnId>,
     /// VIRTUAL. Its values are computed and stored like those of a STORED column.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -146,7 +146,7 @@ pub struct IndexDescriptor {
     /// INCLUDE columns: part of the definition, not yet stored in entries.
     pub include: Vec<ColumnId>,
     /// WHERE of a partial index, SQL text.
-    pub predicate: Option<String>,
+    pub predicate: Option<BoundSql>,
     /// The access method asked for. `kind` says what is stored.
     pub method: String,
     pub state: IndexState,
@@ -209,7 +209,7 @@ impl ExclusionOperator {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IndexExpression {
     /// SQL text over the table's columns.
-    pub sql: String,
+    pub sql: BoundSql,
     #[serde(with = "column_type_serde")]
     pub ty: ColumnType,
     /// What `pg_attribute` calls it.
@@ -276,7 +276,7 @@ pub enum ConstraintKind {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckConstraint {
     /// SQL text over this table's columns, without the word CHECK.
-    pub sql: String,
+    pub sql: BoundSql,
     pub columns: Vec<ColumnId>,
     /// The table's children do not get it.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -450,7 +450,7 @@ impl TableDescriptor {
         }
         let mut table = self.clone();
         let row_id = (String::new(), ColumnType::plain(SqlType::Int8));
-        let keys = index.expressions.iter().map(|key| (key.sql.clone(), key.ty.clone()));
+        let keys = index.expressions.iter().map(|key| (key.sql.to_string(), key.ty.clone()));
         // The highest ids, which no table reaches.
         let ids = u16::MAX - index.expressions.len() as u16..=u16::MAX;
         table.columns.extend(std::iter::once(row_id).chain(keys).zip(ids.clone()).map(

@@ -1,5 +1,6 @@
 //! Triggers. A table or view keeps its own, sorted by name, which is the order in which they fire.
 
+use crate::BoundSql;
 use crate::routine::FunctionRef;
 use crate::{Catalog, ColumnId, Oid};
 use serde::{Deserialize, Serialize};
@@ -21,7 +22,7 @@ pub struct TriggerDescriptor {
     pub update_columns: Vec<ColumnId>,
     pub for_each_row: bool,
     /// SQL text over `old` and `new`.
-    pub when: Option<String>,
+    pub when: Option<BoundSql>,
     pub function: FunctionRef,
     pub arguments: Vec<String>,
     /// REFERENCING OLD TABLE AS.

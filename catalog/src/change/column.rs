@@ -4,6 +4,7 @@ use super::definition::{AutoIncrement, NewColumn, SequenceOptions};
 use super::dependency::Object;
 use super::dependents::column_readers;
 use super::{CatalogChange, Validation};
+use crate::BoundSql;
 use crate::conflict::rename_merge;
 use crate::error::CatalogError;
 use crate::inheritance::Member;
@@ -96,7 +97,12 @@ impl CatalogChange {
     }
 
     /// SET DEFAULT (`Some`) or DROP DEFAULT.
-    pub fn set_default(&mut self, table: Oid, column: &str, default: Option<&str>) -> Result<()> {
+    pub fn set_default(
+        &mut self,
+        table: Oid,
+        column: &str,
+        default: Option<&BoundSql>,
+    ) -> Result<()> {
         let (bound, sequences) = match default {
             Some(sql) => self.bind_default(sql),
             None => (None, Vec::new()),
@@ -195,7 +201,7 @@ impl CatalogChange {
         table: Oid,
         column: &str,
         ty: ColumnType,
-        default: Option<String>,
+        default: Option<BoundSql>,
         computes: bool,
     ) -> Result<bool> {
         let edited = self.edit_table(table)?;
@@ -268,7 +274,7 @@ impl CatalogChange {
         &mut self,
         table: Oid,
         column: &str,
-        sql: &str,
+        sql: &BoundSql,
         uses: &[String],
     ) -> Result<()> {
         let current = self.table(table)?;
@@ -292,7 +298,7 @@ impl CatalogChange {
             return Err(CatalogError::unsupported("SET EXPRESSION on a part of a table hierarchy"));
         }
         self.in_covered(table, |change, own| change.set_expression(own, column, sql, uses))?;
-        let (sql, uses) = (sql.to_owned(), super::table::column_ids(&current, uses)?);
+        let (sql, uses) = (sql.clone(), super::table::column_ids(&current, uses)?);
         let generated = Generated { sql, uses, is_virtual: found.is_virtual() };
         let id = self.edit_column(table, column, |column, _| {
             column.generated = Some(generated);

@@ -48,6 +48,7 @@ impl Constants<'_> {
             | Object::Trigger(..)
             | Object::Statistics(..)
             | Object::Listing(..)
+            | Object::Expiration(_)
             | Object::Policy(..) => None,
         };
         users.unwrap_or_default()

@@ -1,5 +1,6 @@
 //! What the binder hands over to create things. Names are already folded and truncated.
 
+use crate::BoundSql;
 use crate::Oid;
 use crate::partition::{HashVersion, PartitionBound, PartitionStrategy};
 use crate::relation::{Dependency, ViewColumn};
@@ -22,7 +23,9 @@ pub struct NewTable {
     pub not_nulls: Vec<(String, Option<String>)>,
     /// `referenced_table` zero means the table being created.
     pub foreign_keys: Vec<NewForeignKey>,
+    /// Without the expiry expression.
     pub options: Vec<(String, String)>,
+    pub expiration: Option<BoundSql>,
     pub materialized: Option<crate::Materialized>,
     pub on_commit: crate::temporary::OnCommit,
     pub exclusions: Vec<NewExclusion>,
@@ -66,11 +69,11 @@ pub struct NewColumn {
     pub not_null: bool,
     pub not_null_name: Option<String>,
     /// SQL text. Sequences in `nextval('name')` are found and recorded here, not by the caller.
-    pub default: Option<String>,
+    pub default: Option<BoundSql>,
     /// For ADD COLUMN: what existing rows read as, if the default is a constant.
     pub missing: Option<Datum>,
     /// GENERATED ALWAYS AS (sql), and the columns that it uses.
-    pub generated: Option<(String, Vec<String>)>,
+    pub generated: Option<(BoundSql, Vec<String>)>,
     pub is_virtual: bool,
     pub auto: Option<AutoIncrement>,
     pub collation: Option<Oid>,
@@ -138,7 +141,7 @@ pub struct NewKeyConstraint {
 #[derive(Clone, Debug, Default)]
 pub struct NewCheck {
     pub name: Option<String>,
-    pub sql: String,
+    pub sql: BoundSql,
     /// The columns that `sql` uses.
     pub columns: Vec<String>,
     pub not_valid: bool,
@@ -174,7 +177,7 @@ pub struct NewIndex {
     pub nulls_not_distinct: bool,
     pub columns: Vec<NewIndexColumn>,
     pub include: Vec<String>,
-    pub predicate: Option<String>,
+    pub predicate: Option<BoundSql>,
     /// Empty: btree.
     pub method: String,
     pub options: Vec<(String, String)>,
@@ -185,7 +188,7 @@ pub struct NewIndexColumn {
     /// Of the column, or for an expression the name to give it.
     pub name: String,
     /// SQL text, its type, and the columns that it uses.
-    pub expression: Option<(String, ColumnType, Vec<String>)>,
+    pub expression: Option<(BoundSql, ColumnType, Vec<String>)>,
     pub operator_class: Option<String>,
     /// If it is declared, or that of an expression; and whether it is declared.
     pub collation: Option<(Oid, bool)>,
@@ -230,7 +233,7 @@ pub struct NewView {
     pub schema: Oid,
     pub name: String,
     pub columns: Vec<ViewColumn>,
-    pub definition: String,
+    pub definition: BoundSql,
     pub dependencies: Vec<Dependency>,
     pub or_replace: bool,
     pub options: crate::ViewOptions,

@@ -1,6 +1,7 @@
 //! Keeps the meaning of stored SQL text through schema changes: renames, added and dropped columns, and new overloads.
 
 use super::CatalogChange;
+use crate::BoundSql;
 use crate::definitions::{Context, Definition};
 use crate::extension::Extension;
 use crate::persistence::ObjectKey;
@@ -22,7 +23,7 @@ impl CatalogChange {
         &mut self,
         before: &Catalog,
         renames: bool,
-        respell: impl Fn([Definition<'_>; 2], &Catalog) -> Option<String>,
+        respell: impl Fn([Definition<'_>; 2], &Catalog) -> Option<BoundSql>,
         binds: impl Fn(Definition<'_>, &Catalog) -> bool,
     ) -> Result<()> {
         let keys: Vec<ObjectKey> = before.changed_objects(&self.catalog).collect();

@@ -68,6 +68,8 @@ pub(super) enum Object {
     Statistics(Oid, Oid),
     /// The table, and a publication that names it.
     Listing(Oid, Oid),
+    /// The expiry expression of this table.
+    Expiration(Oid),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -397,6 +399,7 @@ impl CatalogChange {
             | Object::Trigger(table, _)
             | Object::Statistics(table, _)
             | Object::Listing(table, _)
+            | Object::Expiration(table)
             | Object::Policy(table, _) => !found.contains_key(&Object::Relation(*table)),
             Object::Attribute(ty, _) | Object::DomainCheck(ty, _) => {
                 !found.contains_key(&Object::Type(*ty))
@@ -435,6 +438,8 @@ impl CatalogChange {
             Object::Policy(table, oid) => self.remove_policy(table, oid),
             Object::Statistics(_, oid) => self.remove_statistics(oid)?,
             Object::Listing(table, publication) => self.remove_listing(table, publication),
+            Object::Expiration(table) if self.catalog.table(table).is_none() => {}
+            Object::Expiration(table) => self.set_expiration(table, None)?,
             Object::Type(oid) => self.remove_type(oid),
             Object::Extension(oid) => self.remove_extension(oid),
             Object::Collation(oid) => self.remove_collation(oid),
@@ -586,6 +591,9 @@ impl CatalogChange {
                     found.map_or("", |(_, own)| &own.name),
                     table(relation)
                 )
+            }
+            Object::Expiration(oid) => {
+                format!("{} of table {}", crate::expiry::EXPRESSION, table(oid))
             }
             Object::Listing(relation, publication) => {
                 let name = self.publication(publication).map(|own| own.name).unwrap_or_default();

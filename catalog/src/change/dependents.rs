@@ -5,6 +5,7 @@ use super::dependency::{Edge, Object};
 use super::name::mentions_column;
 use super::routine::routine_users;
 use super::type_users::{definition_owner, extension_users, index_owner, type_users};
+use crate::BoundSql;
 use crate::definitions::CallFinder;
 use crate::snapshot::references::Reference;
 use crate::{
@@ -73,6 +74,7 @@ pub(super) fn dependents(
         | Object::DomainCheck(..)
         | Object::Statistics(..)
         | Object::Listing(..)
+        | Object::Expiration(_)
         | Object::Policy(..) => {}
     }
     let constants = Constants { catalog, database, finder };
@@ -155,7 +157,7 @@ fn column_dependents(
 ) {
     let Some(table) = catalog.table(oid) else { return };
     for index in &table.indexes {
-        let in_predicate = |sql: &String| {
+        let in_predicate = |sql: &BoundSql| {
             table.column(id).is_some_and(|c| mentions_column(sql, &table.name, &c.name))
         };
         let uses = index.key_columns().any(|column| column == id)
@@ -218,7 +220,7 @@ pub(super) fn column_readers(
         table.publishing.listings.iter().filter(|own| own.filter_columns.contains(&column.id));
     all.extend(filtering.map(|own| Object::Listing(table.oid, own.publication)));
     let names_it =
-        |sql: &String| ["old", "new"].iter().any(|row| mentions_column(sql, row, &column.name));
+        |sql: &BoundSql| ["old", "new"].iter().any(|row| mentions_column(sql, row, &column.name));
     for trigger in &table.triggers {
         if trigger.update_columns.contains(&column.id) || trigger.when.iter().any(names_it) {
             all.push(Object::Trigger(table.oid, trigger.oid));

@@ -118,8 +118,8 @@ pub(super) fn rename_table(table: &mut TableDescriptor, to: &str) {
     let generated =
         table.columns.iter_mut().filter_map(|column| Some(&mut column.generated.as_mut()?.sql));
     let predicates = table.indexes.iter_mut().filter_map(|index| index.predicate.as_mut());
-    for sql in checks.chain(generated).chain(predicates) {
-        *sql = requalified(sql, &table.name, to);
+    for sql in checks.chain(generated).chain(predicates).chain(&mut table.options.expiration) {
+        *sql = sql.renamed(|sql| requalified(sql, &table.name, to));
     }
     table.name = to.to_owned();
 }

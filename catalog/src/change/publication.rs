@@ -1,6 +1,7 @@
 //! CREATE, ALTER and DROP PUBLICATION, REPLICA IDENTITY, and the storage of a database's change log.
 
 use super::CatalogChange;
+use crate::BoundSql;
 use crate::definitions::{Context, Definition};
 use crate::publication::{Action, Listing, Publication, PublishedSchema, ReplicaIdentity};
 use crate::virtual_tables::class;
@@ -48,7 +49,7 @@ pub struct NewListing {
     pub table: Oid,
     pub columns: Vec<String>,
     /// Its stored text, and the columns that it reads.
-    pub filter: Option<(String, Vec<String>)>,
+    pub filter: Option<(BoundSql, Vec<String>)>,
 }
 
 impl PublicationChange {

@@ -107,7 +107,7 @@ impl CatalogChange {
             let Ok(mut table) = self.edit_table(table) else { continue };
             for column in &mut table.columns {
                 if let Some(default) = &mut column.default {
-                    *default = default.replace(old, &new);
+                    *default = default.renamed(|sql| sql.replace(old, &new));
                 }
             }
             self.put_table(table);

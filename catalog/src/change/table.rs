@@ -3,6 +3,7 @@
 use super::definition::{AutoIncrement, NewColumn, NewIndex, NewSequence, NewTable};
 use super::name::{bind_sequences, free_name, joined};
 use super::{CatalogChange, PrimaryKeyPlacement};
+use crate::BoundSql;
 use crate::collation::KeyCollation;
 use crate::conflict::RESOLUTION;
 use crate::error::CatalogError;
@@ -46,7 +47,7 @@ impl CatalogChange {
             next_index: ROWS_INDEX + 1,
             indexes: Vec::new(),
             constraints: Vec::new(),
-            options: new.options,
+            options: crate::TableOptions { plain: new.options, expiration: new.expiration },
             version: 0,
             row_id_min: 0,
             materialized: new.materialized,
@@ -180,10 +181,9 @@ impl CatalogChange {
             None => {}
             Some(AutoIncrement::Serial) => {
                 let sequence = self.owned_sequence(table, &name, ty, Default::default())?;
-                let text = super::name::quoted_qualified(&self.catalog, sequence);
                 let mut edited = self.edit_table(table)?;
                 let at = edited.ordinal(id).expect("just added");
-                edited.columns[at].default = Some(format!("nextval({text}::regclass)"));
+                edited.columns[at].default = Some(BoundSql::next_value(&self.catalog, sequence));
                 edited.columns[at].default_sequences = vec![sequence];
                 self.put_table(edited);
             }
@@ -199,9 +199,10 @@ impl CatalogChange {
     }
 
     /// A stored form of a DEFAULT that does not depend on the search path, and its sequences.
-    pub(super) fn bind_default(&self, sql: &str) -> (Option<String>, Vec<Oid>) {
-        let (sql, sequences) = bind_sequences(sql, &self.catalog, self.database, &self.search_path);
-        (Some(sql), sequences)
+    pub(super) fn bind_default(&self, sql: &BoundSql) -> (Option<BoundSql>, Vec<Oid>) {
+        let (qualified, sequences) =
+            bind_sequences(sql, &self.catalog, self.database, &self.search_path);
+        (Some(sql.renamed(|_| qualified)), sequences)
     }
 
     /// The sequence behind SERIAL or IDENTITY: `table_column_seq`, owned by the column.
@@ -553,13 +554,21 @@ impl CatalogChange {
     /// Sets (`Some`) or resets (`None`) `WITH (...)` options.
     pub fn set_options(&mut self, oid: Oid, options: &[(String, Option<String>)]) -> Result<()> {
         let mut table = self.edit_table(oid)?;
-        change_options(&mut table.options, options);
+        change_options(&mut table.options.plain, options);
         self.check_options(&table)?;
         self.put_table(table);
         Ok(())
     }
 
-    /// The same for an index.
+    /// Sets or resets the expression by which rows expire.
+    pub fn set_expiration(&mut self, oid: Oid, expiration: Option<BoundSql>) -> Result<()> {
+        let mut table = self.edit_table(oid)?;
+        table.options.expiration = expiration;
+        self.put_table(table);
+        Ok(())
+    }
+
+    /// Sets or resets the options of an index.
     pub fn set_index_options(
         &mut self,
         oid: Oid,

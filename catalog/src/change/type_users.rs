@@ -111,6 +111,7 @@ pub(super) fn definition_owner(catalog: &Catalog, oid: Oid, place: Place) -> Obj
         (Place::Check(check), None) => Object::Constraint(oid, check),
         (Place::Predicate(index) | Place::IndexKey(index, _), None) => index_owner(catalog, index),
         (Place::RowFilter(publication), None) => Object::Listing(oid, publication),
+        (Place::Expiration, None) => Object::Expiration(oid),
         (Place::When(trigger), None) => Object::Trigger(oid, trigger),
         (Place::Using(policy) | Place::WithCheck(policy), None) => Object::Policy(oid, policy),
         (Place::Parameter(_) | Place::Body, None) => Object::Routine(oid),

@@ -2,6 +2,7 @@
 
 use super::name::free_name;
 use super::{CatalogChange, DropBehavior, NewCheck, NewRange, Validation};
+use crate::BoundSql;
 use crate::persistence::ObjectKey;
 use crate::types::{
     DomainCheck, DomainDescriptor, Label, LayoutChanges, TypeDescriptor, TypeKind, contains_type,
@@ -31,7 +32,7 @@ pub enum NewTypeKind {
     Domain {
         base: ColumnType,
         not_null: bool,
-        default: Option<String>,
+        default: Option<BoundSql>,
         checks: Vec<NewCheck>,
         collation: Option<Oid>,
     },
@@ -63,7 +64,7 @@ pub enum TypeChange {
         from: String,
         to: String,
     },
-    SetDefault(Option<String>),
+    SetDefault(Option<BoundSql>),
     SetNotNull(bool),
     AddCheck(NewCheck),
     DropCheck {
@@ -450,7 +451,7 @@ impl CatalogChange {
     /// An expression over a whole composite value, such as `IS NOT NULL`, changes with the type's fields. Its index would not.
     pub(super) fn refuse_if_indexed_whole(&self, ty: Oid) -> Result<()> {
         for table in self.catalog.containing([ty]).tables() {
-            let reads_whole = |sql: &String| {
+            let reads_whole = |sql: &BoundSql| {
                 table.columns.iter().filter(|column| contains_type(&column.ty, ty)).any(|column| {
                     let without_fields = sql.replace(
                         &format!("({}).", datum::keywords::quote_identifier(&column.name)),

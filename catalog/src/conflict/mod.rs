@@ -96,9 +96,9 @@ pub struct Resolution {
 pub(crate) fn rename_merge(table: &mut TableDescriptor, from: &str, to: Option<&str>) {
     let old = format!("{MERGE}{from}");
     match to {
-        None => table.options.retain(|(name, _)| *name != old),
+        None => table.options.plain.retain(|(name, _)| *name != old),
         Some(to) => {
-            let renamed = table.options.iter_mut().filter(|(name, _)| *name == old);
+            let renamed = table.options.plain.iter_mut().filter(|(name, _)| *name == old);
             renamed.for_each(|(name, _)| *name = format!("{MERGE}{to}"));
         }
     }
@@ -114,7 +114,7 @@ impl Resolution {
             CatalogError::new("22023", format!("invalid value for option \"{name}\": \"{value}\""))
         };
         let mut merges = vec![None; table.columns.len()];
-        for (name, value) in &table.options {
+        for (name, value) in &table.options.plain {
             let Some(column) = name.strip_prefix(MERGE) else { continue };
             let (ordinal, of) = table
                 .column_named(column)

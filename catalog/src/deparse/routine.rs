@@ -74,7 +74,7 @@ pub fn definition(
         let longest =
             longest.map(|rest| rest.bytes().take_while(|byte| *byte == b'x').count() + 1).max();
         let tag = format!("{stem}{}$", "x".repeat(longest.unwrap_or(0)));
-        format!("AS {tag}{}{tag}", routine.body)
+        format!("AS {tag}{}{tag}", &*routine.body)
     }));
     Ok(lines.join("\n") + "\n")
 }

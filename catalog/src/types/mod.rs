@@ -5,6 +5,7 @@
 
 pub(crate) mod link;
 
+use crate::BoundSql;
 use crate::extension::Extension;
 use crate::relation::ViewColumn;
 use crate::table::column_type_serde;
@@ -84,7 +85,7 @@ pub struct DomainDescriptor {
     pub base: ColumnType,
     pub not_null: bool,
     /// SQL text.
-    pub default: Option<String>,
+    pub default: Option<BoundSql>,
     /// In the order of their names, in which they are tested.
     pub checks: Vec<DomainCheck>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -97,7 +98,7 @@ pub struct DomainCheck {
     pub oid: Oid,
     pub name: String,
     /// SQL text over `VALUE`.
-    pub sql: String,
+    pub sql: BoundSql,
     pub validated: bool,
 }
 

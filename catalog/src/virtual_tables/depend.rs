@@ -169,7 +169,7 @@ fn call_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<Depen
             Place::When(oid) => (class::TRIGGER, oid),
             Place::Using(oid) | Place::WithCheck(oid) => (class::POLICY, oid),
             Place::RowFilter(oid) => (class::PUBLICATION, oid),
-            Place::PartitionKey(_) => (class::RELATION, holder),
+            Place::PartitionKey(_) | Place::Expiration => (class::RELATION, holder),
             Place::Parameter(_) | Place::Body => (class::PROC, holder),
         };
         let keys = catalog.constraints_used(context.database, definition, context.call_finder);

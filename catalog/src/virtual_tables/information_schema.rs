@@ -9,6 +9,7 @@ use super::collations::with_collation;
 use super::constraints::{constrained, temporal_key};
 use super::row::Row;
 use super::{Rows, SystemSchema, VirtualContext, VirtualTable};
+use crate::BoundSql;
 use crate::bootstrap::BOOTSTRAP_ROLE;
 use crate::definitions::{Context, Definition};
 use crate::deparse;
@@ -182,7 +183,7 @@ fn column_row(
     column: &Column<'_>,
 ) -> Vec<Datum> {
     let (ty, stored) = (column.ty, column.stored);
-    let text = |sql: &String| context.names().default(catalog, sql, ty);
+    let text = |sql: &BoundSql| context.names().default(catalog, sql, ty);
     let domain = ty.own_domain().and_then(|own| catalog.defined_type(own.oid));
     let is_not_null = stored.is_some_and(|c| c.not_null)
         || domain.and_then(|own| own.domain()).is_some_and(|own| own.not_null);

@@ -115,7 +115,7 @@ fn pg_class(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -
             _ => rows_of(oid),
         };
         let options: Vec<String> = match &relation {
-            Relation::Table(t) => t.options.iter().map(|(k, v)| format!("{k}={v}")).collect(),
+            Relation::Table(t) => t.options.texts().map(|(k, v)| format!("{k}={v}")).collect(),
             Relation::Index(_, i) => i.options.iter().map(|(k, v)| format!("{k}={v}")).collect(),
             Relation::View(v) => v.options.texts(),
             _ => Vec::new(),

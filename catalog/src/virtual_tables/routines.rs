@@ -156,7 +156,7 @@ fn routine_row<'t>(table: &'t VirtualTable, routine: &RoutineDescriptor) -> Row<
         .put("proparallel", parallel)
         .put("prorettype", routine.returns.oid())
         .put("prosrc", source(routine))
-        .put("prosqlbody", routine.standard_body.as_ref().map(|_| &routine.body))
+        .put("prosqlbody", routine.standard_body.as_ref().map(|_| &*routine.body))
         .put(
             "proconfig",
             (!routine.settings.is_empty()).then(|| Datum::array(SqlType::Text, settings.collect())),

@@ -1,6 +1,7 @@
 //! Builds a system relation's row by column names, so that definitions may grow columns.
 
 use super::VirtualTable;
+use crate::BoundSql;
 use datum::{Datum, Lsn, Numeric, PgVersion, SqlType};
 use std::sync::Arc;
 
@@ -100,6 +101,7 @@ into_value! {
     Lsn => Datum::Lsn,
     &str => |v: &str| Datum::Text(Arc::from(v)),
     &String => |v: &String| Datum::Text(Arc::from(v.as_str())),
+    &BoundSql => |v: &BoundSql| Datum::Text(Arc::from(v.as_str())),
     String => |v: String| Datum::Text(Arc::from(v)),
     // "char"
     u8 => Datum::Char,

@@ -1,6 +1,7 @@
 //! CREATE and ALTER: names chosen, descriptors, errors in PostgreSQL's words, work left to do.
 
 use crate::fixture::{Fixture, check, column, foreign_key, index, key, music, table};
+use catalog::BoundSql;
 use catalog::bootstrap::{BOOTSTRAP_ROLE, POSTGRES_DATABASE, PUBLIC_SCHEMA, SHANGHAI_DATABASE};
 use catalog::conflict::Verdict;
 use catalog::keys::SequenceState;
@@ -168,7 +169,7 @@ fn serial_and_identity_own_their_sequences() {
     let (t, update) = f.run(|c| c.create_table(table("t", vec![serial, identity])));
     assert_eq!(update.new_sequences, [f.oid("t_id_seq"), f.oid("t_n_seq")]);
     let made = f.table("t");
-    let default = made.columns[0].default.clone().unwrap();
+    let default = made.columns[0].default.as_ref().unwrap().to_string();
     assert_eq!(default, "nextval('public.t_id_seq'::regclass)");
     assert!(made.columns[0].not_null && made.columns[1].identity.is_some_and(|i| i.always));
     let sequence = f.catalog.sequence(f.oid("t_id_seq")).unwrap();
@@ -180,7 +181,7 @@ fn serial_and_identity_own_their_sequences() {
 
     // Shown without its schema where the search path finds it; follows a rename.
     f.run(|c| c.rename_relation(f_oid(c.catalog(), "t_id_seq"), "Ids"));
-    let default = f.table("t").columns[0].default.clone().unwrap();
+    let default = f.table("t").columns[0].default.as_ref().unwrap().to_string();
     assert_eq!(default, "nextval('public.\"Ids\"'::regclass)");
 }
 
@@ -201,7 +202,10 @@ fn a_default_that_names_a_sequence_is_bound_to_it() {
             owned_by: None,
         })
     });
-    let id = NewColumn { default: Some("nextval('s')".to_owned()), ..column("id", SqlType::Int8) };
+    let id = NewColumn {
+        default: Some(BoundSql::from_binder("nextval('s')")),
+        ..column("id", SqlType::Int8)
+    };
     let (t, _) = f.run(|c| c.create_table(table("t", vec![id])));
     let made = f.table("t");
     assert_eq!(made.columns[0].default.as_deref(), Some("nextval('public.s'::regclass)"));
@@ -251,7 +255,7 @@ fn a_column_added_and_one_dropped_leave_rows_alone() {
     let mut f = music();
     let album = f.oid("album");
     let year = NewColumn {
-        default: Some("2000".to_owned()),
+        default: Some(BoundSql::from_binder("2000")),
         missing: Some(Datum::Int4(2000)),
         not_null: true,
         ..column("year", SqlType::Int4)
@@ -276,7 +280,7 @@ fn a_column_added_and_one_dropped_leave_rows_alone() {
     assert_eq!(update.validations, [Validation::NotNull { table: album, column }]);
     // A volatile default has a value of its own in every row.
     let random = NewColumn {
-        default: Some("random()".to_owned()),
+        default: Some(BoundSql::from_binder("random()")),
         ..crate::fixture::column("r", SqlType::Float8)
     };
     let (_, update) = f.run(|c| c.add_column(album, random));
@@ -385,13 +389,13 @@ fn renaming_follows_into_checks() {
         c.rename_column(album, "album_id", "select")?;
         let respell = |[old, _]: [catalog::definitions::Definition<'_>; 2],
                        _: &catalog::Catalog| {
-            Some(old.sql.replace("album_id", "\"select\""))
+            Some(BoundSql::from_binder(old.sql.replace("album_id", "\"select\"")))
         };
         c.respell_definitions(&before, true, respell, |_, _| true)
     });
     let made = f.table("album");
     let (constraint, checked) = made.checks().next().unwrap();
-    assert_eq!(checked.sql, "\"select\" > 0");
+    assert_eq!(checked.sql.as_str(), "\"select\" > 0");
     let path = ["public".to_owned()];
     let names = deparse::Names::new(SHANGHAI_DATABASE, &path);
     let text =
@@ -528,7 +532,7 @@ fn replacing_a_view_keeps_its_columns() {
                 ty: ColumnType::plain(SqlType::Text),
             })
             .collect(),
-        definition: "SELECT title FROM album".to_owned(),
+        definition: BoundSql::from_binder("SELECT title FROM album"),
         dependencies: vec![catalog::Dependency { relation: album, columns: vec![ColumnId(2)] }],
         or_replace: true,
         options: Default::default(),

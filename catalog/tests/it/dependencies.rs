@@ -1,6 +1,7 @@
 //! DROP ... RESTRICT and CASCADE.
 
 use crate::fixture::{Fixture, column, key, music, table};
+use catalog::BoundSql;
 use catalog::bootstrap::{BOOTSTRAP_ROLE, PUBLIC_SCHEMA};
 use catalog::{ColumnId, Dependency, DropBehavior, NewTable, NewView, Oid, ViewColumn};
 use datum::{ColumnType, SqlType};
@@ -13,7 +14,7 @@ fn view(name: &str, relation: Oid, columns: Vec<ColumnId>) -> NewView {
         schema: PUBLIC_SCHEMA,
         name: name.to_owned(),
         columns: vec![ViewColumn { name: "title".to_owned(), collation: None, ty }],
-        definition: "SELECT title FROM album".to_owned(),
+        definition: BoundSql::from_binder("SELECT title FROM album"),
         dependencies: vec![Dependency { relation, columns }],
         or_replace: false,
         options: Default::default(),

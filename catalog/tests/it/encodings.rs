@@ -149,7 +149,7 @@ impl Table {
             next_index: 2,
             indexes: Vec::new(),
             constraints: Vec::new(),
-            options: Vec::new(),
+            options: catalog::TableOptions::default(),
             version: 1,
             row_id_min: 0,
         });

@@ -1,5 +1,6 @@
 //! A catalog to play with, and short ways to make things in it.
 
+use catalog::BoundSql;
 use catalog::bootstrap::{self, BOOTSTRAP_ROLE, PUBLIC_SCHEMA, SHANGHAI_DATABASE};
 use catalog::{
     Catalog, CatalogChange, CatalogError, CatalogUpdate, NewCheck, NewColumn, NewForeignKey,
@@ -80,7 +81,7 @@ pub fn key(columns: &[&str]) -> NewKeyConstraint {
 
 pub fn check(sql: &str, columns: &[&str]) -> NewCheck {
     NewCheck {
-        sql: sql.to_owned(),
+        sql: BoundSql::from_binder(sql),
         columns: columns.iter().map(|c| (*c).to_owned()).collect(),
         ..NewCheck::default()
     }

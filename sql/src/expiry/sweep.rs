@@ -7,6 +7,7 @@ use crate::error::{About, SqlError, SqlResult};
 use crate::exec::outcome::Row;
 use crate::jobs::Run;
 use crate::session::now_micros;
+use catalog::BoundSql;
 use catalog::deparse::qualified;
 use catalog::{Catalog, Oid};
 use datum::keywords::quote_identifier;
@@ -37,7 +38,7 @@ struct Target {
     /// As it stands after FROM.
     relation: String,
     key: Vec<(String, ColumnType)>,
-    expiration: String,
+    expiration: BoundSql,
 }
 
 impl Target {

@@ -223,7 +223,7 @@ impl<'a> Copier<'a> {
         };
         for policy in &mut table.row_security.policies {
             for own in policy.using.iter_mut().chain(&mut policy.with_check) {
-                own.sql = requalified(&own.sql, &table.name, &name);
+                own.sql = own.sql.renamed(|sql| requalified(sql, &table.name, &name));
             }
         }
         rename_table(table, &name);

@@ -163,6 +163,8 @@ impl Copier<'_> {
             Object::Statistics(..) => Err(exists_without_it()),
             // A consumer would get the changes of restored rows, and not the rows.
             Object::Listing(..) => Ok(()),
+            // A restore must not start to delete the rows of a table that it leaves in place.
+            Object::Expiration(_) => Ok(()),
             Object::Index(_)
             | Object::Column(..)
             | Object::Attribute(..)
@@ -304,7 +306,7 @@ impl Copier<'_> {
         self.provide_for(old.database, &[text], Vec::new())?;
         let mut column = column.clone();
         self.redirect_default(&mut column);
-        self.change.set_default(holder, &name, column.default.as_deref())?;
+        self.change.set_default(holder, &name, column.default.as_ref())?;
         self.note_numbered(holder, &name);
         self.check_definitions(holder)
     }

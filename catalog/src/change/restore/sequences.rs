@@ -51,8 +51,10 @@ impl Copier<'_> {
             let spelled = quoted_qualified(self.source, *sequence);
             *sequence = self.current(*sequence);
             let respelled = quoted_qualified(&self.change.catalog, *sequence);
-            column.default =
-                column.default.as_ref().map(|default| default.replace(&spelled, &respelled));
+            column.default = column
+                .default
+                .as_ref()
+                .map(|default| default.renamed(|sql| sql.replace(&spelled, &respelled)));
         }
     }
 

@@ -148,7 +148,9 @@ impl Copier<'_> {
                     && pairs.all(|(a, b)| a.name == b.name && is_same(&a.ty, &b.ty))
             }
             (TypeKind::Domain(new), TypeKind::Domain(old)) => {
-                let held = |sql: &str| old.checks.iter().any(|own| own.validated && own.sql == sql);
+                let held = |sql: &str| {
+                    old.checks.iter().any(|own| own.validated && own.sql.as_str() == sql)
+                };
                 is_same(&new.base, &old.base)
                     && new.collation == old.collation.map(|oid| self.current(oid))
                     && (old.not_null || !new.not_null)

@@ -3,6 +3,7 @@
 
 mod samples;
 
+use catalog::BoundSql;
 use catalog::{Catalog, ColumnDescriptor, TableDescriptor, persistence};
 use core_domain::{Key, Value, record};
 use serde::de::DeserializeOwned;
@@ -140,7 +141,7 @@ fn a_damaged_record_is_refused_by_its_key() {
 #[test]
 fn long_values_are_stored_whole_and_plain_columns_compactly() {
     let mut table = samples::table();
-    table.columns[1].default = Some("上".repeat(100_000));
+    table.columns[1].default = Some(BoundSql::from_binder("上".repeat(100_000)));
     table.columns[1].missing = Some(vec![0xff; 100_000]);
     let bytes = record::encode(&table);
     assert!(bytes.len() < 410_000, "{} bytes", bytes.len());

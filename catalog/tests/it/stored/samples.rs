@@ -1,6 +1,7 @@
 //! The objects whose bytes are pinned. Together they use every field and variant of format 2. When a
 //! descriptor gains a field, give it its default here: the pinned bytes do not have it.
 
+use catalog::BoundSql;
 use catalog::{
     CheckConstraint, ColumnDescriptor, ColumnId, ConstraintDescriptor, ConstraintKind,
     DatabaseDescriptor, Dependency, ForeignKey, ForeignKeyAction, ForeignKeyMatch, Generated,
@@ -82,7 +83,7 @@ pub fn view() -> ViewDescriptor {
         name: "names".into(),
         owner: 10,
         columns: vec![ViewColumn { name: "name".into(), collation: None, ty }],
-        definition: "SELECT name FROM orders".into(),
+        definition: BoundSql::from_binder("SELECT name FROM orders"),
         search_path: vec!["$user".into(), "public".into()],
         dependencies: vec![Dependency { relation: 20_005, columns: vec![ColumnId(300)] }],
         version: 3,
@@ -117,7 +118,10 @@ pub fn table() -> TableDescriptor {
             index(3, IndexState::DeleteOnly),
         ],
         constraints: constraints(),
-        options: vec![("fillfactor".into(), "70".into())],
+        options: catalog::TableOptions {
+            plain: vec![("fillfactor".into(), "70".into())],
+            expiration: None,
+        },
         version: 9,
         row_id_min: 0,
     }
@@ -151,10 +155,10 @@ fn full_column() -> ColumnDescriptor {
     ColumnDescriptor {
         ty: ColumnType::new(SqlType::Array(Box::new(SqlType::Varchar)), 12),
         not_null: true,
-        default: Some("nextval('tickets')".into()),
+        default: Some(BoundSql::from_binder("nextval('tickets')")),
         missing: Some(vec![0, 1, 128, 255]),
         generated: Some(Generated {
-            sql: "c1 + 1".into(),
+            sql: BoundSql::from_binder("c1 + 1"),
             uses: vec![ColumnId(1)],
             is_virtual: false,
         }),
@@ -182,7 +186,7 @@ fn index(id: u32, state: IndexState) -> IndexDescriptor {
             nulls_first: id == 3,
         }],
         include: vec![ColumnId(300)],
-        predicate: (id == 3).then(|| "c1 > 0".into()),
+        predicate: (id == 3).then(|| BoundSql::from_binder("c1 > 0")),
         method: "btree".into(),
         state,
         ..IndexDescriptor::default()
@@ -209,7 +213,7 @@ fn constraints() -> Vec<ConstraintDescriptor> {
         ConstraintKind::PrimaryKey { index: 20_021 },
         ConstraintKind::Unique { index: 20_022 },
         ConstraintKind::Check(CheckConstraint {
-            sql: "c1 < 9".into(),
+            sql: BoundSql::from_binder("c1 < 9"),
             columns: vec![ColumnId(1)],
             no_inherit: false,
             not_enforced: false,

@@ -278,13 +278,22 @@ impl Binder<'_> {
                 }
                 AlterTable::DropExpression { column: column.name.clone() }
             }
-            A::SetOptions(options) => AlterTable::SetOptions(options.clone()),
+            A::SetOptions(options) => {
+                let (mut typed, plain): (Vec<_>, Vec<_>) = options
+                    .iter()
+                    .cloned()
+                    .partition(|(name, _)| name == catalog::expiry::EXPRESSION);
+                let bind = |sql: String| self.expiration(&sql, &table.name, row);
+                let expiration =
+                    typed.pop().map(|(_, sql)| sql.map(bind).transpose()).transpose()?;
+                AlterTable::SetOptions { plain, expiration }
+            }
             A::SetColumnOptions { column, options } => {
                 self.row_column(row, column, table)?;
                 if options.is_empty() {
                     return Ok(None);
                 }
-                AlterTable::SetOptions(options.clone())
+                AlterTable::SetOptions { plain: options.clone(), expiration: None }
             }
             A::Owner(role) => AlterTable::Owner(self.role(role)?),
             A::EnableTriggers(selector, enabled) => {

@@ -46,7 +46,7 @@ pub(crate) fn view_as_table(view: &ViewDescriptor) -> TableDescriptor {
         next_index: ROWS_INDEX,
         indexes: Vec::new(),
         constraints: Vec::new(),
-        options: Vec::new(),
+        options: catalog::TableOptions::default(),
         version: view.version,
         row_id_min: 0,
         materialized: None,

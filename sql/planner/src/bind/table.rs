@@ -12,6 +12,7 @@ use crate::ast::{
 use crate::error::{PlanError, Result};
 use crate::parse::lexer::{Tok, tokenize};
 use crate::plan::{Collation, DdlPlan, NewConstraint, Plan, Planned, Tag};
+use catalog::BoundSql;
 use catalog::change::{AutoIncrement, SequenceOptions};
 use catalog::{
     Materialized, NewCheck, NewColumn, NewForeignKey, NewKeyConstraint, NewTable, Oid, Relation,
@@ -157,6 +158,7 @@ impl Binder<'_> {
             }
         }
         merge_equal_keys(&mut table);
+        self.bind_new_expiration(&mut table, &row)?;
         if let Some(key) = &stmt.partition_by {
             table.partition_key = Some(self.new_partition_key(key, &table.name, &row)?);
         }
@@ -299,7 +301,7 @@ impl Binder<'_> {
         table: &str,
         row: &[NamedType],
         is_virtual: bool,
-    ) -> Result<(String, Vec<String>)> {
+    ) -> Result<(BoundSql, Vec<String>)> {
         let bound = self.over_row(text, table, row, Clause::Generated)?;
         if !is_virtual {
             return Ok(bound);
@@ -324,7 +326,7 @@ impl Binder<'_> {
         text: &StoredText,
         column: &str,
         ty: &ColumnType,
-    ) -> Result<Option<String>> {
+    ) -> Result<Option<BoundSql>> {
         let is_nothing = matches!(text.expr.kind, crate::ast::ExprKind::Null)
             && ty.typmod < 0
             && ty.domain.is_none();
@@ -337,7 +339,7 @@ impl Binder<'_> {
         text: &StoredText,
         column: &str,
         ty: &ColumnType,
-    ) -> Result<String> {
+    ) -> Result<BoundSql> {
         self.push_level(Scope::default(), Clause::Default);
         let bound = match &text.expr.kind {
             crate::ast::ExprKind::Column(_) => {
@@ -373,7 +375,7 @@ impl Binder<'_> {
         tree: Tree<'_>,
         notes: &Notes,
         typed: &StoredText,
-    ) -> Result<String> {
+    ) -> Result<BoundSql> {
         let sql = self.stored_form(tree, notes)?;
         // With all its parentheses it may be nested too deeply to be read back.
         if crate::parse::parse_expr(&sql).is_ok() {
@@ -386,7 +388,7 @@ impl Binder<'_> {
 
     /// `sql`, which begins at `pos` and was bound, so written that all sessions read its dates and times as this one
     /// does.
-    pub(crate) fn settled(&self, sql: &str, pos: Pos) -> Result<String> {
+    pub(crate) fn settled(&self, sql: &str, pos: Pos) -> Result<BoundSql> {
         let literals = self.resolver.settled_literals();
         let tokens = tokenize(sql)?;
         let mut out = String::with_capacity(sql.len());
@@ -400,7 +402,7 @@ impl Binder<'_> {
             }
         }
         out.push_str(&sql[copied..]);
-        Ok(out)
+        Ok(BoundSql::from_binder(out))
     }
 
     /// Binds an expression over the row of a table in the making: its text, and the columns it reads.
@@ -410,7 +412,7 @@ impl Binder<'_> {
         table: &str,
         row: &[NamedType],
         clause: Clause,
-    ) -> Result<(String, Vec<String>)> {
+    ) -> Result<(BoundSql, Vec<String>)> {
         let (bound, notes) = self.noting(|b| b.row_expr(&text.expr, table, row, clause))?;
         let is_immutable = bound.volatility() == expr::Volatility::Immutable;
         if clause == Clause::PublicationFilter && (!is_immutable || bound.calls_routine()) {
@@ -682,6 +684,9 @@ impl Binder<'_> {
             })?;
             table.columns.push(column);
         }
+        let row = table.columns.iter().map(|own| NamedType::new(&own.name, &own.ty, own.collation));
+        let row = Vec::from_iter(row);
+        self.bind_new_expiration(&mut table, &row)?;
         let query = Box::new(self.plan_query(rel)?);
         let plan = DdlPlan::CreateTableAs {
             table,

@@ -7,6 +7,7 @@ use crate::ast::{Ident, ObjectName, Pos, Query, Stmt};
 use crate::error::{PlanError, Result};
 use crate::parse::lexer::{Tok, tokenize};
 use crate::plan::{DdlPlan, Plan, Planned, Rel};
+use catalog::BoundSql;
 use catalog::{ColumnId, Dependency, NewView, Relation, ViewColumn};
 
 impl Binder<'_> {
@@ -80,7 +81,7 @@ impl Binder<'_> {
         &mut self,
         query: &Query,
         (typed, pos): &(String, Pos),
-    ) -> Result<(Rel, String)> {
+    ) -> Result<(Rel, BoundSql)> {
         let (rel, notes) = self.noting(|b| b.top_query(query))?;
         // Of the statements with a definition, only CREATE MATERIALIZED VIEW sees the variables of a routine.
         if notes.reads_parameters() && self.variables.is_some() {

@@ -10,6 +10,7 @@ mod programs;
 pub use programs::*;
 
 use super::{Planned, SettingValue};
+use catalog::BoundSql;
 use catalog::change::{
     AutoIncrement, CollationChange, NewExclusion, NewType, SequenceOptions, StatisticsChange,
     TriggerSelector, TypeChange,
@@ -397,7 +398,7 @@ pub enum AlterTable {
     /// `None`: DROP DEFAULT. SQL text.
     SetDefault {
         column: String,
-        default: Option<String>,
+        default: Option<BoundSql>,
     },
     SetNotNull {
         column: String,
@@ -431,14 +432,18 @@ pub enum AlterTable {
     /// SQL text, and the columns that it reads.
     SetExpression {
         column: String,
-        sql: String,
+        sql: BoundSql,
         uses: Vec<String>,
     },
     DropExpression {
         column: String,
     },
     /// `None` resets an option.
-    SetOptions(Vec<(String, Option<String>)>),
+    SetOptions {
+        plain: Vec<(String, Option<String>)>,
+        /// Present if the statement sets or resets the expiry expression.
+        expiration: Option<Option<BoundSql>>,
+    },
     EnableTriggers(TriggerSelector, TriggerEnabled),
     EnableRowSecurity(bool),
     ForceRowSecurity(bool),

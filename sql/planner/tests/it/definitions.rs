@@ -1,6 +1,7 @@
 //! Stored text of earlier formats, when the schema changes under it.
 
 use crate::support::World;
+use catalog::BoundSql;
 use catalog::definitions::{Context, Definition};
 use planner::plan::RoutineChange;
 use planner::{DdlPlan, Plan};
@@ -17,7 +18,8 @@ fn a_body_that_was_stored_as_typed_is_printed_anew_when_a_column_would_capture_a
     let before = &world.catalog;
     let database = before.database_named("postgres").unwrap().oid;
     routine.database = database;
-    routine.body = "BEGIN ATOMIC delete from public.t where a = who and ts < 'now'; END".to_owned();
+    let typed = "BEGIN ATOMIC delete from public.t where a = who and ts < 'now'; END";
+    routine.body = catalog::RoutineBody::standard(BoundSql::from_binder(typed));
     let body = Definition { sql: &routine.body, context: Context::Body(&routine) };
     let after_renaming_to = |name: &str| {
         let mut change = before.change(database, routine.owner, &[]);
@@ -38,7 +40,7 @@ fn a_view_of_format_7_keeps_log_positions_as_text() {
     let Plan::Ddl(ddl) = world.plan(create).unwrap().plan else { panic!("not DDL") };
     let DdlPlan::CreateView { mut view, .. } = *ddl else { panic!("not CREATE VIEW") };
     let query = "SELECT restart_lsn AS a, pg_current_wal_lsn() AS b, pg_lsn('0/1') AS c FROM pg_replication_slots";
-    view.definition = query.to_owned();
+    view.definition = BoundSql::from_binder(query);
     let database = world.catalog.database_named("postgres").unwrap().oid;
     let mut change = world.catalog.change(database, catalog::bootstrap::BOOTSTRAP_ROLE, &[]);
     change.create_view(view).unwrap();

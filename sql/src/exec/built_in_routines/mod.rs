@@ -33,7 +33,7 @@ pub(crate) fn descriptor(bound: &BoundRoutine, database: Oid) -> RoutineDescript
         parameters: Vec::new(),
         returns: RoutineType::Concrete(bound.result.clone()),
         returns_set: bound.form == expr::RoutineForm::Set,
-        body: String::new(),
+        body: catalog::RoutineBody::default(),
         standard_body: None,
         volatility: Volatility::Stable,
         strict: true,

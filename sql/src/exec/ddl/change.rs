@@ -445,7 +445,7 @@ fn alter_table(
             change.rename_constraint(table, from, to)?;
         }
         AlterTable::SetDefault { column, default } => {
-            change.set_default(table, column, default.as_deref())?;
+            change.set_default(table, column, default.as_ref())?;
         }
         AlterTable::SetNotNull { column, not_null: true } => {
             change.set_not_null(table, column)?;
@@ -479,7 +479,12 @@ fn alter_table(
             change.set_expression(table, column, sql, uses)?;
         }
         AlterTable::DropExpression { column } => change.drop_expression(table, column)?,
-        AlterTable::SetOptions(options) => change.set_options(table, options)?,
+        AlterTable::SetOptions { plain, expiration } => {
+            if let Some(expiration) = expiration {
+                change.set_expiration(table, expiration.clone())?;
+            }
+            change.set_options(table, plain)?;
+        }
         AlterTable::EnableTriggers(selector, enabled) => {
             change.enable_triggers(table, selector, *enabled)?
         }

@@ -20,6 +20,7 @@
 mod change;
 mod converted;
 mod data;
+mod expiry;
 mod index_build;
 mod loader;
 mod locks;
@@ -91,21 +92,14 @@ impl SchemaChange {
             change.keep_in_session(ids);
         }
         let more = change::apply(plan, &mut change, ctx)?;
+        expiry::refuse_dropped_columns(plan, &ctx.catalog, change.catalog())?;
         if plan.template().is_none() {
             respell(&mut change, &ctx.catalog, ctx.database, plan.affects_definitions())?;
         }
         change.link_types()?;
         change.check_persistence()?;
         let update = change.finish().uncommitted(&ctx.catalog);
-        for table in ctx
-            .catalog
-            .changed_tables(&update.catalog)
-            .filter_map(|(_, new)| new)
-            .filter(|table| table.has_expiry_options())
-        {
-            catalog::expiry::check_levels(table, &update.catalog)?;
-            planner::check_expiration(&update.catalog, table)?;
-        }
+        expiry::check_changed(&ctx.catalog, &update.catalog)?;
         Ok(Self { update, more, job_index: None, copies_at: None })
     }
 

@@ -25,6 +25,7 @@ use crate::exec::outcome::{ColumnDesc, Outcome, Row, RowStream};
 use crate::exec::relational::Kept;
 use crate::exec::relational::sharing::own_bytes;
 use crate::plpgsql;
+use catalog::BoundSql;
 use catalog::routine::{Language, RoutineDescriptor, RoutineType};
 use catalog::{Catalog, ForeignKeyAction, Oid, TableDescriptor};
 use core_domain::Guarantee;
@@ -280,7 +281,7 @@ pub(super) fn may_call(
 /// By the parts of a table that a plan does not contain.
 fn writes_may_call(table: &TableDescriptor) -> bool {
     // Stored text qualifies every routine with its schema.
-    let may_name_routine = |sql: &String| sql.contains('.');
+    let may_name_routine = |sql: &BoundSql| sql.contains('.');
     let mut index_texts = table.indexes.iter().flat_map(|index| {
         index.predicate.iter().chain(index.expressions.iter().map(|key| &key.sql))
     });

@@ -10,6 +10,7 @@ use crate::bind::routine_call::pattern;
 use crate::error::{PlanError, Result};
 use crate::parse::parse_type_name;
 use crate::plan::RoutineChange;
+use catalog::RoutineBody;
 use catalog::deparse::Names;
 use catalog::extension::Extension;
 use catalog::operator::{Cast, CastContext, Operator};
@@ -324,8 +325,8 @@ impl<'a> Binder<'a> {
             Some(FunctionRef::Routine(oid)) => {
                 self.context.catalog.routine(*oid).map(|own| own.body.clone()).unwrap_or_default()
             }
-            Some(FunctionRef::BuiltIn(name)) => name.clone(),
-            None => String::new(),
+            Some(FunctionRef::BuiltIn(name)) => RoutineBody::quoted(name),
+            None => RoutineBody::default(),
         };
         Ok(RoutineChange::Create { routine, options: Vec::new(), or_replace: false })
     }

@@ -11,6 +11,8 @@ use crate::bind::deparse::Notes;
 use crate::error::{PlanError, Result};
 use crate::parse::lexer::{Tok, tokenize};
 use crate::plan::{AlterRoutine, DdlPlan, Planned, RoutineChange, RoutineOption};
+use catalog::BoundSql;
+use catalog::RoutineBody;
 use catalog::routine::{
     Language, ParameterMode, RoutineDescriptor, RoutineKind, RoutineType, StandardBody,
 };
@@ -144,7 +146,7 @@ impl<'a> Binder<'a> {
         routine.returns = self.routine_result(stmt, &routine)?;
         check_pseudo_types(&routine)?;
         match (&stmt.source[..], &stmt.standard_body) {
-            ([source], None) => routine.body.clone_from(source),
+            ([source], None) => routine.body = RoutineBody::quoted(source),
             ([], Some(body)) => self.set_standard_body(&mut routine, body)?,
             ([], None) => return Err(invalid("no function body specified")),
             (_, Some(_)) => return Err(invalid("duplicate function body specified")),
@@ -188,11 +190,11 @@ impl<'a> Binder<'a> {
             })
         };
         let ((), notes) = self.with_parameters(routine, |b| b.noting(bind))?;
-        routine.body = self.stored_body(body, routine, &notes)?;
+        routine.body = RoutineBody::standard(self.stored_body(body, routine, &notes)?);
         // With all its parentheses it may be nested too deeply to be read back.
         if self.bind_stored_body(routine).is_err() {
             self.expect_plain_syntax(&notes)?;
-            routine.body = self.qualified_body(body, &notes)?;
+            routine.body = RoutineBody::standard(self.qualified_body(body, &notes)?);
         }
         routine.standard_body = Some(StandardBody {
             search_path: self.search_path.clone(),
@@ -212,7 +214,7 @@ impl<'a> Binder<'a> {
 
     /// The body as it was typed, with a schema before each relation, routine and type, and with its dates and times
     /// spelled out.
-    fn qualified_body(&self, body: &BodyClause, notes: &Notes) -> Result<String> {
+    fn qualified_body(&self, body: &BodyClause, notes: &Notes) -> Result<BoundSql> {
         let catalog = self.context.catalog;
         let element_oid = |ty: &ColumnType| {
             ty.defined_oid().unwrap_or_else(|| ty.element().as_ref().unwrap_or(ty).oid())
@@ -244,7 +246,7 @@ impl<'a> Binder<'a> {
                 copied = pair[0].end;
             }
         }
-        Ok(sql + &body.sql[copied..])
+        Ok(BoundSql::from_binder(sql + &body.sql[copied..]))
     }
 
     fn alter_routine(

@@ -6,6 +6,7 @@ use crate::bind::deparse::Tree;
 use crate::bind::routine_call::pattern;
 use crate::bind::scope::Clause;
 use crate::error::{PlanError, Result};
+use catalog::BoundSql;
 use catalog::deparse::Names;
 use catalog::routine::{
     Language, Parameter, ParameterMode, PseudoType, RoutineDescriptor, RoutineType,
@@ -120,7 +121,7 @@ impl Binder<'_> {
             .clone())
     }
 
-    fn parameter_default(&mut self, text: &StoredText, ty: &RoutineType) -> Result<String> {
+    fn parameter_default(&mut self, text: &StoredText, ty: &RoutineType) -> Result<BoundSql> {
         let (bound, notes) = self.noting(|b| b.row_expr(&text.expr, "", &[], Clause::Default))?;
         let from = bound.sql_type().clone();
         let fits = match ty.concrete() {

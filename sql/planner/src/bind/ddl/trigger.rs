@@ -9,6 +9,7 @@ use crate::bind::scope::{Clause, Scope};
 use crate::error::{PlanError, Result};
 use crate::parse::lexer::{Tok, tokenize};
 use crate::plan::{CommentTarget, DdlPlan, Planned, TriggerChange};
+use catalog::BoundSql;
 use catalog::routine::FunctionRef;
 use catalog::trigger::{
     BUILT_IN_FUNCTIONS, TriggerConstraint, TriggerDescriptor, TriggerEnabled, TriggerEvent,
@@ -134,7 +135,7 @@ impl Binder<'_> {
         text: &StoredText,
         clauses: &TriggerClauses,
         table: &TableDescriptor,
-    ) -> Result<String> {
+    ) -> Result<BoundSql> {
         let scope = Self::trigger_scope(table);
         let (bound, notes) =
             self.noting(|b| b.expr_without_subquery(&text.expr, scope, Clause::TriggerWhen))?;

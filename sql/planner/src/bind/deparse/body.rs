@@ -8,6 +8,7 @@ use crate::ast::{BodyClause, SelectItem, SetExpr, Stmt};
 use crate::bind::Binder;
 use crate::error::Result;
 use crate::parse::parse_standard_body;
+use catalog::BoundSql;
 use catalog::Catalog;
 use catalog::deparse::Names;
 use catalog::routine::RoutineDescriptor;
@@ -40,13 +41,13 @@ impl Binder<'_> {
         body: &BodyClause,
         routine: &RoutineDescriptor,
         notes: &Notes,
-    ) -> Result<String> {
+    ) -> Result<BoundSql> {
         let (catalog, names) = (self.context.catalog, Names::qualifying(self.context.database));
         let statements = body.statements.iter().zip(parse_standard_body(&body.sql)?);
         let texts = statements.map(|(ast, typed)| {
             self.print(tree_of(ast, &typed.text, routine), notes, catalog, names, Style::Stored)
         });
-        Ok(assemble(&body.sql, &texts.collect::<Result<Vec<_>>>()?))
+        Ok(BoundSql::from_binder(assemble(&body.sql, &texts.collect::<Result<Vec<_>>>()?)))
     }
 }
 

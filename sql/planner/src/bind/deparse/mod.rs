@@ -17,12 +17,14 @@
 //! body.rs   the bodies of routines       write.rs    INSERT, UPDATE, DELETE and MERGE
 //! sql_json.rs  SQL/JSON syntax           xml.rs      XMLELEMENT and its kind
 //! reference.rs  columns, rows and parameters         columns.rs  the names of columns after a change
+//! expiration.rs  the expression by which rows expire
 //! ```
 
 mod body;
 mod call;
 mod columns;
 mod defined;
+mod expiration;
 mod expr;
 mod from;
 mod literal;
@@ -33,6 +35,7 @@ mod sql_json;
 mod write;
 mod xml;
 
+pub use expiration::check_expiration;
 pub(super) use notes::Notes;
 
 use super::scope::{Clause, Scope};
@@ -43,6 +46,7 @@ use crate::ast::{Expr as Ast, Query, Stmt};
 use crate::error::{PlanError, Result};
 use crate::parse::{parse_expr, parse_one};
 use ::expr::{EvalContext, ParamTypes, Resolver};
+use catalog::BoundSql;
 use catalog::definitions::{Context, Definition};
 use catalog::deparse::Names;
 use catalog::routine::RoutineDescriptor;
@@ -204,12 +208,12 @@ impl Binder<'_> {
     ///
     /// # Errors
     /// 42P02 if it reads a parameter of the statement.
-    pub(super) fn stored_form(&self, tree: Tree<'_>, notes: &Notes) -> Result<String> {
+    pub(super) fn stored_form(&self, tree: Tree<'_>, notes: &Notes) -> Result<BoundSql> {
         if let Some(number) = notes.first_parameter {
             return Err(PlanError::new("42P02", format!("there is no parameter ${number}")));
         }
         let (catalog, names) = (self.context.catalog, Names::qualifying(self.context.database));
-        self.print(tree, notes, catalog, names, Style::Stored)
+        self.print(tree, notes, catalog, names, Style::Stored).map(BoundSql::from_binder)
     }
 
     fn print(
@@ -403,11 +407,11 @@ pub fn respell_definition(
     after: &Catalog,
     database: Oid,
     [old, new]: [Definition<'_>; 2],
-) -> Option<String> {
+) -> Option<BoundSql> {
     let names = Names::qualifying(database);
     let meant = reprint([before, after], names, old, Style::Stored).ok()?;
     let found = reprint([after; 2], names, new, Style::Stored);
-    (!found.is_ok_and(|found| found == meant)).then_some(meant)
+    (!found.is_ok_and(|found| found == meant)).then(|| BoundSql::from_binder(meant))
 }
 
 /// A [`catalog::definitions::CallFinder`].
@@ -460,53 +464,22 @@ pub fn bind_trigger_condition(
     })
 }
 
-/// Checks the expression by which the rows of `table` expire, if it has one.
-///
-/// # Errors
-/// Those of binding it; 42804 unless it is a `timestamptz`; 0A000 if it depends on more than the row.
-pub fn check_expiration(catalog: &Catalog, table: &catalog::TableDescriptor) -> Result<()> {
-    use catalog::expiry::EXPRESSION;
-    let Some(sql) = table.expiration() else { return Ok(()) };
+/// Whether the check or the default of a domain over `value` calls a routine or a volatile function.
+/// True also if it does not bind.
+pub fn may_have_effects(
+    catalog: &Catalog,
+    database: Oid,
+    sql: &BoundSql,
+    value: &ColumnType,
+) -> bool {
     let bind = |binder: &mut Binder<'_>| {
-        if crate::tokenize(sql)?.iter().any(|token| matches!(token.tok, crate::Tok::Param(_))) {
-            return Err(crate::PlanError::new("42P02", "it cannot have a parameter"));
-        }
-        // The job has an empty search path.
-        let context = BindContext { search_path: &[], ..*binder.context };
-        let (ast, row) = (crate::parse::parse_expr(sql)?, super::table::row_of(table));
-        with_context(&context, sql, |binder| {
-            // As a definition, in which no function is inlined.
-            Ok(binder.noting(|own| own.row_expr(&ast, &table.name, &row, Clause::Expiration))?.0)
-        })
+        let (ast, row) = (parse_expr(sql)?, [NamedType::value(value)]);
+        Ok(binder.noting(|own| own.row_expr(&ast, "", &row, Clause::Check))?.0)
     };
-    let bound = with_binder_of(
-        table.owner,
-        catalog,
-        table.database,
-        None,
-        sql,
-        &TypeContext::default(),
-        bind,
-    )
-    .map_err(|error| {
-        crate::PlanError::new(
-            error.sqlstate,
-            format!("{EXPRESSION} of table \"{}\": {}", table.name, error.message),
-        )
-    })?;
-    if bound.calls_routine() || bound.is_volatile() {
-        return Err(crate::PlanError::unsupported(format_args!(
-            "a volatile or user-defined function in {EXPRESSION}"
-        )));
-    }
-    if *bound.sql_type() != datum::SqlType::Timestamptz {
-        return Err(crate::PlanError::new(
-            "42804",
-            format!("{EXPRESSION} must be of type timestamp with time zone"),
-        ));
-    }
-    Ok(())
+    let bound = with_binder(catalog, database, None, sql, &TypeContext::default(), bind);
+    bound.ok().is_none_or(|own| own.calls_routine() || own.is_volatile())
 }
+
 /// A publication's filter, over the row of `table`.
 ///
 /// # Errors
