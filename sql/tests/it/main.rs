@@ -32,6 +32,7 @@ mod peers;
 mod postgresql_version;
 mod prepared_transactions;
 mod queries;
+mod role_grantors;
 mod runtime_filters;
 mod schema;
 mod set_config;

@@ -144,6 +144,21 @@ async fn a_related_change_waits_and_is_planned_again() {
             "create function f(int2) returns int language sql as 'select 2'",
             "CREATE FUNCTION",
         ),
+        (
+            "grant team to me with admin option; commit; begin; grant team to other granted by me",
+            "revoke team from me",
+            "ERROR 2BP01",
+        ),
+        (
+            "grant team to me with admin option; commit; begin; grant team to other granted by me",
+            "do $$ begin revoke team from me cascade; assert not pg_has_role('other', 'team', 'member'); end $$",
+            "DO",
+        ),
+        (
+            "grant team to me with admin option; commit; begin; revoke team from me",
+            "do $$ begin set role me; grant team to other; end $$",
+            "ERROR 42501",
+        ),
         ("grant staff to other", "grant other to staff", "ERROR 0LP01"),
         ("grant select on b to other", "grant select on b to me", "GRANT"),
     ];
