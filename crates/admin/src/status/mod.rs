@@ -7,6 +7,7 @@
 //! survey.rs   the reports of all nodes, and which nodes gave none
 //! health.rs   a survey ─▶ healthy, degraded or unavailable, and why (pure)
 //! placement.rs  whether a range meets its placement rule (pure)
+//! protection.rs  whether the nodes encrypt, and enforce privileges
 //! history/    what each node has done in the last 30 days
 //! ```
 //!

@@ -3,9 +3,11 @@
 use crate::backups::{Folder, assert_has, node_with, run, verify};
 use crate::consistency::{ask, has_three_replicas, until};
 use crate::formats::{listing, unpack};
+use crate::health::until_status;
 use crate::{binary, file, node};
 use std::collections::BTreeSet;
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -166,6 +168,10 @@ fn a_marker_is_in_no_file() {
 fn a_directory_is_encrypted_gets_another_key_and_is_decrypted() {
     let (mut node, keys) = (node(), KeyFile::new(&[1]));
     let (server, command) = (node.server(), format!("cat {}", keys.flags()[1]));
+    assert_has(
+        &ask(&server, "ALTER SYSTEM SET require_encryption = on").0.unwrap_err(),
+        &["55000"],
+    );
     fill(&server, 2000);
     restart(&mut node, &[]);
     assert!(!files_with(MARKER, &node.data_dir()).is_empty());
@@ -321,4 +327,55 @@ fn the_stored_encrypted_directory_and_backup_open_whole() {
         run(&fresh.server(), &format!("RESTORE CLUSTER FROM '{url}'"));
         assert_eq!(run(&fresh.server(), "SELECT count(*), sum(id) FROM t"), "101|5050");
     });
+}
+
+#[test]
+fn a_node_without_a_key_is_refused_or_else_reported() {
+    let keys = KeyFile::new(&[1]);
+    let first = node_with(&keys.flags());
+    let server = first.server();
+    fill(&server, 10);
+    let mut second = NodeProcess::new(binary(), vec![first.rpc_port], &[]);
+    second.start();
+    second.wait_for_log("require_encryption is on");
+    assert_eq!(files_with(MARKER, &second.data_dir()), Vec::<PathBuf>::new());
+    assert!(!keys.reload(&[PLAIN, 1], &first));
+    keys.write(&[1]);
+
+    run(&server, "ALTER SYSTEM SET require_encryption = off");
+    second.wait_ready();
+    until_status(&first, 1, "node 2 stores its data without encryption");
+    restart(&mut second, &keys.flags());
+    assert!(!second.http("/health/cluster").unwrap().1.contains("node_unencrypted"));
+}
+
+#[test]
+fn a_member_does_not_start_to_decrypt_while_encryption_is_required() {
+    let keys = KeyFile::new(&[1]);
+    let mut node = node_with(&keys.flags());
+    node.kill9();
+    keys.write(&[PLAIN, 1]);
+    node.start();
+    assert_eq!(node.wait_for_exit(overtime::LIMIT).code(), Some(1));
+    assert_has(&node.log(), &["require_encryption is on"]);
+    node.start_with(&[], &["--set", "require_encryption=off"]);
+    node.wait_ready();
+    await_rotation(&node.server(), PLAIN);
+}
+
+#[test]
+fn founders_must_agree_on_encryption_and_a_public_key_file_is_named() {
+    const WARNING: &str = "can read the encryption key file";
+    let keys = KeyFile::new(&[1]);
+    let mut nodes =
+        [&keys.flags()[..], &[]].map(|flags| NodeProcess::new(binary(), Vec::new(), flags));
+    NodeProcess::start_together(&mut nodes);
+    for node in &nodes {
+        node.wait_for_log("has an encryption key, but");
+    }
+    assert!(!nodes[0].log().contains(WARNING));
+    fs::set_permissions(&keys.0, fs::Permissions::from_mode(0o644)).unwrap();
+    restart(&mut nodes[1], &keys.flags());
+    assert_has(&nodes[1].log(), &[WARNING]);
+    assert_eq!(run(&nodes[1].server(), "SHOW require_encryption"), "on");
 }
