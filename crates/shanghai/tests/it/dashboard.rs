@@ -109,6 +109,11 @@ fn an_operator_sees_and_steers_a_cluster() {
 
     visit("overview");
     browser.wait_for(".verdict", "The cluster is healthy");
+    nodes[2].kill9();
+    nodes[2].start_with(&[], &["--auth", "scram-sha-256"]);
+    nodes[2].wait_ready();
+    browser.wait_for(".verdict", "privileges are open");
+    browser.wait_for(".verdict", "The cluster is healthy");
     let victim = nodes[2].metric("shanghai_node_id");
     nodes[2].kill9();
     let killed = Instant::now();

@@ -158,3 +158,25 @@ fn other_machines_get_health_but_no_data() {
         assert_eq!(status("DELETE /api/v1/settings/tracing"), 403);
     });
 }
+
+#[test]
+fn open_privileges_behind_passwords_are_a_warning_until_the_manuals_recipe_is_followed() {
+    const WARNING: &str = "Warning: clients must log in, but privileges are open";
+    let mut node = node();
+    assert!(!status(&node).1.contains(WARNING));
+    testkit::psql(&node.server(), "ALTER ROLE shanghai PASSWORD 'secret'");
+    node.kill9();
+    node.start_with(&[], &["--auth", "scram-sha-256", "--set", "health_disk_free_min=0"]);
+    node.wait_ready();
+    until_status(&node, 0, WARNING);
+
+    let page = std::fs::read_to_string(crate::file("docs/security.md")).unwrap();
+    let recipe = page.lines().find(|line| line.contains("-c '\\password'")).unwrap();
+    let statement = recipe.split('"').nth(1).expect("the recipe has a statement in quotes");
+    let mut psql = node.server().command("psql");
+    testkit::client::output_of(psql.env("PGPASSWORD", "secret").args(["-c", statement])).unwrap();
+    let began = Instant::now();
+    while status(&node).1.contains(WARNING) {
+        assert!(began.elapsed() < overtime::LIMIT);
+    }
+}
