@@ -44,6 +44,9 @@ const NUMERIC_NAN: u16 = 0xc000;
 const NUMERIC_INFINITY: u16 = 0xd000;
 const NUMERIC_NEG_INFINITY: u16 = 0xf000;
 
+/// An anonymous record names the types of its fields, so the input decides how deeply arrays of records nest.
+const DEPTH_MAX: usize = 200;
+
 /// Appends the payload without its length. NULL appends nothing; the caller writes length -1.
 pub fn encode(datum: &Datum, ty: &SqlType, out: &mut Vec<u8>) {
     metering::reserve(datum.flat_bytes());
@@ -207,11 +210,14 @@ fn encode_numeric(n: &Numeric, out: &mut Vec<u8>) {
 
 /// Reads one payload that must be consumed exactly. The type's modifier is applied by the rules of assignment.
 pub fn decode(ty: &ColumnType, input: &[u8]) -> Result<Datum> {
-    crate::input::guarded(input.len(), || decode_fitted(ty, input))
+    crate::input::guarded(input.len(), || decode_at(0, ty, input))
 }
 
-fn decode_fitted(ty: &ColumnType, input: &[u8]) -> Result<Datum> {
-    let mut reader = Reader { rest: input };
+fn decode_at(depth: usize, ty: &ColumnType, input: &[u8]) -> Result<Datum> {
+    if depth > DEPTH_MAX {
+        return Err(DatumError::new("54001", "stack depth limit exceeded"));
+    }
+    let mut reader = Reader { rest: input, depth };
     let datum = read(&ty.ty, &mut reader)?;
     if !reader.rest.is_empty() {
         return Err(bad_format());
@@ -225,6 +231,8 @@ pub(crate) fn bad_format() -> DatumError {
 
 pub(crate) struct Reader<'a> {
     rest: &'a [u8],
+    /// The arrays and anonymous records around the value.
+    depth: usize,
 }
 
 impl<'a> Reader<'a> {
@@ -545,7 +553,7 @@ fn read_array(element: &SqlType, r: &mut Reader<'_>) -> Result<Datum> {
     let mut items = Vec::with_capacity(total as usize);
     for _ in 0..total {
         items.push(match r.sized()? {
-            Some(payload) => decode(&ty, payload)?,
+            Some(payload) => decode_at(r.depth + 1, &ty, payload)?,
             None => Datum::Null,
         });
     }
@@ -591,7 +599,7 @@ fn read_record(r: &mut Reader<'_>) -> Result<Datum> {
             )
         })?;
         fields.push(match r.sized()? {
-            Some(payload) => decode(&ColumnType::plain(ty.clone()), payload)?,
+            Some(payload) => decode_at(r.depth + 1, &ColumnType::plain(ty.clone()), payload)?,
             None => Datum::Null,
         });
         types.push(ty);

@@ -6,6 +6,7 @@ use datum::{
     ArrayValue, BitString, Cube, Datum, Figure, Hstore, Inet, Interval, JsonPath, Jsonb, Lsn,
     Multirange, Numeric, Range, RangeSet, SqlType, TsQuery, TsVector,
 };
+use metering::Metered;
 use std::sync::Arc;
 
 pub(crate) fn mismatch<T>(args: &[Datum]) -> Result<T> {
@@ -79,5 +80,5 @@ pub(crate) fn each_text(value: &Datum) -> impl Iterator<Item = &str> {
 }
 
 pub(crate) fn texts(items: impl IntoIterator<Item = impl Into<Datum>>) -> Datum {
-    Datum::array(SqlType::Text, items.into_iter().map(Into::into).collect())
+    Datum::array(SqlType::Text, items.into_iter().map(Into::<Datum>::into).metered().collect())
 }

@@ -330,7 +330,7 @@ fn read_input(ty: &ColumnType, text: &str, ctx: &EvalContext<'_>) -> EvalResult 
 /// 54000 if the text of an array or a record is too long; 57014 if the statement is cancelled.
 pub fn output_text(value: &Datum, ty: &SqlType, ctx: &EvalContext<'_>) -> Result<String> {
     let mut out = String::new();
-    write_output(value, ty, ctx, &mut out)?;
+    ctx.guarded(0, 0, || write_output(value, ty, ctx, &mut out))?;
     Ok(out)
 }
 

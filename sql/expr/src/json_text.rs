@@ -14,6 +14,7 @@ fn check_parts(count: usize) -> Result<()> {
 
 /// One value, as a slice of the text with surrounding blanks removed.
 pub(crate) fn members(json: &str) -> Result<Option<Vec<(String, &str)>>> {
+    metering::charge(json.len());
     let json = json.trim();
     if !json.starts_with('{') {
         return Ok(None);
@@ -36,6 +37,7 @@ pub(crate) fn members(json: &str) -> Result<Option<Vec<(String, &str)>>> {
 /// # Errors
 /// 54000 beyond [`PARTS_MAX`].
 pub(crate) fn elements(json: &str) -> Result<Option<Vec<&str>>> {
+    metering::charge(json.len());
     let json = json.trim();
     if !json.starts_with('[') {
         return Ok(None);

@@ -139,6 +139,7 @@ pub(crate) fn similar_to_regex(pattern: &str, escape: Option<&str>) -> Result<St
     let mut separators = 0;
     let mut in_class = false;
     while let Some(c) = chars.next() {
+        metering::step();
         if Some(c) == escape {
             match chars.next() {
                 // SUBSTRING(.. SIMILAR ..): the part between two `escape "` is what counts.

@@ -11,6 +11,7 @@ use crate::registry::{self, ArgPattern, Registry, Volatility};
 use datum::blanks::TrimBlanks;
 use datum::keywords::quote_identifier;
 use datum::{Datum, SqlType};
+use metering::Metered;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
@@ -169,7 +170,7 @@ pub(crate) fn argument_names(text: &str) -> Result<Vec<&str>> {
         is_in_modifier = c == '(' || (is_in_modifier && c != ')');
         c == ',' && !is_in_modifier
     };
-    Ok(list.split(ends_type).map(str::trim).collect())
+    Ok(list.split(ends_type).map(str::trim).metered().collect())
 }
 
 pub(crate) fn argument_type(name: &str, ctx: &EvalContext<'_>) -> Result<u32> {

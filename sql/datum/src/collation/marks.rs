@@ -16,6 +16,7 @@ use icu_collator::CollatorBorrowed;
 use icu_collator::options::Strength;
 use icu_normalizer::DecomposingNormalizerBorrowed;
 use icu_normalizer::properties::CanonicalCombiningClassMapBorrowed;
+use metering::Metered;
 use std::collections::HashMap;
 
 const JOINER: char = '\u{34f}';
@@ -49,7 +50,7 @@ pub(super) fn sort_key(icu: &CollatorBorrowed<'_>, text: &str) -> Vec<u8> {
         return whole_key(icu, text);
     }
     let text: Vec<char> =
-        DecomposingNormalizerBorrowed::new_nfd().normalize_iter(text.chars()).collect();
+        DecomposingNormalizerBorrowed::new_nfd().normalize_iter(text.chars()).metered().collect();
     let mut units = Units { icu, out: String::new(), contractions: HashMap::new() };
     for run in text.chunk_by(|a, b| is_mark(*a) == is_mark(*b)) {
         match run.len() >= LONG_RUN && is_mark(run[0]) {

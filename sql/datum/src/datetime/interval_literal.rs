@@ -6,6 +6,7 @@ use crate::blanks::{TrimBlanks, is_blank};
 use crate::interval::{MICROS_PER_DAY, MICROS_PER_HOUR, MICROS_PER_MINUTE, MICROS_PER_SECOND};
 use crate::typmod::{self, IntervalField};
 use crate::{DatumError, Interval, IntervalStyle, Result, sqlstate};
+use metering::Metered;
 
 /// `typmod` only says what bare numbers mean here; [`typmod::apply`] cuts the result.
 pub fn parse_interval(input: &str, typmod: i32) -> Result<Interval> {
@@ -216,6 +217,7 @@ fn tokens(text: &str) -> Result<Vec<Token<'_>>, Problem> {
     let mut found = Vec::new();
     let mut at = 0;
     while at < b.len() {
+        metering::step();
         let start = at;
         match b[at] {
             c if is_blank(c.into()) || c == b',' => at += 1,
@@ -355,7 +357,7 @@ fn bare_unit(typmod: i32) -> Unit {
 fn clock(text: &str, typmod: i32) -> Result<i128, Problem> {
     let negative = text.starts_with('-');
     let body = text.trim_start_matches(['-', '+']).trim_start_blanks();
-    let parts: Vec<&str> = body.split(':').collect();
+    let parts: Vec<&str> = body.split(':').metered().collect();
     let minutes_first = typmod::interval_is_minute_to_second(typmod);
     let (hours, minutes, seconds) = match parts.as_slice() {
         [h, m, s] => (*h, *m, *s),

@@ -10,6 +10,7 @@ use super::{
 use crate::blanks::TrimBlanks;
 use crate::interval::{MICROS_PER_DAY, MICROS_PER_HOUR, MICROS_PER_MINUTE, MICROS_PER_SECOND};
 use crate::{DateOrder, DatumError, Result, TimeZone, TypeContext, sqlstate};
+use metering::Metered;
 
 pub fn parse_date(input: &str, ctx: &TypeContext) -> Result<i32> {
     if let Some(days) = plain_date(input.as_bytes()) {
@@ -312,7 +313,7 @@ impl Reader<'_> {
             return self.take_offset_glued_to_name(text);
         }
         let mut parts: Vec<&str> =
-            text.split(['-', '/', '.']).filter(|part| !part.is_empty()).collect();
+            text.split(['-', '/', '.']).filter(|part| !part.is_empty()).metered().collect();
         // 08Jan1999 style fields split into digits and letters.
         if parts.len() > 3 {
             return Err(self.bad());

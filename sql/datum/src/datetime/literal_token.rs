@@ -31,6 +31,7 @@ pub(super) fn tokens<'a>(input: &'a str, type_name: &str) -> Result<Vec<Token<'a
     let mut found = Vec::new();
     let mut at = 0;
     while at < b.len() {
+        metering::step();
         let start = at;
         match b[at] {
             c if c.is_ascii_digit() => {

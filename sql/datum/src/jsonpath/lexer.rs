@@ -58,6 +58,7 @@ impl<'a> Lexer<'a> {
     }
 
     pub fn next_token(&mut self) -> Result<Token> {
+        metering::step();
         self.skip_blanks_and_comments()?;
         let mut chars = self.rest.chars();
         Ok(match (chars.next(), chars.next()) {

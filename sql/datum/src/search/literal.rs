@@ -62,6 +62,7 @@ impl TsVector {
 }
 
 pub(super) fn quote(word: &str, out: &mut String) {
+    metering::step();
     out.push('\'');
     for c in word.chars() {
         out.extend(matches!(c, '\'' | '\\').then_some(c));
@@ -103,6 +104,7 @@ impl Scanner<'_> {
     }
 
     fn word(&mut self, delimiters: &str) -> Result<String> {
+        metering::step();
         let (is_quoted, mut word) = (self.eat("'"), String::new());
         loop {
             let ends = |c: char| {
@@ -123,6 +125,7 @@ impl Scanner<'_> {
     }
 
     fn position(&mut self) -> Result<Position> {
+        metering::step();
         let at = self.number().ok_or_else(|| self.syntax_error())?;
         if at == 0 {
             return Err(self.error("wrong position info"));

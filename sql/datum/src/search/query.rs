@@ -247,6 +247,7 @@ impl TsQuery {
     }
 
     fn checked(self) -> Result<Self> {
+        metering::step();
         Self::check_depth(self.depth)?;
         if self.word_bytes.max(self.nodes) > TOTAL_BYTES_MAX {
             return Err(DatumError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "tsquery is too large"));

@@ -12,6 +12,7 @@ use super::{TOTAL_BYTES_MAX, Term, WEIGHT_LETTERS, WORD_BYTES_MAX, literal};
 use crate::binary::{Reader, bad_format};
 use crate::codec::{push_varint, read_sized};
 use crate::{DatumError, Result, sqlstate};
+use metering::Metered;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
@@ -77,9 +78,12 @@ impl TsVector {
     pub fn new<W: AsRef<str>>(
         occurrences: impl IntoIterator<Item = (W, Option<Position>)>,
     ) -> Result<Self> {
-        let mut all: Vec<_> = occurrences.into_iter().collect();
+        let mut all: Vec<_> = occurrences.into_iter().metered().collect();
         let order = |position: Option<Position>| position.map(|own| (own.at, !own.weight));
-        all.sort_unstable_by(|a, b| (a.0.as_ref(), order(a.1)).cmp(&(b.0.as_ref(), order(b.1))));
+        all.sort_unstable_by(|a, b| {
+            metering::step();
+            (a.0.as_ref(), order(a.1)).cmp(&(b.0.as_ref(), order(b.1)))
+        });
         let (mut bytes, mut positions) = (Vec::new(), Vec::new());
         for same in all.chunk_by(|a, b| a.0.as_ref() == b.0.as_ref()) {
             let word = same[0].0.as_ref();

@@ -8,6 +8,7 @@ use crate::args::{int4, text, text_or};
 use crate::error::{EvalResult, ExprError, Result};
 use crate::registry::{self, ArgPattern, FunctionDef, FunctionKind, Invocation, Registry};
 use datum::{Datum, SqlType};
+use metering::Metered;
 
 pub(super) fn register(r: &mut Registry) {
     for symbol in ["~", "~*", "!~", "!~*", "~~", "~~*", "!~~", "!~~*"] {
@@ -66,7 +67,7 @@ fn lower(args: &[Datum], index: usize) -> EvalResult {
 /// A regular expression that matches the second argument.
 fn literal_pattern(args: &[Datum]) -> EvalResult {
     let escaped = |c: char| c.is_ascii_punctuation().then_some('\\').into_iter().chain([c]);
-    Ok(text(args, 1)?.chars().flat_map(escaped).collect::<String>().into())
+    Ok(text(args, 1)?.chars().flat_map(escaped).metered().collect::<String>().into())
 }
 
 /// The arguments with `i` added to the flags at `flags_index`, unless these ask for `c`.

@@ -4,6 +4,7 @@ use crate::args::{int4, int4_or, text};
 use crate::error::{EvalResult, ExprError, Result};
 use crate::registry::{Invocation, Registry};
 use datum::Datum;
+use metering::Metered;
 
 /// Of the arguments of `levenshtein` and `metaphone`.
 const CHARS_MAX: usize = 255;
@@ -80,7 +81,8 @@ fn levenshtein_up_to(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
 
 /// The arguments are two texts, and optionally the costs of an insertion, a deletion and a substitution.
 fn edit_distance(args: &[Datum], call: &Invocation<'_>) -> Result<i64> {
-    let [from, to] = [text(args, 0)?, text(args, 1)?].map(|own| Vec::from_iter(own.chars()));
+    let [from, to] =
+        [text(args, 0)?, text(args, 1)?].map(|own| Vec::from_iter(own.chars().metered()));
     let cost = |index| int4_or(args, index, 1).map(i64::from);
     let (insertion, deletion, substitution) = (cost(2)?, cost(3)?, cost(4)?);
     if from.len().min(to.len()) > 0 && from.len().max(to.len()) > CHARS_MAX {
@@ -88,7 +90,7 @@ fn edit_distance(args: &[Datum], call: &Invocation<'_>) -> Result<i64> {
     }
     call.ctx.charge(from.len() * to.len())?;
     // The costs of turning each beginning of `from` into the characters of `to` so far.
-    let mut row = Vec::from_iter((0..=from.len() as i64).map(|count| count * deletion));
+    let mut row = Vec::from_iter((0..=from.len() as i64).map(|count| count * deletion).metered());
     for wanted in to {
         let mut diagonal = row[0];
         row[0] += insertion;

@@ -27,11 +27,13 @@ fn convert(value: &Datum, index: usize, call: &Invocation<'_>) -> EvalResult {
     }
     let mut out = String::new();
     write_json(value, ty, call.ctx, &mut out)?;
+    metering::reserve(out.len());
     Ok(Datum::Json(out.into()))
 }
 
 /// A text of JSON in the form that the function returns.
 fn finish(json: String, call: &Invocation<'_>) -> EvalResult {
+    metering::reserve(json.len());
     if *call.result_type() == SqlType::Jsonb {
         Ok(own(datum::json::parse(&json)?))
     } else {
@@ -53,6 +55,7 @@ fn register_builders(r: &mut Registry) {
             let separator = if boolean(args, 1)? { ",\n " } else { "," };
             let mut out = String::new();
             write_separated(&args[0], call.arg_type(0), separator, call.ctx, &mut out)?;
+            metering::reserve(out.len());
             Ok(Datum::Json(out.into()))
         });
     }
@@ -223,6 +226,7 @@ fn not_an_array(kind: &str) -> ExprError {
 }
 
 fn strip_json(json: &str, in_arrays: bool) -> Result<String> {
+    metering::step();
     let mut out = String::new();
     if let Some(members) = json_text::members(json)? {
         out.push('{');
@@ -247,6 +251,7 @@ fn strip_json(json: &str, in_arrays: bool) -> Result<String> {
 }
 
 fn strip_jsonb(value: &Jsonb, in_arrays: bool) -> Jsonb {
+    metering::step();
     match value {
         Jsonb::Object(object) => Jsonb::object(
             object
@@ -335,6 +340,7 @@ fn wants_text(call: &Invocation<'_>) -> bool {
 }
 
 fn json_value(json: &str, call: &Invocation<'_>) -> EvalResult {
+    metering::step();
     if wants_text(call) {
         Ok(json_text::unquote(json)?.into())
     } else {

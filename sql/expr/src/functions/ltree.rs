@@ -52,6 +52,7 @@ pub(super) fn register(r: &mut Registry) {
 type Test = fn(&str, &str, &EvalContext<'_>) -> Result<bool>;
 
 fn is_ancestor(path: &str, other: &str, _: &EvalContext<'_>) -> Result<bool> {
+    metering::charge(STEP + path.len());
     Ok(path.is_empty()
         || other.strip_prefix(path).is_some_and(|rest| rest.is_empty() || rest.starts_with('.')))
 }

@@ -26,6 +26,7 @@ pub(super) fn pieces(template: &str) -> Vec<Piece> {
     let mut rest = template;
     let mut fill = true;
     'next: while let Some(first) = rest.chars().next() {
+        metering::step();
         if let Some(after) = rest.strip_prefix("FM").or_else(|| rest.strip_prefix("fm")) {
             fill = false;
             rest = after;

@@ -95,6 +95,7 @@ impl Moment {
 fn print(moment: &Moment, template: &str) -> EvalResult {
     let mut out = String::new();
     for piece in pieces(template) {
+        metering::step();
         match piece {
             Piece::Literal(literal) => out.push_str(&literal),
             Piece::Field { key, fill, ordinal } => {

@@ -55,6 +55,7 @@ fn parse(template: &str) -> Result<Template> {
     let mut rest = template;
     let (mut after_point, mut after_shift) = (false, false);
     while !rest.is_empty() {
+        metering::step();
         let upper: String = rest.chars().take(4).collect::<String>().to_ascii_uppercase();
         let mut take;
         if upper.starts_with("FM") {

@@ -12,6 +12,7 @@ use crate::error::{EvalResult, ExprError, Result, check_bytes};
 use crate::registry::{Invocation, Registry, Volatility};
 use crate::work::STEP;
 use datum::{Datum, SqlType};
+use metering::Metered;
 use std::collections::VecDeque;
 
 pub type Trigram = [char; 3];
@@ -156,7 +157,7 @@ fn in_order(chars: impl Iterator<Item = Option<char>>) -> impl Iterator<Item = T
 }
 
 fn unique(trigrams: impl Iterator<Item = Trigram>) -> Vec<Trigram> {
-    let mut all: Vec<_> = trigrams.collect();
+    let mut all: Vec<_> = trigrams.metered().collect();
     all.sort_unstable();
     all.dedup();
     all

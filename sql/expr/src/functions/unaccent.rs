@@ -27,6 +27,7 @@ pub(super) fn register(r: &mut Registry) {
 pub(super) fn unaccent(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
+        metering::charge(1);
         if !c.is_ascii()
             && let Some(spelling) = SPELLING_OF.get(&c)
         {

@@ -53,11 +53,13 @@ fn push_folded(c: char, out: &mut String) {
 
 fn normalized(args: &[Datum], call: &Invocation<'_>) -> Result<String> {
     let (value, form) = (text(args, 0)?, text(args, 1)?);
+    // A run of combining marks is buffered whole.
+    let chars = value.chars().inspect(|_| metering::step());
     let characters: &mut dyn Iterator<Item = char> = match form.to_ascii_uppercase().as_str() {
-        "NFC" => &mut value.nfc(),
-        "NFD" => &mut value.nfd(),
-        "NFKC" => &mut value.nfkc(),
-        "NFKD" => &mut value.nfkd(),
+        "NFC" => &mut chars.nfc(),
+        "NFD" => &mut chars.nfd(),
+        "NFKC" => &mut chars.nfkc(),
+        "NFKD" => &mut chars.nfkd(),
         _ => {
             let message = format!("invalid normalization form: {form}");
             return Err(ExprError::invalid_parameter(message));

@@ -20,7 +20,10 @@ static ISO_TEMPLATES: LazyLock<Vec<StandardTemplate>> = LazyLock::new(|| {
                 .extend([".US", ""].map(|fraction| format!("{date}HH24:MI:SS{fraction}{zone}")));
         }
     }
-    templates.iter().filter_map(|template| StandardTemplate::new(template).ok()).collect()
+    // A cancel would poison the lock.
+    metering::unguarded(|| {
+        templates.iter().filter_map(|template| StandardTemplate::new(template).ok()).collect()
+    })
 });
 
 impl<'a> Evaluator<'_, 'a> {

@@ -9,6 +9,7 @@ use crate::json_text;
 use crate::registry::{Invocation, Registry};
 use datum::blanks::TrimBlanks;
 use datum::{Datum, Jsonb, JsonbObject};
+use metering::Metered;
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -132,6 +133,7 @@ pub(crate) fn path_of(args: &[Datum], index: usize) -> Result<Vec<Option<Arc<str
 }
 
 pub(crate) fn own(value: Jsonb) -> Datum {
+    metering::step();
     Datum::Jsonb(Arc::new(value))
 }
 
@@ -317,7 +319,7 @@ fn without_path(value: &Jsonb, path: &[Option<Arc<str>>]) -> Jsonb {
                 .collect(),
         )),
         Jsonb::Array(items) => {
-            let mut items = items.clone();
+            let mut items = Vec::from_iter(items.iter().cloned().metered());
             if let Some(at) = first.parse().ok().and_then(|index| position(index, items.len())) {
                 if rest.is_empty() {
                     items.remove(at);

@@ -253,6 +253,7 @@ impl Regex {
                 self.automata.borrow_mut().clear();
             }
         });
+        metering::reserve(metering::ALLOWANCE * node.memory_bytes);
         let automaton = Rc::new(Automaton::new(&hir(), direction)?);
         self.automata.borrow_mut().insert(key, automaton.clone());
         Ok(automaton)

@@ -392,6 +392,7 @@ impl<'a> Parser<'a> {
     }
 
     fn count(&mut self, bytes: usize) -> Result<()> {
+        metering::charge(bytes);
         self.tree_bytes += bytes;
         if self.tree_bytes > TREE_BYTES_MAX { Err(too_complex()) } else { Ok(()) }
     }
@@ -441,6 +442,7 @@ fn reads_alike(pattern: &str, flag: char) -> bool {
     }
     // The extended syntax has no escapes but of punctuation outside brackets, and nothing that begins or ends with `?`.
     let mut escaped = pattern.split('\\').skip(1);
-    !escaped.any(|rest| pattern.contains('[') || rest.starts_with(char::is_alphanumeric))
+    let has_bracket = pattern.contains('[');
+    !escaped.any(|rest| has_bracket || rest.starts_with(char::is_alphanumeric))
         && !["(?", "*?", "+?", "??", "}?"].iter().any(|advanced| pattern.contains(advanced))
 }

@@ -26,6 +26,7 @@ pub(super) fn tokenize<'a>(
     let mut rules = Rules { text, is_in_script: false, scanned: Cell::new(0) };
     let mut at = 0;
     while at < text.len() {
+        metering::step();
         let (kind, end) = rules.token(at);
         let token = &text[at..end];
         ctx.charge(STEP + rules.scanned.take())?;

@@ -7,6 +7,7 @@ use crate::functions::template::{Piece, is_name, pieces};
 use datum::Datum;
 use datum::blanks::TrimBlanks;
 use datum::datetime::{self, MICROS_PER_SECOND};
+use metering::Metered;
 
 const SEPARATORS: &str = "-./,':; ";
 /// The largest time zone offset, in seconds.
@@ -23,7 +24,7 @@ impl StandardTemplate {
     /// # Errors
     /// 22007 for an unquoted character that is neither part of a field nor a separator.
     pub fn new(template: &str) -> Result<Self> {
-        let unquoted: Vec<&str> = template.split('"').step_by(2).collect();
+        let unquoted: Vec<&str> = template.split('"').step_by(2).metered().collect();
         for piece in pieces(&unquoted.join(" ")) {
             if let Piece::Literal(literal) = piece
                 && let Some(c) = literal.chars().find(|c| !SEPARATORS.contains(*c))
