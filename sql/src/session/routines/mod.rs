@@ -61,7 +61,8 @@ pub(super) struct Routines {
 #[derive(Default)]
 struct Cache {
     catalog: std::sync::Weak<Catalog>,
-    programs: HashMap<Oid, Vec<(Variant, Program)>>,
+    /// By routine and role: the types of variables are looked up with the rights of one role, which another may not trust.
+    programs: HashMap<(Oid, Oid), Vec<(Variant, Program)>>,
     conversions: HashMap<(ColumnType, ColumnType), Arc<(Expr, bool)>>,
 }
 
@@ -220,7 +221,8 @@ impl Body<'_> {
         routine: &Arc<RoutineDescriptor>,
         variant: Variant,
     ) -> SqlResult<Program> {
-        let mut known = self.cache().programs.get(&routine.oid).into_iter().flatten();
+        let key = (routine.oid, self.session.effective.identity.actor.role);
+        let mut known = self.cache().programs.get(&key).into_iter().flatten();
         if let Some((_, program)) = known.find(|(own, _)| *own == variant) {
             return Ok(program.clone());
         }
@@ -238,7 +240,7 @@ impl Body<'_> {
         };
         // The calling statement may have been planned before the routine was replaced.
         if self.facts.catalog.routine(routine.oid) == Some(routine) {
-            let variants = self.cache().programs.entry(routine.oid).or_default();
+            let variants = self.cache().programs.entry(key).or_default();
             variants.truncate(VARIANTS_MAX - 1);
             variants.push((variant, program.clone()));
         }
