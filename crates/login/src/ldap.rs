@@ -7,7 +7,6 @@ use ldap3::{
     LdapConnAsync, LdapConnSettings, Scope, SearchEntry, StdStream, dn_escape, ldap_escape,
 };
 use std::time::Duration;
-use tls::{ClientTls, Verification};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 
@@ -107,10 +106,7 @@ impl Ldap {
             Encryption::StartTls => converse(&mut socket, start_tls).await?,
             Encryption::Tls => {}
         }
-        let (mut stream, _) =
-            ClientTls { verification: Verification::Full, roots: None, identity: None }
-                .connect(server, socket)
-                .await?;
+        let mut stream = tls::connect_with_system_roots(server, socket).await?;
         converse(&mut stream, bind).await
     }
 }

@@ -16,8 +16,20 @@ new_certs_dir = .
 default_md = sha256
 copy_extensions = copy
 policy = names
+[unnumbered]
+database = index
+default_md = sha256
 [names]
 commonName = supplied";
+
+/// The start and the end of a validity.
+pub type Period = [&'static str; 2];
+pub const PAST: Period = ["20200101000000Z", "20200102000000Z"];
+pub const CURRENT: Period = ["20210101000000Z", "21000101000000Z"];
+pub const FUTURE: Period = ["21000101000000Z", "21000102000000Z"];
+
+pub const AUTHORITY: &str = "basicConstraints=critical,CA:TRUE";
+pub const PEER: &str = "basicConstraints=CA:FALSE";
 
 pub struct Pki(TempDir);
 
@@ -48,6 +60,39 @@ impl Pki {
     pub fn revoke(&self, name: &str) -> String {
         self.run_ca(&format!("-revoke {name}.crt"));
         self.run("ca -config config -name own -gencrl -crldays 2")
+    }
+
+    /// Makes `NAME.crt`, and `NAME.key` if it is missing. `extensions` are lines of openssl's configuration.
+    /// Without any, the certificate is of version 1.
+    pub fn certify(&self, name: &str, issuer: &str, [start, end]: Period, extensions: &str) {
+        if !self.0.path().join(format!("{name}.csr")).exists() {
+            self.run(&format!("req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN={name} -keyout {name}.key -out {name}.csr"));
+        }
+        std::fs::write(self.path("extensions"), extensions).expect("the directory is writable");
+        let extended = if extensions.is_empty() { "" } else { " -extfile extensions" };
+        let signer = if name == issuer { "-selfsign" } else { &format!("-cert {issuer}.crt") };
+        self.run_ca(&format!(
+            "-batch -notext -rand_serial {signer} -keyfile {issuer}.key -in {name}.csr -out {name}.crt \
+             -startdate {start} -enddate {end}{extended}"
+        ));
+    }
+
+    /// In PEM, and of version 1.
+    pub fn revocation_list(
+        &self,
+        issuer: &str,
+        [start, end]: Period,
+        revoked: Option<&str>,
+    ) -> String {
+        let signer = format!("-cert {issuer}.crt -keyfile {issuer}.key");
+        self.run_ca(&revoked.map_or(signer.clone(), |name| format!("{signer} -revoke {name}.crt")));
+        self.run(&format!("ca -config config -name unnumbered {signer} -gencrl -crl_lastupdate {start} -crl_nextupdate {end}")) + "\n"
+    }
+
+    /// The text of the files, whose names have blanks between them.
+    pub fn read(&self, files: &str) -> String {
+        let read = |file| std::fs::read_to_string(self.path(file)).expect("the file was made");
+        files.split_whitespace().map(read).collect()
     }
 
     /// With an empty database.

@@ -89,6 +89,22 @@ impl Postgres {
         self.dir.path().join("data")
     }
 
+    /// Writes a file into the data directory that only the server can read.
+    pub fn install(&self, name: &str, text: &str) {
+        use std::os::unix::fs::{MetadataExt, chown};
+        let path = self.data_dir().join(name);
+        std::fs::write(&path, text)
+            .and_then(|()| std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600)))
+            .and_then(|()| chown(&path, Some(self.data_dir().metadata()?.uid()), None))
+            .expect("the data directory is writable");
+    }
+
+    /// Replaces the settings of ALTER SYSTEM. Version 18 reads all its files again before it accepts another connection.
+    pub fn reload(&self, settings: &str) {
+        self.install("postgresql.auto.conf", settings);
+        crate::node_process::send_signal(self.child.id(), libc::SIGHUP);
+    }
+
     /// Stops it without a checkpoint, and starts it again.
     pub fn crash(&mut self) {
         self.stop();

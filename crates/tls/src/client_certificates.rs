@@ -1,25 +1,23 @@
 //! The certificates of SQL clients. The handshake only proves that the client has the key. Its chain is checked at the login,
 //! where the rule that applies is known.
 
+use crate::x509::signature::{self, Verdict};
+use crate::x509::{Certificate, Purpose, RevocationList, TrustStore};
 use crate::{Result, error, provider};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, CertificateRevocationListDer, UnixTime};
 use std::sync::Arc;
 use tokio_rustls::rustls::client::danger::HandshakeSignatureValid;
-use tokio_rustls::rustls::crypto::{
-    WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature,
-};
+use tokio_rustls::rustls::crypto::WebPkiSupportedAlgorithms;
 use tokio_rustls::rustls::server::WebPkiClientVerifier;
 use tokio_rustls::rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use tokio_rustls::rustls::{
-    self, DigitallySignedStruct, DistinguishedName, RootCertStore, SignatureScheme,
+    DigitallySignedStruct, DistinguishedName, RootCertStore, SignatureScheme,
 };
-use x509_certificate::X509Certificate;
 
 const PEM_BYTES_MAX: usize = 256 << 10;
 
-/// A verifier without revocations, and one for each list: rustls would read only the first list of an authority.
-pub struct ClientAuthorities(Vec<Arc<dyn ClientCertVerifier>>);
+pub struct ClientAuthorities(TrustStore);
 
 impl ClientAuthorities {
     /// `pem` has the authorities' certificates, and any lists of revoked ones.
@@ -32,23 +30,33 @@ impl ClientAuthorities {
                 "the text must have no private key, and at most {PEM_BYTES_MAX} bytes"
             )));
         }
-        let pem =
-            Vec::from_iter(pem.lines().map(|line| line.trim_start_matches('\u{feff}').trim()))
-                .join("\n");
-        let mut roots = RootCertStore::empty();
-        for certificate in CertificateDer::pem_slice_iter(pem.as_bytes()) {
-            roots.add(certificate.map_err(error)?).map_err(error)?;
+        let mut listed = Vec::new();
+        for der in sections::<CertificateDer<'static>>(pem)? {
+            match Certificate::parse(&der) {
+                Ok(certificate) => listed.push(certificate),
+                // A stored setting may hold it, and an error would stop the logins of every method.
+                Err(cause) if RootCertStore::empty().add(der.clone()).is_ok() => {
+                    tracing::warn!(%cause, "ignored a malformed certificate of login_authorities");
+                }
+                Err(cause) => return Err(error(cause)),
+            }
         }
-        let revoked = CertificateRevocationListDer::pem_slice_iter(pem.as_bytes())
-            .map(|list| list.map_err(error))
-            .collect::<Result<Vec<_>>>()?;
-        let builder = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider())
-            .allow_unknown_revocation_status();
-        let lists = revoked.into_iter().map(Some).chain([None]);
-        lists
-            .map(|list| builder.clone().with_crls(list).build().map_err(error))
-            .collect::<Result<_>>()
-            .map(Self)
+        if !pem.contains("-----BEGIN CERTIFICATE-----") {
+            return Err(error("the text has no certificate"));
+        }
+        let lists = sections::<CertificateRevocationListDer<'static>>(pem)?;
+        let revocations =
+            lists.iter().map(|der| RevocationList::parse(der)).collect::<Result<_>>()?;
+        Ok(Self(TrustStore { listed, revocations, requires_lists: false }))
+    }
+
+    /// Nodes of format 8 parse the text with rustls, which refuses more, such as revocation lists of version 1.
+    pub fn is_readable_by_format_8(pem: &str) -> bool {
+        let (Ok(certificates), Ok(lists)) = (sections(pem), sections(pem)) else { return false };
+        let mut roots = RootCertStore::empty();
+        let (_, unreadable) = roots.add_parsable_certificates(certificates);
+        let builder = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider());
+        unreadable == 0 && builder.with_crls(lists).build().is_ok()
     }
 
     /// Returns the common name of the first certificate.
@@ -58,20 +66,18 @@ impl ClientAuthorities {
     pub fn verify(&self, chain: &[CertificateDer<'_>]) -> Result<Option<String>> {
         let (own, intermediates) =
             chain.split_first().ok_or_else(|| error("the client has sent no certificate"))?;
-        for verifier in &self.0 {
-            verifier.verify_client_cert(own, intermediates, UnixTime::now()).map_err(error)?;
-        }
-        Ok(X509Certificate::from_der(own)
-            .map_err(error)?
-            .subject_common_name()
-            .filter(|name| !name.contains('\0')))
+        Ok(self.0.verify(own, intermediates, Purpose::Client, UnixTime::now())?.common_name())
     }
+}
+
+/// The text may be indented, as in a SQL script.
+fn sections<T: PemObject>(pem: &str) -> Result<Vec<T>> {
+    let lines = Vec::from_iter(pem.lines().map(|line| line.trim_start_matches('\u{feff}').trim()));
+    T::pem_slice_iter(lines.join("\n").as_bytes()).map(|section| section.map_err(error)).collect()
 }
 
 #[derive(Debug)]
 pub(crate) struct ProofOfKey(pub WebPkiSupportedAlgorithms);
-
-type Verdict<T> = std::result::Result<T, rustls::Error>;
 
 impl ClientCertVerifier for ProofOfKey {
     fn client_auth_mandatory(&self) -> bool {
@@ -97,7 +103,7 @@ impl ClientCertVerifier for ProofOfKey {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Verdict<HandshakeSignatureValid> {
-        verify_tls12_signature(message, certificate, signed, &self.0)
+        signature::verify_tls12(message, certificate, signed)
     }
 
     fn verify_tls13_signature(
@@ -106,7 +112,7 @@ impl ClientCertVerifier for ProofOfKey {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Verdict<HandshakeSignatureValid> {
-        verify_tls13_signature(message, certificate, signed, &self.0)
+        signature::verify_tls13(message, certificate, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

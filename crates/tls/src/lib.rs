@@ -7,9 +7,10 @@
 //! end_point.rs hashes the server certificate for channel binding
 //! client.rs connects to a server outside the cluster
 //! client_certificates.rs checks those of SQL clients
+//! x509/ validates the chains of both as PostgreSQL does
 //! ```
 //!
-//! Invariants, as absences: no cryptography is implemented here, only put together from ring, rustls, rcgen, p256 and sha2; no
+//! Invariants, as absences: no cryptography is implemented here, only put together from ring, rustls, rcgen, p256, pkcs8 and sha2; no
 //! secret or derived key is written to disk or to the log; nothing here knows a protocol above TLS.
 
 mod authority;
@@ -17,13 +18,15 @@ mod client;
 mod client_certificates;
 mod end_point;
 mod files;
+mod node_verifier;
 mod nodes;
 mod renewed;
 mod secret;
 mod server;
+mod x509;
 
 pub use authority::Authority;
-pub use client::{ClientTls, Verification};
+pub use client::{ClientTls, ConnectError, Handshake, Verification, connect_with_system_roots};
 pub use client_certificates::ClientAuthorities;
 pub use nodes::{NodeSource, NodeTls};
 pub use rustls_pki_types::CertificateDer;
@@ -43,7 +46,7 @@ use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 pub const HANDSHAKE_BYTE: u8 = 0x16;
 
 /// A secret, certificate or key that cannot be read, made or used.
-#[derive(Debug, Error)]
+#[derive(Clone, Debug, Error)]
 #[error("TLS: {0}")]
 pub struct Error(String);
 

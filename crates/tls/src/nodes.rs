@@ -8,8 +8,8 @@
 //! sends one byte first, and a refusal fails the connection attempt instead of the first call.
 
 use crate::authority::Usage;
-use crate::client::{Verification, Verifier};
 use crate::files::{Certified, read_certificates};
+use crate::node_verifier::NodeVerifier;
 use crate::renewed::Renewed;
 use crate::{Authority, ClientStream, Result, ServerStream, error, provider};
 use rustls::client::danger::ServerCertVerifier;
@@ -168,7 +168,7 @@ impl Credential {
         let of_callers = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider())
             .build()
             .map_err(error)?;
-        let of_called = Verifier::new(Verification::Authority, roots);
+        let of_called = NodeVerifier::new(roots);
         let server_name = ServerName::try_from(name.as_str()).map_err(error)?;
         let (certificate, intermediates, now) = (&own.chain[0], &own.chain[1..], UnixTime::now());
         of_callers

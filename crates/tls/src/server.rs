@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
+use tokio_rustls::rustls::sign::SingleCertAndKey;
 
 /// Where the certificate comes from.
 pub enum ServerSource {
@@ -82,22 +83,21 @@ impl ServerTls {
 }
 
 fn present(source: &ServerSource, now: SystemTime) -> Result<Presented> {
-    let Certified { chain, key } = match source {
+    let certified = match source {
         ServerSource::Files { certificate, key } => Certified::read(certificate, key)?,
         ServerSource::Issued { authority, names } => authority.issue(names, Usage::Server, now)?,
         ServerSource::SelfSigned { directory } => Certified::self_signed(directory)?,
     };
-    let end_point_hash = chain.first().and_then(|certificate| end_point::hash(certificate));
+    let end_point_hash =
+        certified.chain.first().and_then(|certificate| end_point::hash(certificate));
+    let own = Arc::new(SingleCertAndKey::from(certified.into_signer()?));
     let builder = ServerConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
         .map_err(error)?;
     let verifier = Arc::new(ProofOfKey(provider().signature_verification_algorithms));
-    let asking = builder
-        .clone()
-        .with_client_cert_verifier(verifier)
-        .with_single_cert(chain.clone(), key.clone_key())
-        .map_err(error)?;
-    let config = builder.with_no_client_auth().with_single_cert(chain, key).map_err(error)?;
+    let asking =
+        builder.clone().with_client_cert_verifier(verifier).with_cert_resolver(own.clone());
+    let config = builder.with_no_client_auth().with_cert_resolver(own);
     let acceptor = |mut config: ServerConfig, protocol: &[u8]| {
         config.alpn_protocols = vec![protocol.to_vec()];
         TlsAcceptor::from(Arc::new(config))

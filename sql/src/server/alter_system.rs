@@ -38,6 +38,12 @@ impl Server {
                     .with_hint("Give every node the keys first. A node without them could not start again."));
             }
         }
+        if let Some((login::AUTHORITIES, pem)) = name.zip(value.as_deref())
+            && !pem.is_empty()
+            && !tls::ClientAuthorities::is_readable_by_format_8(pem)
+        {
+            self.require_feature(core_domain::Feature::LateSql)?;
+        }
         let mut roles = None;
         if name.is_some_and(|name| login::SETTINGS.contains(&name)) {
             roles = Some(self.catalog.refresh().await?);

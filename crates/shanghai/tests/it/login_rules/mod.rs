@@ -1,5 +1,6 @@
 //! psql 18 and the dashboard under `login_rules`, with servers that the tests start.
 
+mod chains;
 mod ldap;
 mod oauth;
 
