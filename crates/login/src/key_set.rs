@@ -1,9 +1,9 @@
 //! An issuer's public keys (RFC 7517). A token never chooses where they come from.
 
 use crate::Denial;
-use jsonwebtoken::DecodingKey;
 use jsonwebtoken::jwk::Jwk;
-use serde_json::Value;
+use jsonwebtoken::{Algorithm, DecodingKey};
+use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
 use url::{Host, Url};
@@ -21,7 +21,10 @@ pub(crate) enum Location {
     File(String),
     Url(Url),
     /// That of a document with `jwks_uri`.
-    Discovery(Url),
+    Discovery {
+        url: Url,
+        issuer: String,
+    },
 }
 
 pub(crate) struct KeySet {
@@ -33,8 +36,29 @@ pub(crate) struct KeySet {
 
 #[derive(Default)]
 struct Cache {
-    keys: Vec<Jwk>,
+    keys: Vec<Key>,
     fetched: Option<Instant>,
+}
+
+/// A key that may verify signatures.
+struct Key {
+    id: Option<String>,
+    /// Its `alg`, which restricts it to that algorithm (RFC 8725, 3.1).
+    algorithm: Value,
+    public: DecodingKey,
+}
+
+impl Key {
+    /// `None` for a key of an unknown kind or for another use (RFC 7517, 4.2 and 4.3).
+    fn parse(key: &Value) -> Option<Self> {
+        let (usage, operations) = (&key["use"], &key["key_ops"]);
+        let lists_verify = operations.as_array().is_some_and(|all| all.contains(&json!("verify")));
+        let may_verify =
+            (usage.is_null() || usage == "sig") && (operations.is_null() || lists_verify);
+        let jwk: Jwk = serde_json::from_value(key.clone()).ok().filter(|_| may_verify)?;
+        let public = DecodingKey::from_jwk(&jwk).ok()?;
+        Some(Self { id: jwk.common.key_id, algorithm: key["alg"].clone(), public })
+    }
 }
 
 impl KeySet {
@@ -42,22 +66,28 @@ impl KeySet {
         Self { location, cache: Mutex::default(), attempted: Mutex::default() }
     }
 
-    /// Without an id, all keys.
-    pub async fn named(&self, id: Option<&str>) -> Vec<DecodingKey> {
-        if self.cached(id, REFRESH_INTERVAL).await.is_empty() {
+    /// Without an id, all keys for that algorithm.
+    pub async fn named(&self, id: Option<&str>, algorithm: Algorithm) -> Vec<DecodingKey> {
+        if self.cached(id, algorithm, REFRESH_INTERVAL).await.is_empty() {
             self.refresh().await;
         }
-        self.cached(id, AGE_MAX).await
+        self.cached(id, algorithm, AGE_MAX).await
     }
 
-    async fn cached(&self, id: Option<&str>, age_max: Duration) -> Vec<DecodingKey> {
+    async fn cached(
+        &self,
+        id: Option<&str>,
+        algorithm: Algorithm,
+        age_max: Duration,
+    ) -> Vec<DecodingKey> {
         let cache = self.cache.lock().await;
         let is_fresh = cache.fetched.is_some_and(|at| at.elapsed() < age_max);
         cache
             .keys
             .iter()
-            .filter(|key| is_fresh && (id.is_none() || key.common.key_id.as_deref() == id))
-            .filter_map(|key| DecodingKey::from_jwk(key).ok())
+            .filter(|key| is_fresh && (id.is_none() || key.id.as_deref() == id))
+            .filter(|key| key.algorithm.is_null() || key.algorithm == json!(algorithm))
+            .map(|key| key.public.clone())
             .collect()
     }
 
@@ -77,7 +107,7 @@ impl KeySet {
         *attempted = Some(Instant::now());
     }
 
-    async fn fetch(&self) -> Result<Vec<Jwk>, Denial> {
+    async fn fetch(&self) -> Result<Vec<Key>, Denial> {
         let document = match &self.location {
             Location::File(path) => {
                 let text = tokio::fs::read_to_string(path)
@@ -86,20 +116,23 @@ impl KeySet {
                 serde_json::from_str(text.trim_start_matches('\u{feff}'))?
             }
             Location::Url(url) => get(url).await?,
-            Location::Discovery(url) => {
-                get(&secure_url(
-                    get(url).await?["jwks_uri"].as_str().ok_or("the issuer names no jwks_uri")?,
-                )?)
-                .await?
+            Location::Discovery { url, issuer } => {
+                let metadata = get(url).await?;
+                // RFC 8414, 3.3.
+                if metadata["issuer"] != *issuer {
+                    return Err(format!("{url} does not name {issuer} as its issuer").into());
+                }
+                let keys = metadata["jwks_uri"].as_str().ok_or("the issuer names no jwks_uri")?;
+                let keys = secure_url(keys)?;
+                if url.scheme() == "https" && keys.scheme() != "https" {
+                    return Err("the issuer's jwks_uri must use https".into());
+                }
+                get(&keys).await?
             }
         };
         let keys = document["keys"].as_array().ok_or("the document has no keys")?;
         // A key of an unknown kind does not spoil the others.
-        Ok(keys
-            .iter()
-            .filter(|key| key["use"] != "enc")
-            .filter_map(|key| serde_json::from_value(key.clone()).ok())
-            .collect())
+        Ok(keys.iter().filter_map(Key::parse).collect())
     }
 }
 

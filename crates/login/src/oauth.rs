@@ -3,12 +3,12 @@
 use crate::key_set::{self, KeySet, Location};
 use crate::lines::Options;
 use crate::{Denial, invalid, signatures};
-use jsonwebtoken::errors::ErrorKind;
-use jsonwebtoken::{Validation, decode, decode_header};
+use jsonwebtoken::{crypto, dangerous, decode_header};
 use serde_json::{Value, json};
+use std::time::UNIX_EPOCH;
 
 /// For clocks that differ.
-const LEEWAY_SECONDS: u64 = 30;
+const LEEWAY_SECONDS: f64 = 30.0;
 
 pub struct OAuth {
     issuer: String,
@@ -30,7 +30,7 @@ impl OAuth {
         let location = match options.take("jwks") {
             Some(path) if path.starts_with('/') => Location::File(path),
             Some(text) => Location::Url(url(&text)?),
-            None => Location::Discovery(url(&discovery(&issuer))?),
+            None => Location::Discovery { url: url(&discovery(&issuer))?, issuer: issuer.clone() },
         };
         Ok(Self {
             issuer,
@@ -51,7 +51,8 @@ impl OAuth {
     /// # Errors
     /// The token is not valid now, not the issuer's, or not for this audience and these scopes.
     pub async fn check(&self, token: &str) -> Result<String, Denial> {
-        let claims = self.verified_claims(token).await?;
+        let claims = self.signed_claims(token).await?;
+        self.check_registered_claims(&claims)?;
         let granted: Vec<&str> = match claims.get("scope").or(claims.get("scp")) {
             Some(Value::String(words)) => words.split(' ').collect(),
             Some(Value::Array(all)) => all.iter().filter_map(Value::as_str).collect(),
@@ -70,23 +71,39 @@ impl OAuth {
         Ok(identity.ok_or_else(|| format!("the token lacks the claim {}", self.claim))?.to_owned())
     }
 
-    async fn verified_claims(&self, token: &str) -> Result<Value, Denial> {
+    /// RFC 7519, 4.1. jsonwebtoken's own checks cannot read a fractional time under serde_json's `arbitrary_precision`.
+    fn check_registered_claims(&self, claims: &Value) -> Result<(), Denial> {
+        if claims["iss"] != self.issuer {
+            return Err("the token is of another issuer".into());
+        }
+        let audiences = match &claims["aud"] {
+            Value::Array(all) => all.as_slice(),
+            one => std::slice::from_ref(one),
+        };
+        if !audiences.iter().any(|audience| *audience == self.audience) {
+            return Err("the token is for another audience".into());
+        }
+        let now = UNIX_EPOCH.elapsed()?.as_secs_f64();
+        let time = |name: &str| {
+            claims[name].as_f64().ok_or_else(|| format!("the token's {name} is not a number"))
+        };
+        if time("exp")? <= now - LEEWAY_SECONDS {
+            return Err("the token has expired".into());
+        }
+        if claims.get("nbf").is_some() && time("nbf")? > now + LEEWAY_SECONDS {
+            return Err("the token is not yet valid".into());
+        }
+        Ok(())
+    }
+
+    async fn signed_claims(&self, token: &str) -> Result<Value, Denial> {
+        const MALFORMED: &str = "the token is no signed JSON Web Token";
         signatures::install();
-        let header = decode_header(token).map_err(|_| "the token is no signed JSON Web Token")?;
-        let mut validation = Validation::new(header.alg);
-        validation.set_required_spec_claims(&["exp", "iss", "aud"]);
-        validation.set_issuer(&[&self.issuer]);
-        validation.set_audience(&[&self.audience]);
-        (validation.validate_nbf, validation.leeway) = (true, LEEWAY_SECONDS);
-        for key in self.keys.named(header.kid.as_deref()).await {
-            match decode(token, &key, &validation) {
-                Ok(verified) => return Ok(verified.claims),
-                Err(error)
-                    if matches!(
-                        error.kind(),
-                        ErrorKind::InvalidSignature | ErrorKind::InvalidAlgorithm
-                    ) => {}
-                Err(error) => return Err(error.into()),
+        let header = decode_header(token).map_err(|_| MALFORMED)?;
+        let (message, signature) = token.rsplit_once('.').ok_or(MALFORMED)?;
+        for key in self.keys.named(header.kid.as_deref(), header.alg).await {
+            if matches!(crypto::verify(signature, message.as_bytes(), &key, header.alg), Ok(true)) {
+                return Ok(dangerous::insecure_decode_claims(token)?);
             }
         }
         Err("no key of the issuer has signed the token".into())

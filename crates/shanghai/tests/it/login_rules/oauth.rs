@@ -43,8 +43,19 @@ impl Issuer {
         )
         .unwrap();
         let shared = json!({ "kty": "oct", "kid": "shared", "k": BASE64.encode("public") });
-        let keys = json!({ "keys": [{ "kty": "unknown" }, shared, { "kty": "RSA", "kid": key, "n": BASE64.encode(modulus), "e": "AQAB" }] });
-        fs::write(self.pki.path("keys"), keys.to_string()).unwrap();
+        let mut keys = vec![json!({ "kty": "unknown" }), shared];
+        for mut own in [
+            json!({ "kid": key }),
+            json!({ "kid": "restricted", "alg": "RS256", "key_ops": ["verify"], "use": "sig" }),
+            json!({ "kid": "other algorithm", "alg": "PS256" }),
+            json!({ "kid": "other operation", "key_ops": ["encrypt"] }),
+            json!({ "kid": "other use", "use": "tls" }),
+        ] {
+            (own["kty"], own["e"]) = (json!("RSA"), json!("AQAB"));
+            own["n"] = json!(BASE64.encode(&modulus));
+            keys.push(own);
+        }
+        fs::write(self.pki.path("keys"), json!({ "keys": keys }).to_string()).unwrap();
     }
 
     /// `changes` replace Ann's claims, and a null removes one. `signer` has the options of `openssl dgst`.
@@ -64,6 +75,20 @@ impl Issuer {
 
 fn now() -> u64 {
     UNIX_EPOCH.elapsed().unwrap().as_secs()
+}
+
+#[test]
+fn the_discovery_document_must_name_the_rules_issuer() {
+    let (node, issuer) = (crate::node(), Issuer::start());
+    issuer.publish("old");
+    psql(&node.server(), "CREATE USER ann");
+    for (path, is_admitted) in [("", true), ("/tenant", false)] {
+        let url = format!("{}{path}", issuer.url);
+        set_rules(&node, &format!("host all all all oauth issuer={url} audience=db scope=sql"));
+        let token =
+            issuer.token("RS256", "old", "-sign old.key", json!({ "iss": url, "sub": "ann" }));
+        assert_eq!(cookie(&node, "ann", &token).is_some(), is_admitted, "{url}");
+    }
 }
 
 #[test]
@@ -103,9 +128,20 @@ fn only_the_issuers_current_tokens_log_in() {
     let with = |changes| issuer.token("RS256", "old", "-sign old.key", changes);
     let valid = with(json!({}));
     assert_eq!(present(&valid), Ok("oauth:ann@corp".to_owned()), "{}", node.log_tail());
+    let named = |id| issuer.token("RS256", id, "-sign old.key", json!({}));
+    present(&named("restricted")).unwrap();
+    present(&with(json!({ "exp": now() as f64 + 600.5, "nbf": 0.5, "aud": "db" }))).unwrap();
     for token in [
         with(json!({ "exp": now() - 60 })),
         with(json!({ "exp": null })),
+        with(json!({ "exp": now() as f64 - 60.5 })),
+        with(json!({ "exp": (now() + 600).to_string() })),
+        with(json!({ "nbf": now() as f64 + 600.5 })),
+        with(json!({ "nbf": "soon" })),
+        with(json!({ "iss": [issuer.url] })),
+        named("other algorithm"),
+        named("other operation"),
+        named("other use"),
         with(json!({ "nbf": now() + 600 })),
         with(json!({ "iss": "https://other.invalid" })),
         with(json!({ "aud": "mail" })),
