@@ -3,15 +3,13 @@
 //! tokio-postgres has no replication mode, so this is built on its protocol crate.
 
 use crate::reader::Reader;
-use crate::{ConnInfo, Error, Feedback, Frame, Result, login};
+use crate::{ConnInfo, Error, Feedback, Frame, Result, connect};
 use bytes::{Buf, Bytes, BytesMut};
 use futures::future::BoxFuture;
 use postgres_protocol::message::frontend;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Far above the text of any two rows that Shanghai can store.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
 const RESULT_BYTES_MAX: usize = 256 << 20;
@@ -66,19 +64,7 @@ impl Client {
     /// # Errors
     /// That of the last server.
     pub async fn connect(info: &ConnInfo, mode: Mode, dialer: Option<&Dialer>) -> Result<Self> {
-        let seconds = info.get("connect_timeout").and_then(|text| text.parse().ok());
-        let timeout =
-            seconds.filter(|seconds| *seconds > 0).map_or(CONNECT_TIMEOUT, Duration::from_secs);
-        let timed_out = Error::new("08006", "the connection attempt timed out");
-        let mut failure = timed_out.clone();
-        for server in info.servers()? {
-            let attempt = tokio::time::timeout(timeout, login::log_in(info, server, mode, dialer));
-            match attempt.await.unwrap_or_else(|_| Err(timed_out.clone())) {
-                Err(error) if error.is_transient() => failure = error,
-                outcome => return outcome,
-            }
-        }
-        Err(failure)
+        connect::connect(info, mode, dialer).await
     }
 
     pub(crate) fn new(socket: Box<dyn Socket>) -> Self {

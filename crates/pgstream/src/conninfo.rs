@@ -1,30 +1,14 @@
 //! Connection strings in libpq's two forms: `host=a dbname=b` and `postgresql://a/b` (manual, 32.1.1).
 
+use crate::keywords::{self, KEYWORDS, Kind, unsupported};
 use crate::{Error, Result};
 use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::ops::RangeInclusive;
 use std::str::FromStr;
 
 const BYTES_MAX: usize = 8 << 10;
 const DEFAULT_PORT: u16 = 5432;
-
-/// Each with the values that it may have; any, if there are none.
-const OPTIONS: [(&str, &[&str]); 15] = [
-    ("application_name", &[]),
-    ("channel_binding", &["disable", "prefer", "require"]),
-    ("connect_timeout", &[]),
-    ("dbname", &[]),
-    ("gssencmode", &["disable", "prefer"]),
-    ("host", &[]),
-    ("options", &[]),
-    ("password", &[]),
-    ("port", &[]),
-    ("sslcert", &[]),
-    ("sslkey", &[]),
-    ("sslmode", &["disable", "allow", "prefer", "require", "verify-ca", "verify-full"]),
-    ("sslrootcert", &[]),
-    ("target_session_attrs", &["any"]),
-    ("user", &[]),
-];
 
 /// It is neither `Debug` nor `Display`, so that its password reaches no log.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -32,6 +16,24 @@ pub struct ConnInfo {
     options: BTreeMap<&'static str, String>,
     /// The login fails unless the server asks for the password.
     pub requires_password: bool,
+    /// Nodes of format 8 cannot parse the string.
+    pub needs_format_9: bool,
+}
+
+/// One entry of the lists `host`, `hostaddr` and `port`.
+#[derive(Clone, Copy)]
+pub(crate) struct Host<'a> {
+    pub name: &'a str,
+    /// False if `name` only repeats `hostaddr`.
+    pub is_named: bool,
+    pub address: Option<IpAddr>,
+    pub port: u16,
+}
+
+impl Host<'_> {
+    pub fn is_unix_socket(&self) -> bool {
+        self.address.is_none() && self.name.starts_with(['/', '@'])
+    }
 }
 
 impl ConnInfo {
@@ -54,8 +56,17 @@ impl ConnInfo {
 
     /// Whether connecting reads files that the string names.
     pub fn names_files(&self) -> bool {
-        self.get("sslcert").or(self.get("sslkey")).is_some()
-            || self.get("sslrootcert").is_some_and(|roots| roots != "system")
+        KEYWORDS.iter().any(|(name, _)| self.file(name).is_some())
+    }
+
+    pub fn has_secrets(&self) -> bool {
+        KEYWORDS.iter().any(|(name, kind)| *kind == Kind::Secret && self.get(name).is_some())
+    }
+
+    #[must_use]
+    pub fn without_secrets(mut self) -> Self {
+        self.options.retain(|name, _| !KEYWORDS.contains(&(*name, Kind::Secret)));
+        self
     }
 
     /// The form with keywords, including the password.
@@ -67,31 +78,105 @@ impl ConnInfo {
         options.collect::<Vec<_>>().join(" ")
     }
 
-    /// In the order in which they are tried. A host that begins with a slash is the directory of a Unix socket.
-    pub(crate) fn servers(&self) -> Result<Vec<(&str, u16)>> {
-        let hosts: Vec<&str> = self.get("host").unwrap_or("localhost").split(',').collect();
-        let port =
-            |text: &str| if text.is_empty() { Some(DEFAULT_PORT) } else { text.parse().ok() };
-        let ports: Option<Vec<u16>> =
-            self.get("port").unwrap_or_default().split(',').map(port).collect();
-        let ports = ports.filter(|ports| ports.len() == 1 || ports.len() == hosts.len());
-        let ports =
-            ports.ok_or_else(|| invalid("it needs one port number, or one for each host"))?;
-        Ok(hosts.into_iter().zip(ports.into_iter().cycle()).collect())
+    /// Only an option of the kind `File` gives a path, so that none escapes [`names_files`](Self::names_files).
+    pub(crate) fn file(&self, name: &str) -> Option<&str> {
+        let path = self.get(name).filter(|_| KEYWORDS.contains(&(name, Kind::File)));
+        path.filter(|path| (name, *path) != ("sslrootcert", "system"))
+    }
+
+    pub(crate) fn integer(&self, name: &str) -> Option<i32> {
+        self.get(name)?.trim().parse().ok()
+    }
+
+    pub(crate) fn ssl_mode(&self) -> &str {
+        let has_system_roots = self.get("sslrootcert") == Some("system");
+        self.get("sslmode").unwrap_or(if has_system_roots { "verify-full" } else { "prefer" })
+    }
+
+    pub(crate) fn requires_tls(&self) -> bool {
+        !matches!(self.ssl_mode(), "disable" | "allow" | "prefer")
+    }
+
+    /// Their minor numbers.
+    pub(crate) fn tls_versions(&self) -> RangeInclusive<usize> {
+        let bound = |name| self.get(name).and_then(keywords::tls_version);
+        bound("ssl_min_protocol_version").unwrap_or(2)
+            ..=bound("ssl_max_protocol_version").unwrap_or(3)
+    }
+
+    /// The minor numbers of PostgreSQL's protocol 3.
+    pub(crate) fn protocol_versions(&self) -> RangeInclusive<u16> {
+        let bound = |name| self.get(name).map(|version| if version == "3.0" { 0 } else { 2 });
+        let lowest = bound("min_protocol_version").unwrap_or(0);
+        lowest..=bound("max_protocol_version").unwrap_or(lowest)
+    }
+
+    pub(crate) fn hosts(&self) -> Result<Vec<Host<'_>>> {
+        let [names, addresses, ports] = ["host", "hostaddr", "port"]
+            .map(|name| Vec::from_iter(self.get(name).unwrap_or_default().split(',')));
+        let count = names.len().max(addresses.len());
+        if names.len() != addresses.len() && names != [""] && addresses != [""] {
+            return Err(invalid("it needs one hostaddr for each host"));
+        }
+        let wrong_ports = || invalid("it needs one port number, or one for each host");
+        if ports.len() != 1 && ports.len() != count {
+            return Err(wrong_ports());
+        }
+        let hosts = (0..count).map(|at| {
+            let [name, address, port] = [&names, &addresses, &ports]
+                .map(|list| Some(list[at % list.len()]).filter(|item| !item.is_empty()));
+            Ok(Host {
+                name: name.or(address).unwrap_or("localhost"),
+                is_named: name.is_some() || address.is_none(),
+                address: address
+                    .map(str::parse)
+                    .transpose()
+                    .map_err(|_| invalid("hostaddr must be an IP address"))?,
+                port: port
+                    .map_or(Ok(DEFAULT_PORT), |port| port.trim().parse())
+                    .map_err(|_| wrong_ports())?,
+            })
+        });
+        hosts.collect()
     }
 
     fn set(&mut self, name: &str, value: String) -> Result<()> {
-        // An unknown name may be the rest of an unquoted password.
-        let Some((name, allowed)) = OPTIONS.iter().find(|(known, _)| *known == name) else {
-            return Err(invalid(&format!(
-                "the options are {}",
-                OPTIONS.map(|(name, _)| name).join(", ")
-            )));
-        };
-        if !allowed.is_empty() && !allowed.contains(&value.as_str()) {
-            return Err(invalid(&format!("{name} must be one of {}", allowed.join(", "))));
+        self.needs_format_9 |= !keywords::is_known_to_format_8(name, &value)
+            || name == "port" && value.contains(char::is_whitespace);
+        if name == "requiressl" {
+            let mode = if value.starts_with('1') { "require" } else { "prefer" };
+            return self.set("sslmode", mode.to_owned());
         }
-        self.options.insert(name, value);
+        // An unknown name may be the rest of an unquoted password.
+        let Some(&(name, kind)) = KEYWORDS.iter().find(|(known, _)| *known == name) else {
+            return Err(invalid("an option is not one of libpq's keywords"));
+        };
+        kind.check(name, &value)?;
+        if kind != Kind::Overridden {
+            self.options.insert(name, value);
+        }
+        Ok(())
+    }
+
+    /// The checks that go beyond a keyword's kind.
+    fn check(&self) -> Result<()> {
+        self.hosts()?;
+        keywords::allowed_methods(self.get("require_auth"))?;
+        if self.get("gssencmode") == Some("require") {
+            return Err(unsupported("gssencmode=require"));
+        }
+        if self.get("sslnegotiation") == Some("direct") && !self.requires_tls() {
+            return Err(invalid("sslnegotiation=direct needs sslmode=require or stronger"));
+        }
+        if self.protocol_versions().is_empty() {
+            return Err(invalid("min_protocol_version is above max_protocol_version"));
+        }
+        if self.tls_versions().is_empty() {
+            return Err(invalid("ssl_min_protocol_version is above ssl_max_protocol_version"));
+        }
+        if *self.tls_versions().end() < 2 {
+            return Err(unsupported("ssl_max_protocol_version below TLSv1.2"));
+        }
         Ok(())
     }
 
@@ -142,10 +227,17 @@ impl ConnInfo {
             ("port", &ports),
             ("dbname", database),
         ];
+        if query.split_terminator('&').any(|pair| !pair.contains('=')) {
+            return Err(invalid("an option lacks \"=\""));
+        }
         let listed = query.split_terminator('&').map(|pair| cut(pair, '='));
         for (name, value) in fixed.into_iter().chain(listed) {
-            let value = percent_encoding::percent_decode_str(value).decode_utf8();
-            self.set(name, value.map_err(|_| invalid("it is not UTF-8"))?.into_owned())?;
+            self.needs_format_9 |= name == "ssl" || name.contains('%');
+            match (decode(name)?.as_str(), decode(value)?) {
+                // JDBC's spelling.
+                ("ssl", value) if value == "true" => self.set("sslmode", "require".to_owned())?,
+                (name, value) => self.set(name, value)?,
+            }
         }
         Ok(())
     }
@@ -163,12 +255,18 @@ impl FromStr for ConnInfo {
             Some(url) => info.read_url(url)?,
             None => info.read_keywords(text)?,
         }
-        info.servers()?;
+        info.check()?;
         Ok(info)
     }
 }
 
-fn invalid(why: &str) -> Error {
+fn decode(text: &str) -> Result<String> {
+    let decoded = percent_encoding::percent_decode_str(text).decode_utf8().ok();
+    let decoded = decoded.filter(|text| !text.contains('\0'));
+    Ok(decoded.ok_or_else(|| invalid("it is not UTF-8, or has %00"))?.into_owned())
+}
+
+pub(crate) fn invalid(why: &str) -> Error {
     Error::new("42601", format!("invalid connection string syntax: {why}"))
 }
 
@@ -181,8 +279,24 @@ mod tests {
         let url: ConnInfo =
             "postgres://u:p%27%20@?%5C@a:1,[::1]/d?sslmode=require".parse().unwrap();
         assert_eq!(url.get("password"), Some("p' @?\\"));
-        assert_eq!(url.servers().unwrap(), [("a", 1), ("::1", 5432)]);
+        let hosts = url.hosts().unwrap().into_iter().map(|host| (host.name, host.port));
+        assert_eq!(Vec::from_iter(hosts), [("a", 1), ("::1", 5432)]);
         assert!(url.to_secret_string().parse::<ConnInfo>().unwrap() == url);
+    }
+
+    #[test]
+    fn spellings_that_format_8_lacks_are_marked() {
+        let is_marked = |text: &str| text.parse::<ConnInfo>().unwrap().needs_format_9;
+        assert!(!is_marked("postgres://u:p@a:1,b/d?sslmode=require&target_session_attrs=any"));
+        for text in [
+            "client_encoding=UTF8",
+            "target_session_attrs=primary",
+            "requiressl=1",
+            "postgres://?ssl=true",
+            "postgres://?%75ser=a",
+        ] {
+            assert!(is_marked(text), "{text}");
+        }
     }
 
     #[test]

@@ -4,8 +4,9 @@
 //! command.rs   the commands of a replication connection
 //! frame.rs     what the two ends exchange after START_REPLICATION
 //! pgoutput.rs  the messages within those frames
-//! conninfo.rs  connection strings
-//! client.rs    a connection to a publisher        login.rs  TLS and authentication
+//! conninfo.rs  connection strings                 keywords.rs  their options
+//! client.rs    a connection to a publisher
+//! connect.rs   tries its hosts: socket.rs, then encryption.rs, then login.rs with password_file.rs
 //! ```
 //!
 //! Invariants, as absences: nothing here knows the catalog or the keyspace, or reads the environment; no error repeats a
@@ -13,11 +14,16 @@
 
 mod client;
 mod command;
+mod connect;
 mod conninfo;
+mod encryption;
 mod frame;
+mod keywords;
 mod login;
+mod password_file;
 pub mod pgoutput;
 mod reader;
+mod socket;
 
 pub use client::{Client, Dialer, Mode, Socket, TextRow};
 pub use command::{Command, Snapshot};

@@ -1,26 +1,20 @@
-//! From a socket to a session: TLS, the start-up message and authentication.
+//! From a socket to a session: the start-up message and authentication.
 
 use crate::client::{server_error, unexpected};
+use crate::conninfo::Host;
 use crate::reader::Reader;
-use crate::{Client, ConnInfo, Dialer, Error, Mode, Result, Socket};
-use bytes::{Bytes, BytesMut};
+use crate::{Client, ConnInfo, Error, Mode, Socket, keywords, password_file};
+use bytes::Bytes;
 use postgres_protocol::authentication::md5_hash;
 use postgres_protocol::authentication::sasl::{
     ChannelBinding, SCRAM_SHA_256, SCRAM_SHA_256_PLUS, ScramSha256,
 };
 use postgres_protocol::message::frontend;
-use socket2::{SockRef, TcpKeepalive};
-use std::path::Path;
-use std::time::Duration;
-use tls::{ClientTls, Verification};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpStream, UnixStream};
-
-const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
+use tls::Handshake;
 
 /// They override the defaults of the server, the database and the role, so that values read back as they were, no user's object
 /// captures a name, and no policy hides rows silently.
-const SETTINGS: [(&str, &str); 14] = [
+const SETTINGS: [(&str, &str); 13] = [
     ("client_encoding", "UTF8"),
     ("DateStyle", "ISO"),
     ("IntervalStyle", "postgres"),
@@ -30,7 +24,6 @@ const SETTINGS: [(&str, &str); 14] = [
     ("standard_conforming_strings", "on"),
     ("search_path", "pg_catalog"),
     ("row_security", "off"),
-    ("default_transaction_read_only", "off"),
     ("statement_timeout", "0"),
     ("lock_timeout", "0"),
     ("idle_session_timeout", "0"),
@@ -41,126 +34,168 @@ const SETTINGS: [(&str, &str); 14] = [
 const OK: u32 = 0;
 const CLEARTEXT: u32 = 3;
 const MD5: u32 = 5;
+const GSS: u32 = 7;
+const SSPI: u32 = 9;
 const SASL: u32 = 10;
 
+/// Why an attempt to log in has ended.
+pub(crate) enum Failure {
+    /// The server may still admit the client with the other kind of encryption.
+    Refused(Error),
+    Final(Error),
+}
+
+impl Failure {
+    pub fn into_error(self) -> Error {
+        let (Self::Refused(error) | Self::Final(error)) = self;
+        error
+    }
+}
+
+impl<E: Into<Error>> From<E> for Failure {
+    fn from(error: E) -> Self {
+        Self::Final(error.into())
+    }
+}
+
+type Result<T> = std::result::Result<T, Failure>;
+
 pub(crate) async fn log_in(
+    socket: Box<dyn Socket>,
+    handshake: Handshake,
     info: &ConnInfo,
-    (host, port): (&str, u16),
+    host: Host<'_>,
     mode: Mode,
-    dialer: Option<&Dialer>,
 ) -> Result<Client> {
-    let socket = match dialer {
-        Some(dial) => dial(host, port).await?,
-        None => dial(host, port).await?,
-    };
-    let (socket, end_point) = secure(socket, info, host).await?;
+    if info.get("sslcertmode") == Some("require") && !handshake.has_sent_certificate {
+        let message = "sslcertmode=require, and no client certificate was asked for and sent";
+        return Err(Failure::Refused(Error::new("28000", message)));
+    }
     let mut client = Client::new(socket);
-    let named = [
-        ("user", "user"),
-        ("database", "dbname"),
-        ("options", "options"),
-        ("application_name", "application_name"),
-    ];
-    let mut parameters = Vec::from(SETTINGS);
-    parameters.extend(named.iter().filter_map(|(name, option)| Some((*name, info.get(option)?))));
-    parameters.extend((mode == Mode::Replication).then_some(("replication", "database")));
-    client.send(|out| frontend::startup_message(parameters, out)).await?;
-    authenticate(&mut client, info, end_point).await?;
+    let first = start(&mut client, info, mode).await?;
+    authenticate(&mut client, info, host, first, handshake.end_point_hash).await?;
     client.until_ready().await?;
     Ok(client)
 }
 
-async fn dial(host: &str, port: u16) -> std::io::Result<Box<dyn Socket>> {
-    if host.starts_with('/') {
-        return Ok(Box::new(UnixStream::connect(format!("{host}/.s.PGSQL.{port}")).await?));
+/// Returns the server's first request.
+async fn start(client: &mut Client, info: &ConnInfo, mode: Mode) -> Result<(u32, Bytes)> {
+    let asks_if_read_only =
+        matches!(info.get("target_session_attrs"), Some("read-write" | "read-only"));
+    let optional = [
+        ("user", info.get("user")),
+        ("database", info.get("dbname")),
+        ("options", info.get("options")),
+        (
+            "application_name",
+            info.get("application_name").or(info.get("fallback_application_name")),
+        ),
+        ("replication", (mode == Mode::Replication).then_some("database")),
+        ("default_transaction_read_only", (!asks_if_read_only).then_some("off")),
+    ];
+    let mut parameters = Vec::from(SETTINGS);
+    parameters.extend(optional.into_iter().filter_map(|(name, value)| Some((name, value?))));
+    let versions = info.protocol_versions();
+    client
+        .send(|out| {
+            frontend::startup_message(parameters, out)?;
+            // The minor version follows the length and the major version.
+            out[6..8].copy_from_slice(&versions.end().to_be_bytes());
+            Ok(())
+        })
+        .await?;
+    match client.receive().await? {
+        (b'v', body) => {
+            if !versions.contains(&(Reader(body).u32()? as u16)) {
+                return Err(Error::new(
+                    "08001",
+                    "the server's protocol is below min_protocol_version",
+                )
+                .into());
+            }
+            request(client).await
+        }
+        message => as_request(message),
     }
-    let socket = TcpStream::connect((host, port)).await?;
-    socket.set_nodelay(true)?;
-    let keepalive =
-        TcpKeepalive::new().with_time(KEEPALIVE_INTERVAL).with_interval(KEEPALIVE_INTERVAL);
-    SockRef::from(&socket).set_tcp_keepalive(&keepalive)?;
-    Ok(Box::new(socket))
 }
 
-/// Also returns the hash of the server's certificate, for channel binding.
-async fn secure(
-    mut socket: Box<dyn Socket>,
-    info: &ConnInfo,
-    host: &str,
-) -> Result<(Box<dyn Socket>, Option<Vec<u8>>)> {
-    let roots = info.get("sslrootcert");
-    let mode = info.get("sslmode").unwrap_or(if roots == Some("system") {
-        "verify-full"
-    } else {
-        "prefer"
-    });
-    if mode == "disable" || host.starts_with('/') {
-        return Ok((socket, None));
+/// Refuses a method before any password is sent.
+fn check_method(info: &ConnInfo, method: &str, binds_channel: bool) -> crate::Result<()> {
+    if !keywords::allowed_methods(info.get("require_auth"))?.contains(&method) {
+        return Err(Error::new(
+            "28000",
+            format!("require_auth does not allow the server's method, {method}"),
+        ));
     }
-    let mut request = BytesMut::new();
-    frontend::ssl_request(&mut request);
-    socket.write_all(&request).await?;
-    match (socket.read_u8().await?, mode) {
-        (b'S', _) => {}
-        (b'N', "allow" | "prefer") => return Ok((socket, None)),
-        _ => return Err(Error::new("08001", "the server does not offer TLS")),
-    }
-    let roots_file = roots.filter(|roots| *roots != "system").map(Path::new);
-    let verification = match (mode, roots) {
-        ("allow" | "prefer" | "require", None) => Verification::None,
-        // Anyone can get a certificate from a public authority, so there the name must match too.
-        _ if mode == "verify-full" || roots_file.is_none() => Verification::Full,
-        _ => Verification::Authority,
-    };
-    let identity = info.get("sslcert").map(Path::new).zip(info.get("sslkey").map(Path::new));
-    let secured =
-        ClientTls { verification, roots: roots_file, identity }.connect(host, socket).await;
-    let (stream, end_point) = secured.map_err(|error| Error::new("08001", error.to_string()))?;
-    Ok((Box::new(stream), end_point))
-}
-
-async fn authenticate(
-    client: &mut Client,
-    info: &ConnInfo,
-    end_point: Option<Vec<u8>>,
-) -> Result<()> {
-    let password = || {
-        let missing = || {
-            Error::new(
-                "28P01",
-                "the server asks for a password, and the connection string has none",
-            )
-        };
-        info.get("password").map(str::as_bytes).ok_or_else(missing)
-    };
-    let (method, data) = request(client).await?;
-    let end_point = end_point.filter(|_| info.get("channel_binding") != Some("disable"));
-    let offers_binding = method == SASL
-        && data.split(|byte| *byte == 0).any(|name| name == SCRAM_SHA_256_PLUS.as_bytes());
-    if info.get("channel_binding") == Some("require") && !(offers_binding && end_point.is_some()) {
+    if info.get("channel_binding") == Some("require") && !binds_channel {
         return Err(Error::new(
             "28000",
             "channel binding is required, and the server does not offer it",
         ));
     }
-    match method {
-        OK if info.requires_password => {
+    if info.requires_password && method == "none" {
+        return Err(Error::new(
+            "2F003",
+            "password is required, and the server has not asked for it",
+        ));
+    }
+    Ok(())
+}
+
+async fn password(info: &ConnInfo, host: Host<'_>) -> crate::Result<Vec<u8>> {
+    match (info.get("password"), info.file("passfile")) {
+        (Some(password), _) => Ok(password.into()),
+        (None, Some(path)) => Ok(password_file::look_up(path, info, host).await?.into()),
+        (None, None) => Err(Error::new(
+            "28P01",
+            "the server asks for a password, and the connection string has none",
+        )),
+    }
+}
+
+async fn authenticate(
+    client: &mut Client,
+    info: &ConnInfo,
+    host: Host<'_>,
+    (code, data): (u32, Bytes),
+    end_point: Option<Vec<u8>>,
+) -> Result<()> {
+    let end_point = end_point.filter(|_| info.get("channel_binding") != Some("disable"));
+    let offers = |mechanism: &str| {
+        code == SASL && data.split(|byte| *byte == 0).any(|name| name == mechanism.as_bytes())
+    };
+    let offers_binding = offers(SCRAM_SHA_256_PLUS);
+    let offers_scram = offers_binding || offers(SCRAM_SHA_256);
+    let method = match code {
+        OK => "none",
+        CLEARTEXT => "password",
+        MD5 => "md5",
+        GSS => "gss",
+        SSPI => "sspi",
+        SASL if offers_scram => "scram-sha-256",
+        SASL if offers("OAUTHBEARER") => "oauth",
+        _ => {
             return Err(Error::new(
-                "2F003",
-                "password is required, and the server has not asked for it",
-            ));
+                "0A000",
+                format!("authentication method {code} is not supported"),
+            )
+            .into());
         }
+    };
+    check_method(info, method, offers_binding && end_point.is_some())?;
+    match code {
         OK => return Ok(()),
         CLEARTEXT => {
-            let password = password()?;
-            client.send(|out| frontend::password_message(password, out)).await?;
+            let password = password(info, host).await?;
+            client.send(|out| frontend::password_message(&password, out)).await?;
         }
         MD5 => {
-            let user = info.get("user").unwrap_or_default();
-            let hash = md5_hash(user.as_bytes(), password()?, Reader(data).u32()?.to_be_bytes());
+            let (user, password) =
+                (info.get("user").unwrap_or_default(), password(info, host).await?);
+            let hash = md5_hash(user.as_bytes(), &password, Reader(data).u32()?.to_be_bytes());
             client.send(|out| frontend::password_message(hash.as_bytes(), out)).await?;
         }
-        SASL => {
+        SASL if offers_scram => {
             let (mechanism, binding) = match end_point {
                 Some(hash) if offers_binding => {
                     (SCRAM_SHA_256_PLUS, ChannelBinding::tls_server_end_point(hash))
@@ -168,7 +203,7 @@ async fn authenticate(
                 Some(_) => (SCRAM_SHA_256, ChannelBinding::unrequested()),
                 None => (SCRAM_SHA_256, ChannelBinding::unsupported()),
             };
-            let mut scram = ScramSha256::new(password()?, binding);
+            let mut scram = ScramSha256::new(&password(info, host).await?, binding);
             client
                 .send(|out| frontend::sasl_initial_response(mechanism, scram.message(), out))
                 .await?;
@@ -176,26 +211,35 @@ async fn authenticate(
             client.send(|out| frontend::sasl_response(scram.message(), out)).await?;
             scram.finish(&request(client).await?.1)?;
         }
-        other => {
+        _ => {
             return Err(Error::new(
                 "0A000",
-                format!("authentication method {other} is not supported"),
-            ));
+                format!("authentication method {method} is not supported"),
+            )
+            .into());
         }
     }
     match request(client).await? {
         (OK, _) => Ok(()),
-        _ => Err(unexpected(b'R')),
+        _ => Err(unexpected(b'R').into()),
     }
 }
 
 async fn request(client: &mut Client) -> Result<(u32, Bytes)> {
-    match client.receive().await? {
+    as_request(client.receive().await?)
+}
+
+fn as_request(message: (u8, Bytes)) -> Result<(u32, Bytes)> {
+    match message {
         (b'R', body) => {
             let mut input = Reader(body);
             Ok((input.u32()?, input.0))
         }
-        (b'E', body) => Err(server_error(body)),
-        (tag, _) => Err(unexpected(tag)),
+        (b'E', body) => Err(match server_error(body) {
+            // A server that is full or starting has no objection to the encryption.
+            error if error.is_transient() => Failure::Final(error),
+            error => Failure::Refused(error),
+        }),
+        (tag, _) => Err(unexpected(tag).into()),
     }
 }

@@ -375,7 +375,10 @@ impl Command<'_> {
         if !own.options.requires_password {
             self.rights.require_superuser("use password_required = false")?;
         }
-        connection_of(own, self.rights.is_unrestricted()).map(drop)
+        if connection_of(own, self.rights.is_unrestricted())?.needs_format_9 {
+            self.session.server.require_feature(core_domain::Feature::LateSql)?;
+        }
+        Ok(())
     }
 }
 

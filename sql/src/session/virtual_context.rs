@@ -179,10 +179,10 @@ impl Facts {
             let connection = &mut subscription.connection.0;
             match connection.parse::<pgstream::ConnInfo>() {
                 _ if rights.role() != 0 && rights.role() == subscription.connection_author => {}
-                Ok(info) if rights.is_unrestricted() && info.get("password").is_none() => {}
+                Ok(info) if rights.is_unrestricted() && !info.has_secrets() => {}
                 Ok(info) if rights.is_unrestricted() && table.name == "pg_subscription" => {
                     self.core.warn_once("pg_subscription does not show the passwords of other roles: a dump loses them");
-                    *connection = info.with("password", "").to_secret_string();
+                    *connection = info.without_secrets().to_secret_string();
                 }
                 _ => catalog::virtual_tables::HIDDEN_TEXT.clone_into(connection),
             }

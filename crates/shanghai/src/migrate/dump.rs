@@ -50,6 +50,13 @@ pub(super) async fn schema(options: &Options, database: &str) -> Result<Vec<Stri
     Ok(renamed.collect())
 }
 
+fn service_file(key_password: &str) -> Result<tempfile::NamedTempFile> {
+    ensure!(!key_password.contains('\n'), "sslpassword must be one line");
+    let file = tempfile::NamedTempFile::new()?;
+    std::fs::write(&file, format!("[source]\nsslpassword={key_password}\n"))?;
+    Ok(file)
+}
+
 async fn run(options: &Options, program: &str, arguments: &[&str]) -> Result<String> {
     let info = parse_url(&options.from)?;
     let mut command =
@@ -57,10 +64,13 @@ async fn run(options: &Options, program: &str, arguments: &[&str]) -> Result<Str
     // Other users can read a command's arguments.
     command.envs(info.get("password").map(|password| ("PGPASSWORD", password)));
     command.args(arguments).args(["--encoding=UTF8", "--no-password", "--dbname"]);
-    let output = command
-        .arg(info.with("password", "").or("host", "localhost").to_secret_string())
-        .output()
-        .await;
+    // libpq has no variable for a key's password, so that goes into a private service file.
+    let service = info.get("sslpassword").map(service_file).transpose()?;
+    if let Some(file) = &service {
+        command.env("PGSERVICEFILE", file.path()).env("PGSERVICE", "source");
+    }
+    let info = if info.get("hostaddr").is_some() { info } else { info.or("host", "localhost") };
+    let output = command.arg(info.without_secrets().to_secret_string()).output().await;
     let output = output.with_context(|| {
         format!("cannot run {program}: install PostgreSQL's client, or give --pg-bin")
     })?;

@@ -93,8 +93,25 @@ pub async fn run(options: Options) -> Result<()> {
 
 impl<'a> Move<'a> {
     async fn connect(options: &'a Options) -> Result<Self> {
-        let mut source =
-            connect(&options.from, Mode::Sql).await.context("cannot connect to --from")?;
+        let refusal = match connect(&options.from, Mode::Sql).await {
+            Ok(source) => return Self::with_source(options, source).await,
+            Err(error) => error.context("cannot connect to --from"),
+        };
+        // A cut-over makes the source read-only, and must still be finished or undone.
+        if let Ok(info) = parse_url(&options.from)
+            && info.get("target_session_attrs") == Some("read-write")
+            && let url = info.with("target_session_attrs", "primary").to_secret_string()
+            && let Ok(source) = connect(&url, Mode::Sql).await
+        {
+            let mut attempt = Self::with_source(options, source).await?;
+            if attempt.state().await?.is_some_and(|state| state.stage != Stage::Following) {
+                return Ok(attempt);
+            }
+        }
+        Err(refusal)
+    }
+
+    async fn with_source(options: &'a Options, mut source: Client) -> Result<Self> {
         let target = connect_to_target(options).await?;
         let database: u32 = source
             .row("SELECT oid FROM pg_database WHERE datname = current_database()")

@@ -1,5 +1,6 @@
 //! Logical replication in both directions, with a real PostgreSQL at the other end.
 
+mod connections;
 mod migrate;
 mod publisher;
 mod slots;
