@@ -2,7 +2,7 @@
 
 use crate::BoundSql;
 use crate::Oid;
-use crate::partition::{HashVersion, PartitionBound, PartitionStrategy};
+use crate::partition::{PartitionBound, PartitionStrategy};
 use crate::relation::{Dependency, ViewColumn};
 use crate::table::{
     ExclusionOperator, ForeignKeyAction, ForeignKeyMatch, IndexColumn, TableDescriptor, TemporalKey,
@@ -47,8 +47,6 @@ pub struct NewInheritance {
 pub struct NewPartitionKey {
     pub strategy: PartitionStrategy,
     pub parts: Vec<NewIndexColumn>,
-    /// The newest hash that every node knows.
-    pub hash_version_max: HashVersion,
 }
 
 #[derive(Clone, Debug, Default)]

@@ -19,7 +19,7 @@ pub enum HashVersion {
     /// Numbers, OIDs, text, `bytea`, `uuid`, `pg_lsn`, booleans, dates, `time` and timestamps.
     #[default]
     Scalars,
-    /// All that PostgreSQL can hash, except enums. It needs [`core_domain::Feature::CompositeHashes`].
+    /// All that PostgreSQL can hash, except enums. From format 8.
     Composites,
 }
 
@@ -273,5 +273,25 @@ impl State {
             (a, b, c) = (b, (c ^ b).wrapping_sub(b.rotate_left(bits)), a);
         }
         (u64::from(a) << 32) | u64::from(b)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_table_of_format_7_keeps_its_routing_and_a_new_one_routes_as_postgresql() {
+        let ty = ColumnType::plain(SqlType::array_of(SqlType::Int4));
+        let first_of_two = |version| {
+            Vec::from_iter((1..=8).filter(|n| {
+                let key =
+                    datum::text::parse(&ty, &format!("{{{n}}}"), &Default::default()).unwrap();
+                hash_key(version, std::slice::from_ref(&ty.ty), &[key]).is_multiple_of(2)
+            }))
+        };
+        assert_eq!(first_of_two(HashVersion::Scalars), [2, 4, 7]);
+        assert_eq!(first_of_two(HashVersion::needed_by(&ty.ty)), [3, 4, 5, 6, 7, 8]);
+        assert!(!HashVersion::Scalars.survives_dump(&ty));
     }
 }

@@ -1,7 +1,7 @@
 //! The work of a change does not grow with the catalog, and what is kept up to date agrees with what is built anew.
 
 use crate::fixture::{Fixture, check, column, foreign_key, index, key, table};
-use catalog::partition::{HashVersion, PartitionBound, PartitionStrategy, RangeValue};
+use catalog::partition::{PartitionBound, PartitionStrategy, RangeValue};
 use catalog::persistence::{self, ObjectKey};
 use catalog::{
     AutoIncrement, Catalog, CatalogChange, DropBehavior, NewColumn, NewPartitionKey, NewTable, Oid,
@@ -82,7 +82,7 @@ fn with_constraints(number: i32, referenced: Oid) -> NewTable {
 fn with_parent(strategy: PartitionStrategy) -> (Fixture, Oid) {
     let mut f = Fixture::new();
     let parts = index(0, &["id"]).columns;
-    let key = NewPartitionKey { strategy, parts, hash_version_max: HashVersion::Scalars };
+    let key = NewPartitionKey { strategy, parts };
     create(&mut f, NewTable { partition_key: Some(key), ..keyed("parent") });
     let parent = f.oid("parent");
     (f, parent)

@@ -23,16 +23,8 @@ use thiserror::Error;
 /// Something that needs messages or records which the previous release does not know.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Feature {
-    /// Hash partitions that route arrays, jsonb and other composite values as PostgreSQL does.
-    CompositeHashes,
-    /// Requests carry the schema epoch, and commits prove what they relied on. Strong table locks are recorded instead of fenced.
-    CommitChecks,
-    /// The registry records the nodes that were replaced, and lost ranges can be given up.
-    Replacements,
-    /// Nodes measure the offsets of their clocks, and the oracle follows the majority's.
-    ClockOffsets,
-    /// Log entries that hold a part of a large transaction compressed, for the replicas to ingest.
-    PackedParts,
+    /// Parts of a query's plan that run on other nodes. Only the same release can decode them.
+    DistributedQueries,
     /// Types, functions, extensions and clauses that older nodes do not know, in what the catalog stores.
     LateSql,
     /// Expiry expressions that are stored in their bound form.
@@ -49,16 +41,10 @@ impl Feature {
     /// The first version that has it.
     pub fn since(self) -> u32 {
         match self {
-            Self::CompositeHashes
-            | Self::CommitChecks
-            | Self::Replacements
-            | Self::ClockOffsets
-            | Self::PackedParts => 8,
-            Self::LateSql
-            | Self::BoundExpiry
-            | Self::Grantors
-            | Self::RequiredEncryption
-            | Self::PreparedLimit => 9,
+            Self::DistributedQueries | Self::LateSql => FORMAT,
+            Self::BoundExpiry | Self::Grantors | Self::RequiredEncryption | Self::PreparedLimit => {
+                9
+            }
         }
     }
 }
@@ -67,14 +53,10 @@ impl fmt::Display for Feature {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::PreparedLimit => "limits on prepared transactions",
-            Self::CompositeHashes => "hash partitions on composite values",
-            Self::CommitChecks => "checks of locks and schemas at commit",
-            Self::Replacements => "replacements of lost nodes and ranges",
-            Self::ClockOffsets => "measurements of clock offsets",
-            Self::PackedParts => "compressed parts of large transactions",
             Self::BoundExpiry => "bound expiry expressions",
             Self::Grantors => "memberships with several grantors",
             Self::RequiredEncryption => "clusters that require encryption",
+            Self::DistributedQueries => "distributed queries",
             Self::LateSql => "definitions with the types, functions and clauses of this release",
         })
     }

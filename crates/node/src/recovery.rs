@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{Handler, Membership, Transport};
 use core_domain::blocking::block_in_place;
-use core_domain::{ClusterId, Feature, NodeId, RangeId, Span, TimestampOracle, record};
+use core_domain::{ClusterId, NodeId, RangeId, Span, TimestampOracle, record};
 use query::TxnCoordinator;
 use replication::Store;
 use replication::recovery::Survivor;
@@ -103,9 +103,7 @@ impl RecoveryService {
     async fn skip_ids(&self, last_node: NodeId, last_range: RangeId) -> Result<()> {
         let kv = &*self.coordinator;
         registry::skip_node_ids(kv, last_node).await?;
-        if self.transport.cluster_version().allows(Feature::Replacements) {
-            registry::departures::give_up_all_but(kv, |node| self.membership.is_up(node)).await?;
-        }
+        registry::departures::give_up_all_but(kv, |node| self.membership.is_up(node)).await?;
         kv.advance_oracle(kv.now().await?.plus(SKIPPED_TIME)).await?;
         kv.placement().boundaries.draw_range_id(last_range).await?;
         Ok(self.server.skip_ids().await?)

@@ -23,9 +23,9 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{Handler, Identity, Transport};
 use core_domain::{
-    ClusterId, ClusterVersion, Feature, Key, KvError, KvLocks, KvReads, KvStore, KvTransaction,
-    KvWrites, LockMode, LockedValue, NodeId, ReadAt, ScanOptions, Span, StatementMode, TokenKey,
-    TxnOptions, Value, WaitPolicy, next_node_key, record,
+    ClusterId, Key, KvError, KvLocks, KvReads, KvStore, KvTransaction, KvWrites, LockMode,
+    LockedValue, NodeId, ReadAt, ScanOptions, Span, StatementMode, TokenKey, TxnOptions, Value,
+    WaitPolicy, next_node_key, record,
 };
 use futures::future::BoxFuture;
 use serde::de::DeserializeOwned;
@@ -278,7 +278,6 @@ pub struct JoinService {
     pub record: ClusterRecord,
     /// See [`Identity::recovery`].
     pub recovery: Arc<AtomicU64>,
-    pub version: ClusterVersion,
     /// If false, only a founder that comes late gets an identity.
     pub admits_new_nodes: bool,
     pub settings: NodeSettings,
@@ -306,7 +305,6 @@ impl JoinService {
             *founder == request.address || Some(founder) == request.listed_as.as_ref()
         });
         let admits_new_nodes = self.admits_new_nodes;
-        let has_departures = self.version.allows(Feature::Replacements);
         let placeholder = NodeRecord {
             address: request.address.clone(),
             sql_address: String::new(),
@@ -328,9 +326,7 @@ impl JoinService {
                 let next: u64 = read_locked(&*txn, &next_node_key())
                     .await?
                     .ok_or_else(|| KvError::Internal("the cluster has no node counter".into()))?;
-                if has_departures {
-                    departures::give_up_nodes_at(&*txn, &placeholder.address).await?;
-                }
+                departures::give_up_nodes_at(&*txn, &placeholder.address).await?;
                 write(&*txn, next_node_key(), &(next + 1))?;
                 write(&*txn, node_key(NodeId(next)), &placeholder)?;
                 Ok(Some(NodeId(next)))
@@ -463,7 +459,6 @@ mod tests {
             kv,
             record,
             recovery: Arc::default(),
-            version: ClusterVersion::default(),
             admits_new_nodes: true,
             settings: NodeSettings::default(),
             refused: Mutex::default(),

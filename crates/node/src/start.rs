@@ -387,7 +387,6 @@ impl Startup {
             recovery: self.recovery.clone(),
             kv: kv.coordinator.clone(),
             record: record.clone(),
-            version: transport.cluster_version().clone(),
             admits_new_nodes: !self.requires_passwords(record)
                 || self.config.has_credentials
                 || self.config.is_insecure,

@@ -7,7 +7,7 @@ use crate::node::LocalNode;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::Handler;
-use core_domain::{Feature, NodeId, RangeId, Span, record};
+use core_domain::{NodeId, RangeId, Span, record};
 use futures::future::join_all;
 use replication::RangeDescriptor;
 use std::cmp::Reverse;
@@ -81,11 +81,7 @@ pub(crate) fn uncovered<'a>(span: &Span, covers: impl Iterator<Item = &'a Span>)
 }
 
 impl LocalNode {
-    /// `None` while the cluster version has no census.
-    pub(crate) async fn census(&self, span: &Span) -> Option<Census> {
-        if !self.allows(Feature::Replacements) {
-            return None;
-        }
+    pub(crate) async fn census(&self, span: &Span) -> Census {
         let question = Bytes::from(record::encode(span));
         let asked = self.liveness.others().into_iter().map(|(_, address)| {
             let question = question.clone();
@@ -95,7 +91,7 @@ impl LocalNode {
             }
         });
         let answers = join_all(asked).await.into_iter().flatten();
-        Some(Census::new(span, answers.chain([self.replicas_within(span)]).collect()))
+        Census::new(span, answers.chain([self.replicas_within(span)]).collect())
     }
 
     fn replicas_within(&self, span: &Span) -> Replicas {

@@ -119,8 +119,8 @@ impl Placement {
         tokio::spawn(leaders::succession::watch(Arc::downgrade(&self.node)));
     }
 
-    /// All ranges of the cluster. `None` while the cluster version has no census.
-    pub async fn census(&self) -> Option<Census> {
+    /// All ranges of the cluster.
+    pub async fn census(&self) -> Census {
         self.node.census(&Span::all()).await
     }
 

@@ -2,7 +2,7 @@
 
 use crate::liveness::Liveness;
 use cluster::{Peer, Transport};
-use core_domain::{Feature, Live, NodeId};
+use core_domain::{Live, NodeId};
 use replication::Store;
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,11 +25,6 @@ impl LocalNode {
 
     pub(crate) fn peers(&self) -> Vec<Peer> {
         self.liveness.peers()
-    }
-
-    /// Whether the cluster version has `feature`.
-    pub(crate) fn allows(&self, feature: Feature) -> bool {
-        self.transport.cluster_version().allows(feature)
     }
 }
 

@@ -275,9 +275,7 @@ impl Replica {
         }
         assert_eq!(command.range, self.range, "rule 8: a command for another range");
         let is_part = matches!(command.body, Body::Part { .. });
-        let packs =
-            is_part && self.peers().cluster_version().allows(core_domain::Feature::PackedParts);
-        let bytes = command.encode_for_log(packs);
+        let bytes = command.encode_for_log(is_part);
         debug_assert!(
             is_part != Command::has_part(&bytes)
                 || Command::decode(bytes.clone()).as_ref() == Ok(command),

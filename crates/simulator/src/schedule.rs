@@ -192,10 +192,10 @@ impl ClusterPlan {
             }
         }
         let starts_on_previous_release = dice.chance(15);
-        if !starts_on_previous_release && dice.chance(35) {
+        if dice.chance(35) {
             settings.insert("locking".to_owned(), "optimistic".to_owned());
         }
-        if !starts_on_previous_release && dice.chance(15) {
+        if dice.chance(15) {
             settings.insert("leader_localities".to_owned(), "zone=z0".to_owned());
         }
         Self {

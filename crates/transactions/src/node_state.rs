@@ -24,9 +24,6 @@ pub trait TimestampSource: Send + Sync + 'static {
 
     /// When the catalog has changed before the last draw, or later.
     fn catalog_changed(&self) -> Timestamp;
-
-    /// Whether every coordinator understands [`RangeError::EpochAdvanced`].
-    fn checks_commits(&self) -> bool;
 }
 
 pub(crate) struct NodeState {

@@ -99,8 +99,7 @@ impl Oracle {
     }
 
     fn stores_timeline(&self, serving: &Serving) -> bool {
-        serving.is_anchor_stored
-            || self.cluster_clock.get().is_some_and(|clock| clock.may_store_timeline())
+        serving.is_anchor_stored || self.cluster_clock.get().is_some()
     }
 
     /// The next timestamp at `time`, if it fits the anchor.

@@ -160,10 +160,6 @@ impl TimestampSource for Counter {
     fn catalog_changed(&self) -> Timestamp {
         Timestamp::ZERO
     }
-
-    fn checks_commits(&self) -> bool {
-        true
-    }
 }
 
 struct Leader {

@@ -11,7 +11,7 @@ use crate::exec::sequence::resets::{LockedSequence, Reset};
 use catalog::change::restore::{NumberedColumn, Restored};
 use catalog::keys::{SequenceState, sequence_key};
 use catalog::{Oid, RowKey, SequenceDescriptor};
-use core_domain::{Feature, ReadAt, ScanOptions};
+use core_domain::{ReadAt, ScanOptions};
 use datum::{Datum, SqlType};
 use std::collections::BTreeSet;
 
@@ -74,8 +74,7 @@ pub(super) async fn restore(
                 continue;
             }
             // Even if the stored value is ahead, a node may hold a block of lower ones.
-            let counted = ctx.host.has_feature(Feature::CommitChecks).then_some(Reset::Setval);
-            locked.reset(new, counted)?;
+            locked.reset(new, Reset::Setval)?;
             advanced.reset.push(sequence.oid);
         }
     }

@@ -273,11 +273,11 @@ impl Sequences {
         sequence: &Arc<SequenceDescriptor>,
         state: SequenceState,
         is_own: bool,
-        counted: Option<Reset>,
+        reset: Reset,
     ) -> SqlResult<()> {
         check_bounds(sequence, state.last_value)?;
         if is_own {
-            return Ok(lock(txn, sequence).await?.reset(state, counted)?);
+            return Ok(lock(txn, sequence).await?.reset(state, reset)?);
         }
         let key = sequence.key();
         let filling = self.filling(sequence.oid);
@@ -287,9 +287,9 @@ impl Sequences {
             own.begin_statement(StatementMode::Strong).await?;
             if own.get(&key, ReadAt::Latest).await?.is_none() {
                 own.rollback().await;
-                return Ok(lock(txn, sequence).await?.reset(state, counted)?);
+                return Ok(lock(txn, sequence).await?.reset(state, reset)?);
             }
-            lock(&*own, sequence).await?.reset(state, counted)?;
+            lock(&*own, sequence).await?.reset(state, reset)?;
             match own.commit().await {
                 Ok(_) => break,
                 Err(error) if error.is_retryable() => continue,

@@ -124,7 +124,7 @@ pub(crate) struct TableGuards {
     began: u64,
     /// Locks on tables that may have changed since then, and that it had not used in this way before.
     changed: Vec<(u32, TableLockMode)>,
-    /// Below cluster version 8: the strong locks of LOCK TABLE, with the rows that no other transaction may write.
+    /// In a transaction that reads the past: the strong locks of LOCK TABLE, with the rows that no other transaction may write.
     explicit: Vec<((u32, TableLockMode), Option<ReadSpan>)>,
 }
 
@@ -450,13 +450,9 @@ impl TableGuards {
     }
 
     fn note_held(&mut self, table: u32, mode: TableLockMode, changed: u64) {
-        if changed > self.began {
-            // A fence must go on refusing the rows that were locked under the old schema.
-            let is_fenced = !self.server.records_table_locks();
-            let least = if is_fenced { mode.min(TableLockMode::RowShare) } else { mode };
-            if !self.held.iter().any(|(other, held)| *other == table && *held >= least) {
-                self.changed.push((table, mode));
-            }
+        let is_as_strong = |(other, held): &(u32, TableLockMode)| *other == table && *held >= mode;
+        if changed > self.began && !self.held.iter().any(is_as_strong) {
+            self.changed.push((table, mode));
         }
         self.held.push((table, mode));
     }

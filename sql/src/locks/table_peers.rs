@@ -18,7 +18,7 @@ use crate::server::peers::{Question, decode, encode};
 use crate::session::SessionCore;
 use bytes::Bytes;
 use core_domain::fail_points::FailPoint;
-use core_domain::{ConsistencyLevel, Feature, NodeId, NodeState};
+use core_domain::{ConsistencyLevel, NodeId, NodeState};
 use futures::future::join_all;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
@@ -168,10 +168,6 @@ impl Server {
             let has_news = self.table_locks.peers.has_news.clone();
             runtime.spawn(maintain(Arc::downgrade(self), has_news));
         }
-    }
-
-    pub(crate) fn records_table_locks(&self) -> bool {
-        self.config.cluster_view.cluster_version().allows(Feature::CommitChecks)
     }
 
     /// Whether strong table locks are taken on other nodes, too.

@@ -1,22 +1,16 @@
 //! How a change of the catalog is committed: under the lock on the version key, as the successor of the newest catalog.
 //!
 //! A transaction takes that lock last, after the [`SchemaLocks`] of its changes, and waits for no other DDL while it has it.
-//! Nodes of format 7 know only the version key. So below cluster version 8, DDL locks that first and nothing else.
 
 use super::{Server, catalog_cache};
 use crate::error::{SqlError, SqlResult};
 use crate::jobs::store;
 use catalog::private::SchemaLocks;
 use catalog::{Catalog, CatalogUpdate, persistence};
-use core_domain::{Feature, KvLocks, KvTransaction, LockMode, LockedValue, Unlock, WaitPolicy};
+use core_domain::{KvLocks, KvTransaction, LockMode, LockedValue, Unlock, WaitPolicy};
 use std::sync::Arc;
 
 impl Server {
-    /// Whether schema changes lock the objects that they change, and not the whole catalog.
-    pub(crate) fn locks_catalog_objects(&self) -> bool {
-        self.config.cluster_view.cluster_version().allows(Feature::CommitChecks)
-    }
-
     /// Locks the version key, whatever the snapshot of `txn` shows there. Returns the newest catalog.
     ///
     /// # Errors
@@ -68,7 +62,7 @@ impl Server {
             let (mut update, result) = make(&newest)?;
             let missing =
                 SchemaLocks::of_change(&newest, &update.catalog, newest.next_oid()).without(&held);
-            if missing.is_empty() || !self.locks_catalog_objects() {
+            if missing.is_empty() {
                 store::write(txn, std::mem::take(&mut update.writes))?;
                 update.dropped_spans.iter().try_for_each(|span| txn.drop_span(span))?;
                 return Ok((update, result));

@@ -29,10 +29,7 @@ impl Server {
         let settings = self.settings.current();
         let replicas = settings.number(REPLICATION_FACTOR);
         let mut rules = catalog.placement_rules(replicas, settings.text(LEADER_LOCALITIES));
-        // Leaders of an earlier release would remove the added replicas again.
-        if self.config.cluster_view.cluster_version().allows(Feature::Replacements) {
-            confine_single_replicas(&mut rules, &catalog, replicas);
-        }
+        confine_single_replicas(&mut rules, &catalog, replicas);
         Ok(rules)
     }
 

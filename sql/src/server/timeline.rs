@@ -6,7 +6,7 @@
 use super::Server;
 use crate::error::SqlResult;
 use crate::session::now_micros;
-use core_domain::{CLOCK_OFFSET_MAX, Feature, Timeline, Timestamp};
+use core_domain::{CLOCK_OFFSET_MAX, Timeline, Timestamp};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -41,7 +41,7 @@ impl Server {
         let (answered, timeline, view) = (now_micros(), self.timeline(), &self.config.cluster_view);
         let is_outdated = timeline.last().is_none()
             || timeline.time_of(drawn) > answered + SURPRISE_MIN.as_micros() as i64;
-        if is_outdated && view.cluster_version().allows(Feature::ClockOffsets) {
+        if is_outdated {
             view.refresh_timeline().await;
         }
         Ok((drawn, self.timeline_through(drawn, asked, answered)))

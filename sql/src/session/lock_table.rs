@@ -1,7 +1,7 @@
 //! LOCK TABLE, and the strong locks of schema changes: held as every statement holds its own tables (table_locks.rs), and
 //! recorded so that no conflicting transaction commits (table_records.rs).
 //!
-//! Nodes of format 7 do not read those records. Below cluster version 8 a schema change therefore fences its tables. After
+//! A transaction that reads the past can write no such record. After its
 //! LOCK TABLE, the commit asks the other nodes whether they have upheld the lock, and scans the table for other writes.
 
 use super::Session;
@@ -12,7 +12,6 @@ use crate::exec::outcome::Outcome;
 use crate::locks::prepared;
 use crate::locks::table_proofs::Requester;
 use crate::session::prepared::{Prepared, VersionedPlan};
-use catalog::persistence;
 use catalog::table::ROWS_INDEX;
 use catalog::temporary::is_temporary;
 use core_domain::{
@@ -69,8 +68,7 @@ impl Session {
             self.await_own_hints().await?;
         }
         // A transaction that reads the past can lock no key.
-        let is_recorded =
-            mode.is_strong() && server.records_table_locks() && self.txn.as_of.is_none();
+        let is_recorded = mode.is_strong() && self.txn.as_of.is_none();
         let is_shared = tables.iter().any(|table| !is_temporary(*table));
         let refuse = |table: Option<&u32>| {
             let name =
@@ -126,23 +124,15 @@ impl Session {
         if locks.is_empty() {
             return Ok(());
         }
-        let (is_alone, is_recorded) =
-            (ctx.txn.is_alone().await?, self.server.records_table_locks());
-        if is_recorded && self.server.shares_table_locks() {
+        let is_alone = ctx.txn.is_alone().await?;
+        if self.server.shares_table_locks() {
             self.txn.guards(&self.server, ctx.txn.id().0).hold_free(&locks).await;
         }
         for &(table, mode) in &locks {
-            // A fence also refuses transactions that only lock rows, as foreign-key checks do. Wait for them.
-            let is_fenced = !is_alone && !is_recorded && mode.keeps_writers_out();
-            let mode = if is_fenced { mode.max(TableLockMode::Exclusive) } else { mode };
             let guards = self.txn.guards(&self.server, ctx.txn.id().0);
             guards.hold(table, mode, &self.core, ctx.limits).await?;
-            if let Some(table) = ctx.catalog.table(table).filter(|_| is_fenced) {
-                let rows = Span::prefix(Key::table_prefix(table.id));
-                ctx.txn.fence(&rows, &persistence::version_key()).await?;
-            }
         }
-        if is_recorded && !is_alone {
+        if !is_alone {
             self.record_locks(&*ctx.txn, true).await?;
         } else {
             // Recording does this too.
@@ -212,7 +202,7 @@ impl Session {
             || self.txn.replication == Some(ReplicationMode::Quorum)
     }
 
-    /// Before the commit of a transaction that has run LOCK TABLE below cluster version 8.
+    /// Before the commit of a transaction that has run LOCK TABLE without recording the lock.
     ///
     /// # Errors
     /// 40001 if another node has not upheld a strong lock.
@@ -226,14 +216,14 @@ impl Session {
     }
 
     /// The transaction has just locked tables that another transaction has held strongly since it began. It learns their
-    /// new schema, so that its commit need not fail. Below cluster version 8 it also tells their fences.
+    /// new schema, so that its commit need not fail.
     ///
-    /// Its first snapshot does both. `is_without_snapshot`: the running statement takes none.
+    /// Its first snapshot does that too. `is_without_snapshot`: the running statement takes none.
     pub(super) async fn follow_changed_tables(
         &mut self,
         is_without_snapshot: bool,
     ) -> SqlResult<()> {
-        let (Some(guards), Some(kv)) = (&mut self.txn.guards, self.txn.kv.clone()) else {
+        let (Some(guards), Some(_)) = (&mut self.txn.guards, &self.txn.kv) else {
             return Ok(());
         };
         let mut changed = guards.take_changed();
@@ -244,21 +234,7 @@ impl Session {
         if !is_needed || self.txn.as_of.is_some() {
             return Ok(());
         }
-        let schema_at = self.reload_catalog().await?;
-        if self.server.records_table_locks() || !self.server.shares_table_locks() {
-            return Ok(());
-        }
-        let catalog = self.catalog().await?;
-        changed.retain(|(_, mode)| has_begun && *mode >= TableLockMode::RowShare);
-        for table in changed.iter().filter_map(|(table, _)| catalog.table(*table)) {
-            let rows = Span::prefix(Key::table_prefix(table.id));
-            tokio::select! {
-                biased;
-                passed = kv.pass_fences(&rows, schema_at) => passed?,
-                error = self.limits().reached(&self.core) => return Err(error),
-            }
-        }
-        Ok(())
+        self.reload_catalog().await.map(drop)
     }
 
     /// Returns a new timestamp, as of which the known catalog is current.

@@ -77,7 +77,7 @@ impl Session {
     pub(super) async fn write_catalog(&self) -> SqlResult<Option<Arc<Catalog>>> {
         let (Some(own), Some(kv)) = (&self.txn.catalog, &self.txn.kv) else { return Ok(None) };
         let locked = async {
-            if kv.summary().has_writes && !self.txn.locks_catalog_first {
+            if kv.summary().has_writes {
                 // A range without a leader must not hold up the schema changes of other transactions.
                 kv.reach_leaders().await?;
             }

@@ -14,8 +14,8 @@ use crate::server::peers::{Signal, authorize_signal_to};
 use crate::session::prepared::Prepared;
 use crate::settings::{Effective, Restriction, UNPRIVILEGED};
 use catalog::trigger::TriggerTiming;
-use catalog::{Catalog, TableDescriptor, persistence};
-use core_domain::{Key, Value};
+use catalog::{Catalog, TableDescriptor};
+use core_domain::Key;
 use planner::{DdlPlan, Plan, TableLockMode};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -52,11 +52,6 @@ pub(super) async fn execute(
     truncated.iter_mut().for_each(|table| table.is_trusted &= !session.is_subscriber);
     let updated_rows = change.updated_rows();
     let (created_routine, job_index) = (change.created_routine(), change.job_index());
-    if session.txn.locks_catalog_first && !keys.is_empty() {
-        // Its fences stand only while this key is written, also if a routine rolls back to a savepoint. The commit raises the value.
-        let version = ctx.catalog.version().to_be_bytes();
-        ctx.txn.put(persistence::version_key(), Value::copy_from_slice(&version))?;
-    }
     let work = session.carry_out(change, &truncated, ctx).await?;
     crate::exec::change_log::log_schema_change(plan, &changed, ctx)?;
     ctx.warn_of_ignored(planned);

@@ -19,10 +19,10 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::ddl::{self, SchemaChange};
 use crate::locks::table_locks::{TableGuards, changed_despite_lock};
-use crate::server::{catalog_cache, catalog_commit};
+use crate::server::catalog_commit;
 use catalog::Catalog;
 use catalog::private::{PrivateCatalog, SchemaLocks};
-use core_domain::{Feature, KvTransaction, LockMode, StatementMode, Timestamp, WaitPolicy};
+use core_domain::{Feature, KvTransaction, LockMode, StatementMode, Timestamp};
 use datum::Datum;
 use planner::{DdlPlan, Plan, TableLockMode};
 use std::sync::Arc;
@@ -147,11 +147,6 @@ impl Session {
         };
         self.go_by(kv.id());
         self.txn.guards(&self.server, kv.id().0).note_catalog_lock();
-        self.txn.locks_catalog_first |= !self.server.locks_catalog_objects();
-        if self.txn.locks_catalog_first {
-            let wait = WaitPolicy::Wait(self.effective.lock_timeout);
-            return self.server.locked_catalog(catalog_cache::lock(kv, wait).await?).await;
-        }
         self.newest_catalog(first_snapshot.filter(|_| !self.txn.isolation.keeps_snapshot())).await
     }
 
@@ -237,10 +232,7 @@ impl Session {
         if !self.hold_sources(begun).await? {
             return Ok(None);
         }
-        let first_oid = match self.txn.locks_catalog_first {
-            true => base.catalog().next_oid(),
-            false => self.server.expected_oid(base.committed()),
-        };
+        let first_oid = self.server.expected_oid(base.committed());
         Box::pin(crate::subscriptions::store::refuse_drop(&*self.server.kv, statement, ctx))
             .await?;
         let to_terminate = self.await_sessions_of_dropped(statement, ctx).await?;
@@ -267,17 +259,15 @@ impl Session {
         }
         let keys = change.key_locks(base.catalog(), first_oid);
         let mut is_new = self.tables_held() > tables_held;
-        if !self.txn.locks_catalog_first {
-            let missing = keys.without(base.locks()).without(&earlier.keys);
-            catalog_commit::acquire(&*ctx.txn, &missing, ctx.wait()).await?;
-            earlier.keys.extend(&missing);
-            is_new |= !missing.is_empty();
-        }
+        let missing = keys.without(base.locks()).without(&earlier.keys);
+        catalog_commit::acquire(&*ctx.txn, &missing, ctx.wait()).await?;
+        earlier.keys.extend(&missing);
+        is_new |= !missing.is_empty();
         if is_new && self.has_moved(base).await? || !self.rely_on_tables(&begun.plan, ctx).await? {
             return Ok(None);
         }
         let count = change.catalog().next_oid() - first_oid;
-        if count > 0 && !self.txn.locks_catalog_first {
+        if count > 0 {
             let first =
                 self.server.take_oids(count, base.committed(), &*ctx.txn, ctx.wait()).await?;
             if first != first_oid {
@@ -327,8 +317,7 @@ impl Session {
 
     /// Whether a schema change has committed since the catalog below `base` was the newest.
     async fn has_moved(&mut self, base: &PrivateCatalog) -> SqlResult<bool> {
-        Ok(!self.txn.locks_catalog_first
-            && self.newest_catalog(None).await?.version() != base.committed().version())
+        Ok(self.newest_catalog(None).await?.version() != base.committed().version())
     }
 }
 

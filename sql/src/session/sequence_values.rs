@@ -20,7 +20,7 @@ use catalog::keys::SequenceState;
 use catalog::{Oid, SequenceDescriptor};
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{
-    CommitCheck, ConsistencyLevel, Feature, KvError, KvResult, KvTransaction, Timestamp, TxnId,
+    CommitCheck, ConsistencyLevel, KvError, KvResult, KvTransaction, Timestamp, TxnId,
 };
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -95,9 +95,8 @@ impl Facts {
     ) -> SqlResult<()> {
         let is_own = self.changed_sequences.contains(&sequence.oid);
         let reset = if is_own { Reset::Restart } else { Reset::Setval };
-        let counted = self.has_feature(Feature::CommitChecks).then_some(reset);
         self.wait_for(async {
-            self.server.sequences.set(&*self.txn, sequence, state, is_own, counted).await?;
+            self.server.sequences.set(&*self.txn, sequence, state, is_own, reset).await?;
             if !is_own {
                 self.core.note_own_setval(sequence.oid);
                 self.server.forget_numbers(&[sequence.oid]).await;

@@ -74,8 +74,6 @@ pub(crate) struct Transaction {
     pub types: Option<Arc<TypeContext>>,
     /// The shared catalog, if this transaction has changed it.
     pub catalog: Option<Arc<OwnCatalog>>,
-    /// Its first DDL came below cluster version 8. All of its DDL locks the catalog's version key, and no objects.
-    pub locks_catalog_first: bool,
     /// The session's temporary objects, if this transaction has changed them.
     pub temporary: Option<Option<Arc<TemporaryObjects>>>,
     pub at_commit: AtCommit,

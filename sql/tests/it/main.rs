@@ -13,7 +13,6 @@ mod fast_paths;
 mod golden_plans;
 mod hand_off;
 mod harness;
-mod hash_partitions;
 mod ignored_options;
 #[path = "../../../crates/query/tests/it/support/mod.rs"]
 mod in_process_cluster;

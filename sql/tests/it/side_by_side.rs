@@ -209,40 +209,18 @@ async fn oids_ascend_in_the_order_of_creation_on_all_nodes() {
     clients[0].expect(&[(listed, &format!("{}\nSELECT 60", names.join("\n")))]).await;
 }
 
-fn at_version_7() -> Database {
-    Database::with(|options| options.cluster_version = 7)
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn ddl_from_before_the_version_rose_keeps_the_whole_catalog_locked() {
-    let db = at_version_7();
-    let (mut a, mut b) = prepared(&db).await;
-    succeeds(&mut a, "begin; create table x (n int)").await;
-    let refused = b.run("set lock_timeout = 1; create table y (n int)").await;
-    assert!(refused.contains("ERROR 55P03"), "{refused}");
-    db.version.raise(8).unwrap();
-    let waiter = tokio::spawn(async move { b.run("create table y (n int)").await });
-    await_lock_wait(&db, &waiter, "the lease of OIDs").await;
-    succeeds(&mut a, "create table z (n int); commit").await;
-    assert_eq!(waiter.await.unwrap(), "CREATE TABLE");
-    succeeds(&mut a, "select from x, y, z").await;
-    random::check_stored_catalog(&db, &db.copy()).await;
-}
-
-/// The node that has not heard of the new version takes no object locks. That is also the effect of a lost lock.
+/// The restart of the leader loses the locks on the objects.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_change_that_ignores_the_locks_fails_their_holder() {
     for next in ["commit", "insert into s.x values (1)", "create table y (n int)"] {
-        let late = at_version_7();
-        let early = late.another_node();
-        early.version.raise(8).unwrap();
-        let mut a = early.connect().await;
-        let (mut b, _) = prepared(&late).await;
+        let [leader, other] = Database::cluster();
+        let (mut a, _) = prepared(&other).await;
         succeeds(&mut a, "begin; create table s.x (n int)").await;
-        succeeds(&mut b, "drop schema s").await;
+        let leader = leader.restart();
+        succeeds(&mut leader.connect().await, "drop schema s").await;
         let answer = a.run(next).await;
         assert!(answer.starts_with("ERROR 40001"), "{next}: {answer}");
         succeeds(&mut a, "rollback; create table y (n int)").await;
-        random::check_stored_catalog(&late, &late.another_node()).await;
+        random::check_stored_catalog(&leader, &leader.another_node()).await;
     }
 }

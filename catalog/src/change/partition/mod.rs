@@ -81,7 +81,7 @@ impl CatalogChange {
             new.parts.iter().map(|part| self.key_part(&table, part)).collect::<Result<_>>()?;
         let needed = parts.iter().map(|part| HashVersion::needed_by(&part.ty(&table).ty)).max();
         let needed = needed.filter(|_| new.strategy == PartitionStrategy::Hash);
-        let hash_version = needed.unwrap_or_default().min(new.hash_version_max);
+        let hash_version = needed.unwrap_or_default();
         table.partition_key = Some(PartitionKey { strategy: new.strategy, parts, hash_version });
         self.put_table(table);
         Ok(())

@@ -105,9 +105,8 @@ impl<T: Clone> Cached<T> {
 impl ClusterStatus {
     /// Answers other nodes and takes samples from now on.
     pub fn start(node: Node) -> Arc<Self> {
-        let (engine, version) = (node.store.engine(), node.transport.cluster_version());
-        let roster =
-            sources::roster_reader(node.coordinator.clone(), engine.clone(), version.clone());
+        let engine = node.store.engine();
+        let roster = sources::roster_reader(node.coordinator.clone(), engine.clone());
         let history = history::disk::load(&**engine)
             .inspect_err(|error| tracing::warn!(%error, "failed to load the dashboard's history"));
         let status = Arc::new(Self {

@@ -17,8 +17,6 @@ pub type RosterReader = Arc<dyn Fn() -> BoxFuture<'static, Option<Roster>> + Sen
 pub struct Roster {
     /// The RPC addresses of the registered nodes that are not recorded as gone.
     pub members: BTreeMap<u64, String>,
-    /// Whether departures are recorded. If not, `members` also has the nodes that left long ago.
-    pub is_exact: bool,
     /// The founders that have never registered.
     pub absent_founders: Vec<u64>,
     /// How many nodes the cluster is meant to have. `shanghai recover` does not lower it.

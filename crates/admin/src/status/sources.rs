@@ -5,7 +5,7 @@ use super::{Cause, Status};
 use crate::node::Node;
 use anyhow::{Context, Result};
 use cluster::rivals::Clash;
-use core_domain::{CLOCK_OFFSET_MAX, ClusterVersion, Feature, KvStore, NodeId};
+use core_domain::{CLOCK_OFFSET_MAX, KvStore, NodeId};
 use node::{identity, registry};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -60,15 +60,11 @@ fn clash_cause(clash: &Clash) -> Cause {
     Cause { status, ..Cause::new("cluster_id_clash", clash.to_string(), advice) }
 }
 
-pub(super) fn roster_reader(
-    kv: Arc<dyn KvStore>,
-    engine: Arc<dyn Engine>,
-    version: ClusterVersion,
-) -> RosterReader {
+pub(super) fn roster_reader(kv: Arc<dyn KvStore>, engine: Arc<dyn Engine>) -> RosterReader {
     Arc::new(move || {
-        let (kv, engine, version) = (kv.clone(), engine.clone(), version.clone());
+        let (kv, engine) = (kv.clone(), engine.clone());
         Box::pin(async move {
-            let roster = read_roster(&*kv, &*engine, &version).await;
+            let roster = read_roster(&*kv, &*engine).await;
             roster
                 .inspect_err(|error| tracing::debug!("failed to read the registry: {error:#}"))
                 .ok()
@@ -76,11 +72,7 @@ pub(super) fn roster_reader(
     })
 }
 
-async fn read_roster(
-    kv: &dyn KvStore,
-    engine: &dyn Engine,
-    version: &ClusterVersion,
-) -> Result<Roster> {
+async fn read_roster(kv: &dyn KvStore, engine: &dyn Engine) -> Result<Roster> {
     let registered = registry::addresses(kv).await?;
     let members = registry::departures::members(kv).await?;
     let identity = identity::load(engine)?.context("this node has no identity")?.identity;
@@ -90,7 +82,6 @@ async fn read_roster(
     let founders = 1..=identity.founders.len() as u64;
     Ok(Roster {
         members: members.into_iter().map(|(node, address)| (node.0, address)).collect(),
-        is_exact: version.allows(Feature::Replacements),
         absent_founders: founders.filter(|id| !registered.contains_key(&NodeId(*id))).collect(),
         size,
     })

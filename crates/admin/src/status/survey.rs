@@ -155,9 +155,8 @@ impl Survey {
         self.nodes.iter().filter(|node| {
             let has_replaced =
                 |other: &SurveyedNode| other.id > node.id && other.rpc_address == node.rpc_address;
-            let is_registered = self.roster.as_ref().is_none_or(|roster| {
-                roster.members.contains_key(&node.id) && (roster.is_exact || node.state.is_some())
-            });
+            let is_registered =
+                self.roster.as_ref().is_none_or(|roster| roster.members.contains_key(&node.id));
             let is_expected = is_registered
                 && node.state != Some(NodeState::Decommissioned)
                 && !self.nodes.iter().any(has_replaced)

@@ -1,7 +1,7 @@
 //! A node's part in a decommission: it accepts or refuses the order, and reports the progress.
 //!
 //! The registry decides (`registry/departures.rs`), and the leaving node copies the decision to its own disk, so that it knows it at
-//! a start without a quorum. Below cluster version 8 that copy is all there is.
+//! a start without a quorum.
 
 use super::{Action, GO, Held, Progress, Request};
 use crate::registry::departures::{self, Departures};
@@ -12,7 +12,7 @@ use bytes::Bytes;
 use cluster::{Handler, Membership, Transport};
 use core_domain::placement::REPLICAS_DEFAULT;
 use core_domain::token::Dot;
-use core_domain::{Feature, KvStore, NodeId, NodeState, record};
+use core_domain::{KvStore, NodeId, NodeState, record};
 use placement::{Census, NodePool};
 use query::TxnCoordinator;
 use replication::Store;
@@ -49,11 +49,6 @@ impl Decommissions {
         own
     }
 
-    /// Whether the cluster version lets the registry record departures.
-    pub fn has_registry(&self) -> bool {
-        self.transport.cluster_version().allows(Feature::Replacements)
-    }
-
     /// Reads the record, and brings this node in line with it.
     ///
     /// # Errors
@@ -85,7 +80,6 @@ impl Decommissions {
         let node = request.node.unwrap_or(self.store.node());
         let is_own = node == self.store.node();
         if !is_own {
-            self.transport.cluster_version().require(Feature::Replacements)?;
             let is_known = self.membership.address(node).is_some()
                 || registry::addresses(&*self.coordinator).await?.contains_key(&node);
             ensure!(is_known, "the cluster has no node {}", node.0);
@@ -93,12 +87,11 @@ impl Decommissions {
         match request.action {
             Action::Begin if is_own && self.is_leaving()? => {}
             Action::Begin => self.begin(node).await?,
-            Action::Cancel if self.has_registry() => {
+            Action::Cancel => {
                 let cancel = move |record: &mut Departures| record.set_leaving(node, false);
                 departures::change(&*self.coordinator, cancel).await?;
                 self.follow_registry().await?;
             }
-            Action::Cancel => self.set_leaving(false)?,
             Action::Watch => {}
         }
         if is_own { self.own_progress() } else { self.progress_of(node).await }
@@ -106,14 +99,7 @@ impl Decommissions {
 
     async fn begin(&self, node: NodeId) -> Result<()> {
         let pool = self.coordinator.placement().pool.clone();
-        let Some(census) = self.coordinator.placement().census().await else {
-            let ranges = self.store.descriptors().iter().map(|own| (**own).clone()).collect();
-            let census = Census { ranges, ..Census::default() };
-            return match refusal(&pool, &census, &pool.leaving(), node) {
-                Some(reason) => bail!(reason),
-                None => self.set_leaving(true),
-            };
-        };
+        let census = self.coordinator.placement().census().await;
         let decide = move |record: &mut Departures| {
             if record.leaving.contains(&node) {
                 return None;
@@ -187,7 +173,7 @@ impl Decommissions {
             return Ok(progress);
         }
         let placement = self.coordinator.placement();
-        let census = placement.census().await.unwrap_or_default();
+        let census = placement.census().await;
         let shortages = placement.pool.shortages(census.ranges.iter(), &departures.leaving);
         let obstacle = match shortages.into_iter().find(|shortage| shortage.node == node) {
             Some(shortage) => Some(shortage.to_string()),

@@ -107,7 +107,7 @@ impl Abandoned {
         if !dropped.iter().any(|span| span.contains(key)) {
             return Err(error);
         }
-        let census = gc.node.census(&Span::all()).await.unwrap_or_default();
+        let census = gc.node.census(&Span::all()).await;
         let parts = census.unavailable.iter().flat_map(|unavailable| {
             dropped.iter().filter_map(move |span| span.intersect(unavailable))
         });

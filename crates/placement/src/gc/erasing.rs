@@ -142,10 +142,10 @@ impl GarbageCollector {
         // With the range after it, whose boundary the span may own.
         let end = if span.end.is_empty() { Key::MIN } else { span.end.next() };
         let census = self.node.census(&Span::new(span.start.clone(), end)).await;
-        let Some(census) = census.filter(|census| !census.unavailable.is_empty()) else {
+        if census.unavailable.is_empty() {
             remnants.lock().remove(&span);
             return Ok(());
-        };
+        }
         if remnants.lock().get(&span) == Some(&census.unavailable) {
             return Ok(());
         }

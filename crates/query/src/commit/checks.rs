@@ -107,7 +107,6 @@ impl Commit {
         let is_possible = saves_trip
             && !self.by_quorum
             && !self.primary.is_system()
-            && sender.sends_epoch()
             && at >= oracle.catalog_changed();
         is_possible.then_some(Floor { at, is_left_to_leaders: true })
     }

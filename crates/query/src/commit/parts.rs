@@ -58,9 +58,9 @@ struct Streak {
 }
 
 impl PartCutter {
-    /// For a transaction that may take `memory_bytes_max`. A long part fits into a log entry only if that `is_packed`.
-    pub fn new(memory_bytes_max: u64, is_packed: bool) -> Self {
-        let allows_long = is_packed && memory_bytes_max >= LONG_MEMORY_BYTES_MIN;
+    /// For a transaction that may take `memory_bytes_max`.
+    pub fn new(memory_bytes_max: u64) -> Self {
+        let allows_long = memory_bytes_max >= LONG_MEMORY_BYTES_MIN;
         Self { streaks: HashMap::default(), allows_long, is_slow: false }
     }
 
@@ -154,14 +154,14 @@ mod tests {
     }
 
     fn appending(memory_bytes_max: u64) -> PartCutter {
-        let mut cutter = PartCutter::new(memory_bytes_max, true);
+        let mut cutter = PartCutter::new(memory_bytes_max);
         assert_eq!(lengths(&mut cutter, rows(1000..1128)), [8; APPENDING_PARTS_MIN]);
         cutter
     }
 
     #[test]
     fn parts_stay_short_until_the_cluster_packs_them() {
-        assert_eq!(lengths(&mut PartCutter::new(u64::MAX, false), rows(0..160)), [8; 20]);
+        assert_eq!(lengths(&mut PartCutter::new(0), rows(0..160)), [8; 20]);
     }
 
     #[test]

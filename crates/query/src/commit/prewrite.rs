@@ -46,10 +46,7 @@ impl Commit {
     /// Whether the leaders should allocate the commit timestamp. A schema change and a quorum each need a request of their own.
     pub(crate) fn leaders_allocate(&self) -> bool {
         let sender = &self.context.sender;
-        sender.is_led_elsewhere(SYSTEM_RANGE)
-            && sender.sends_epoch()
-            && !self.by_quorum
-            && !self.primary.is_system()
+        sender.is_led_elsewhere(SYSTEM_RANGE) && !self.by_quorum && !self.primary.is_system()
     }
 
     pub(crate) async fn prewrite(

@@ -266,7 +266,7 @@ impl FollowerReads {
             self.sender.is_led_elsewhere(replica.range())
                 && !self.sender.is_led_by_oracle(replica.range())
         };
-        !replicas.is_empty() && self.sender.sends_epoch() && replicas.iter().all(is_apart)
+        !replicas.is_empty() && replicas.iter().all(is_apart)
     }
 
     /// Waits until the replicas, which are here, answer at `at`.

@@ -74,7 +74,7 @@ impl RangeSender {
         group: &Arc<dyn Group>,
         request: RangeRequest,
     ) -> Result<RangeResponse, RangeError> {
-        let _suspension = match may_advance_epoch(&request) && self.sends_epoch() {
+        let _suspension = match may_advance_epoch(&request) {
             true => Some(Box::pin(self.end_leases(group)).await?),
             false => None,
         };

@@ -87,10 +87,7 @@ impl RangeSender {
         let held = self.evaluator.hand_over(&group).await?;
         let handing = async {
             let serial = self.evaluator.copy_serial(range);
-            let payload = encode(&match self.sends_epoch() {
-                true => Envelope::TakeOverInOrder { range, held, serial },
-                false => Envelope::TakeOver { range, held },
-            });
+            let payload = encode(&Envelope::TakeOverInOrder { range, held, serial });
             let address = self.liveness.where_now(heir).address;
             match self.call(&address, payload, self.tuning.call_timeout).await {
                 Ok(Reply::TakenOver) => match replica.transfer_to(node).await {

@@ -13,11 +13,10 @@ use crate::routing::sender::RangeSender;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::Handler;
-use core_domain::{Feature, Key, NodeId, RangeId, Timestamp, TxnId};
+use core_domain::{Key, NodeId, RangeId, Timestamp, TxnId};
 use replication::{RangeDescriptor, Replica, ReplicaPlace};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use transactions::{Group, HeldLocks, RangeError, RangeRequest, RangeResponse};
@@ -135,7 +134,6 @@ impl Handler for RangeService {
                 Reply::Executed(sender.execute_for(from, range, request).await)
             }
             Envelope::ExecuteInEpoch { range, from, request, epoch } => {
-                sender.has_received_epoch.store(true, Ordering::Release);
                 sender.evaluator.hear_of_epoch(epoch);
                 Reply::Executed(sender.execute_for(from, range, request).await)
             }
@@ -174,23 +172,9 @@ impl Handler for RangeService {
 }
 
 impl RangeSender {
-    /// Whether the cluster version allows that. Another node may have learnt of the version first.
-    pub(crate) fn sends_epoch(&self) -> bool {
-        self.transport.cluster_version().allows(Feature::CommitChecks)
-            || self.has_received_epoch.load(Ordering::Acquire)
-    }
-
-    /// Whether the leaders may put packed parts into their logs. Each learns of this node's version with its call.
-    pub(crate) fn allows_packed_parts(&self) -> bool {
-        self.transport.cluster_version().allows(Feature::PackedParts)
-    }
-
     pub(crate) fn envelope(&self, range: RangeId, request: RangeRequest) -> Envelope {
         let (from, epoch) = (self.node(), self.evaluator.catalog_changed());
-        match self.sends_epoch() {
-            true => Envelope::ExecuteInEpoch { range, from, request, epoch },
-            false => Envelope::Execute { range, from, request },
-        }
+        Envelope::ExecuteInEpoch { range, from, request, epoch }
     }
 
     fn take_over(&self, range: RangeId, held: HeldLocks, serial: u64) -> Reply {

@@ -29,20 +29,64 @@ pub(crate) fn is_quick(request: &RangeRequest) -> bool {
     )
 }
 
-/// Whether a node of the previous release can decode it.
-pub(crate) fn is_known_to_previous_release(request: &RangeRequest) -> bool {
-    match request {
-        RangeRequest::Confirmed(inner) => is_known_to_previous_release(inner),
-        RangeRequest::CheckLocks { .. }
-        | RangeRequest::Renew { .. }
-        | RangeRequest::Lease { .. }
-        | RangeRequest::IfNewest(_)
-        | RangeRequest::WithNewFloor(_)
-        | RangeRequest::WithTimestamp(_)
-        | RangeRequest::Changes(_)
-        | RangeRequest::WithLateLocks { .. } => false,
-        _ => true,
-    }
+/// A cluster version from which every node can decode it.
+pub(crate) fn first_version(request: &RangeRequest) -> u32 {
+    use RangeRequest as R;
+    let of = |request: &R| match request {
+        R::Get { .. }
+        | R::Scan(..)
+        | R::Lock { .. }
+        | R::Commit { .. }
+        | R::Prewrite { .. }
+        | R::CommitPrimary { .. }
+        | R::Resolve { .. }
+        | R::Rollback { .. }
+        | R::QueryTxn { .. }
+        | R::FindTxn { .. }
+        | R::Release { .. }
+        | R::Heartbeat { .. }
+        | R::Fence { .. }
+        | R::SettleFence { .. }
+        | R::Erase { .. }
+        | R::BulkWrite(..)
+        | R::BulkPrepare { .. }
+        | R::BulkCommit { .. }
+        | R::BulkDecide { .. }
+        | R::OwnGet { .. }
+        | R::OwnScan { .. }
+        | R::Draw { .. }
+        | R::CommitValidated(..)
+        | R::Validate { .. }
+        | R::PushTxn { .. }
+        | R::ReleaseKeys { .. }
+        | R::Reassert { .. }
+        | R::WeakenKeys { .. }
+        | R::ReportWaits(..)
+        | R::ListWaits
+        | R::PrewriteAsync(..)
+        | R::ConcludeAsync { .. }
+        | R::SettleSecondaries { .. }
+        | R::Report { .. }
+        | R::MoveMarks { .. }
+        | R::FindIntents { .. }
+        | R::Confirmed(..)
+        | R::GetVersion { .. }
+        | R::Export(..)
+        | R::AdvanceOracle { .. }
+        | R::CutOff { .. }
+        | R::PassFences { .. }
+        | R::ChangeOwners { .. }
+        | R::InGeneration { .. }
+        | R::CheckLocks { .. }
+        | R::Renew { .. }
+        | R::Lease { .. }
+        | R::IfNewest(..)
+        | R::WithNewFloor(..)
+        | R::WithLateLocks { .. }
+        | R::WithTimestamp(..)
+        | R::Changes(..) => 8,
+    };
+    of(request).max(of(request.innermost()))
 }
 
 /// Whether the answer is many rows, as a rule.

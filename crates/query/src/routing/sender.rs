@@ -18,7 +18,7 @@ use crate::routing::range_service::{
     RANGE_SERVICE, ROWS_SERVICE, RangeService, Reply, decode, encode,
 };
 use crate::routing::request_kinds::{
-    count_round_trips, has_effects, has_rows, is_known_to_previous_release, is_quick, wait_left,
+    count_round_trips, first_version, has_effects, has_rows, is_quick, wait_left,
 };
 use bytes::Bytes;
 use cluster::{Transport, TransportError};
@@ -70,8 +70,6 @@ pub(crate) struct RangeSender {
     pub(crate) detours: AtomicUsize,
     /// Ranges that are being transferred because their replica here is unsound.
     pub(crate) evacuating: Mutex<HashSet<RangeId>>,
-    /// A request has come with a schema epoch.
-    pub(crate) has_received_epoch: AtomicBool,
     pub(crate) epoch_leases: EpochLeases,
 }
 
@@ -102,7 +100,6 @@ impl RangeSender {
         let sender = Arc::new_cyclic(|this| Self {
             this: this.clone(),
             evacuating: Mutex::default(),
-            has_received_epoch: AtomicBool::new(false),
             epoch_leases: EpochLeases::default(),
             store: node.store.clone(),
             evaluator: node.evaluator.clone(),
@@ -416,7 +413,7 @@ impl RangeSender {
         (asked, started): (Instant, Instant),
     ) -> Attempt {
         assert!(
-            is_known_to_previous_release(request) || self.sends_epoch(),
+            self.transport.cluster_version().active() >= first_version(request),
             "rule 14: a request to {} would be sent at {:?}",
             request.name(),
             self.transport.cluster_version()

@@ -35,7 +35,7 @@ pub(crate) struct EpochLease {
 impl OracleClient {
     /// The last timestamp that this node has, if no commit has advanced the schema epoch since.
     pub(crate) fn recent(self: &Arc<Self>) -> Option<Timestamp> {
-        if !self.sender.is_led_elsewhere(SYSTEM_RANGE) || !self.sender.sends_epoch() {
+        if !self.sender.is_led_elsewhere(SYSTEM_RANGE) {
             return None;
         }
         let (mut lease, now) = (self.lease.lock(), Instant::now());

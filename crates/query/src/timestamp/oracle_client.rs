@@ -266,8 +266,4 @@ impl TimestampSource for OracleClient {
     fn catalog_changed(&self) -> Timestamp {
         OracleClient::catalog_changed(self)
     }
-
-    fn checks_commits(&self) -> bool {
-        self.sender.sends_epoch()
-    }
 }

@@ -81,14 +81,9 @@ impl Transaction {
         locks: Vec<(Key, LockMode)>,
         held_in: Timestamp,
     ) -> KvResult<Timestamp> {
-        let (txn, known) = (self.id(), self.context.oracle.catalog_changed());
-        let request = match self.context.sender.sends_epoch() {
-            true => RangeRequest::Renew { txn, locks, held_in },
-            false => RangeRequest::Reassert { txn, locks },
-        };
+        let request = RangeRequest::Renew { txn: self.id(), locks, held_in };
         match self.context.sender.to_range(SYSTEM_RANGE, request).await? {
             RangeResponse::Renewed { epoch } => Ok(epoch),
-            RangeResponse::Done => Ok(known),
             other => Err(surprise("a renewal", &other)),
         }
     }

@@ -137,8 +137,7 @@ impl Transaction {
         // Only a strong snapshot is certain to come from the oracle.
         let is_due = !confirmations.is_under_way
             && confirmations.count < CONFIRMATIONS_MAX
-            && state.level == ConsistencyLevel::Strong
-            && sender.sends_epoch();
+            && state.level == ConsistencyLevel::Strong;
         if !is_due {
             return Vec::new();
         }

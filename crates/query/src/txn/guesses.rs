@@ -46,7 +46,7 @@ impl OwnRows {
 
 impl Transaction {
     pub(super) fn start_guessing(&self) {
-        let is_possible = self.is_plain() && self.context.sender.sends_epoch();
+        let is_possible = self.is_plain();
         let mut state = self.state.lock();
         if is_possible && state.locked.is_empty() && state.buffer.is_empty() {
             state.locking = Locking::Guessed(Vec::new());

@@ -379,8 +379,7 @@ impl Transaction {
     /// # Errors
     /// `LockLost`. The caller releases the rest.
     pub(crate) async fn release_if_held(&self) -> KvResult<()> {
-        if !self.context.sender.sends_epoch() || is_planted(PlantedBug::ReadersCommitWithLostLocks)
-        {
+        if is_planted(PlantedBug::ReadersCommitWithLostLocks) {
             return Ok(());
         }
         let mut all: Vec<(Key, LockMode)> = {

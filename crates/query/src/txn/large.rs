@@ -141,8 +141,7 @@ impl Transaction {
 
     /// From now on this is a transaction that writes ahead, though all of it is still here.
     pub(crate) fn go_bulk(&self) -> Arc<Bulk> {
-        let cutter =
-            || PartCutter::new(self.memory_bytes_max(), self.context.sender.allows_packed_parts());
+        let cutter = || PartCutter::new(self.memory_bytes_max());
         self.bulk.get_or_init(|| Bulk::new(cutter())).clone()
     }
 
@@ -170,7 +169,7 @@ impl Transaction {
         let locked = &self.state.lock().locked;
         let may_be_held = locked.len() > writes.len()
             || locked.keys().any(|key| writes.find(key.as_slice()).is_some());
-        if !may_be_held || !self.context.sender.sends_epoch() {
+        if !may_be_held {
             return writes;
         }
         let seen = |key: &[u8]| locked.contains_key(&Key::from(key)).then_some(Timestamp::ZERO);

@@ -31,11 +31,7 @@ impl Transaction {
         snapshot: Option<Timestamp>,
     ) -> KvResult<Option<Vec<LockedValue>>> {
         let sender = &self.context.sender;
-        // Below cluster version 8 a request may wait at a fence, and must not hold rows then.
-        if mode == LockMode::Unchanged
-            || keys.first().is_none_or(Key::is_system)
-            || !sender.sends_epoch()
-        {
+        if mode == LockMode::Unchanged || keys.first().is_none_or(Key::is_system) {
             return Ok(None);
         }
         if mode == LockMode::KeyShare

@@ -7,7 +7,7 @@
 use crate::network::message::{Envelope, Message};
 use crate::raft_types::Place;
 use crate::replica::Replica;
-use core_domain::{Feature, NodeId};
+use core_domain::NodeId;
 use openraft::LogIdOptionExt;
 use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
@@ -29,9 +29,7 @@ impl Replica {
             let committed = metrics.cluster_committed.index().max(metrics.local_committed.index());
             (metrics.last_log_index.unwrap_or(0), committed)
         };
-        if !self.pause.is_stalled(last, committed, Instant::now())
-            || !self.peers().cluster_version().allows(Feature::Replacements)
-        {
+        if !self.pause.is_stalled(last, committed, Instant::now()) {
             return;
         }
         for place in self.descriptor().voters().filter(|place| full.contains(&place.node)) {

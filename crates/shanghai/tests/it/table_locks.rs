@@ -212,22 +212,6 @@ async fn a_deadlock_across_nodes_fails_one_transaction() {
     }
 }
 
-/// The index waits behind the LOCK, which waits for the reader, which waits for the catalog. Only before the upgrade
-/// does a schema change lock the whole catalog.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_schema_change_goes_ahead_of_a_waiter_that_waits_for_its_catalog_lock() {
-    let nodes = cluster_with(&["--act-as-previous-release"]);
-    let (mut reader, mut observer) = (connect(&nodes[0]).await, connect(&nodes[0]).await);
-    run(&mut reader, "BEGIN; SELECT * FROM t").await;
-    let locking = start(connect(&nodes[1]).await, "BEGIN; LOCK t");
-    await_waiters(&mut observer, 1).await;
-    let indexing = start(connect(&nodes[2]).await, "CREATE INDEX ON t (n)");
-    await_waiters(&mut observer, 2).await;
-    run(&mut reader, "CREATE TABLE x (); COMMIT").await;
-    assert_eq!(indexing.await.unwrap().1, "CREATE INDEX");
-    assert_eq!(locking.await.unwrap().1, "LOCK TABLE");
-}
-
 /// The counter is in another table, and is read without a row lock.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn strong_locks_of_all_nodes_take_turns() {
@@ -325,39 +309,6 @@ async fn transactions_that_a_lock_has_missed_wait_for_it_or_cannot_commit() {
     assert_eq!(rows(&mut holder, "SELECT count(*) FROM heap").await, ["0"]);
     assert_eq!(say(&mut holder, "COMMIT").await, "COMMIT");
     assert_eq!(rows(&mut holder, "SELECT n FROM log ORDER BY n").await, ["2", "3"]);
-}
-
-/// The same while nodes of the previous release may be present.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn writers_that_a_lock_has_missed_break_no_promise_before_the_upgrade() {
-    let mut nodes = cluster_with(&["--act-as-previous-release"]);
-    lead_all_at_first(&nodes);
-    let (mut blind, mut writer) = (connect(&nodes[2]).await, connect(&nodes[2]).await);
-    let (mut changer, mut holder) = (connect(&nodes[0]).await, connect(&nodes[1]).await);
-    let mut canceled = connect(&nodes[2]).await;
-    run(&mut blind, "CREATE TABLE log (n int)").await;
-    run(&mut blind, "BEGIN; SET LOCAL lock_timeout = 300; INSERT INTO heap VALUES (1)").await;
-    let pid = rows(&mut canceled, "SELECT pg_backend_pid()").await.concat();
-    run(&mut canceled, "BEGIN; INSERT INTO heap VALUES (2)").await;
-    run(&mut writer, "BEGIN; INSERT INTO log VALUES (1)").await;
-    let mut child = connect(&nodes[2]).await;
-    run(&mut child, "BEGIN; SET LOCAL lock_timeout = 300; LOCK t IN ROW SHARE MODE").await;
-    nodes[2].pause();
-    run(&mut changer, "BEGIN; CREATE INDEX ON heap (n); CREATE INDEX ON t (n)").await;
-    run(&mut holder, "BEGIN; LOCK log IN SHARE MODE").await;
-    nodes[2].resume();
-    until("the node is back", &nodes[2].server(), "SELECT n FROM u", |n| n == "0");
-    // These wait at fences.
-    fails(&mut blind, "COMMIT", "55P03").await;
-    fails(&mut child, "INSERT INTO child VALUES (1, 1)", "55P03").await;
-    let waiting = start(canceled, "COMMIT");
-    await_waiters(&mut holder, 1).await;
-    assert_eq!(rows(&mut holder, &format!("SELECT pg_cancel_backend({pid})")).await, ["t"]);
-    assert!(waiting.await.unwrap().1.starts_with("ERROR 57014"));
-    assert_eq!(say(&mut writer, "COMMIT").await, "COMMIT");
-    nodes[2].kill9();
-    fails(&mut holder, "COMMIT", "40001").await;
-    run(&mut changer, "ROLLBACK").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

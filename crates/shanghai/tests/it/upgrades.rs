@@ -102,36 +102,13 @@ fn a_node_that_is_down_holds_the_version_back_until_it_counts_as_dead() {
     until("a quorum", &server, "TABLE t", |n| n == "7");
     std::thread::sleep(Duration::from_secs(3));
     assert_eq!(ask(&server, versions).0, Ok(PREVIOUS.to_string()));
-    // The old binary must be able to route the rows of a table that is made now.
-    let routed = |table: &str| {
-        let partitions = [0, 1].map(|n| format!("CREATE TABLE {table}{n} PARTITION OF {table} FOR VALUES WITH (modulus 2, remainder {n})"));
-        let script = format!(
-            "CREATE TABLE {table} (k int[]) PARTITION BY HASH (k)\n{}\nINSERT INTO {table} SELECT ARRAY[n] FROM generate_series(1, 12) n\n\
-             SELECT array_agg(k[1] ORDER BY k) FROM {table}0",
-            partitions.join("\n")
-        );
-        ask(&server, &script).0.unwrap()
-    };
-    assert_eq!(routed("early"), "{2,4,7,10,11,12}");
-    ask(&server, "CREATE TABLE paths (path jsonpath)").0.unwrap();
     let of_this_format = [
-        "CREATE TABLE seldom (id int) WITH (read_mostly = on)",
-        "ALTER TABLE early SET (replication_factor = 3)",
-        "ALTER SYSTEM SET leader_localities = ''",
-        "CREATE TABLE drawn (at point)",
-        "CREATE VIEW distance AS SELECT '0,0'::point <-> '3,4'::point AS n",
-        "CREATE VIEW longer AS SELECT ARRAY[1] + 2 AS n",
-        "CREATE EXTENSION fuzzystrmatch",
-        "CREATE TABLE keyed (id uuid DEFAULT uuidv7())",
-        "CREATE FUNCTION new_key() RETURNS uuid LANGUAGE sql AS 'SELECT uuidv7()'",
-        "GRANT MAINTAIN ON t TO PUBLIC",
-        "CREATE VIEW packed AS SELECT 1::bytea AS n",
-        "CREATE VIEW converted AS SELECT '$.integer()'::jsonpath AS n",
-        "INSERT INTO paths VALUES ('$.integer()')",
-        "CREATE TYPE floatrange AS RANGE (subtype = float8)",
-        "CREATE TABLE tree (id int UNIQUE, up int REFERENCES tree (id) ON DELETE SET NULL (up))",
-        "SET locking = optimistic\nBEGIN ISOLATION LEVEL SERIALIZABLE\nTABLE t",
+        "ALTER SYSTEM SET max_prepared_transactions = 5",
+        "ALTER SYSTEM SET require_encryption = off",
     ];
+    ask(&server, "CREATE TABLE of_the_previous_format (at point, id uuid DEFAULT uuidv7())")
+        .0
+        .unwrap();
     for sql in of_this_format {
         assert!(ask(&server, sql).0.is_err_and(|error| error.contains("55000")), "{sql}");
     }
@@ -147,8 +124,6 @@ fn a_node_that_is_down_holds_the_version_back_until_it_counts_as_dead() {
     nodes[2].wait_ready();
     await_versions(&nodes[2].server(), [FORMAT; 3], FORMAT);
     until("it serves", &nodes[2].server(), "TABLE t", |n| n == "7");
-    assert_eq!(routed("late"), "{3,4,5,6,7,8,9,10,11}");
-    ask(&nodes[2].server(), "INSERT INTO early0 TABLE early0").0.unwrap();
     for sql in of_this_format {
         ask(&nodes[2].server(), sql).0.unwrap();
     }

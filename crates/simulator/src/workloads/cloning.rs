@@ -35,9 +35,9 @@ impl Workload for Cloning {
     const FAIL_POINTS: FailPoints = &[(FailPoint::TableClaimMissed, None)];
     type Operation = Operation;
 
-    fn choose(dice: &mut Dice, cluster: &ClusterPlan) -> Option<Self> {
+    fn choose(dice: &mut Dice, _: &ClusterPlan) -> Option<Self> {
         let layout = Layout::choose(dice);
-        (!cluster.starts_on_previous_release).then(|| Self { layout, copies: Cell::new(0) })
+        Some(Self { layout, copies: Cell::new(0) })
     }
 
     fn operation(&self, dice: &mut Dice, _: u64) -> Operation {

@@ -154,21 +154,17 @@ impl Workload for Constraints {
     type Operation = Operation;
 
     fn choose(dice: &mut Dice, cluster: &ClusterPlan) -> Option<Self> {
-        let is_current = !cluster.starts_on_previous_release;
-        let layout = if is_current { Layout::choose(dice) } else { Layout::choose(dice).plain() };
+        let layout = Layout::choose(dice);
         let mut rules = vec![Rule::Check, Rule::Trigger];
         if layout.shape != Shape::Partitioned {
             rules.push(dice.pick(&[Rule::Unique, Rule::DeferredUnique]));
-            rules.extend(is_current.then_some(Rule::Exclusion));
+            rules.push(Rule::Exclusion);
         }
-        rules.extend(
-            is_current
-                .then(|| dice.pick(&[Rule::ForeignKey, Rule::CascadingKey, Rule::DeferredKey])),
-        );
+        rules.push(dice.pick(&[Rule::ForeignKey, Rule::CascadingKey, Rule::DeferredKey]));
         let kept = dice.pick(&rules);
         rules.retain(|rule| *rule == kept || dice.chance(30));
         let holds = Holds { any_per_mille: 700, ..Holds::choose(dice) };
-        let is_spread = is_current && cluster.nodes > 1;
+        let is_spread = cluster.nodes > 1;
         let focus = if is_spread { dice.pick(FOCUSES) } else { Focus::AllRules };
         let (rules, change_percent) = match focus {
             Focus::AllRules => (rules, dice.pick(&[0, 10, 25, 25])),

@@ -33,8 +33,8 @@ impl Workload for Expiry {
     const NAME: &'static str = "expiry";
     type Operation = Operation;
 
-    fn choose(dice: &mut Dice, cluster: &ClusterPlan) -> Option<Self> {
-        (!cluster.starts_on_previous_release).then(|| Self {
+    fn choose(dice: &mut Dice, _: &ClusterPlan) -> Option<Self> {
+        Some(Self {
             layout: Layout::choose(dice),
             holds: Holds::choose(dice),
             extended: RefCell::default(),

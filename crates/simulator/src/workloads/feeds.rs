@@ -67,9 +67,9 @@ impl Workload for Feeds {
     const EXPECTED: &'static [&'static str] = &["55006", "42710", "42P04", "08006", "53200"];
     type Operation = Operation;
 
-    fn choose(dice: &mut Dice, cluster: &ClusterPlan) -> Option<Self> {
+    fn choose(dice: &mut Dice, _: &ClusterPlan) -> Option<Self> {
         let (is_subscribed, has_converged, has_read_all, history, stream) = Default::default();
-        (!cluster.starts_on_previous_release).then(|| Self {
+        Some(Self {
             layout: Layout::choose(dice),
             holds: Holds::choose(dice),
             has_reader: dice.chance(70),

@@ -49,7 +49,7 @@ impl Workload for Locks {
         &[(FailPoint::HoldersPresumedDead, None), (FailPoint::TableClaimMissed, None)];
     type Operation = Operation;
 
-    fn choose(dice: &mut Dice, cluster: &ClusterPlan) -> Option<Self> {
+    fn choose(dice: &mut Dice, _: &ClusterPlan) -> Option<Self> {
         let kinds = [(); _].map(|()| {
             dice.pick(&[Kind::Row, Kind::Row, Kind::Table, Kind::Advisory, Kind::SessionAdvisory])
         });
@@ -59,7 +59,7 @@ impl Workload for Locks {
             holds: Holds::choose(dice),
             attempts: Cell::new(0),
         };
-        (!cluster.starts_on_previous_release).then_some(locks)
+        Some(locks)
     }
 
     fn operation(&self, dice: &mut Dice, _: u64) -> Operation {

@@ -59,16 +59,14 @@ impl Workload for Migrations {
     const FAIL_POINTS: FailPoints = &[(FailPoint::TableClaimMissed, None)];
     type Operation = Operation;
 
-    fn choose(dice: &mut Dice, cluster: &ClusterPlan) -> Option<Self> {
+    fn choose(dice: &mut Dice, _: &ClusterPlan) -> Option<Self> {
         use Change::{
             Analyze, Check, Column, ConcurrentIndex, Index, Lock, Reattach, Reload, Retype, Swap,
             Trigger,
         };
         let mut changes = vec![Index, ConcurrentIndex, Column, Check, Analyze];
-        if !cluster.starts_on_previous_release {
-            changes.extend([Trigger, Retype, Reload, Swap, Reattach, Lock]);
-        }
-        let kept = if cluster.starts_on_previous_release { Index } else { dice.pick(&changes) };
+        changes.extend([Trigger, Retype, Reload, Swap, Reattach, Lock]);
+        let kept = dice.pick(&changes);
         changes.retain(|change| *change == kept || dice.chance(50));
         Some(Self { changes, holds: Holds::choose(dice) })
     }

@@ -43,8 +43,8 @@ impl Workload for OnCall {
     const FAIL_POINTS: FailPoints = &[(FailPoint::TableClaimMissed, None)];
     type Operation = Operation;
 
-    fn choose(dice: &mut Dice, cluster: &ClusterPlan) -> Option<Self> {
-        let truncates = dice.chance(60) && !cluster.starts_on_previous_release;
+    fn choose(dice: &mut Dice, _: &ClusterPlan) -> Option<Self> {
+        let truncates = dice.chance(60);
         Some(Self {
             truncates,
             layout: Layout::choose(dice).unreferenced(),

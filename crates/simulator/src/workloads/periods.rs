@@ -42,8 +42,8 @@ impl Workload for Periods {
     const EXPECTED: &'static [&'static str] = &["23503", "23P01"];
     type Operation = Operation;
 
-    fn choose(dice: &mut Dice, cluster: &ClusterPlan) -> Option<Self> {
-        (!cluster.starts_on_previous_release).then(|| Self { holds: Holds::choose(dice) })
+    fn choose(dice: &mut Dice, _: &ClusterPlan) -> Option<Self> {
+        Some(Self { holds: Holds::choose(dice) })
     }
 
     fn operation(&self, dice: &mut Dice, _: u64) -> Operation {

@@ -66,10 +66,10 @@ impl Workload for Prepared {
         &[(FailPoint::WriterPresumedDead, None), (FailPoint::RequestDelayed, Some("prewrite"))];
     type Operation = Operation;
 
-    fn choose(dice: &mut Dice, cluster: &ClusterPlan) -> Option<Self> {
+    fn choose(dice: &mut Dice, _: &ClusterPlan) -> Option<Self> {
         let (layout, holds) = (Layout::choose(dice), Holds::choose(dice));
         let transfers = RefCell::default();
-        (!cluster.starts_on_previous_release).then_some(Self { layout, holds, transfers })
+        Some(Self { layout, holds, transfers })
     }
 
     fn operation(&self, dice: &mut Dice, _: u64) -> Operation {

@@ -41,9 +41,8 @@ impl Workload for Sequences {
     const EXPECTED: &'static [&'static str] = &["55006"];
     type Operation = Operation;
 
-    fn choose(dice: &mut Dice, cluster: &ClusterPlan) -> Option<Self> {
-        let restart_percent =
-            if cluster.starts_on_previous_release { 0 } else { dice.pick(&[2, 6]) };
+    fn choose(dice: &mut Dice, _: &ClusterPlan) -> Option<Self> {
+        let restart_percent = dice.pick(&[2, 6]);
         let (layout, holds) = (Layout::choose(dice).unreferenced(), Holds::choose(dice));
         Some(Self { restart_percent, layout, holds, given: RefCell::default() })
     }

@@ -69,7 +69,7 @@ impl Workload for Snapshots {
             cluster.shrunk_limits.push(Limit::SegmentRows);
         }
         // Then the other workloads check the cache too.
-        if !cluster.starts_on_previous_release && dice.chance(50) {
+        if dice.chance(50) {
             cluster.settings.insert("column_cache".to_owned(), "on".to_owned());
         }
     }

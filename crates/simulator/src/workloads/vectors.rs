@@ -47,9 +47,8 @@ impl Workload for Vectors {
     const EXPECTED: &'static [&'static str] = &["42P07", "42704", "55000", "55006"];
     type Operation = Operation;
 
-    fn choose(dice: &mut Dice, cluster: &ClusterPlan) -> Option<Self> {
-        (!cluster.starts_on_previous_release)
-            .then(|| Self { layout: Layout::choose(dice), holds: Holds::choose(dice) })
+    fn choose(dice: &mut Dice, _: &ClusterPlan) -> Option<Self> {
+        Some(Self { layout: Layout::choose(dice), holds: Holds::choose(dice) })
     }
 
     fn operation(&self, dice: &mut Dice, _: u64) -> Operation {

@@ -18,7 +18,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{Handler, Peer, Transport, TransportError};
 use core_domain::time::{cluster_micros, machine_micros, monotonic_micros, set_cluster_base};
-use core_domain::{CLOCK_OFFSET_MAX, Feature, NodeId, NodeState, Timeline, record};
+use core_domain::{CLOCK_OFFSET_MAX, NodeId, NodeState, Timeline, record};
 use parking_lot::{Mutex, RwLock};
 use replication::{SYSTEM_RANGE, Store};
 use serde::{Deserialize, Serialize};
@@ -140,10 +140,11 @@ impl ClusterClock {
         }
     }
 
-    /// Returns once a second clock has had its say, or if the peers are of a release that does not tell its time.
+    /// Returns once a second clock has had its say.
     pub(crate) async fn wait_for_agreement(self: &Arc<Self>) {
         let rounds = async {
-            while !self.refresh().await || self.may_store_timeline() {
+            loop {
+                self.refresh().await;
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }
         };
@@ -152,10 +153,6 @@ impl ClusterClock {
             () = self.agreed() => {}
             () = rounds => {}
         }
-    }
-
-    pub(crate) fn may_store_timeline(&self) -> bool {
-        self.transport.cluster_version().allows(Feature::ClockOffsets)
     }
 
     /// Keeps `timeline` if it is newer than this node's copy.

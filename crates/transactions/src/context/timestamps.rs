@@ -35,7 +35,7 @@ impl RangeContext<'_> {
     /// The coordinator has verified a commit's checks up to `floor`, but the leader picks its timestamp above `max_ts`.
     /// That is as good, unless the epoch has advanced in between. The caller holds the lock on `max_ts`.
     pub(crate) fn refuse_advanced_epoch(&self, floor: Timestamp) -> Result<(), RangeError> {
-        match self.node.oracle.catalog_changed() > floor && self.node.source()?.checks_commits() {
+        match self.node.oracle.catalog_changed() > floor {
             true => Err(RangeError::EpochAdvanced),
             false => Ok(()),
         }

@@ -71,13 +71,11 @@ impl Locker<'_> {
             epoch = self.draw(1, true).await?;
         }
         horizon.newest.fetch_max(epoch.0, Ordering::AcqRel);
-        if self.node.source()?.checks_commits() {
-            let ops = vec![put_horizon(epoch)];
-            let generation = admission.descriptor.generation;
-            let command = Command::write(self.group.range(), generation, admission.term, ops);
-            if self.while_led(self.group.propose(command)).await?? != Applied::Ok {
-                return Ok(false);
-            }
+        let ops = vec![put_horizon(epoch)];
+        let generation = admission.descriptor.generation;
+        let command = Command::write(self.group.range(), generation, admission.term, ops);
+        if self.while_led(self.group.propose(command)).await?? != Applied::Ok {
+            return Ok(false);
         }
         *covered = needed;
         Ok(true)

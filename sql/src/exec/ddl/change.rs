@@ -5,13 +5,12 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use catalog::change::DatabaseCopy;
 use catalog::keys::SequenceState;
-use catalog::partition::{HashVersion, PartitionBound};
+use catalog::partition::PartitionBound;
 use catalog::placement;
 use catalog::shadowing::{TRUSTED_OWNER, trust_mark};
 use catalog::temporary::TEMPORARY_SCHEMA;
 use catalog::virtual_tables::{VirtualTable, constraint_row};
 use catalog::{Catalog, CatalogChange, CommentKey, DropBehavior, PrimaryKeyPlacement};
-use core_domain::Feature;
 use expr::Expr;
 use planner::{
     AlterDatabase, AlterRelation, AlterSchema, AlterSequence, AlterTable, CommentTarget, DdlPlan,
@@ -108,11 +107,6 @@ pub(super) fn apply(
                 let mut table = table.clone();
                 if let Some((parent, bound)) = partition_of {
                     table.partition_of = Some((*parent, evaluated(bound, ctx)?));
-                }
-                if let Some(key) = &mut table.partition_key
-                    && !ctx.host.has_feature(Feature::CompositeHashes)
-                {
-                    key.hash_version_max = HashVersion::Scalars;
                 }
                 more.created_table = Some(change.create_table(table)?);
             }

@@ -377,9 +377,8 @@ async fn write_sequence(
     let key =
         ctx.catalog.sequence(oid).map_or_else(|| sequence_key(oid), |sequence| sequence.key());
     let locked = LockedSequence::lock(&*ctx.txn, oid, key, ctx.wait()).await?;
-    let counted = ctx.host.has_feature(Feature::CommitChecks).then_some(Reset::Restart);
     match state {
-        Some(state) => locked.reset(state, counted)?,
+        Some(state) => locked.reset(state, Reset::Restart)?,
         None => locked.remove()?,
     }
     Ok(())

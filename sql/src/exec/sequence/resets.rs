@@ -70,9 +70,9 @@ impl<'t> LockedSequence<'t> {
         self.txn.put(self.key, state.encode())
     }
 
-    /// Stores a state that voids all blocks. `counted` is `None` while the cluster version allows no counts.
-    pub fn reset(self, state: SequenceState, counted: Option<Reset>) -> KvResult<()> {
-        if let Some(reset) = counted.filter(|_| !is_temporary(self.oid)) {
+    /// Stores a state that voids all blocks.
+    pub fn reset(self, state: SequenceState, reset: Reset) -> KvResult<()> {
+        if !is_temporary(self.oid) {
             let restarts = self.resets.restarts + u64::from(reset == Reset::Restart);
             let resets = Resets { all: self.resets.all + 1, restarts };
             self.txn.put(resets_key(self.oid), record::encode(&resets).into())?;

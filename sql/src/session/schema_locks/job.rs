@@ -8,8 +8,7 @@ use crate::server::catalog_commit;
 use crate::session::Session;
 use crate::session::own_catalog::OwnCatalog;
 use catalog::private::SchemaLocks;
-use catalog::{Catalog, CatalogUpdate, Oid, persistence};
-use core_domain::Value;
+use catalog::{Catalog, CatalogUpdate, Oid};
 use std::sync::Arc;
 
 /// Bound and never run: it makes the session begin a statement as for a schema change.
@@ -30,30 +29,21 @@ impl Session {
             let BegunDdl { ctx, base: Some(base), .. } = self.begin_placeholder().await? else {
                 unreachable!("plan_ddl always has a base");
             };
-            let (before, locks_catalog) = (base.catalog(), self.txn.locks_catalog_first);
-            let first_oid = match locks_catalog {
-                true => before.next_oid(),
-                false => self.server.expected_oid(base.committed()),
-            };
+            let before = base.catalog();
+            let first_oid = self.server.expected_oid(base.committed());
             let (mut update, mut result) = work_out(&before.numbering_from(first_oid))?;
             let tables_held = self.tables_held();
             self.hold_strongly(&ddl::tables_reached(&[], before, &update), &ctx).await?;
             let keys = SchemaLocks::of_change(before, &update.catalog, first_oid);
             let missing = keys.without(base.locks()).without(&held);
-            if !locks_catalog {
-                catalog_commit::acquire(&*ctx.txn, &missing, ctx.wait()).await?;
-                held.extend(&missing);
-            }
+            catalog_commit::acquire(&*ctx.txn, &missing, ctx.wait()).await?;
+            held.extend(&missing);
             let is_new = self.tables_held() > tables_held || !missing.is_empty();
             if is_new && self.has_moved(&base).await? {
                 continue;
             }
             let count = update.catalog.next_oid() - first_oid;
-            if locks_catalog {
-                // Its fences stand only while this key is written. The commit raises the value.
-                let version = before.version().to_be_bytes();
-                ctx.txn.put(persistence::version_key(), Value::copy_from_slice(&version))?;
-            } else if count > 0 {
+            if count > 0 {
                 let first =
                     self.server.take_oids(count, base.committed(), &*ctx.txn, ctx.wait()).await?;
                 (update, result) = work_out(&before.numbering_from(first))?;

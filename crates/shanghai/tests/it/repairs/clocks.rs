@@ -295,29 +295,25 @@ fn a_time_that_the_clock_has_shown_twice_is_refused() {
 }
 
 #[test]
-fn times_of_a_store_that_the_previous_release_left_ahead_are_refused() {
-    let previous = ["--act-as-previous-release"];
-    let ((mut node, clock), folder) = (single(&previous), Folder::new());
-    folder.back_up(&node.server());
-    clock.restart(&mut node, HOUR, &previous);
-    draw(&node);
-    clock.restart(&mut node, 0, &previous);
-    let unknown = note_between(&node, &node, 10);
-    let assert_refused = |node: &NodeProcess| {
+fn times_of_a_store_that_format_7_left_ahead_are_refused() {
+    testkit::Network::new(1).inside(0, || {
+        let mut node = crate::formats::unpack(&file("tests/data/format-7.tar.xz"));
+        let (clock, folder) = (SkewedClock::new(), Folder::new());
+        // In 2020, which is before the directory was written.
+        clock.set_seconds(1_600_000_000 - machine_micros() / 1_000_000);
+        clock.start(&mut node);
+        node.wait_ready();
+        run(&node.server(), "CREATE TABLE t (id int PRIMARY KEY)");
         folder.back_up(&node.server());
-        for answer in [newest_row_at(node, &unknown), newest_restored_row(node, &folder, &unknown)]
+        let unknown = "2020-09-13 12:26:00+00";
+        let known = note_between(&node, &node, 20);
+        folder.back_up(&node.server());
+        for answer in [newest_row_at(&node, unknown), newest_restored_row(&node, &folder, unknown)]
         {
             assert_has(&answer.unwrap_err(), &["22023", "a wrong clock"]);
         }
-    };
-    assert_refused(&node);
-
-    clock.restart(&mut node, 0, &[]);
-    let version = "SELECT cluster_version = binary_version FROM shanghai.versions";
-    until("the cluster version rises", &node.server(), version, |has_risen| has_risen == "t");
-    let known = note_between(&node, &node, 20);
-    assert_refused(&node);
-    assert_means(&node, &folder, &known, 20);
+        assert_means(&node, &folder, &known, 20);
+    });
 }
 
 #[test]

@@ -8,7 +8,6 @@ use crate::bind::table::NamedType;
 use crate::error::{PlanError, Result};
 use crate::plan::{DdlPlan, NewConstraint, ObjectKind, Planned};
 use catalog::change::NewPartitionKey;
-use catalog::partition::HashVersion;
 use catalog::partition::{KeyPart, KeySource, PartitionBound, PartitionStrategy};
 use catalog::{NewTable, TableDescriptor};
 use expr::{CoercionContext, Expr};
@@ -34,11 +33,7 @@ impl Binder<'_> {
             }
             parts.push(part);
         }
-        Ok(NewPartitionKey {
-            strategy: *strategy,
-            parts,
-            hash_version_max: HashVersion::Composites,
-        })
+        Ok(NewPartitionKey { strategy: *strategy, parts })
     }
 
     /// Applies what PARTITION OF says about an inherited column, and returns the constraints among it.

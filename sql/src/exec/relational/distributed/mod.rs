@@ -128,6 +128,7 @@ fn is_allowed(cost: f64, ctx: &ExecContext) -> bool {
         && settings.planner.executor != Executor::Row
         && !ctx.calls_routines
         && ctx.txn.summary().is_distributed
+        && ctx.host.has_feature(core_domain::Feature::DistributedQueries)
 }
 
 /// `None` if other nodes cannot read as the statement does.
