@@ -6,7 +6,7 @@ use crate::{Error, Result, error};
 use der::asn1::{BitString, OctetString};
 use der::oid::ObjectIdentifier;
 use der::oid::db::{rfc4519, rfc5280 as oid};
-use der::{Decode, DecodeOwned};
+use der::{AnyRef, Decode, DecodeOwned, SliceReader, Tag, Tagged};
 use rustls_pki_types::UnixTime;
 use x509_cert::certificate::{Raw, TbsCertificateInner, Version};
 use x509_cert::ext::Extension;
@@ -17,6 +17,11 @@ use x509_cert::spki::SubjectPublicKeyInfoOwned;
 
 /// `Raw` allows serial numbers of any length.
 pub(super) type Content = TbsCertificateInner<Raw>;
+
+/// The parser sorts the attributes of a name in quadratic time, and each has an OID. Real certificates have some dozens in all.
+const OIDS_MAX: usize = 200;
+/// Deeper than any name in a certificate.
+const NESTING_MAX: usize = 20;
 
 const NETSCAPE_TYPE: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.16.840.1.113730.1.1");
 
@@ -65,6 +70,9 @@ impl PartialEq for Certificate {
 
 impl Certificate {
     pub fn parse(der: &[u8]) -> der::Result<Self> {
+        if count_oids(der, NESTING_MAX) > OIDS_MAX {
+            return Err(der::ErrorKind::Overlength.into());
+        }
         let signed = Signed::from_der(der)?;
         let content: Content = signed.content.decode_as()?;
         let all = content.extensions.as_deref().unwrap_or_default();
@@ -169,6 +177,16 @@ impl Certificate {
         let subject = String::from_iter(self.content.subject.to_string().chars().take(200));
         error(format_args!("the certificate {subject:?} {reason}"))
     }
+}
+
+fn count_oids(der: &[u8], depth: usize) -> usize {
+    let (Ok(mut reader), 1..) = (SliceReader::new(der), depth) else { return 0 };
+    let counts =
+        std::iter::from_fn(|| AnyRef::decode(&mut reader).ok()).map(|own| match own.tag() {
+            Tag::ObjectIdentifier => 1,
+            _ => count_oids(own.value(), depth - 1),
+        });
+    counts.sum()
 }
 
 /// Fails if the extension is damaged or repeated.

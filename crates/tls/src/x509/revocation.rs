@@ -69,7 +69,8 @@ impl RevocationList {
             && critical.all(|own| known.contains(&own.extn_id))
     }
 
-    fn covers(&self, certificate: &Certificate) -> bool {
+    /// Unless `is_strict`, a certificate that names no distribution point belongs to each.
+    fn covers(&self, certificate: &Certificate, is_strict: bool) -> bool {
         let Some(scope) = &self.scope else { return true };
         let is_for_others = match certificate.has_ca_flag() {
             true => scope.only_contains_user_certs,
@@ -81,11 +82,13 @@ impl RevocationList {
                 (Some(FullName(own)), Some(FullName(all))) => {
                     own.iter().any(|name| all.contains(name))
                 }
-                (own, other) => other.is_none() || own == other,
+                (own, other) => own == other,
             });
         !is_for_others
             && !scope.only_contains_attribute_certs
-            && (points.is_empty() || shares_point)
+            && (scope.distribution_point.is_none()
+                || shares_point
+                || points.is_empty() && !is_strict)
     }
 }
 
@@ -98,14 +101,16 @@ pub(super) fn check(
 ) -> crate::Result<()> {
     let mut lists = Vec::from_iter(&store.revocations);
     lists.retain(|list| names::are_equal(&list.content.issuer, &certificate.content.issuer));
-    let needs_list = store.requires_lists || lists.iter().any(|list| list.covers(certificate));
+    let needs_list = store.requires_lists
+        || lists.iter().any(|list| list.covers(certificate, store.requires_lists));
     if let Some(issuer) = issuer {
         let may_sign = issuer.key_usage.is_none_or(|usage| usage.crl_sign());
         lists.retain(|list| may_sign && list.signed.is_signed_by(issuer.key()));
     }
     certificate.require(!lists.iter().any(|list| list.has(certificate)), "is revoked")?;
-    let has_list =
-        lists.iter().any(|list| list.covers(certificate) && list.is_current_and_complete(now));
+    let has_list = lists.iter().any(|list| {
+        list.covers(certificate, store.requires_lists) && list.is_current_and_complete(now)
+    });
     certificate.require(
         has_list || !needs_list,
         "has an issuer whose revocation list is expired, invalid or missing",

@@ -1,9 +1,8 @@
 //! The signatures of certificates, revocation lists and handshakes, for certificates of any X.509 version.
 
-use super::certificate::Content;
 use crate::provider;
 use der::asn1::BitString;
-use der::{Any, Decode, Encode, Sequence};
+use der::{Any, Decode, Encode, Sequence, Tagged};
 use rustls_pki_types::{SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer};
 use tokio_rustls::rustls::client::danger::HandshakeSignatureValid;
 use tokio_rustls::rustls::crypto::verify_tls13_signature_with_raw_key;
@@ -58,9 +57,12 @@ pub(crate) fn encoded_key_of(certificate: &[u8]) -> Verdict<SubjectPublicKeyInfo
     Ok(key_of(certificate)?.to_der().map_err(|_| CertificateError::BadEncoding)?.into())
 }
 
+/// It decodes no other field, so an oddity there cannot fail a connection that verifies nothing.
 fn key_of(certificate: &[u8]) -> Verdict<PublicKey> {
-    let content = Signed::from_der(certificate).and_then(|own| own.content.decode_as::<Content>());
-    Ok(content.map_err(|_| CertificateError::BadEncoding)?.subject_public_key_info)
+    let fields = Signed::from_der(certificate).and_then(|own| own.content.decode_as::<Vec<Any>>());
+    // After the optional version come the serial number, algorithm, issuer, validity and subject.
+    let key = fields.iter().flatten().skip_while(|field| field.tag().is_context_specific()).nth(5);
+    Ok(key.and_then(|key| key.decode_as().ok()).ok_or(CertificateError::BadEncoding)?)
 }
 
 fn verifies(

@@ -113,6 +113,9 @@ fn a_chain_must_be_signed_by_a_listed_key() {
         assert_eq!(servers.admit(listed, "", "root.crt"), [false; 2], "{listed}");
     }
     assert_eq!(servers.admit("expired root.crt", "", ""), [true; 2]);
+    let oversized = format!("extendedKeyUsage=clientAuth{}", ",1.2.3.4".repeat(200));
+    pki.certify("ann", "root", CURRENT, &oversized);
+    assert_eq!(servers.admit("root.crt", "", ""), [false, true]);
     pki.certify("ann", "ann", CURRENT, PEER);
     assert_eq!(servers.admit("ann.crt", "", ""), [true; 2]);
     assert_eq!(servers.admit("root.crt", "", ""), [false; 2]);
