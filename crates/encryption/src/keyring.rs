@@ -44,6 +44,14 @@ impl Keyring {
         Self(self.0.iter().cloned().chain([(KeyId::Plain, None)]).collect())
     }
 
+    /// The same keys, with `key` first if it is among them.
+    #[must_use]
+    pub fn with_active(&self, key: KeyId) -> Self {
+        let mut keys = self.0.clone();
+        keys.sort_by_key(|(id, _)| *id != key);
+        Self(keys)
+    }
+
     /// The header of a new file. `None` if new files are not encrypted.
     pub fn new_header(&self) -> Option<Header> {
         match self.active() {

@@ -20,6 +20,7 @@
 //! catalog_copy.rs  the catalog on a node without the system range
 //! range_checks.rs  replicas compare their contents
 //! key_usage.rs     which encryption keys the nodes' files need
+//! required_encryption.rs  whether a node may start without a key
 //! view.rs          what the node tells of its cluster: virtual tables
 //! watch.rs         what the node sees happen, for shanghai.events
 //! version1.rs      how format 1 stored the identity and the registry
@@ -48,6 +49,7 @@ mod placement;
 mod range_checks;
 pub mod recovery;
 pub mod registry;
+mod required_encryption;
 mod runtime;
 mod settings;
 mod start;
@@ -59,6 +61,7 @@ mod watch;
 
 pub use components::Components;
 pub use config::{Config, Host, NoHost, Parts};
+pub use required_encryption::permit_plain_start;
 pub use runtime::Runtime;
 
 /// A running node. Dropping it kills it, as a crash of its process would: every task ends, and no other node is told.

@@ -8,7 +8,7 @@
 //! A node that has been a member before waits for no other node, and serves what it has at once.
 
 use crate::components::Components;
-use crate::config::{Config, Host, Parts};
+use crate::config::{Config, Parts};
 use crate::decommission::Decommissions;
 use crate::identity::{self, Others, Saved};
 use crate::key_usage::{KEY_USAGE_SERVICE, KeyUsageService};
@@ -19,7 +19,7 @@ use crate::settings::Knobs;
 use crate::upgrade::{Upgrade, VERSION_SERVICE, VersionService};
 use crate::view::{SQL_SERVICE, SqlService, View, WORKER_SERVICE, WorkerService};
 use crate::watch::watch;
-use crate::{catalog_copy, joining, others, overload, runtime, twins};
+use crate::{catalog_copy, joining, others, overload, required_encryption, runtime, twins};
 use anyhow::{Context, Result, bail};
 use cluster::formation::HELLO_SERVICE;
 use cluster::{
@@ -33,7 +33,6 @@ use futures::future::BoxFuture;
 use placement::Attraction;
 use query::{CLOSE_INTERVAL, TxnCoordinator};
 use replication::{ApplyBacklog, LogDelay, NoTrace, SYSTEM_RANGE, Store, Tuning};
-use sql::settings::system::SystemSettings;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -139,10 +138,6 @@ impl Startup {
             .settings
             .defaults
             .extend(saved_record.iter().flat_map(|record| record.founding.defaults()));
-        check_encryption(
-            &SystemSettings::new(&config.settings, config.settings.saved.clone()),
-            &*parts.host,
-        )?;
         let knobs = Knobs::new(&config.settings, parts.host.clone());
         overload::start(&parts.engine, knobs.write_throttle_threshold.clone());
         let password = match config.initial_password.clone() {
@@ -483,7 +478,9 @@ impl Startup {
         let engine = &self.parts.engine;
         if self.saved_record.is_none() {
             load_settings_and_set_password(server, self.password.as_deref()).await?;
-            check_encryption(&server.system_settings().borrow(), &*self.parts.host)?;
+            if !self.parts.host.encrypts() {
+                required_encryption::permit_plain(&server.system_settings().borrow())?;
+            }
             identity::save_settings(&**engine, server.system_settings().borrow().cluster())?;
             // Last: with this record the node starts without asking the cluster. And a founder that is not registered could
             // take its position twice.
@@ -558,16 +555,6 @@ impl Startup {
         };
         upgrade.start().await;
     }
-}
-
-fn check_encryption(settings: &SystemSettings, host: &dyn Host) -> Result<()> {
-    if settings.requires_encryption() && !host.encrypts() {
-        bail!(
-            "require_encryption is on, and this node has no active encryption key. Start it with --encryption-key-file, or \
-             with --set require_encryption=off to store its data in clear"
-        );
-    }
-    Ok(())
 }
 
 fn founders(identity: &Identity) -> Vec<(NodeId, String)> {

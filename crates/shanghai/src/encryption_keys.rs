@@ -68,6 +68,19 @@ pub fn load(source: &KeySource) -> Result<Keyring> {
     Ok(source.load()?)
 }
 
+/// The keys to open the engine with. Opening writes data, and only the open engine tells whether that may be in clear. So an
+/// encrypted directory keeps a key for now.
+pub fn for_opening(keyring: &Keyring, engine_dir: &Path) -> Keys {
+    let key = match keyring.active() {
+        KeyId::Plain => {
+            let mut used = storage::readable_file_keys(engine_dir).into_iter().map(|file| file.key);
+            used.find(|key| *key != KeyId::Plain).unwrap_or_default()
+        }
+        active @ KeyId::Key(_) => active,
+    };
+    Keys::new(keyring.with_active(key))
+}
+
 /// `format` is that of the directory.
 ///
 /// # Errors

@@ -15,7 +15,7 @@ use admin::logging::LogFilter;
 use anyhow::{Context, Result};
 use cluster::{BoundedListener, GrpcTransport};
 use core_domain::{ClusterVersion, Live, SystemClock};
-use encryption::Keys;
+use encryption::KeyId;
 use node::{Components, Parts};
 use sql::settings::system::NodeSettings;
 use std::net::SocketAddr;
@@ -30,13 +30,19 @@ use wire::{Authentication, CancellationToken, Drain, WireConfig};
 /// Whatever keeps it from starting or from ending cleanly.
 pub async fn run(config: Config, log_filter: LogFilter) -> Result<()> {
     let budget = Budget::of_this_process()?;
-    let keys = config.key_source.as_ref().map(encryption_keys::load).transpose()?.map(Keys::new);
+    let engine_dir = config.data_dir.join(data_dir::ENGINE);
+    let keyring = config.key_source.as_ref().map(encryption_keys::load).transpose()?;
+    let keys = keyring.as_ref().map(|keyring| encryption_keys::for_opening(keyring, &engine_dir));
     let options = RocksOptions { keys: keys.clone(), ..budget.engine_options() };
     let (engine, version) = data_dir::open(&config, &options).map_err(data_dir::advise)?;
     let engine = Arc::new(CachedEngine::with_row_cache(engine, budget.memory.row_cache));
+    let keyring = keyring.unwrap_or_default();
+    if keyring.active() == KeyId::Plain {
+        node::permit_plain_start(&*engine, config.settings.clone()).map_err(data_dir::advise)?;
+    }
     let requires_encryption = Live::<bool>::default();
     if let Some((source, keys)) = config.key_source.clone().zip(keys.clone()) {
-        let engine_dir = config.data_dir.join(data_dir::ENGINE);
+        keys.replace(keyring);
         Rotator {
             source,
             keys,

@@ -353,11 +353,13 @@ fn a_node_without_a_key_is_refused_or_else_reported() {
 fn a_member_does_not_start_to_decrypt_while_encryption_is_required() {
     let keys = KeyFile::new(&[1]);
     let mut node = node_with(&keys.flags());
+    fill(&node.server(), 10);
     node.kill9();
     keys.write(&[PLAIN, 1]);
     node.start();
     assert_eq!(node.wait_for_exit(overtime::LIMIT).code(), Some(1));
     assert_has(&node.log(), &["require_encryption is on"]);
+    assert_eq!(files_with(MARKER, &node.data_dir()), Vec::<PathBuf>::new());
     node.start_with(&[], &["--set", "require_encryption=off"]);
     node.wait_ready();
     await_rotation(&node.server(), PLAIN);
