@@ -167,8 +167,11 @@ impl CatalogChange {
             }
             Some(named) => Some(named),
             None if is_superuser(self.role) => bootstrap,
-            // While privileges are open, a role needs no ADMIN OPTION.
-            None => catalog.administrator(self.role, role).or(bootstrap),
+            // The statement may have revoked or granted the ADMIN OPTION itself. While privileges are open, a role needs none.
+            None => [&self.before, catalog]
+                .into_iter()
+                .find_map(|at| at.administrator(self.role, role))
+                .or(bootstrap),
         };
         grantor.ok_or_else(|| {
             let role = catalog.role_name(role);

@@ -111,6 +111,28 @@ fn pg_dumpall_moves_roles_databases_and_table_options_to_another_cluster() {
 }
 
 #[test]
+fn dumps_and_backups_keep_the_grantors_of_memberships() {
+    let (from, loaded, restored) = (node(), node(), node());
+    let chain = "CREATE ROLE team; CREATE ROLE lead; CREATE ROLE deputy; CREATE ROLE ann; \
+        GRANT team TO lead WITH ADMIN OPTION; GRANT team TO deputy WITH ADMIN OPTION GRANTED BY lead; \
+        GRANT team TO ann GRANTED BY deputy; GRANT team TO ann WITH SET FALSE";
+    run(&from.server(), chain);
+    let folder = tempfile::tempdir().unwrap();
+    let script = folder.path().join("roles.sql");
+    tool(&from.server(), "pg_dumpall", &["--roles-only", "-f", script.to_str().unwrap()]);
+    load(&loaded.server(), &script);
+    let url = format!("file://{}/backup", folder.path().display());
+    run(&from.server(), &format!("BACKUP INTO '{url}'"));
+    run(&restored.server(), &format!("RESTORE CLUSTER FROM '{url}'"));
+    let held = "SELECT pg_has_role('ann', 'team', 'usage'), pg_has_role('ann', 'team', 'set')";
+    for server in [loaded.server(), restored.server()] {
+        assert_eq!(run(&server, held), "t|t");
+        run(&server, "REVOKE team FROM lead CASCADE");
+        assert_eq!(run(&server, held), "t|f");
+    }
+}
+
+#[test]
 fn an_imported_snapshot_shows_what_its_exporter_saw() {
     let node = node();
     run(&node.server(), "CREATE TABLE t AS SELECT 1 AS a");
