@@ -9,14 +9,17 @@ use catalog::deparse::qualified;
 use core_domain::kv::KvTransaction;
 use core_domain::{Key, Timestamp};
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// In the whole cluster. More than one, so that a large table does not hold up the others.
 const JOBS_MAX: usize = 2;
+/// A job that has run for so long does not count against an owner without a job.
+const TURN: Duration = Duration::from_secs(5);
 
 /// When the last job of each table was started.
 type Starts = BTreeMap<Oid, Timestamp>;
 
-/// Starts a job for the table that has waited longest, if that is due. Returns whether it has.
+/// Starts a job for the next table that is due. Returns whether it has.
 pub(crate) async fn follow(
     server: &Server,
     reading: &dyn KvTransaction,
@@ -27,28 +30,23 @@ pub(crate) async fn follow(
         Task::Expiry(task) => Some(task.table),
         _ => None,
     }));
-    let Some(catalog) =
-        server.catalog.known().filter(|_| !interval.is_zero() && running.len() < JOBS_MAX)
-    else {
+    let Some(catalog) = server.catalog.known().filter(|_| !interval.is_zero()) else {
         return Ok(false);
     };
     let is_in_use = |database| {
         catalog.database(database).is_some_and(|own| own.allow_connections && !own.is_template)
     };
-    let waiting = Vec::from_iter(catalog.tables().filter(|table| {
-        table.expires_rows() && !running.contains(&table.oid) && is_in_use(table.database)
-    }));
-    if waiting.is_empty() {
+    let expiring =
+        catalog.tables().filter(|table| table.expires_rows() && is_in_use(table.database));
+    let owners = BTreeMap::from_iter(expiring.map(|table| (table.oid, table.owner)));
+    if owners.keys().all(|table| running.contains(table)) {
         return Ok(false);
     }
     let (key, now) = (Key::system("expiry"), server.kv.now().await?);
     let before: Starts = store::read_record(reading, &key).await?.unwrap_or_default();
     let due = server.timeline().rewind(now, interval);
-    let Some(table) = waiting
-        .into_iter()
-        .min_by_key(|table| (before.get(&table.oid), table.oid))
-        .filter(|table| before.get(&table.oid) <= Some(&due))
-    else {
+    let next = next_table(&owners, &running, &before, due, server.timeline().rewind(now, TURN));
+    let Some(table) = next.and_then(|oid| catalog.table(oid)) else {
         return Ok(false);
     };
     let txn = store::begin(&*server.kv).await?;
@@ -68,4 +66,31 @@ pub(crate) async fn follow(
         .await?;
     txn.commit().await?;
     Ok(true)
+}
+
+/// Owners take turns, and so do the tables of each. `owners` has the owner of each table whose rows expire.
+///
+/// A table is due if its last job was started by `due`. A job is slow if it was started by `slow`.
+fn next_table(
+    owners: &BTreeMap<Oid, Oid>,
+    running: &[Oid],
+    starts: &Starts,
+    due: Timestamp,
+    slow: Timestamp,
+) -> Option<Oid> {
+    let mut last_turns = BTreeMap::new();
+    for (table, owner) in owners {
+        let last = last_turns.entry(owner).or_insert(None);
+        *last = starts.get(table).max(*last);
+    }
+    let recent = running.iter().filter(|table| starts.get(*table) > Some(&slow)).count();
+    let has_job = |owner: &Oid| running.iter().any(|table| owners.get(table) == Some(owner));
+    let ready = owners.iter().filter(|&(table, owner)| {
+        !running.contains(table)
+            && starts.get(table) <= Some(&due)
+            && (running.len() < JOBS_MAX || recent < JOBS_MAX && !has_job(owner))
+    });
+    ready
+        .min_by_key(|&(table, owner)| (last_turns[owner], starts.get(table)))
+        .map(|(table, _)| *table)
 }
