@@ -105,7 +105,8 @@ impl NameScope<'_> {
         )
     }
 
-    fn trusts(self, owner: Oid) -> bool {
+    /// Whether `owner` is the current role, a superuser, or marked with [`TRUSTED_OWNER`].
+    pub fn trusts(self, owner: Oid) -> bool {
         let Self { catalog, database, rights, .. } = self;
         // While privileges are open, each role can do what any other can.
         let is_open = !rights.is_enforced() && !rights.is_for_stored_text();

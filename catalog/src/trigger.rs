@@ -1,8 +1,9 @@
 //! Triggers. A table or view keeps its own, sorted by name, which is the order in which they fire.
 
 use crate::BoundSql;
+use crate::definitions::{Context, Definition};
 use crate::routine::FunctionRef;
-use crate::{Catalog, ColumnId, Oid};
+use crate::{Catalog, ColumnId, Oid, Privileges, Rights, Securable, TableDescriptor};
 use serde::{Deserialize, Serialize};
 
 /// The built-in trigger functions, with their OIDs in `pg_proc`.
@@ -32,6 +33,9 @@ pub struct TriggerDescriptor {
     pub enabled: TriggerEnabled,
     /// The trigger of the partitioned table that this one is cloned from.
     pub parent: Option<Oid>,
+    /// The role that has created it, if that could not become the relation's owner. Recorded from format 9 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub attached_by: Option<Oid>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -110,6 +114,36 @@ impl Catalog {
             Some(table) => &table.triggers,
             None => self.view(relation).map_or(&[], |view| &view.triggers),
         }
+    }
+
+    /// The roles that may have chosen what a trigger of `table` runs.
+    ///
+    /// Older formats and dumps do not say which role has attached it. So the owner of a routine that it calls counts too,
+    /// if that role may create triggers on the table.
+    pub fn trigger_authors(
+        &self,
+        table: &TableDescriptor,
+        trigger: &TriggerDescriptor,
+    ) -> Vec<Oid> {
+        if let Some(role) = trigger.attached_by {
+            return vec![role];
+        }
+        if let Some((parent, original)) = trigger.parent.and_then(|oid| self.trigger(oid))
+            && let Some(parent) = self.table(parent)
+        {
+            return self.trigger_authors(parent, original);
+        }
+        let in_condition = trigger.when.iter().flat_map(|sql| {
+            let definition = Definition { sql, context: Context::Trigger(table) };
+            self.routines_called(table.database, definition, None)
+        });
+        let called = in_condition.chain(trigger.function.routine());
+        let owners = called.filter_map(|oid| Some(self.routine(oid)?.owner));
+        let may_attach = |role: &Oid| {
+            let rights = Rights::of(*role, table.database, self);
+            rights.has(Privileges::TRIGGER, Securable::Relation(table.oid), self)
+        };
+        owners.filter(may_attach).chain([table.owner]).collect()
     }
 
     /// A trigger, with the OID of its relation.

@@ -4,7 +4,7 @@ use super::dependency::Object;
 use super::{CatalogChange, DropBehavior};
 use crate::trigger::{TriggerDescriptor, TriggerEnabled, TriggerEvent, TriggerTiming};
 use crate::virtual_tables::class;
-use crate::{CatalogError, Oid, Relation, Result, Securable};
+use crate::{CatalogError, Oid, Relation, Result, Rights, Securable};
 
 /// What ENABLE TRIGGER and DISABLE TRIGGER name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,6 +28,11 @@ impl CatalogChange {
         let found = found.ok_or_else(|| CatalogError::no_relation(&relation.to_string()))?;
         check_relation(&found, &new)?;
         check_form(&new)?;
+        let is_by_owner = Rights::of(self.role, self.database, &self.catalog)
+            .may_become(found.owner(), &self.catalog);
+        if !is_by_owner && new.parent.is_none() && !self.has_older_nodes {
+            new.attached_by.get_or_insert(self.role);
+        }
         check_transition_tables(&found, &new)?;
         let function = new.function.routine().and_then(|oid| self.catalog.routine(oid));
         if let Some(function) = function.filter(|own| !own.returns_trigger()) {

@@ -202,6 +202,18 @@ impl BoundTypes {
 }
 
 impl Catalog {
+    /// The defined types that the columns of `table` are made of, at any depth.
+    pub fn types_in_columns(&self, table: &crate::TableDescriptor) -> Vec<&TypeDescriptor> {
+        let oids = std::cell::RefCell::new(std::collections::BTreeSet::new());
+        for column in &table.columns {
+            contains_any_type(&column.ty, &|oid| {
+                oids.borrow_mut().insert(oid);
+                false
+            });
+        }
+        oids.into_inner().into_iter().filter_map(|oid| Some(&**self.defined_type(oid)?)).collect()
+    }
+
     /// One that CREATE TYPE or CREATE DOMAIN has made, so no row type.
     pub fn defined_type(&self, oid: Oid) -> Option<&Arc<TypeDescriptor>> {
         self.types.get(&oid)

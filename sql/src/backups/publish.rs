@@ -11,7 +11,8 @@ use crate::exec::context::ExecContext;
 use crate::exec::{ddl, number_blocks};
 use crate::handoff::record;
 use crate::jobs::{Run, store};
-use crate::server::{ConnectParams, catalog_commit, cluster_settings};
+use crate::server::connect::{InternalRole, InternalSession};
+use crate::server::{catalog_commit, cluster_settings};
 use crate::session::Session;
 use catalog::change::restore::{Reservation, Restored, Source};
 use catalog::keys::sequence_key;
@@ -19,10 +20,6 @@ use catalog::private::SchemaLocks;
 use catalog::{Catalog, CatalogUpdate, Oid, Validation};
 use core_domain::{Key, KvTransaction, ReadAt, WaitPolicy};
 use std::sync::Arc;
-
-/// Whatever the role and the database were given.
-const SESSION_OPTIONS: &str = "-c consistency=strong -c default_transaction_read_only=off \
-    -c lock_timeout=0 -c statement_timeout=0 -c transaction_timeout=0 -c transaction_memory=256MB";
 
 pub(super) struct Publication<'a> {
     pub task: &'a RestoreTask,
@@ -106,17 +103,17 @@ impl Publication<'_> {
         let catalog = server.catalog.refresh().await?;
         // RESTORE DATABASE does not need the database that it was started in.
         let database = catalog.database(task.database).or_else(|| catalog.databases().next());
-        let params = ConnectParams {
-            user: catalog.role_name(task.role),
-            database: database.map(|database| database.name.clone()).unwrap_or_default(),
-            options: SESSION_OPTIONS.to_owned(),
-            settings: vec![
-                ("application_name".to_owned(), format!("restore job {}", self.run.id)),
-                ("default_transaction_isolation".to_owned(), "read committed".to_owned()),
-            ],
-            ..ConnectParams::default()
+        let internal = InternalSession {
+            role: catalog
+                .role(task.role)
+                .map_or(InternalRole::Unprivileged, |role| InternalRole::Role(role)),
+            database: database
+                .ok_or_else(|| SqlError::new("3D000", "the cluster has no database"))?,
+            name: &format!("restore job {}", self.run.id),
+            settings: &[("lock_timeout", "0"), ("transaction_memory", "256MB")],
+            version: Some(datum::PgVersion::V15),
         };
-        server.connect_as(params, true).await
+        server.open_internal(internal, &catalog).await
     }
 
     async fn publish_in(&self, session: &mut Session) -> SqlResult<()> {

@@ -64,6 +64,9 @@ pub(crate) trait Host: SessionFacts {
     /// That of the statement, or of the routines that it runs in.
     fn restriction(&self) -> Restriction;
 
+    /// Whether the server has chosen the role that the plan runs as, as it does for a cascade.
+    fn is_delegated(&self) -> bool;
+
     /// # Errors
     /// 42501 if the statement's role may not give a session this setting.
     fn authorize_stored_setting(&self, name: &str) -> SqlResult<()>;

@@ -3,8 +3,9 @@
 //! docs/design/security.md lists all such places.
 
 use super::context::ExecContext;
-use crate::error::SqlResult;
+use crate::error::{SqlError, SqlResult};
 use crate::settings::{Delegate, Restriction, restricted};
+use catalog::trigger::TriggerDescriptor;
 use catalog::{Oid, Rights, TableDescriptor};
 use std::sync::Arc;
 
@@ -49,7 +50,59 @@ impl ExecContext {
             }
             false => table.owner,
         };
+        let role = self.weakened_by_domains(role, table);
         Delegate { role, restriction: Restriction::AllowsDeferral, schema: Some(table.schema) }
+    }
+
+    /// The owner of a domain can attach checks and defaults to other roles' columns. An internal session runs those
+    /// that may have effects with no more privileges than that owner has.
+    pub(crate) fn weakened_by_domains(&self, role: Oid, table: &TableDescriptor) -> Oid {
+        let (effective, catalog) = (self.host.effective(), &self.catalog);
+        if !effective.identity.is_confined() {
+            return role;
+        }
+        let foreign = catalog.types_in_columns(table).into_iter().filter(|ty| {
+            let Some(domain) = ty.domain() else { return false };
+            let mut texts = domain.checks.iter().map(|check| &check.sql).chain(&domain.default);
+            !effective.identity.trusts(role, ty.owner, self.database, catalog)
+                && texts
+                    .any(|sql| planner::may_have_effects(catalog, self.database, sql, &domain.base))
+        });
+        self.weakest(foreign.map(|ty| ty.owner).chain([role]))
+    }
+
+    /// The context for the condition or the function of a trigger, unless that is this one.
+    ///
+    /// The TRIGGER privilege must not give a role the privileges that a cascade or a job takes from the table's owner.
+    ///
+    /// # Errors
+    /// 42501 in an internal session, for a trigger that a role without its privileges has attached.
+    pub(crate) fn for_trigger(
+        &self,
+        table: &TableDescriptor,
+        trigger: &TriggerDescriptor,
+    ) -> SqlResult<Option<Arc<Self>>> {
+        let (effective, role, catalog) = (self.host.effective(), self.role(), &self.catalog);
+        let identity = &effective.identity;
+        let is_borrowed = identity.internal.is_some() || self.host.is_delegated();
+        if !is_borrowed || !identity.actor.is_enforced {
+            return Ok(None);
+        }
+        let mut authors = catalog.trigger_authors(table, trigger);
+        authors.retain(|author| !identity.trusts(role, *author, self.database, catalog));
+        let Some(&author) = authors.first() else { return Ok(None) };
+        if identity.is_confined() {
+            let [author, role] = [author, role].map(|own| catalog.role_name(own));
+            let (trigger, table) = (&trigger.name, &table.name);
+            let message = format!(
+                "trigger \"{trigger}\" on \"{table}\" comes from role \"{author}\", and cannot run as role \"{role}\" in the background"
+            );
+            let hint = "Make its function SECURITY DEFINER, or have a superuser set trusted_owner for the first role.";
+            return Err(SqlError::new("42501", message).with_hint(hint));
+        }
+        let role = self.weakest(authors.into_iter().chain([role]));
+        let restriction = Restriction::AllowsDeferral;
+        Ok(Some(self.acting_for(Delegate { role, restriction, schema: Some(table.schema) })))
     }
 
     /// `action` completes "cannot".

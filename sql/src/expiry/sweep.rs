@@ -5,13 +5,15 @@
 use crate::Session;
 use crate::error::{About, SqlError, SqlResult};
 use crate::exec::outcome::Row;
+use crate::exec::table_code::{IndexCode, TableCode};
 use crate::jobs::Run;
 use crate::session::now_micros;
 use catalog::BoundSql;
 use catalog::deparse::qualified;
-use catalog::{Catalog, Oid};
+use catalog::{Catalog, Oid, TableDescriptor};
 use datum::keywords::quote_identifier;
 use datum::{ColumnType, Datum};
+use std::sync::Arc;
 use std::time::Instant;
 
 const PAGE_ROWS: usize = 1000;
@@ -48,6 +50,8 @@ impl Target {
             return Ok(None);
         };
         catalog::expiry::check_levels(table, catalog)?;
+        // Another role may have added a check to a domain, or a cast, that the expression would call.
+        planner::check_expiration(catalog, table)?;
         // A partition's triggers run with the rights of the table's owner.
         let is_trusted =
             |owner| owner == table.owner || catalog.role(owner).is_some_and(|role| role.superuser);
@@ -58,6 +62,22 @@ impl Target {
                 "42501",
                 format!("partition \"{}\" has another owner than its table", other.name),
             ));
+        }
+        // So do the expressions of the indexes that a partition has from its ancestors.
+        let calls_routine = |own: &Arc<TableDescriptor>| {
+            let is_plain = |code: &TableCode| {
+                !code.indexes.iter().chain(&code.inverted).any(IndexCode::calls_routine)
+            };
+            !TableCode::new(own, catalog).is_ok_and(|code| is_plain(&code))
+        };
+        if let Some(other) =
+            catalog.ancestors(oid).find(|own| !is_trusted(own.owner) && calls_routine(own))
+        {
+            let message = format!(
+                "table \"{}\" has another owner than its partition, and an index that calls a function",
+                other.name
+            );
+            return Err(SqlError::new("42501", message));
         }
         let only = if table.is_partitioned() { "" } else { "ONLY " };
         let key = table.primary_key_ordinals().into_iter().map(|at| &table.columns[at]);

@@ -24,9 +24,9 @@ use crate::exec::write::{Effects, Rules, Writer};
 use crate::handoff::failures::{Attempt, Failures};
 use crate::handoff::record::{ConflictId, ConflictRecord, Sides};
 use crate::handoff::{Mark, Progress, forget_old, is_row};
-use crate::server::{ConnectParams, Server};
+use crate::server::Server;
+use crate::server::connect::{InternalRole, InternalSession};
 use crate::session::Session;
-use crate::settings::UNPRIVILEGED;
 use catalog::Resolution;
 use catalog::bootstrap::SHANGHAI_DATABASE;
 use catalog::conflict::{Conflict, Verdict};
@@ -73,22 +73,16 @@ impl Server {
         let database = catalog.databases().find(|database| Some(database.group) == group);
         // Without its database, a hint has only its record to come to.
         let database = database.or_else(|| catalog.database(SHANGHAI_DATABASE));
-        let timeout = LOCK_TIMEOUT.as_millis();
-        let params = ConnectParams {
-            user: UNPRIVILEGED.to_owned(),
-            database: database.map(|database| database.name.clone()).unwrap_or_default(),
-            // Whatever the database was given.
-            options: format!(
-                "-c consistency=strong -c default_transaction_read_only=off -c lock_timeout={timeout} \
-                 -c statement_timeout=0 -c transaction_timeout=0 -c transaction_memory=256MB"
-            ),
-            settings: vec![
-                ("application_name".to_owned(), "hand-off".to_owned()),
-                ("default_transaction_isolation".to_owned(), "read committed".to_owned()),
-            ],
-            ..ConnectParams::default()
+        let timeout = LOCK_TIMEOUT.as_millis().to_string();
+        let internal = InternalSession {
+            role: InternalRole::Unprivileged,
+            database: database
+                .ok_or_else(|| SqlError::new("3D000", "the database does not exist"))?,
+            name: "hand-off",
+            settings: &[("lock_timeout", &timeout), ("transaction_memory", "256MB")],
+            version: Some(datum::PgVersion::V15),
         };
-        self.connect_as(params, true).await
+        self.open_internal(internal, &catalog).await
     }
 
     /// Those of `hints` that are in their tables, and since when; another node may have drained them.

@@ -5,6 +5,7 @@
 
 use crate::error::{SqlError, SqlResult};
 use crate::exec::ddl::role::{is_password_of, mac, verifier};
+use crate::server::connect::{InternalRole, InternalSession};
 use crate::server::{ConnectParams, Server};
 use crate::settings::Actor;
 use crate::settings::system::SystemSettings;
@@ -171,12 +172,15 @@ impl Server {
             if catalog.version() != bootstrap::catalog().version() {
                 return Ok(role.password.is_some());
             }
-            let params = ConnectParams {
-                user: role.name.clone(),
-                options: "-c consistency=strong -c default_transaction_read_only=off".to_owned(),
-                ..ConnectParams::default()
+            let (_, database) = self.find_database(&role.name).await?;
+            let internal = InternalSession {
+                role: InternalRole::Role(role),
+                database: &database,
+                name: "initial password",
+                settings: &[],
+                version: Some(datum::PgVersion::V15),
             };
-            let mut session = self.connect_as(params, true).await?;
+            let mut session = self.open_internal(internal, &catalog).await?;
             let text = format!(
                 "ALTER ROLE {} PASSWORD '{}'",
                 quote_identifier(&role.name),

@@ -9,6 +9,7 @@
 //! vector_upkeep.rs  drains the queues of vector indexes
 //! console/          what the dashboard shows and does
 //! plan_cache.rs     prepared statements by their text
+//! connect.rs        opens sessions, for clients and for the server itself
 //! login.rs          which clients get a session
 //! login_rules.rs    which method a client logs in with
 //! throttle.rs       slows down the guessing of passwords
@@ -32,6 +33,7 @@ pub(crate) mod catalog_copy;
 mod change_times;
 pub(crate) mod cluster_settings;
 mod column_upkeep;
+pub(crate) mod connect;
 pub mod console;
 pub(crate) mod guarantees;
 mod key_usage;
@@ -71,15 +73,12 @@ use crate::server::login::Logins;
 use crate::server::peers::Signal;
 use crate::server::plan_cache::PlanCache;
 use crate::server::statistics::StatisticsService;
+use crate::session::SessionCore;
 use crate::session::prepared::Prepared;
-use crate::session::{Session, SessionCore};
-use crate::settings::Settings;
-use crate::settings::registry::{at, position};
 use crate::settings::system::{NodeSettings, SystemSettings};
 use async_trait::async_trait;
 use bytes::Bytes;
 use catalog::virtual_tables::{NodeInfo, ProvisionalInfo, RangeCheckInfo, RangeInfo};
-use catalog::{Catalog, DatabaseDescriptor};
 use core_domain::{
     ClusterId, EventBus, KvStore, KvTransaction, LocalEvents, NodeId, RangeId, SystemClock,
     Timestamp, TokenKey,
@@ -417,99 +416,6 @@ impl Server {
         open.push(Arc::downgrade(kv));
     }
 
-    /// Opens a session.
-    ///
-    /// # Errors
-    /// 3D000 no such database, 42704/22023 a wrong option, 57P03 shutting down, 28000 a role
-    /// without LOGIN, 42501 one without CONNECT, 53300 beyond a CONNECTION LIMIT.
-    pub async fn connect(self: &Arc<Self>, params: ConnectParams) -> SqlResult<Session> {
-        self.connect_as(params, false).await
-    }
-
-    /// `is_system`: the session needs neither a role nor CONNECT. It has only the privileges of its role.
-    pub(crate) async fn connect_as(
-        self: &Arc<Self>,
-        params: ConnectParams,
-        is_system: bool,
-    ) -> SqlResult<Session> {
-        if self.is_shutting_down() {
-            return Err(SqlError::fatal("57P03", "the database system is shutting down"));
-        }
-        let name = match params.database.as_str() {
-            "" => params.user.as_str(),
-            name => name,
-        };
-        let (catalog, database) = self.find_database(name).await?;
-        if !database.allow_connections && params.is_client() {
-            return Err(SqlError::fatal(
-                "55000",
-                format!("database \"{name}\" is not currently accepting connections"),
-            ));
-        }
-        let role = catalog.role_named(&params.user).map(Arc::as_ref);
-        let mut settings = Settings::new(&params.user, self.settings.for_login().await);
-        role.iter().for_each(|role| settings.know_role(at::SESSION_AUTHORIZATION, role));
-        if let Some(locale) = &database.locale {
-            for (name, value) in
-                [("lc_collate", &locale.lc_collate), ("lc_ctype", &locale.lc_ctype)]
-            {
-                position(name)
-                    .zip(value.as_deref())
-                    .into_iter()
-                    .for_each(|(at, value)| settings.publish(at, value));
-            }
-        }
-        let actor = settings.effective().identity.actor;
-        if !is_system {
-            login::authorize(&params, actor, &database, &catalog)?;
-        }
-        if params.is_for_replication {
-            let rights = actor.rights(database.oid, &catalog);
-            crate::session::replication::require_replication(&rights, &catalog, "start WAL sender")
-                .map_err(fatal)?;
-        }
-        let core = Arc::new(SessionCore::new(
-            self.new_pid(),
-            rand_secret(),
-            &params,
-            actor.role,
-            &database,
-            settings,
-        ));
-        let start_with =
-            |name: &str, value: &str| core.settings.lock().set_reset_value(name, value);
-        for (name, value) in catalog.settings_for(database.oid, actor.role) {
-            let allowed = if position(name) == Some(at::ROLE) {
-                if is_system {
-                    continue;
-                }
-                core.authorize_setting(name, Some(value), &catalog)
-            } else {
-                Ok(())
-            };
-            // A stored value that has become invalid must not lock everyone out.
-            if let Err(error) = allowed.and_then(|()| start_with(name, value)) {
-                tracing::warn!(%error, name, "stored setting ignored");
-            }
-        }
-        for (name, value) in options(&params.options)?.iter().chain(&params.settings) {
-            core.authorize_setting(name, Some(value), &catalog)
-                .and_then(|()| start_with(name, value))
-                .map_err(fatal)?;
-        }
-        if is_system {
-            // Shanghai's own statements are written for one version.
-            core.settings.lock().pin_version(datum::PgVersion::V15);
-        } else {
-            core.settings.lock().choose_version().map_err(fatal)?;
-        }
-        if params.is_client() {
-            self.logins.enter(core.pid, role, &database, &self.settings.current())?;
-        }
-        self.sessions.lock().insert(core.pid, core.clone());
-        Session::open(self.clone(), core, database).await
-    }
-
     /// Unlike that of any session here, or on another node: who sees one elsewhere must not end a
     /// stranger with it.
     fn new_pid(&self) -> i32 {
@@ -522,20 +428,6 @@ impl Server {
                 return pid;
             }
         }
-    }
-
-    async fn find_database(
-        self: &Arc<Self>,
-        name: &str,
-    ) -> SqlResult<(Arc<Catalog>, Arc<DatabaseDescriptor>)> {
-        let mut catalog = self.catalog.for_login().await?;
-        if catalog.database_named(name).is_none() {
-            catalog = self.catalog.refresh().await?;
-        }
-        let database = catalog.database_named(name).cloned().ok_or_else(|| {
-            SqlError::fatal("3D000", format!("database \"{name}\" does not exist"))
-        })?;
-        Ok((catalog, database))
     }
 
     /// The cancel request's side: a wrong secret does nothing. The session may be on another node: a
@@ -671,72 +563,5 @@ impl Server {
 
     pub(crate) fn newest_seen(&self) -> Timestamp {
         Timestamp(self.newest_seen.load(Ordering::Relaxed))
-    }
-}
-
-fn fatal(mut error: SqlError) -> SqlError {
-    error.severity = crate::error::Severity::Fatal;
-    error
-}
-
-/// A secret that others cannot guess from the sessions before: seeded by the system once per use.
-fn rand_secret() -> i32 {
-    use std::hash::{BuildHasher, RandomState};
-    RandomState::new().hash_one(crate::session::now_micros()) as i32
-}
-
-/// Splits `-c a=b --c-d=e` as PostgreSQL does: blanks separate, a backslash keeps the next character.
-fn options(text: &str) -> SqlResult<Vec<(String, String)>> {
-    let mut words = Vec::new();
-    let mut word = String::new();
-    let mut chars = text.chars();
-    while let Some(c) = chars.next() {
-        match c {
-            '\\' => word.extend(chars.next()),
-            c if c.is_whitespace() => {
-                if !word.is_empty() {
-                    words.push(std::mem::take(&mut word));
-                }
-            }
-            c => word.push(c),
-        }
-    }
-    if !word.is_empty() {
-        words.push(word);
-    }
-    let mut list = Vec::new();
-    let mut words = words.into_iter();
-    while let Some(word) = words.next() {
-        let assignment = if word == "-c" {
-            words.next().unwrap_or_default()
-        } else if let Some(rest) = word.strip_prefix("--") {
-            rest.to_owned()
-        } else if let Some(rest) = word.strip_prefix("-c") {
-            rest.to_owned()
-        } else {
-            return Err(SqlError::fatal(
-                "42601",
-                format!("invalid command-line argument for server process: {word}"),
-            ));
-        };
-        let Some((name, value)) = assignment.split_once('=') else {
-            return Err(SqlError::fatal("42601", format!("-c {assignment} requires a value")));
-        };
-        list.push((name.replace('-', "_"), value.to_owned()));
-    }
-    Ok(list)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::options;
-
-    #[test]
-    fn options_are_read_in_both_spellings() {
-        let read = options(r"-c consistency=causal --search-path=a,\ b -cwork_mem=8MB").unwrap();
-        let read: Vec<(&str, &str)> = read.iter().map(|(n, v)| (n.as_str(), v.as_str())).collect();
-        let expected = [("consistency", "causal"), ("search_path", "a, b"), ("work_mem", "8MB")];
-        assert_eq!(read, expected);
-        assert!(options("-x").is_err());
     }
 }

@@ -4,24 +4,20 @@ use super::Session;
 use crate::Outcome;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::outcome::Row;
-use crate::server::{ConnectParams, Server};
+use crate::server::Server;
+use crate::server::connect::{InternalRole, InternalSession};
 use catalog::Oid;
 use datum::Datum;
 use futures::future::BoxFuture;
 use std::sync::Arc;
 
 /// Whatever the role and the database were given.
-const SETTINGS: [(&str, &str); 10] = [
-    ("consistency", "strong"),
+const SETTINGS: [(&str, &str); 5] = [
     ("locking", "pessimistic"),
-    ("default_transaction_isolation", "read committed"),
-    ("default_transaction_read_only", "off"),
-    ("transaction_timeout", "0"),
     ("client_encoding", "UTF8"),
     ("datestyle", "ISO, MDY"),
     ("intervalstyle", "postgres"),
     ("xmloption", "content"),
-    ("statement_timeout", "0"),
 ];
 
 impl Session {
@@ -41,20 +37,16 @@ impl Session {
                     format!("the owner or the database of {name} was dropped"),
                 ));
             };
-            let params = ConnectParams {
-                user: role.name.clone(),
-                database: database.name.clone(),
-                settings: vec![("application_name".to_owned(), name)],
-                ..ConnectParams::default()
+            let settings = [&SETTINGS[..], settings].concat();
+            let internal = InternalSession {
+                role: InternalRole::Role(role),
+                database,
+                name: &name,
+                settings: &settings,
+                // The later version reads the values of both, such as infinite intervals.
+                version: Some(datum::PgVersion::V18),
             };
-            let mut session = server.connect_as(params, true).await?;
-            SETTINGS.iter().chain(settings).try_for_each(|(name, value)| {
-                session.core.settings.lock().set_reset_value(name, value)
-            })?;
-            // The later version reads the values of both, such as infinite intervals.
-            session.core.settings.lock().pin_version(datum::PgVersion::V18);
-            session.renew_effective();
-            Ok(session)
+            server.open_internal(internal, &catalog).await
         })
     }
 

@@ -34,6 +34,10 @@ impl Host for Facts {
         &self.authority.rights
     }
 
+    fn is_delegated(&self) -> bool {
+        self.authority.delegate.is_some()
+    }
+
     fn restriction(&self) -> Restriction {
         let of_routines = self.core.effective().identity.restriction;
         self.delegate().map_or(of_routines, |own| own.restriction.max(of_routines))

@@ -126,6 +126,7 @@ pub(crate) use recent::RecentPlan;
 use crate::error::{Notice, SqlError, SqlResult};
 use crate::monitor::databases::DatabaseCounters;
 use crate::server::Server;
+use crate::server::connect::Admitted;
 use crate::settings::registry::at;
 use crate::settings::{Actor, Effective};
 use catalog::DatabaseDescriptor;
@@ -211,6 +212,7 @@ impl Session {
         server: Arc<Server>,
         core: Arc<SessionCore>,
         database: Arc<DatabaseDescriptor>,
+        _: Admitted,
     ) -> SqlResult<Self> {
         let counters = server.monitor.databases.of(database.oid);
         counters.lock().sessions += u64::from(core.is_client);

@@ -87,8 +87,14 @@ impl Session {
             self.authorize_subscriber(subscription, held, &ctx.catalog)?;
             self.mark_replicated(held, &ctx.catalog)?;
             let owner = ctx.owner_of(held);
-            let role =
-                if subscription.options.runs_as_owner { subscription.owner } else { owner.role };
+            let mut role = owner.role;
+            if subscription.options.runs_as_owner {
+                role = subscription.owner;
+                for own in ctx.catalog.partition_tree(table) {
+                    self.core.settings.lock().trust_table_owner(own.owner);
+                }
+            }
+            let role = ctx.weakened_by_domains(role, held);
             Ok((CopyPlan::clone(copy), ctx.acting_for(Delegate { role, ..owner })))
         })
     }

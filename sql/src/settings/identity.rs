@@ -51,6 +51,8 @@ pub struct Identity {
     pub session_user: Arc<str>,
     pub session_actor: Actor,
     pub restriction: Restriction,
+    /// `None` in a client's session.
+    pub(crate) internal: Option<super::internal::Internal>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -100,6 +102,13 @@ impl Settings {
         let actor = |role: KnownRole| Actor { role: role.oid, is_enforced };
         let (acting, user) = self.acting.clone().unwrap_or((actor(current), user));
         let (session_actor, restriction) = (actor(session), self.restriction);
-        Identity { user, actor: acting, session_user, session_actor, restriction }
+        Identity {
+            user,
+            actor: acting,
+            session_user,
+            session_actor,
+            restriction,
+            internal: self.internal.clone(),
+        }
     }
 }

@@ -19,6 +19,7 @@
 mod delegate;
 mod domain;
 mod identity;
+mod internal;
 pub mod registry;
 mod routine;
 pub mod system;
@@ -111,6 +112,7 @@ pub struct Settings {
     acting: Option<(Actor, Arc<str>)>,
     /// The strictest among the running routines.
     restriction: Restriction,
+    internal: Option<internal::Internal>,
     system: Arc<SystemSettings>,
     version: PgVersion,
     slots: Vec<Slot>,
@@ -160,6 +162,7 @@ impl Settings {
             roles: HashMap::new(),
             acting: None,
             restriction: Restriction::None,
+            internal: None,
             system,
             version: PgVersion::V15,
             slots: vec![Slot::default(); SPECS.len()],

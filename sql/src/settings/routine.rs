@@ -69,13 +69,16 @@ impl Settings {
     }
 
     /// # Errors
-    /// 42501 while a routine runs as another role than its caller.
+    /// 42501 while a routine runs as another role than its caller, and in an internal session.
     pub(crate) fn check_role_change(&self, name: &str) -> SqlResult<()> {
         match self.acting {
             Some(_) => Err(SqlError::new(
                 "42501",
                 format!("cannot set parameter \"{name}\" within security-definer function"),
             )),
+            None if self.effective.identity.is_confined() => {
+                super::restricted(&format!("set parameter \"{name}\""))
+            }
             None => Ok(()),
         }
     }

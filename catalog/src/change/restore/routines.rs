@@ -69,6 +69,7 @@ impl Copier<'_> {
         for trigger in triggers {
             trigger.oid = self.allocate(trigger.oid);
             trigger.parent = trigger.parent.filter(|_| has_parent).map(|old| self.allocate(old));
+            trigger.attached_by = trigger.attached_by.map(|old| self.owner(old));
             self.redirect(&mut trigger.function);
             if let Some(own) = &mut trigger.constraint {
                 own.oid = self.allocate(own.oid);

@@ -66,6 +66,9 @@ impl Binder<'_> {
         let Some(mut body) = body.filter(|body| body.volatility() <= volatility(routine)) else {
             return Ok(None);
         };
+        if body.is_volatile() && self.may_run_as_owner(routine) {
+            return Ok(None);
+        }
         let parameters =
             args.iter().enumerate().map(|(at, arg)| Expr::param(at, arg.ty().clone(), None));
         if routine.strict && !parameters.clone().all(|own| is_null_with(&body, &own)) {
@@ -162,6 +165,13 @@ impl Binder<'_> {
                 && catalog.is_public_routine(own.oid)
                 && guard.trusts(own.owner)
         })
+    }
+
+    /// An internal session runs a less privileged role's routine as that role, so one with effects must stay a call.
+    fn may_run_as_owner(&self, routine: &RoutineDescriptor) -> bool {
+        let BindContext { catalog, database, rights, .. } = self.context;
+        !SearchGuard::new(rights.role(), *database, catalog).trusts(routine.owner)
+            && Rights::of(rights.role(), *database, catalog).may_become(routine.owner, catalog)
     }
 
     /// Binds the one query of a function's body as its caller would, with the arguments as parameters.

@@ -6,8 +6,9 @@ use crate::exec::outcome::Outcome;
 use crate::monitor::samples::{Example, Sample};
 use crate::monitor::statements::StatementKey;
 use crate::monitor::{milliseconds, span_infos};
+use crate::server::Server;
+use crate::server::connect::{InternalRole, InternalSession};
 use crate::server::peers::Question;
-use crate::server::{ConnectParams, Server};
 use catalog::virtual_tables::{SpanInfo, StatementInfo};
 use catalog::{Catalog, Oid};
 use datum::{ColumnType, Datum, TypeContext};
@@ -163,19 +164,21 @@ impl Server {
         database: &str,
     ) -> SqlResult<Vec<String>> {
         let settings = [
-            ("application_name", "dashboard"),
             ("consistency", "eventual"),
             ("max_staleness", "0"),
             ("search_path", &*example.search_path),
             ("statement_timeout", "2s"),
         ];
-        let params = ConnectParams {
-            user: example.user.to_string(),
-            database: database.to_owned(),
-            settings: settings.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
-            ..ConnectParams::default()
+        let (catalog, database) = self.find_database(database).await?;
+        let role = catalog.role_named(&example.user);
+        let internal = InternalSession {
+            role: role.map_or(InternalRole::Unprivileged, |role| InternalRole::Role(role)),
+            database: &database,
+            name: "dashboard",
+            settings: &settings,
+            version: None,
         };
-        let mut session = self.connect(params).await?;
+        let mut session = self.open_internal(internal, &catalog).await?;
         let explained = async {
             let oids: Vec<u32> = example.params.iter().map(|(oid, _)| *oid).collect();
             let prepared = session.prepare(&format!("EXPLAIN {}", example.text), &oids).await?;

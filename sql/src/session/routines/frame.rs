@@ -235,7 +235,19 @@ impl<'s> Entered<'s> {
     }
 
     /// Applies SECURITY DEFINER and SET, and the `delegate` that the calling statement runs as.
-    fn apply(&mut self, routine: &RoutineDescriptor, delegate: Option<Delegate>) -> SqlResult<()> {
+    fn apply(
+        &mut self,
+        routine: &RoutineDescriptor,
+        mut delegate: Option<Delegate>,
+    ) -> SqlResult<()> {
+        if self.effective.identity.internal.is_some() {
+            let identity = &self.core.effective().identity;
+            if identity.is_confined() {
+                let is_outermost = self.routines.frames.len() == 1;
+                delegate =
+                    identity.confine(routine, delegate, is_outermost, &*self.loaded_catalog()?);
+            }
+        }
         let role = routine.security_definer.then_some(routine.owner);
         let role = role.or(delegate.map(|own| own.role));
         if role.is_none() && routine.settings.is_empty() {

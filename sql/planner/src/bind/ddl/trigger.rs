@@ -114,6 +114,7 @@ impl Binder<'_> {
             constraint,
             enabled: TriggerEnabled::Origin,
             parent: None,
+            attached_by: None,
         })
     }
 

@@ -119,7 +119,19 @@ impl Triggers<'_> {
         event: Event,
         transition_tables: Vec<(String, Arc<Vec<Row>>)>,
     ) -> SqlResult<Option<Row>> {
-        self.call_with_rows_of(self.ctx.catalog.clone(), trigger, event, transition_tables).await
+        let weakened = self.function_context(trigger)?;
+        let triggers = Triggers { ctx: weakened.as_deref().unwrap_or(self.ctx), ..*self };
+        triggers
+            .call_with_rows_of(self.ctx.catalog.clone(), trigger, event, transition_tables)
+            .await
+    }
+
+    /// [`ExecContext::for_trigger`], if the function uses the privileges of its caller.
+    fn function_context(&self, trigger: &TriggerDescriptor) -> SqlResult<Option<Arc<ExecContext>>> {
+        match trigger.function.routine().and_then(|oid| self.ctx.catalog.routine(oid)) {
+            Some(own) if !own.security_definer => self.ctx.for_trigger(&self.code.table, trigger),
+            _ => Ok(None),
+        }
     }
 
     async fn call_with_rows_of(
@@ -168,7 +180,13 @@ impl Triggers<'_> {
         let mut both = event.old.clone().unwrap_or_default();
         both.resize(self.code.width(), Datum::Null);
         both.extend(event.new.iter().flatten().cloned());
-        super::holds(conditions[at].as_ref(), &both, self.ctx).await
+        let weakened = match &conditions[at] {
+            Some(own) if own.calls_routine() || own.volatility() != expr::Volatility::Immutable => {
+                self.ctx.for_trigger(&self.code.table, trigger)?
+            }
+            _ => None,
+        };
+        super::holds(conditions[at].as_ref(), &both, weakened.as_deref().unwrap_or(self.ctx)).await
     }
 
     /// UPDATE OF. A generated column counts if the statement computes it again.

@@ -150,6 +150,9 @@ impl Effects {
             let deferred = ctx.host.deferred();
             if deferred.lock().timing.defers_trigger(constraint) {
                 ctx.refuse_if_restricted(Restriction::Full, "fire deferred trigger")?;
+                // The function may be altered before it fires, so SECURITY DEFINER does not count here.
+                let weakened = ctx.for_trigger(&code.table, trigger)?;
+                let ctx = weakened.as_deref().unwrap_or(ctx);
                 let (role, restriction) = (ctx.role(), ctx.host.restriction());
                 let by = Delegate { role, restriction, schema: Some(code.table.schema) };
                 return deferred.lock().triggers.push(
