@@ -27,8 +27,6 @@ pub enum Feature {
     DistributedQueries,
     /// Types, functions, extensions and clauses that older nodes do not know, in what the catalog stores.
     LateSql,
-    /// Expiry expressions that are stored in their bound form.
-    BoundExpiry,
     /// One membership for each grantor.
     Grantors,
     /// The setting that refuses nodes without an encryption key.
@@ -42,7 +40,6 @@ impl Feature {
     pub fn since(self) -> u32 {
         match self {
             Self::DistributedQueries | Self::LateSql => FORMAT,
-            Self::BoundExpiry | Self::Grantors | Self::RequiredEncryption | Self::PreparedLimit => {
                 9
             }
         }
@@ -53,7 +50,6 @@ impl fmt::Display for Feature {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::PreparedLimit => "limits on prepared transactions",
-            Self::BoundExpiry => "bound expiry expressions",
             Self::Grantors => "memberships with several grantors",
             Self::RequiredEncryption => "clusters that require encryption",
             Self::DistributedQueries => "distributed queries",
