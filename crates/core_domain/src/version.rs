@@ -40,8 +40,7 @@ impl Feature {
     pub fn since(self) -> u32 {
         match self {
             Self::DistributedQueries | Self::LateSql => FORMAT,
-                9
-            }
+            Self::Grantors | Self::RequiredEncryption | Self::PreparedLimit => 9,
         }
     }
 }
