@@ -12,13 +12,15 @@
 //! A kernel gets its arguments flat: `VARIADIC` arrays are expanded before. What it must know about
 //! types beyond the values (bpchar, collation) is in `Invocation::bound`.
 
+mod pins;
+
 use crate::aggregates::Accumulator;
 use crate::context::EvalContext;
 use crate::ctype::Ctype;
 use crate::error::{EvalResult, ExprError, Result};
 use crate::tree::Comparison;
 use crate::window::WindowFunction;
-use datum::{ColumnType, Datum, SqlType};
+use datum::{ColumnType, Datum, Since, SqlType};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -143,9 +145,8 @@ pub struct FunctionDef {
     /// Asks `SessionFacts` about the session or its catalog, so only an executor can call it.
     pub reads_session: bool,
     pub kind: FunctionKind,
-    /// It came with format 8. Older nodes do not know it, and users may have given its name to a routine of theirs.
-    pub is_late: bool,
-    /// Stable within one version of the program; above PostgreSQL's own.
+    pub since: Since,
+    /// The same in every release; above PostgreSQL's own.
     pub oid: u32,
 }
 
@@ -313,15 +314,14 @@ impl BoundFunction {
         let FunctionKind::Scalar(kernel) = self.def.0.kind else {
             return Err(ExprError::internal(format!("{} is not a scalar function", self.def.name)));
         };
-        ctx.charge_for(args)?;
         if self.variadic_array {
             let Some(args) = self.expand_variadic(args)? else { return Ok(Datum::Null) };
-            return kernel(&args, &Invocation { ctx, bound: self });
+            return Invocation { ctx, bound: self }.run(kernel, &args);
         }
         if self.def.0.strict && args.iter().any(Datum::is_null) {
             return Ok(Datum::Null);
         }
-        kernel(args, &Invocation { ctx, bound: self })
+        Invocation { ctx, bound: self }.run(kernel, args)
     }
 
     /// The rows of a set-returning function.
@@ -332,12 +332,11 @@ impl BoundFunction {
         if self.def.0.strict && args.iter().any(Datum::is_null) {
             return Ok(Vec::new());
         }
-        ctx.charge_for(args)?;
         if self.variadic_array {
             let Some(args) = self.expand_variadic(args)? else { return Ok(Vec::new()) };
-            return kernel(&args, &Invocation { ctx, bound: self });
+            return Invocation { ctx, bound: self }.run(*kernel, &args);
         }
-        kernel(args, &Invocation { ctx, bound: self })
+        Invocation { ctx, bound: self }.run(*kernel, args)
     }
 
     /// A fresh state of an aggregate.
@@ -373,8 +372,6 @@ pub struct Registry {
     volatility: Option<Volatility>,
     /// For the definitions that follow.
     pub(crate) reads_session: bool,
-    is_late: bool,
-    count: u32,
 }
 
 /// The finished table.
@@ -391,8 +388,7 @@ static TABLE: LazyLock<Table> = LazyLock::new(|| {
     crate::window::register(&mut registry);
     crate::defined::register(&mut registry);
     crate::routines::register(&mut registry);
-    // They come last, so the others keep the OIDs that `regproc` columns store.
-    (registry.is_late, registry.volatility) = (true, None);
+    registry.volatility(Volatility::Immutable);
     crate::operators::compare::register_late(&mut registry);
     crate::functions::register_late(&mut registry);
     crate::aggregates::register_late(&mut registry);
@@ -403,6 +399,7 @@ static TABLE: LazyLock<Table> = LazyLock::new(|| {
     registry.volatility(Volatility::Immutable);
     crate::functions::vectors::register(&mut registry);
     crate::aggregates::vectors::register(&mut registry);
+    pins::apply(registry.functions.values_mut().chain(registry.operators.values_mut()).flatten());
     Table { functions: registry.functions, operators: registry.operators }
 });
 
@@ -556,8 +553,7 @@ impl Registry {
         function.kind = operator.expect("an operator has the function's arguments").kind;
     }
 
-    fn blank(&mut self, name: &'static str, strict: bool, kind: FunctionKind) -> FunctionDef {
-        self.count += 1;
+    fn blank(&self, name: &'static str, strict: bool, kind: FunctionKind) -> FunctionDef {
         FunctionDef {
             name,
             is_operator: false,
@@ -570,14 +566,11 @@ impl Registry {
             volatility: self.volatility.unwrap_or(Volatility::Immutable),
             reads_session: self.reads_session,
             kind,
-            is_late: self.is_late,
-            oid: FIRST_OID + self.count,
+            since: Since::ALWAYS,
+            oid: 0,
         }
     }
 }
-
-/// Below 16384, where user objects begin, and above the numbers PostgreSQL's own functions have.
-const FIRST_OID: u32 = 9_000;
 
 fn pattern(name: &str) -> ArgPattern {
     match name {
