@@ -11,14 +11,11 @@ pub(super) fn register(r: &mut Registry) {
     let long = ["numeric", "uuid", "date", "time", "timestamp", "timestamptz", "interval"]
         .map(|ty| (ty, "_send"));
     for (ty, suffix) in short.into_iter().chain(long) {
-        let function = r.strict(format!("{ty}{suffix}({ty}) bytea").leak(), |args, call| {
+        r.strict(format!("{ty}{suffix}({ty}) bytea").leak(), |args, call| {
             let mut bytes = Vec::new();
             binary::encode(&args[0], call.arg_type(0), &mut bytes);
             Ok(Datum::Bytea(bytes.into()))
         });
-        // The one that `pg_type.typsend` names.
-        let listed = crate::routines::type_functions().find(|own| own.name == function.name);
-        function.oid = listed.map_or(function.oid, |own| own.oid);
     }
     for symbol in ["*=", "*<>", "*<", "*<=", "*>", "*>="] {
         r.operator(format!("record {symbol} record bool").leak(), compare_records);

@@ -5,7 +5,7 @@
 
 use super::FunctionDef;
 use datum::Since;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 const PINS: &str = include_str!("pins.txt");
 
@@ -37,16 +37,15 @@ fn key(def: &FunctionDef) -> String {
 }
 
 fn read() -> HashMap<&'static str, (u32, Since)> {
-    let (mut pins, mut since, mut last) = (HashMap::new(), Since::ALWAYS, 0);
+    let (mut pins, mut since, mut taken) = (HashMap::new(), Since::ALWAYS, HashSet::new());
     let number = |text: &str| text.parse::<u32>().expect("pins.txt has a number here");
     for line in PINS.lines() {
         match line.split_once(' ').expect("a line of pins.txt has two parts") {
             ("format", format) => since = Since(number(format)),
             (oid, key) => {
                 let oid = number(oid);
-                assert!(oid > last, "OID {oid} follows {last} in pins.txt");
+                assert!(taken.insert(oid), "pins.txt has OID {oid} twice");
                 pins.insert(key, (oid, since));
-                last = oid;
             }
         }
     }
