@@ -9,7 +9,7 @@ use crate::error::Result;
 use crate::registry::{ArgPattern, FunctionDef};
 use datum::{Since, SqlType};
 
-/// PostgreSQL's overloads that a more general one, or a cast, serves here: a name, and the OIDs of the argument types.
+/// PostgreSQL's overloads that a more general one, or a cast, serves here: a name and the argument types.
 const GENERALIZED: &str = include_str!("generalized.txt");
 
 /// How the built-ins stand to the routines of the catalog. No choice includes both without it.
@@ -121,6 +121,8 @@ impl<'a> Rivals<'a> {
                 args,
             }));
         }
+        // In PostgreSQL a fixed signature hides only the variadic one with the same types.
+        self.all.iter_mut().for_each(|own| own.is_variadic = false);
         match self.choose_among(|_| true) {
             Choice::One(own) if own.def.routine == Some(routine) => None,
             Choice::One(own) if own.def.routine.is_none() => Some(own.args),
@@ -155,7 +157,7 @@ impl<'a> Rivals<'a> {
 }
 
 fn generalized(name: &str) -> impl Iterator<Item = Vec<ArgPattern>> {
-    let pattern = |oid: &str| SqlType::from_oid(oid.parse().ok()?).map(ArgPattern::Exact);
+    let pattern = |ty: &str| SqlType::from_name(ty).map(ArgPattern::Exact);
     GENERALIZED.lines().filter_map(move |line| {
         line.strip_prefix(name)?.strip_prefix(' ')?.split(' ').map(pattern).collect()
     })
