@@ -88,6 +88,7 @@ mod subquery;
 mod system_columns;
 mod table;
 mod target;
+mod typed_text;
 mod types;
 mod updatable;
 mod update;

@@ -6,11 +6,10 @@ use super::scope::{Clause, Scope, ScopeColumn, ScopeTable};
 use super::{Binder, planned};
 use crate::ast::{
     ColumnClause, ColumnConstraint, ConstraintClause, ConstraintClauseKind, CreateAsSource,
-    CreateTableAsStmt, CreateTableStmt, Ident, ObjectName, Pos, SequenceOption, StoredText,
+    CreateTableAsStmt, CreateTableStmt, Ident, ObjectName, SequenceOption, StoredText,
     TableElement, TypeName,
 };
 use crate::error::{PlanError, Result};
-use crate::parse::lexer::{Tok, tokenize};
 use crate::plan::{Collation, DdlPlan, NewConstraint, Plan, Planned, Tag};
 use catalog::BoundSql;
 use catalog::change::{AutoIncrement, SequenceOptions};
@@ -381,28 +380,8 @@ impl Binder<'_> {
         if crate::parse::parse_expr(&sql).is_ok() {
             Ok(sql)
         } else {
-            self.expect_plain_syntax(notes)?;
-            self.settled(&typed.sql, typed.pos)
+            self.qualified_text(&typed.sql, typed.pos, notes)
         }
-    }
-
-    /// `sql`, which begins at `pos` and was bound, so written that all sessions read its dates and times as this one
-    /// does.
-    pub(crate) fn settled(&self, sql: &str, pos: Pos) -> Result<BoundSql> {
-        let literals = self.resolver.settled_literals();
-        let tokens = tokenize(sql)?;
-        let mut out = String::with_capacity(sql.len());
-        let mut copied = 0;
-        for token in tokens.iter().filter(|token| matches!(token.tok, Tok::Str(_))) {
-            let at = self.at(pos + token.start as Pos);
-            if let Some(literal) = at.and_then(|at| literals.get(&at)) {
-                out.push_str(&sql[copied..token.start]);
-                out.push_str(literal);
-                copied = token.end;
-            }
-        }
-        out.push_str(&sql[copied..]);
-        Ok(BoundSql::from_binder(out))
     }
 
     /// Binds an expression over the row of a table in the making: its text, and the columns it reads.

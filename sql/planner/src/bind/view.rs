@@ -93,8 +93,7 @@ impl Binder<'_> {
         let sql = if crate::parse_one(&sql).is_ok() {
             sql
         } else {
-            self.expect_plain_syntax(&notes)?;
-            self.settled(typed, *pos)?
+            self.qualified_text(typed, *pos, &notes)?
         };
         self.use_returned_columns(&notes, &sql)?;
         Ok((rel, sql))

@@ -2,22 +2,17 @@
 
 use super::signature::{check_pseudo_types, invalid};
 use crate::ast::{
-    AlterRoutineAction, BodyClause, CreateRoutineStmt, ObjectName, Pos, RoutineClass, RoutineRef,
+    AlterRoutineAction, BodyClause, CreateRoutineStmt, ObjectName, RoutineClass, RoutineRef,
     RoutineStmt, Stmt,
 };
 use crate::bind::Binder;
 use crate::bind::alter::ddl;
-use crate::bind::deparse::Notes;
 use crate::error::{PlanError, Result};
-use crate::parse::lexer::{Tok, tokenize};
 use crate::plan::{AlterRoutine, DdlPlan, Planned, RoutineChange, RoutineOption};
-use catalog::BoundSql;
 use catalog::RoutineBody;
 use catalog::routine::{
     Language, ParameterMode, RoutineDescriptor, RoutineKind, RoutineType, StandardBody,
 };
-use datum::ColumnType;
-use datum::keywords::quote_identifier;
 use std::sync::Arc;
 
 /// The estimate for a set-returning function without ROWS.
@@ -193,8 +188,7 @@ impl<'a> Binder<'a> {
         routine.body = RoutineBody::standard(self.stored_body(body, routine, &notes)?);
         // With all its parentheses it may be nested too deeply to be read back.
         if self.bind_stored_body(routine).is_err() {
-            self.expect_plain_syntax(&notes)?;
-            routine.body = RoutineBody::standard(self.qualified_body(body, &notes)?);
+            routine.body = RoutineBody::standard(self.qualified_text(&body.sql, body.pos, &notes)?);
         }
         routine.standard_body = Some(StandardBody {
             search_path: self.search_path.clone(),
@@ -210,43 +204,6 @@ impl<'a> Binder<'a> {
         let bind =
             |b: &mut Self| statements.iter().try_for_each(|own| b.statement(&own.ast).map(drop));
         self.apart(None, |b| b.with_parameters(routine, |b| b.noting(bind))).map(drop)
-    }
-
-    /// The body as it was typed, with a schema before each relation, routine and type, and with its dates and times
-    /// spelled out.
-    fn qualified_body(&self, body: &BodyClause, notes: &Notes) -> Result<BoundSql> {
-        let catalog = self.context.catalog;
-        let element_oid = |ty: &ColumnType| {
-            ty.defined_oid().unwrap_or_else(|| ty.element().as_ref().unwrap_or(ty).oid())
-        };
-        let schema_at = |pos: Pos| {
-            let relation = || Some(catalog.relation_by_oid(*notes.relations.get(&pos)?)?.schema());
-            let routine = || Some(catalog.routine(notes.routines.get(&pos)?.0)?.schema);
-            let ty = || {
-                Some(
-                    catalog
-                        .type_place(self.context.database, element_oid(notes.types.get(&pos)?))?
-                        .schema,
-                )
-            };
-            catalog.schema_name(relation().or_else(routine).or_else(ty)?)
-        };
-        let literals = self.resolver.settled_literals();
-        let (mut sql, mut copied) = (String::new(), 0);
-        for pair in tokenize(&body.sql)?.windows(2).filter(|pair| pair[1].tok != Tok::Dot) {
-            let start = pair[0].start;
-            if let Some(schema) = schema_at(body.pos + start as Pos) {
-                sql.extend([&body.sql[copied..start], &*quote_identifier(schema), "."]);
-                copied = start;
-            } else if let Tok::Str(_) = pair[0].tok
-                && let Some(text) =
-                    self.at(body.pos + start as Pos).and_then(|at| literals.get(&at))
-            {
-                sql.extend([&body.sql[copied..start], text]);
-                copied = pair[0].end;
-            }
-        }
-        Ok(BoundSql::from_binder(sql + &body.sql[copied..]))
     }
 
     fn alter_routine(
