@@ -193,3 +193,16 @@ async fn a_definition_that_is_too_deep_to_be_printed_keeps_its_names() {
     succeed(c, &format!("{}; create view v as select {deep}; create table t (a text default {deep}); insert into t default values", function("uuidv7()"))).await;
     assert_value(c, "table v union table t", "theirs").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_domain_outside_the_search_path_does_not_capture_the_function_of_a_check() {
+    let c = &mut superuser().await;
+    as_other(c, "create domain d as int check (value < 0)").await;
+    succeed(
+        c,
+        "create schema s; set search_path = s; create domain d as int;
+        create function f(int) returns bool immutable language sql as 'select $1::d > 0';
+        create table t (n int check (f(n))); insert into t values (1)",
+    )
+    .await;
+}

@@ -160,6 +160,13 @@ impl Binder<'_> {
         }
         let owner = Rights::of(rights.role(), *database, catalog);
         let guard = SearchGuard::new(rights.role(), *database, catalog);
+        // The body is bound under another search path than its callers have, and a type may bring the checks of a domain.
+        let is_strangers = |oid: &u32| {
+            catalog.type_place(*database, *oid).is_some_and(|own| !guard.trusts(own.owner))
+        };
+        if self.types.borrow().iter().any(is_strangers) {
+            return false;
+        }
         self.routines.iter().filter_map(|oid| catalog.routine(*oid)).all(|own| {
             owner.has(Privileges::USAGE, Securable::Schema(own.schema), catalog)
                 && catalog.is_public_routine(own.oid)
@@ -205,6 +212,7 @@ impl Binder<'_> {
         let around = (self.view.take(), take(&mut self.in_stored_expr), take(&mut self.routines));
         let (from_base, locking) = (take(&mut self.from_base), self.locking.take());
         let (collation, policies) = (take(&mut self.collation), take(&mut self.policies));
+        let types = self.types.take();
         self.inlined.push(routine.oid);
         let body = self.apart(Some(Vec::new()), |binder| {
             binder.search_path = path.to_vec();
@@ -221,6 +229,7 @@ impl Binder<'_> {
             }))
         });
         self.inlined.pop();
+        self.types.get_mut().extend(types);
         (self.view, self.in_stored_expr, self.routines) = around;
         (self.from_base, self.locking, self.collation, self.policies) =
             (from_base, locking, collation, policies);
