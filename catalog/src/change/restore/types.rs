@@ -2,7 +2,7 @@
 
 use super::copy::Copier;
 use super::counterparts::Kind;
-use crate::change::name::mentions;
+use crate::change::name::{mentions, qualified_calls};
 use crate::extension::{Extension, ExtensionDescriptor};
 use crate::types::link::unlinked;
 use crate::types::{TypeDescriptor, TypeKind};
@@ -32,6 +32,7 @@ impl Copier<'_> {
             for name in crate::index_method::extensions_of_index(table, index) {
                 if let Some(old) = self.source.extension_named(table.database, name) {
                     self.provide_extension(old)?;
+                    self.refuse_new_overloads(old, texts)?;
                 }
             }
         }
@@ -72,6 +73,29 @@ impl Copier<'_> {
         let named = source.types_of(database).filter(|ty| is_named(ty.schema, &ty.name));
         let used = types.iter().filter_map(|ty| ty.defined_oid());
         used.chain(named.map(|ty| ty.oid)).try_for_each(|old| self.provide_type(old))
+    }
+
+    /// A call of an extension's function has no overload mark unless a routine had its name at the time of the backup.
+    fn refuse_new_overloads(&self, old: &ExtensionDescriptor, texts: &[&str]) -> Result<()> {
+        let (source, target) = (self.source, &self.change.catalog);
+        for (schema, name) in texts.iter().flat_map(|sql| qualified_calls(sql)) {
+            let is_unmarked = Extension::with_function(&name)
+                .is_some_and(|own| own.name == old.name)
+                && source.resolve_routines(old.database, &[], Some(&schema), &name).is_empty();
+            if is_unmarked
+                && !target
+                    .resolve_routines(self.change.database, &[], Some(&schema), &name)
+                    .is_empty()
+            {
+                let message = format!(
+                    "function {schema}.{name} may take the place of that of extension \"{}\"",
+                    old.name
+                );
+                return Err(CatalogError::new("42725", message)
+                    .hint("Rename the function until the restore is over."));
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn provide_type(&mut self, old: Oid) -> Result<()> {

@@ -91,3 +91,17 @@ fn a_restored_table_brings_its_partitions_and_functions() {
     run(&diary, "CREATE OR REPLACE FUNCTION is_glad(mood) RETURNS bool IMMUTABLE RETURN true");
     assert_has(&folder.refusal(&diary, "RESTORE TABLE events FROM $url AS third"), &["42723"]);
 }
+
+#[test]
+fn a_later_function_does_not_capture_a_restored_call_of_an_extension() {
+    let (node, folder) = (node(), Folder::new());
+    let server = node.server();
+    run(&server, "CREATE EXTENSION fuzzystrmatch; CREATE TABLE t (a text DEFAULT soundex('Ann'))");
+    folder.back_up(&server);
+    run(&server, "DROP TABLE t; CREATE FUNCTION soundex(text) RETURNS text RETURN 'later'");
+    assert_has(&folder.refusal(&server, "RESTORE TABLE t FROM $url"), &["42725", "public.soundex"]);
+    run(&server, "ALTER FUNCTION soundex RENAME TO aside");
+    folder.run(&server, "RESTORE TABLE t FROM $url");
+    run(&server, "ALTER FUNCTION aside RENAME TO soundex; INSERT INTO t DEFAULT VALUES");
+    assert_eq!(run(&server, "TABLE t"), "A500");
+}
