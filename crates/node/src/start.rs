@@ -77,8 +77,8 @@ impl Components {
         let server = startup.start_sql(&kv, &membership, &record, events);
         startup.complete_membership(&server, &record).await?;
         startup.follow_settings(&server);
-        startup.start_background_work(&kv, &server, decommissions);
-        startup.start_recovery_and_upgrades(&kv, &membership, &server).await;
+        startup.start_background_work(&kv, &server, decommissions.clone());
+        startup.start_recovery_and_upgrades(&kv, &membership, &server, decommissions).await;
 
         let requires_passwords = startup.requires_passwords(&record);
         let KvLayers { store, evaluator, coordinator, .. } = kv;
@@ -535,6 +535,7 @@ impl Startup {
         kv: &KvLayers,
         membership: &Arc<Membership>,
         server: &Arc<sql::Server>,
+        decommissions: Arc<Decommissions>,
     ) {
         let transport = &self.parts.transport;
         let recovery = RecoveryService {
@@ -547,6 +548,7 @@ impl Startup {
         };
         transport.register(RECOVERY_SERVICE, Arc::new(recovery));
         let upgrade = Upgrade {
+            decommissions,
             kv: kv.coordinator.clone(),
             store: kv.store.clone(),
             transport: transport.clone(),

@@ -9,6 +9,7 @@
 //! A node that is down may be between two binaries, so the leader waits for it until `dead_node_timeout`
 //! has passed, or a newer node has its address. Such a node loses nothing: the others refuse it until it has the new binary.
 
+use crate::decommission::Decommissions;
 use crate::registry;
 use anyhow::{Result, anyhow};
 use async_trait::async_trait;
@@ -21,6 +22,7 @@ use futures::future::join_all;
 use replication::{Leadership, SYSTEM_RANGE, Store};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 /// Where nodes tell their versions.
@@ -88,6 +90,7 @@ pub async fn versions(transport: &dyn Transport, membership: &Membership) -> Vec
 }
 
 pub struct Upgrade {
+    pub decommissions: Arc<Decommissions>,
     pub kv: Arc<dyn KvStore>,
     pub store: Arc<Store>,
     pub transport: Arc<dyn Transport>,
@@ -140,6 +143,7 @@ impl Upgrade {
             && registry::raise_cluster_version(&*self.kv, version.binary(), &surveyed).await?
         {
             version.raise(version.binary()).map_err(anyhow::Error::msg)?;
+            self.decommissions.has_unrecorded.store(recorded < 8, Ordering::Relaxed);
             tracing::info!(version = version.binary(), "raised the cluster version");
         }
         Ok(())

@@ -17,6 +17,7 @@ use placement::{Census, NodePool};
 use query::TxnCoordinator;
 use replication::Store;
 use std::collections::BTreeSet;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -26,6 +27,8 @@ pub struct Decommissions {
     pub store: Arc<Store>,
     pub coordinator: Arc<TxnCoordinator>,
     pub membership: Arc<Membership>,
+    /// The cluster version has just risen from one that recorded no departures.
+    pub has_unrecorded: AtomicBool,
     transport: Arc<dyn Transport>,
     /// The provisional writes that were waiting when the order came.
     acknowledged: Mutex<Option<BTreeSet<Dot>>>,
@@ -41,9 +44,16 @@ impl Decommissions {
         membership: Arc<Membership>,
         transport: Arc<dyn Transport>,
     ) -> Arc<Self> {
-        let (acknowledged, following) = Default::default();
-        let own =
-            Arc::new(Self { store, coordinator, membership, transport, acknowledged, following });
+        let (acknowledged, following, has_unrecorded) = Default::default();
+        let own = Arc::new(Self {
+            store,
+            coordinator,
+            membership,
+            transport,
+            acknowledged,
+            following,
+            has_unrecorded,
+        });
         own.transport.register(super::SERVICE, own.clone());
         own.transport.register(super::FORMAT_7_SERVICE, Arc::new(Format7Service(own.clone())));
         own

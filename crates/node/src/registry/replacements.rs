@@ -13,11 +13,12 @@ use crate::decommission::Decommissions;
 use crate::registry::departures::Departures;
 use crate::registry::{self, departures};
 use anyhow::Result;
-use core_domain::NodeId;
 use core_domain::placement::REPLICAS_DEFAULT;
+use core_domain::{NodeId, NodeState};
 use replication::{Leadership, SYSTEM_RANGE};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -29,12 +30,19 @@ struct Replacements {
     down_since: BTreeMap<NodeId, Instant>,
     /// The lost or removed nodes that the last round found up. Gossip may show a node as up for a moment after its end.
     seemed_back: BTreeSet<NodeId>,
+    /// The nodes that had left when the version rose, and have not been up since.
+    left_unrecorded: BTreeSet<NodeId>,
 }
 
 /// Follows the registry for as long as the node runs.
 pub async fn follow(node: Arc<Decommissions>, server: Arc<sql::Server>) {
-    let mut replacements =
-        Replacements { node, server, down_since: BTreeMap::new(), seemed_back: BTreeSet::new() };
+    let mut replacements = Replacements {
+        node,
+        server,
+        down_since: BTreeMap::new(),
+        seemed_back: BTreeSet::new(),
+        left_unrecorded: BTreeSet::new(),
+    };
     loop {
         if let Err(error) = replacements.round().await {
             tracing::debug!("failed to follow the registry's departures: will retry: {error:#}");
@@ -48,6 +56,13 @@ impl Replacements {
         let node = self.node.clone();
         // Also on followers, so that a change of the leader does not start the timeout again.
         self.note_down(node.membership.peers().into_iter().map(|peer| peer.node));
+        if node.has_unrecorded.load(Ordering::Relaxed) {
+            let registered = registry::addresses(&*node.coordinator).await?.into_keys();
+            let states = node.membership.peers().into_iter().map(|peer| (peer.node, peer.state));
+            self.left_unrecorded = left_by_gossip(registered, &states.collect());
+            node.has_unrecorded.store(false, Ordering::Relaxed);
+        }
+        self.left_unrecorded.retain(|id| !node.membership.is_up(*id));
         let departures = node.follow_registry().await?;
         let system = node.store.group(SYSTEM_RANGE);
         if system.is_none_or(|own| own.leadership() == Leadership::Follower) {
@@ -100,6 +115,7 @@ impl Replacements {
                 *other > id && addresses.get(&id) == Some(address) && membership.is_up(*other)
             };
             departures.leaving.contains(&id)
+                || self.left_unrecorded.contains(&id)
                 || addresses.iter().any(has_taken_over)
                 || (has_enough && (departures.lost.contains(&id) || since.elapsed() >= timeout))
         };
@@ -114,5 +130,32 @@ impl Replacements {
         let is_complete = coordinator.placement().gc.misses_nothing(&census).await?;
         gone.retain(|id| is_complete && census.replicas_on(*id) == 0);
         Ok(gone)
+    }
+}
+
+/// The `registered` nodes that a cluster without a record of departures does not expect: gossip has forgotten them, or
+/// knows them as decommissioned.
+fn left_by_gossip(
+    registered: impl Iterator<Item = NodeId>,
+    states: &BTreeMap<NodeId, NodeState>,
+) -> BTreeSet<NodeId> {
+    registered
+        .filter(|id| matches!(states.get(id), None | Some(NodeState::Decommissioned)))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn forgotten_and_decommissioned_nodes_have_left_but_dead_ones_have_not() {
+        let states = BTreeMap::from([
+            (NodeId(1), NodeState::Live),
+            (NodeId(2), NodeState::Dead),
+            (NodeId(3), NodeState::Decommissioned),
+        ]);
+        let left = left_by_gossip((1..=4).map(NodeId), &states);
+        assert_eq!(left, BTreeSet::from([NodeId(3), NodeId(4)]));
     }
 }
