@@ -1,6 +1,7 @@
 //! Triggers. A table or view keeps its own, sorted by name, which is the order in which they fire.
 
 use crate::BoundSql;
+use crate::change::name::mentions;
 use crate::definitions::{Context, Definition};
 use crate::routine::FunctionRef;
 use crate::{Catalog, ColumnId, Oid, Privileges, Rights, Securable, TableDescriptor};
@@ -118,7 +119,7 @@ impl Catalog {
 
     /// The roles that may have chosen what a trigger of `table` runs.
     ///
-    /// Older formats and dumps do not say which role has attached it. So the owner of a routine that it calls counts too,
+    /// Older formats and dumps do not say which role has attached it. So the owner of a routine or domain in it counts too,
     /// if that role may create triggers on the table.
     pub fn trigger_authors(
         &self,
@@ -143,7 +144,15 @@ impl Catalog {
             let rights = Rights::of(*role, table.database, self);
             rights.has(Privileges::TRIGGER, Securable::Relation(table.oid), self)
         };
-        owners.filter(may_attach).chain([table.owner]).collect()
+        let named = trigger.when.iter().flat_map(|sql| {
+            self.types_of(table.database).filter(move |ty| {
+                ty.domain().is_some()
+                    && self
+                        .schema_name(ty.schema)
+                        .is_some_and(|schema| mentions(sql, schema, &ty.name))
+            })
+        });
+        owners.chain(named.map(|ty| ty.owner)).filter(may_attach).chain([table.owner]).collect()
     }
 
     /// A trigger, with the OID of its relation.

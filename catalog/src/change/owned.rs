@@ -42,7 +42,7 @@ impl CatalogChange {
                 ..ExtensionDescriptor::clone(extension)
             });
         }
-        Ok(())
+        self.reassign_triggers(role, to)
     }
 
     /// Drops what `roles` own, except databases, and revokes what was granted to them. In the objects of other roles it changes

@@ -136,6 +136,25 @@ impl CatalogChange {
         Ok(())
     }
 
+    /// Makes `to` the creator of the triggers that `role` has attached to the relations that the acting role may alter.
+    pub(super) fn reassign_triggers(&mut self, role: Oid, to: Oid) -> Result<()> {
+        let before = self.catalog.clone();
+        let rights = Rights::of(self.role, self.database, &before);
+        for (relation, trigger) in before.all_holders(self.database).triggers() {
+            if trigger.attached_by == Some(role)
+                && rights.may_become(to, &before)
+                && rights.owns(Securable::Relation(relation), &before)
+            {
+                self.edit_triggers(relation, |all| {
+                    for own in all.iter_mut().filter(|own| own.oid == trigger.oid) {
+                        own.attached_by = Some(to);
+                    }
+                })?;
+            }
+        }
+        Ok(())
+    }
+
     pub(super) fn clone_trigger(
         &mut self,
         parent: Oid,

@@ -97,10 +97,16 @@ impl ExecContext {
             let message = format!(
                 "trigger \"{trigger}\" on \"{table}\" comes from role \"{author}\", and cannot run as role \"{role}\" in the background"
             );
-            let hint = "Make its function SECURITY DEFINER, or have a superuser set trusted_owner for the first role.";
+            let hint = "Let the table's owner create the trigger and its function, or have a superuser set trusted_owner for the first role.";
             return Err(SqlError::new("42501", message).with_hint(hint));
         }
-        let role = self.weakest(authors.into_iter().chain([role]));
+        // A guessed author must neither lend its own privileges, nor take those of an unrelated owner away.
+        let rights = Rights::of(role, self.database, catalog);
+        authors.retain(|own| trigger.attached_by.is_some() || rights.may_become(*own, catalog));
+        if authors.is_empty() {
+            return Ok(None);
+        }
+        let role = self.weakest(authors.into_iter());
         let restriction = Restriction::AllowsDeferral;
         Ok(Some(self.acting_for(Delegate { role, restriction, schema: Some(table.schema) })))
     }

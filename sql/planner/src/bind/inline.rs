@@ -66,7 +66,10 @@ impl Binder<'_> {
         let Some(mut body) = body.filter(|body| body.volatility() <= volatility(routine)) else {
             return Ok(None);
         };
-        if body.is_volatile() && self.may_run_as_owner(routine) {
+        // An immutable call must have the same form as in an index.
+        let may_act = body.is_volatile()
+            || body.calls_routine() && volatility(routine) != Volatility::Immutable;
+        if may_act && self.may_run_as_owner(routine) {
             return Ok(None);
         }
         let parameters =
@@ -110,6 +113,7 @@ impl Binder<'_> {
         if routine.strict
             || volatility(routine) == Volatility::Volatile
             || !call.args.iter().all(is_plain)
+            || self.may_run_as_owner(routine)
         {
             return Ok(None);
         }
@@ -177,7 +181,8 @@ impl Binder<'_> {
     /// An internal session runs a less privileged role's routine as that role, so one with effects must stay a call.
     fn may_run_as_owner(&self, routine: &RoutineDescriptor) -> bool {
         let BindContext { catalog, database, rights, .. } = self.context;
-        !SearchGuard::new(rights.role(), *database, catalog).trusts(routine.owner)
+        (rights.is_enforced() || rights.is_for_stored_text())
+            && !SearchGuard::new(rights.role(), *database, catalog).trusts(routine.owner)
             && Rights::of(rights.role(), *database, catalog).may_become(routine.owner, catalog)
     }
 

@@ -86,7 +86,8 @@ impl<'a> Binder<'a> {
         let mut found =
             context.catalog.resolve_routines(context.database, path, name.schema(), name.name());
         found.retain(|own| is_stored || !own.is_syntax());
-        if let Some(mark) = call.overload.filter(|_| is_stored) {
+        // An expiry job has stored text within its statements.
+        if let Some(mark) = call.overload.filter(|mark| is_stored || *mark == BUILT_IN_MARK) {
             let is_meant =
                 |own: &&Arc<RoutineDescriptor>| overload_mark(own, context.catalog) == mark;
             if mark == BUILT_IN_MARK || found.iter().any(is_meant) {

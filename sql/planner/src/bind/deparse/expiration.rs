@@ -28,7 +28,7 @@ pub fn check_expiration(catalog: &Catalog, table: &TableDescriptor) -> Result<Ve
 }
 
 impl Binder<'_> {
-    /// Reads the literals of `typed` under the session's settings.
+    /// Reads the literals of `typed` under the session's settings, but in the job's time zone.
     ///
     /// # Errors
     /// As [`check_expiration`].
@@ -38,9 +38,19 @@ impl Binder<'_> {
         table: &str,
         row: &[NamedType],
     ) -> Result<BoundSql> {
-        bind(self.context, typed, table, row, |binder, Bound { text, notes, .. }| {
-            binder.stored_text(Tree::Expr(&text.expr, None), &notes, text)
-        })
+        let types = &TypeContext {
+            timezone: TypeContext::default().timezone,
+            ..self.context.types.clone()
+        };
+        bind(
+            &BindContext { types, ..*self.context },
+            typed,
+            table,
+            row,
+            |binder, Bound { text, notes, .. }| {
+                binder.stored_text(Tree::Expr(&text.expr, None), &notes, text)
+            },
+        )
     }
 
     /// Takes the expression out of the options of a new table, and binds it.
