@@ -32,7 +32,7 @@ impl Copier<'_> {
             for name in crate::index_method::extensions_of_index(table, index) {
                 if let Some(old) = self.source.extension_named(table.database, name) {
                     self.provide_extension(old)?;
-                    self.refuse_new_overloads(old, texts)?;
+                    self.refuse_new_overloads(old, &texts)?;
                 }
             }
         }
