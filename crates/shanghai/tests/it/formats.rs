@@ -92,6 +92,17 @@ fn every_format_has_a_stored_directory_and_a_row_in_the_manual() {
 }
 
 #[test]
+fn built_in_objects_keep_their_released_oids() {
+    let node = node();
+    let extensions = "SELECT format('CREATE EXTENSION IF NOT EXISTS %I CASCADE;', name) FROM pg_available_extensions";
+    psql(&node.server(), &psql(&node.server(), extensions));
+    let (present, errors) = psql_file(&node.server(), &file("tests/data/oids.sql"), &["-At"]);
+    for released in fs::read_to_string(file("tests/data/oids.out")).unwrap().lines() {
+        assert!(present.lines().any(|line| line == released), "{released} is gone {errors}");
+    }
+}
+
+#[test]
 fn stored_directories_open_whole_and_survive_ddl_and_restarts() {
     for_each_stored_node(|mut node| {
         let format = recorded_format(&node).unwrap_or(1);
