@@ -155,7 +155,7 @@ impl<'a> Binder<'a> {
             }
         }
         // A domain over a domain starts with that one's default.
-        let default = default.or_else(|| self.domain_default(&base).map(str::to_owned));
+        let default = default.or_else(|| self.domain_default(&base).cloned());
         Ok(NewTypeKind::Domain {
             base,
             not_null: not_null == Some(true),

@@ -18,8 +18,8 @@ impl<'a> Binder<'a> {
     }
 
     /// What a column of this type gets if it has no default of its own.
-    pub(super) fn domain_default(&self, ty: &ColumnType) -> Option<&'a str> {
-        self.domain_of(ty)?.default.as_deref()
+    pub(super) fn domain_default(&self, ty: &ColumnType) -> Option<&'a catalog::BoundSql> {
+        self.domain_of(ty)?.default.as_ref()
     }
 
     /// Finishes a cast to `to`, of which `expr` has the base type already.

@@ -147,7 +147,7 @@ impl Binder<'_> {
             let next = self.resolver.resolve_scalar("nextval", vec![sequence], None)?;
             return self.assign(next, column, 0);
         }
-        let default = column.default.as_deref().or_else(|| self.domain_default(&column.ty));
+        let default = column.default.as_ref().or_else(|| self.domain_default(&column.ty));
         let Some(sql) = default else { return Ok(Expr::null(column.ty.clone())) };
         let expr = self.stored_expr(sql, Scope::default(), Clause::Default)?;
         self.apart(None, |b| b.assign(expr, column, 0))
