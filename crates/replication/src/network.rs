@@ -89,10 +89,6 @@ impl Peers {
         Arc::new(Self { transport, addresses, outboxes, vanished, reversions, pacer })
     }
 
-    pub fn cluster_version(&self) -> &core_domain::ClusterVersion {
-        self.transport.cluster_version()
-    }
-
     pub fn reversions(&self) -> u64 {
         self.reversions.load(Ordering::Relaxed)
     }

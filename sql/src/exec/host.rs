@@ -107,10 +107,6 @@ pub(crate) trait Host: SessionFacts {
     /// Whether every node of the cluster understands `feature`.
     fn has_feature(&self, feature: Feature) -> bool;
 
-    /// # Errors
-    /// 55000 unless the cluster [has](Self::has_feature) it.
-    fn require_feature(&self, feature: Feature) -> SqlResult<()>;
-
     /// Whether other nodes know the table in this form. They do not if it is temporary, or if the transaction has changed it.
     fn is_committed(&self, table: &Arc<TableDescriptor>) -> bool;
 

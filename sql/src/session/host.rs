@@ -110,10 +110,6 @@ impl Host for Facts {
         self.server.config.cluster_view.cluster_version().allows(feature)
     }
 
-    fn require_feature(&self, feature: Feature) -> SqlResult<()> {
-        self.server.require_feature(feature)
-    }
-
     fn is_committed(&self, table: &Arc<TableDescriptor>) -> bool {
         self.server.catalog.peek().is_some_and(|catalog| catalog.table(table.oid) == Some(table))
     }

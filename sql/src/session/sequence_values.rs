@@ -10,7 +10,6 @@
 use super::facts::Facts;
 use super::{Session, SessionCore};
 use crate::error::SqlResult;
-use crate::exec::host::Host;
 use crate::exec::sequence::resets::{self, Reset};
 use crate::exec::sequence::{Origin, Taken};
 use crate::locks::prepared;

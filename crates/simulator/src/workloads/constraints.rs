@@ -177,11 +177,7 @@ impl Workload for Constraints {
             focus,
             rules,
             change_percent,
-            own_change_percent: if is_current && is_broad {
-                dice.pick(&[0, 30, 70, 70])
-            } else {
-                0
-            },
+            own_change_percent: if is_broad { dice.pick(&[0, 30, 70, 70]) } else { 0 },
             layout: if is_broad { layout } else { Layout { ranges: 0, ..layout.plain() } },
             holds: if is_broad { holds } else { Holds { long_per_mille: 0, ..holds } },
         })
