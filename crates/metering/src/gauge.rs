@@ -61,7 +61,7 @@ pub fn begin_task() {
 pub fn check() -> Result<(), OutOfMemory> {
     let Some(Installed { gauge, unclaimed_bytes }) = INSTALLED.get() else { return Ok(()) };
     CHECKED.set(CHECKED.get().min(balance()));
-    if balance().abs_diff(CHECKED.get()) > *unclaimed_bytes {
+    if balance().abs_diff(CHECKED.get()) > *unclaimed_bytes && !crate::guard::is_guarded() {
         gauge.claim(*unclaimed_bytes)?;
         gauge.release(*unclaimed_bytes);
         CHECKED.set(balance());

@@ -2,7 +2,7 @@
 
 use crate::allocator::{GROWING, balance};
 use crate::gauge::{INSTALLED, OutOfMemory};
-use std::any::Any;
+use std::any::{Any, TypeId};
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::ptr;
@@ -20,6 +20,7 @@ type Payload = Box<dyn Any + Send>;
 
 struct Guard<'a> {
     interrupt: &'a dyn Fn() -> Option<Payload>,
+    error_type: TypeId,
     /// The thread's balance at the start.
     start: isize,
     /// The growth since the start that the last claim covers.
@@ -30,7 +31,7 @@ struct Guard<'a> {
 }
 
 thread_local! {
-    /// Null, or the `Guard` in a running call of `guarded`.
+    /// Null, or the `Guard` in a running call of `guarded` or `exempt`.
     static CURRENT: Cell<*const ()> = const { Cell::new(ptr::null()) };
 }
 
@@ -47,7 +48,7 @@ pub fn guarded<T, E: From<OutOfMemory> + Send + 'static>(
         return work();
     }
     let interrupt = || interrupt().err().map(|error| Box::new(error) as Payload);
-    let guard = Guard::new(&interrupt);
+    let guard = Guard::new(&interrupt, TypeId::of::<E>());
     guard.enter();
     match catch_unwind(AssertUnwindSafe(work)) {
         Ok(result) => result,
@@ -88,6 +89,27 @@ pub fn unguarded<T>(work: impl FnOnce() -> T) -> T {
     work()
 }
 
+/// Runs `work` without claims, for a caller that cannot fail and repeats what has succeeded before.
+pub fn exempt<T>(work: impl FnOnce() -> T) -> T {
+    unguarded(|| {
+        let guard = Guard::new(&|| None, TypeId::of::<std::convert::Infallible>());
+        guard.granted.set(usize::MAX);
+        guard.enter();
+        work()
+    })
+}
+
+/// Unwinds to the guard with `error`, past callers that would take it for bad input. Returns it if no guard expects its type.
+#[cold]
+pub fn raise<E: Send + 'static>(error: E) -> E {
+    let mut is_expected = false;
+    with_guard(|guard| is_expected = guard.error_type == TypeId::of::<E>());
+    if is_expected && !std::thread::panicking() {
+        resume_unwind(Box::new(error));
+    }
+    error
+}
+
 /// A checkpoint before `bytes` are allocated or appended to a buffer.
 #[cfg_attr(not(debug_assertions), inline)]
 pub fn reserve(bytes: usize) {
@@ -123,14 +145,14 @@ pub trait Metered: Iterator + Sized {
 impl<I: Iterator> Metered for I {}
 
 #[cfg_attr(not(debug_assertions), inline)]
-fn is_guarded() -> bool {
+pub(crate) fn is_guarded() -> bool {
     !CURRENT.get().is_null()
 }
 
 #[inline]
 fn with_guard(visit: impl FnOnce(&Guard<'_>)) {
     #[allow(unsafe_code)]
-    // SAFETY: `guarded` does not move its guard after entering it, and the guard clears the pointer when it is dropped.
+    // SAFETY: no guard is moved after it is entered, and each clears the pointer when it is dropped.
     if let Some(guard) = unsafe { CURRENT.get().cast::<Guard<'_>>().as_ref() } {
         visit(guard);
     }
@@ -154,10 +176,11 @@ fn stop(payload: Payload) {
 
 impl<'a> Guard<'a> {
     #[cfg_attr(not(debug_assertions), inline)]
-    fn new(interrupt: &'a dyn Fn() -> Option<Payload>) -> Self {
+    fn new(interrupt: &'a dyn Fn() -> Option<Payload>, error_type: TypeId) -> Self {
         let granted = Cell::new(INSTALLED.get().map_or(usize::MAX, |own| own.unclaimed_bytes));
         Self {
             interrupt,
+            error_type,
             start: balance(),
             granted,
             claimed: Cell::new(0),

@@ -21,5 +21,6 @@ mod guard;
 pub use allocator::{Counting, balance};
 pub use gauge::{Gauge, OutOfMemory, begin_task, check, install};
 pub use guard::{
-    ALLOWANCE, Metered, STEP, UNITS_PER_CHECK, bounded, charge, guarded, reserve, step, unguarded,
+    ALLOWANCE, Metered, STEP, UNITS_PER_CHECK, bounded, charge, exempt, guarded, raise, reserve,
+    step, unguarded,
 };

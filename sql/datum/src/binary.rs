@@ -213,7 +213,8 @@ pub fn decode(ty: &ColumnType, input: &[u8]) -> Result<Datum> {
     crate::input::guarded(input.len(), || decode_at(0, ty, input))
 }
 
-fn decode_at(depth: usize, ty: &ColumnType, input: &[u8]) -> Result<Datum> {
+/// Without a guard of its own, so its errors are about the input.
+pub(crate) fn decode_at(depth: usize, ty: &ColumnType, input: &[u8]) -> Result<Datum> {
     if depth > DEPTH_MAX {
         return Err(DatumError::new("54001", "stack depth limit exceeded"));
     }

@@ -318,7 +318,9 @@ pub fn read_datum(ty: &SqlType, input: &[u8]) -> Result<Datum> {
         | SqlType::Figure(_)
         | SqlType::Vector(_)
         | SqlType::Cube
-        | SqlType::Earth => binary::decode(&ty.clone().into(), input).map_err(|_| damaged())?,
+        | SqlType::Earth => {
+            binary::decode_at(0, &ty.clone().into(), input).map_err(|_| damaged())?
+        }
         SqlType::Oid
         | SqlType::Xid
         | SqlType::Regclass

@@ -39,6 +39,7 @@ impl Answer {
         match plan.guard.as_ref().map_or(Ok(true), |guard| guard.holds(row, &context.eval.borrow()))
         {
             Ok(true) => Ok(true),
+            Err(error) if error.sqlstate == datum::sqlstate::OUT_OF_MEMORY => Err(error.into()),
             Ok(false) | Err(_) => context.exec.check_cancel().map(|()| false),
         }
     }

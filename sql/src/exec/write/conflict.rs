@@ -339,10 +339,14 @@ impl<'a> Ground<'a> {
                 continue;
             };
             let both = [&old[..], &place.row[..]].concat();
-            // An error comes again when it is this row's turn.
-            if passes(Some(filter), &both, &ctx.eval()).unwrap_or(false)
-                && self.only_held.remove(key)
-            {
+            let is_updated = match passes(Some(filter), &both, &ctx.eval()) {
+                Err(error) if error.sqlstate == datum::sqlstate::OUT_OF_MEMORY => {
+                    return Err(error);
+                }
+                // Any other error comes again when it is this row's turn.
+                outcome => outcome.unwrap_or(false),
+            };
+            if is_updated && self.only_held.remove(key) {
                 rows.push(key.clone());
             }
         }

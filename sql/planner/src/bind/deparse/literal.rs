@@ -146,8 +146,10 @@ impl Printer<'_> {
         let output = if self.keeps_values && !names_objects {
             Some(text.to_owned())
         } else {
-            let value = ::expr::cast::parse_input(&input, text, self.resolver.ctx).ok();
-            value.and_then(|value| self.output(&value, &to.ty))
+            ::expr::work::exempt(|| {
+                let value = ::expr::cast::parse_input(&input, text, self.resolver.ctx).ok();
+                value.and_then(|value| self.output(&value, &to.ty))
+            })
         };
         let Some(output) = output else {
             return if is_cast { self.labelled(text, to) } else { quoted(text) };
