@@ -54,7 +54,7 @@ mod worker;
 
 pub use login_rules::RuledLogin;
 
-use crate::error::{SqlError, SqlResult};
+use crate::error::SqlResult;
 use crate::exec::host::Shared;
 use crate::exec::relational::distributed::Runs;
 use crate::exec::relational::memory;
