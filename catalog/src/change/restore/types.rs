@@ -32,7 +32,6 @@ impl Copier<'_> {
             for name in crate::index_method::extensions_of_index(table, index) {
                 if let Some(old) = self.source.extension_named(table.database, name) {
                     self.provide_extension(old)?;
-                    self.refuse_new_overloads(old, &texts)?;
                 }
             }
         }
@@ -67,6 +66,7 @@ impl Copier<'_> {
                 is_named(old.schema, name) || types.iter().any(|ty| ty.ty.sql_name() == name)
             };
             if members.any(is_used) {
+                self.refuse_new_overloads(old, texts)?;
                 self.provide_extension(old)?;
             }
         }
