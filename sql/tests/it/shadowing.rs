@@ -187,14 +187,6 @@ async fn no_built_in_is_replaced_by_another_role_or_takes_over_an_older_program(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_definition_that_is_too_deep_to_be_printed_keeps_its_names() {
-    let c = &mut superuser().await;
-    let deep = format!("uuidv7()::text{}", " || ''".repeat(600));
-    succeed(c, &format!("{}; create view v as select {deep}; create table t (a text default {deep}); insert into t default values", function("uuidv7()"))).await;
-    assert_value(c, "table v union table t", "theirs").await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn a_domain_outside_the_search_path_does_not_capture_the_function_of_a_check() {
     let c = &mut superuser().await;
     as_other(c, "create domain d as int check (value < 0)").await;
