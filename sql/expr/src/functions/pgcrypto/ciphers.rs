@@ -1,10 +1,12 @@
 //! Block ciphers behind one interface, and the modes ECB, CBC and CFB.
 
-use super::failure;
+use super::{CHUNK_BYTES, failure};
 use crate::context::EvalContext;
 use crate::error::Result;
-use crate::work::STEP;
-use aes::cipher::{Block, BlockCipherDecrypt, BlockCipherEncrypt, BlockSizeUser, KeyInit};
+use aes::cipher::{
+    Block, BlockCipherDecrypt, BlockCipherEncrypt, BlockModeDecrypt as _, BlockModeEncrypt as _,
+    BlockSizeUser, InnerIvInit as _, KeyInit,
+};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Algorithm {
@@ -75,34 +77,10 @@ impl Cipher {
         data: &mut [u8],
         ctx: &EvalContext<'_>,
     ) -> Result<()> {
-        let size = self.block_bytes();
-        let mut previous = iv[..iv.len().min(size)].to_vec();
-        previous.resize(size, 0);
-        let mut input = vec![0; size];
-        for block in data.chunks_mut(size) {
-            ctx.charge(4 * STEP)?;
-            let length = block.len();
-            input[..length].copy_from_slice(block);
-            match (mode, direction) {
-                (Mode::Ecb, _) => self.0.transform(direction, block),
-                (Mode::Cbc, Direction::Encrypt) => {
-                    xor(block, &previous);
-                    self.0.transform(direction, block);
-                }
-                (Mode::Cbc, Direction::Decrypt) => {
-                    self.0.transform(direction, block);
-                    xor(block, &previous);
-                }
-                (Mode::Cfb, _) => {
-                    self.0.transform(Direction::Encrypt, &mut previous);
-                    xor(block, &previous);
-                }
-            }
-            let encrypted: &[u8] = match direction {
-                Direction::Encrypt => block,
-                Direction::Decrypt => &input[..length],
-            };
-            previous[..length].copy_from_slice(encrypted);
+        let mut transform = self.0.start(mode, direction, iv);
+        for chunk in data.chunks_mut(CHUNK_BYTES) {
+            ctx.charge(2 * chunk.len())?;
+            transform(chunk);
         }
         Ok(())
     }
@@ -121,9 +99,12 @@ pub(super) fn numbered(number: u8) -> Result<(Algorithm, usize)> {
     })
 }
 
+/// Encrypts or decrypts the next part of the data in place.
+type Transform<'a> = Box<dyn FnMut(&mut [u8]) + 'a>;
+
 trait Keyed {
     fn block_bytes(&self) -> usize;
-    fn transform(&self, direction: Direction, block: &mut [u8]);
+    fn start(&self, mode: Mode, direction: Direction, iv: &[u8]) -> Transform<'_>;
 }
 
 impl<C: BlockCipherEncrypt + BlockCipherDecrypt> Keyed for C {
@@ -131,17 +112,39 @@ impl<C: BlockCipherEncrypt + BlockCipherDecrypt> Keyed for C {
         <C as BlockSizeUser>::block_size()
     }
 
-    fn transform(&self, direction: Direction, block: &mut [u8]) {
-        let mut own = Block::<C>::default();
-        own.copy_from_slice(block);
-        match direction {
-            Direction::Encrypt => self.encrypt_block(&mut own),
-            Direction::Decrypt => self.decrypt_block(&mut own),
+    fn start(&self, mode: Mode, direction: Direction, iv: &[u8]) -> Transform<'_> {
+        let iv = Block::<C>::from_fn(|at| iv.get(at).copied().unwrap_or(0));
+        match (mode, direction) {
+            (Mode::Ecb, Direction::Encrypt) => {
+                by_block::<C>(move |block| self.encrypt_block(block))
+            }
+            (Mode::Ecb, Direction::Decrypt) => {
+                by_block::<C>(move |block| self.decrypt_block(block))
+            }
+            (Mode::Cbc, Direction::Encrypt) => {
+                let mut state = cbc::Encryptor::<&C>::inner_iv_init(self, &iv);
+                by_block::<C>(move |block| state.encrypt_block(block))
+            }
+            (Mode::Cbc, Direction::Decrypt) => {
+                let mut state = cbc::Decryptor::<&C>::inner_iv_init(self, &iv);
+                by_block::<C>(move |block| state.decrypt_block(block))
+            }
+            (Mode::Cfb, Direction::Encrypt) => {
+                let mut state = cfb_mode::BufEncryptor::<&C>::inner_iv_init(self, &iv);
+                Box::new(move |data| state.encrypt(data))
+            }
+            (Mode::Cfb, Direction::Decrypt) => {
+                let mut state = cfb_mode::BufDecryptor::<&C>::inner_iv_init(self, &iv);
+                Box::new(move |data| state.decrypt(data))
+            }
         }
-        block.copy_from_slice(&own);
     }
 }
 
-fn xor(block: &mut [u8], with: &[u8]) {
-    block.iter_mut().zip(with).for_each(|(own, other)| *own ^= other);
+fn by_block<'a, C: BlockSizeUser + 'a>(
+    mut transform: impl FnMut(&mut Block<C>) + 'a,
+) -> Transform<'a> {
+    Box::new(move |data| {
+        Block::<C>::slice_as_chunks_mut(data).0.iter_mut().for_each(&mut transform)
+    })
 }

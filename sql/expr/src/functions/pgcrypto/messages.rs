@@ -10,20 +10,18 @@ use super::ciphers::{Cipher, Direction, Mode, numbered};
 use super::keys::{Subkey, key_id};
 use super::options::Options;
 use super::packets::{self, Reader, packet};
-use super::{corrupt, failure, password, random_bytes};
+use super::{CHUNK_BYTES, Secret, compression, corrupt, failure, password, random_bytes};
 use crate::args::{bytes, text, text_or};
 use crate::context::EvalContext;
-use crate::error::{EvalResult, ExprError, Result, VALUE_BYTES_MAX, check_bytes, too_large};
+use crate::error::{EvalResult, ExprError, Result, check_bytes};
 use crate::registry::{Invocation, Registry, Volatility};
+use ctutils::CtEq as _;
 use datum::Datum;
-use miniz_oxide::inflate::TINFLStatus;
-use miniz_oxide::{deflate, inflate};
 use sha1::{Digest as _, Sha1};
+use std::borrow::Cow;
 
 /// The header of the packet that holds the hash.
 const HASH_HEADER: [u8; 2] = [0xd3, 20];
-const ZIP: u8 = 1;
-const ZLIB: u8 = 2;
 
 pub(super) fn register(r: &mut Registry) {
     r.strict("pgp_key_id(bytea) text", |args, call| Ok(key_id(bytes(args, 0)?, call.ctx)?.into()));
@@ -59,7 +57,7 @@ fn encrypt(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     check_bytes(out.len() + data.len() + 32)?;
     if options.is_protected {
         data.extend(HASH_HEADER);
-        let hash = Sha1::digest(&data);
+        let hash = detection_code(&data, ctx)?;
         data.extend_from_slice(&hash);
         cipher.apply(Mode::Cfb, Direction::Encrypt, &[], &mut data, ctx)?;
         out.extend(packet(packets::PROTECTED, &[&[1], &data]));
@@ -86,12 +84,12 @@ fn contents(args: &[Datum], options: &Options, ctx: &EvalContext<'_>) -> Result<
         }
         _ => literal(format, text(args, 0)?.as_bytes()),
     };
-    let compressed = match (options.compression, options.compression_level) {
-        (ZIP, level @ 1..) => deflate::compress_to_vec(&literal, level),
-        (ZLIB, level @ 1..) => deflate::compress_to_vec_zlib(&literal, level),
-        _ => return Ok(literal),
-    };
-    Ok(packet(packets::COMPRESSED, &[&[options.compression], &compressed]))
+    if options.compression == compression::NONE || options.compression_level == 0 {
+        return Ok(literal);
+    }
+    let body =
+        compression::compress(options.compression, options.compression_level, &literal, ctx)?;
+    Ok(packet(packets::COMPRESSED, &[&body]))
 }
 
 fn password_in(args: &[Datum]) -> Result<&[u8]> {
@@ -156,12 +154,12 @@ fn decrypt(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     let ctx = call.ctx;
     let subkey = args[1].as_bytes().map(|key| Subkey::find(key, ctx)).transpose()?;
     let options = Options::parse(text_or(args, if subkey.is_some() { 3 } else { 2 }, "")?)?;
-    let (mut reader, mut session) = (Reader(bytes(args, 0)?), None::<Vec<u8>>);
+    let (mut reader, mut session) = (Reader(bytes(args, 0)?), None::<Secret>);
     let contents = loop {
         let (tag, body) = reader.packet(ctx)?.ok_or_else(corrupt)?;
         match (tag, &subkey) {
             (packets::SESSION_KEY_FOR_PASSWORD, None) if session.is_none() => {
-                session = Some(session_from_password(&body, password_in(args)?, ctx)?);
+                session = Some(session_from_password(&body, password_in(args)?, ctx)?.into());
             }
             (packets::SESSION_KEY_FOR_KEY, Some(subkey)) if session.is_none() => {
                 session = subkey.unwrap(&body, text_or(args, 2, "")?.as_bytes(), ctx)?;
@@ -177,8 +175,22 @@ fn decrypt(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
             _ => return Err(corrupt()),
         }
     };
-    let literal = literal_in(&contents, ctx)?;
-    let mut reader = Reader(&literal);
+    let decompressed;
+    let (mut tag, mut literal) = only_packet(&contents, ctx)?;
+    if tag == packets::COMPRESSED {
+        decompressed = compression::decompress(&literal, ctx)?;
+        (tag, literal) = only_packet(&decompressed, ctx)?;
+    }
+    if tag != packets::LITERAL {
+        return Err(corrupt());
+    }
+    plain_text(&literal, &options, call)
+}
+
+/// The data in the body of a literal packet, as the type that the function returns.
+fn plain_text(literal: &[u8], options: &Options, call: &Invocation<'_>) -> EvalResult {
+    check_bytes(literal.len())?;
+    let mut reader = Reader(literal);
     let (format, name_bytes) = (reader.byte()?, reader.byte()?);
     let _name_and_time = reader.take(usize::from(name_bytes) + 4)?;
     if call.bound.def.name.ends_with("_bytea") {
@@ -202,42 +214,33 @@ fn open(tag: u8, body: &[u8], cipher: &Cipher, ctx: &EvalContext<'_>) -> Result<
         let (mut prefix, mut rest) = (encrypted.to_vec(), rest.to_vec());
         cipher.apply(Mode::Cfb, Direction::Decrypt, &[], &mut prefix, ctx)?;
         cipher.apply(Mode::Cfb, Direction::Decrypt, &encrypted[2..], &mut rest, ctx)?;
-        return if prefix[size - 2..size] == prefix[size..] { Ok(rest) } else { Err(corrupt()) };
+        let is_repeated = prefix[size - 2..size].ct_eq(&prefix[size..]).to_bool();
+        return if is_repeated { Ok(rest) } else { Err(corrupt()) };
     }
     let mut data = body.strip_prefix(&[1_u8]).ok_or_else(corrupt)?.to_vec();
     cipher.apply(Mode::Cfb, Direction::Decrypt, &[], &mut data, ctx)?;
     let (hashed, hash) = data.split_last_chunk::<20>().ok_or_else(corrupt)?;
-    if Sha1::digest(hashed)[..] != hash[..] {
+    if detection_code(hashed, ctx)?.ct_ne(hash).to_bool() {
         return Err(corrupt());
     }
     let inner = hashed.strip_suffix(&HASH_HEADER).and_then(|own| own.get(size + 2..));
-    inner.map(<[u8]>::to_vec).ok_or_else(corrupt)
+    let length = inner.ok_or_else(corrupt)?.len();
+    data.drain(..size + 2);
+    data.truncate(length);
+    Ok(data)
 }
 
-/// The body of the literal packet, which may be inside a compressed one.
-fn literal_in(contents: &[u8], ctx: &EvalContext<'_>) -> Result<Vec<u8>> {
-    let only_packet = |data: &[u8]| -> Result<(u8, Vec<u8>)> {
-        let mut reader = Reader(data);
-        let first = reader.packet(ctx)?;
-        first.filter(|_| reader.0.is_empty()).ok_or_else(corrupt)
-    };
-    let (mut tag, mut body) = only_packet(contents)?;
-    if tag == packets::COMPRESSED {
-        (tag, body) = only_packet(&decompress(&body, ctx)?)?;
+fn detection_code(data: &[u8], ctx: &EvalContext<'_>) -> Result<[u8; 20]> {
+    let mut hash = Sha1::new();
+    for chunk in data.chunks(CHUNK_BYTES) {
+        ctx.charge(chunk.len())?;
+        hash.update(chunk);
     }
-    if tag == packets::LITERAL { Ok(body) } else { Err(corrupt()) }
+    Ok(hash.finalize().into())
 }
 
-fn decompress(body: &[u8], ctx: &EvalContext<'_>) -> Result<Vec<u8>> {
-    ctx.facts.expect_long_computation();
-    let inflated = match body {
-        [0, data @ ..] => return Ok(data.to_vec()),
-        [ZIP, data @ ..] => inflate::decompress_to_vec_with_limit(data, VALUE_BYTES_MAX),
-        [ZLIB, data @ ..] => inflate::decompress_to_vec_zlib_with_limit(data, VALUE_BYTES_MAX),
-        _ => return Err(failure("Unsupported compression algorithm")),
-    };
-    inflated.map_err(|error| match error.status {
-        TINFLStatus::HasMoreOutput => too_large(),
-        _ => corrupt(),
-    })
+fn only_packet<'a>(data: &'a [u8], ctx: &EvalContext<'_>) -> Result<(u8, Cow<'a, [u8]>)> {
+    let mut reader = Reader(data);
+    let first = reader.packet(ctx)?;
+    first.filter(|_| reader.0.is_empty()).ok_or_else(corrupt)
 }

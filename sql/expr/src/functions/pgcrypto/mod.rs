@@ -1,23 +1,37 @@
 //! Encryption in the extension `pgcrypto`. <https://www.postgresql.org/docs/18/pgcrypto.html>
 //!
 //! ```text
-//! ciphers.rs   block ciphers and their modes     raw.rs       encrypt and decrypt
-//! armor.rs     ASCII armor                       packets.rs   the framing of OpenPGP (RFC 4880)
-//! messages.rs  encrypted messages                options.rs   the options of the pgp_ functions
-//! password.rs  keys from passwords               keys.rs      public and secret keys
+//! ciphers.rs      block ciphers and their modes     raw.rs          encrypt and decrypt
+//! armor.rs        ASCII armor                       packets.rs      the framing of OpenPGP (RFC 4880)
+//! messages.rs     encrypted messages                options.rs      the options of the pgp_ functions
+//! password.rs     keys from passwords               keys.rs         the packets of public and secret keys
+//! public_key.rs   RSA and Elgamal                   modular.rs      constant-time arithmetic
+//! session_key.rs  padding and checksum              compression.rs  ZIP and ZLIB
 //! ```
+//!
+//! Ciphers, modes, hashes and arithmetic are RustCrypto's. `docs/design/security.md` says why the framing is not a library's.
 
 mod armor;
 mod ciphers;
+mod compression;
 mod keys;
 mod messages;
+mod modular;
 mod options;
 mod packets;
 mod password;
+mod public_key;
 mod raw;
+mod session_key;
 
 use crate::error::ExprError;
 use crate::registry::Registry;
+
+/// The data that a library gets between two checks for cancellation. A multiple of every cipher's block.
+const CHUNK_BYTES: usize = 64 << 10;
+
+/// Key material, which is overwritten when dropped.
+type Secret = zeroize::Zeroizing<Vec<u8>>;
 
 pub(super) fn register(r: &mut Registry) {
     raw::register(r);

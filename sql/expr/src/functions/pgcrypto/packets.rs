@@ -4,7 +4,7 @@ use super::corrupt;
 use crate::context::EvalContext;
 use crate::error::Result;
 use crate::work::STEP;
-use num_bigint::BigUint;
+use std::borrow::Cow;
 
 pub(super) const SESSION_KEY_FOR_KEY: u8 = 1;
 pub(super) const SESSION_KEY_FOR_PASSWORD: u8 = 3;
@@ -19,7 +19,7 @@ pub(super) const PUBLIC_SUBKEY: u8 = 14;
 /// Encrypted together with a modification detection code.
 pub(super) const PROTECTED: u8 = 18;
 
-/// Bounds the time of one exponentiation, which cannot be cancelled.
+/// Bounds the time of one modular inversion, which cannot be cancelled.
 const INTEGER_BITS_MAX: usize = 16_384;
 
 /// The bytes that are still to be read.
@@ -41,34 +41,34 @@ impl<'a> Reader<'a> {
         Ok(self.take(bytes)?.iter().fold(0, |number, byte| (number << 8) | usize::from(*byte)))
     }
 
-    pub fn integer(&mut self) -> Result<BigUint> {
+    pub fn integer(&mut self) -> Result<&'a [u8]> {
         match self.number(2)? {
-            bits @ ..=INTEGER_BITS_MAX => Ok(BigUint::from_bytes_be(self.take(bits.div_ceil(8))?)),
+            bits @ ..=INTEGER_BITS_MAX => self.take(bits.div_ceil(8)),
             _ => Err(corrupt()),
         }
     }
 
     /// The tag and the body of the next packet.
-    pub fn packet(&mut self, ctx: &EvalContext<'_>) -> Result<Option<(u8, Vec<u8>)>> {
+    pub fn packet(&mut self, ctx: &EvalContext<'_>) -> Result<Option<(u8, Cow<'a, [u8]>)>> {
         if self.0.is_empty() {
             return Ok(None);
         }
         ctx.charge(STEP)?;
         let header = self.byte()?;
         match header >> 6 {
-            0b11 => Ok(Some((header & 0x3f, self.body_in_parts()?))),
+            0b11 => Ok(Some((header & 0x3f, self.body_in_parts(ctx)?))),
             0b10 => {
                 let length = match header & 3 {
                     3 => self.0.len(),
                     width => self.number(1_usize << width)?,
                 };
-                Ok(Some(((header >> 2) & 0xf, self.take(length)?.to_vec())))
+                Ok(Some(((header >> 2) & 0xf, self.take(length)?.into())))
             }
             _ => Err(corrupt()),
         }
     }
 
-    fn body_in_parts(&mut self) -> Result<Vec<u8>> {
+    fn body_in_parts(&mut self, ctx: &EvalContext<'_>) -> Result<Cow<'a, [u8]>> {
         let mut body = Vec::new();
         loop {
             let (length, is_last) = match self.number(1)? {
@@ -77,9 +77,14 @@ impl<'a> Reader<'a> {
                 255 => (self.number(4)?, true),
                 partial => (1_usize << (partial & 0x1f), false),
             };
-            body.extend_from_slice(self.take(length)?);
+            let part = self.take(length)?;
+            if is_last && body.is_empty() {
+                return Ok(part.into());
+            }
+            ctx.charge(STEP + length)?;
+            body.extend_from_slice(part);
             if is_last {
-                return Ok(body);
+                return Ok(body.into());
             }
         }
     }
@@ -100,9 +105,18 @@ pub(super) fn packet(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     out
 }
 
-pub(super) fn push_integer(value: &BigUint, out: &mut Vec<u8>) {
-    out.extend((value.bits() as u16).to_be_bytes());
-    if value.bits() > 0 {
-        out.extend(value.to_bytes_be());
-    }
+/// The number of bits, then the bytes.
+pub(super) fn encode_integer(value: &[u8]) -> Vec<u8> {
+    let value = without_leading_zeros(value);
+    let bits = 8 * value.len() - value.first().map_or(0, |byte| byte.leading_zeros() as usize);
+    [&(bits as u16).to_be_bytes()[..], value].concat()
+}
+
+/// For public values only: the time depends on the value.
+pub(super) fn without_leading_zeros(value: &[u8]) -> &[u8] {
+    &value[value.iter().take_while(|byte| **byte == 0).count()..]
+}
+
+pub(super) fn checksum(bytes: &[u8]) -> [u8; 2] {
+    bytes.iter().fold(0_u16, |sum, byte| sum.wrapping_add(u16::from(*byte))).to_be_bytes()
 }
