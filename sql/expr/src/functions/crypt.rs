@@ -1,7 +1,8 @@
 //! pgcrypto's password hashes: `crypt` and `gen_salt`, with bcrypt (`bf`) and MD5-crypt (`md5`) themselves.
 //!
 //! A hash begins with its algorithm and salt, so `crypt(password, hash) = hash` verifies a password.
-//! The rounds of bcrypt run here and not in a library, so that a high cost can be cancelled.
+//! The `bcrypt` crate cannot be interrupted, and a high cost takes hours. Such a cost drives that crate's cipher from
+//! here, round by round. RustCrypto has no MD5-crypt, so its rounds always run here, on the `md-5` crate.
 
 use super::{des_crypt, sha_crypt};
 use crate::args::{int4_or, text};
@@ -11,16 +12,20 @@ use crate::registry::{Invocation, Registry, Volatility};
 use base64::Engine as _;
 use base64::alphabet::BCRYPT;
 use base64::engine::general_purpose::{GeneralPurpose, NO_PAD};
+use base64ct::{Base64Bcrypt, Base64ShaCrypt, Encoding as _};
 use blowfish::Blowfish;
 use datum::Datum;
 use md5::{Digest as _, Md5};
 use std::ops::RangeInclusive;
 
+/// For salts, whose unused last bits may have any value.
 const BCRYPT_BASE64: GeneralPurpose =
     GeneralPurpose::new(&BCRYPT, NO_PAD.with_decode_allow_trailing_bits(true));
 /// The binary logarithm of the number of rounds.
 const BCRYPT_COSTS: RangeInclusive<i32> = 4..=31;
 const BCRYPT_COST_DEFAULT: i32 = 6;
+/// The highest cost that runs without a check for cancellation: about a quarter of a second.
+const BCRYPT_UNINTERRUPTED_COST_MAX: i32 = 12;
 const BCRYPT_KEY_BYTES_MAX: usize = 72;
 /// One round, in the units of `work`.
 const BCRYPT_ROUND_UNITS: usize = 64 << 10;
@@ -100,17 +105,34 @@ fn bcrypt(password: &[u8], setting: &str, ctx: &EvalContext<'_>) -> Result<Strin
     let parsed = || {
         let digits = setting.get(4..7)?.strip_suffix('$').filter(|d| !d.starts_with('+'))?;
         let cost = digits.parse().ok().filter(|cost| BCRYPT_COSTS.contains(cost))?;
-        Some((cost, BCRYPT_BASE64.decode(setting.get(7..29)?).ok()?))
+        Some((cost, BCRYPT_BASE64.decode(setting.get(7..29)?).ok()?.try_into().ok()?))
     };
-    let (cost, salt): (i32, Vec<u8>) = parsed().ok_or_else(invalid_salt)?;
+    let (cost, salt): (i32, [u8; 16]) = parsed().ok_or_else(invalid_salt)?;
     let key: Vec<u8> = password.iter().copied().chain([0]).take(BCRYPT_KEY_BYTES_MAX).collect();
     ctx.facts.expect_long_computation();
+    let hash = if cost <= BCRYPT_UNINTERRUPTED_COST_MAX {
+        let hash = bcrypt::bcrypt(cost.unsigned_abs(), salt, &key);
+        ctx.charge(BCRYPT_ROUND_UNITS << cost)?;
+        hash.to_vec()
+    } else {
+        cancellable_bcrypt(cost, &salt, &key, ctx)?
+    };
+    let (salt, hash) = (BCRYPT_BASE64.encode(salt), Base64Bcrypt::encode_string(&hash[..23]));
+    Ok(format!("$2a${cost:02}${salt}{hash}"))
+}
+
+fn cancellable_bcrypt(
+    cost: i32,
+    salt: &[u8],
+    key: &[u8],
+    ctx: &EvalContext<'_>,
+) -> Result<Vec<u8>> {
     let mut state = Blowfish::bc_init_state();
-    state.salted_expand_key(&salt, &key);
+    state.salted_expand_key(salt, key);
     for _ in 0..1u64 << cost {
         ctx.charge(BCRYPT_ROUND_UNITS)?;
-        state.bc_expand_key(&key);
-        state.bc_expand_key(&salt);
+        state.bc_expand_key(key);
+        state.bc_expand_key(salt);
     }
     let mut hash = Vec::with_capacity(24);
     for halves in [[b"Orph", b"eanB"], [b"ehol", b"derS"], [b"cryD", b"oubt"]] {
@@ -118,8 +140,7 @@ fn bcrypt(password: &[u8], setting: &str, ctx: &EvalContext<'_>) -> Result<Strin
         let block = (0..64).fold(block, |block, _| state.bc_encrypt(block));
         hash.extend(block.into_iter().flat_map(u32::to_be_bytes));
     }
-    let (salt, hash) = (BCRYPT_BASE64.encode(salt), BCRYPT_BASE64.encode(&hash[..23]));
-    Ok(format!("$2a${cost:02}${salt}{hash}"))
+    Ok(hash)
 }
 
 /// FreeBSD's `$1$` scheme.
@@ -145,12 +166,8 @@ fn md5_crypt(password: &[u8], salt: &str, ctx: &EvalContext<'_>) -> Result<Strin
             .chain_update(ends[1])
             .finalize();
     }
-    let mut out = format!("$1${salt}$");
-    for group in [&[0, 6, 12][..], &[1, 7, 13], &[2, 8, 14], &[3, 9, 15], &[4, 10, 5], &[11]] {
-        let bits = group.iter().fold(0, |bits, at: &usize| bits << 8 | usize::from(hash[*at]));
-        out.extend((0..=group.len()).map(|at| digit(bits >> (6 * at))));
-    }
-    Ok(out)
+    let shuffled = [12, 6, 0, 13, 7, 1, 14, 8, 2, 15, 9, 3, 5, 10, 4, 11].map(|at: usize| hash[at]);
+    Ok(format!("$1${salt}${}", Base64ShaCrypt::encode_string(&shuffled)))
 }
 
 /// Of the lowest six bits.

@@ -1,11 +1,13 @@
 //! The password hashes of `crypt` that build on DES: the traditional one of Unix, and BSDi's extended one.
 //!
 //! The salt changes the expansion inside each round, so a library's DES cannot compute them. The tables are those of
-//! FIPS 46-3, which numbers bits from 1 at the most significant.
+//! FIPS 46-3, which numbers bits from 1 at the most significant. No branch or memory address in the rounds depends on the
+//! password.
 
 use super::crypt::{DIGITS, digit, invalid_salt};
 use crate::context::EvalContext;
 use crate::error::Result;
+use ctutils::{Choice, CtSelect as _};
 
 const TRADITIONAL_ROUNDS: u32 = 25;
 /// One encryption, in the units of `work`.
@@ -71,11 +73,10 @@ fn encrypt(block: u64, keys: &[u64; 16], swapped: u64) -> u64 {
         let expanded = (0..8).fold(0_u64, |out, at| (out << 6) | ((wrapped >> (28 - 4 * at)) & 63));
         let differing = ((expanded >> 24) ^ expanded) & swapped;
         let input = expanded ^ differing ^ (differing << 24) ^ key;
-        let substituted = BOXES.iter().enumerate().fold(0_u64, |out, (at, rows)| {
-            let six = (input >> (42 - 6 * at)) & 63;
-            let (row, column) = (((six >> 4) & 2) | (six & 1), (six >> 1) & 15);
-            (out << 4) | ((rows[row as usize] >> (60 - 4 * column)) & 15)
-        });
+        let substituted = BOXES
+            .iter()
+            .enumerate()
+            .fold(0_u64, |out, (at, rows)| (out << 4) | substitute(rows, input >> (42 - 6 * at)));
         (left, right) = (right, left ^ permute(substituted, 32, &MIXING));
     }
     // The inverse of the initial permutation.
@@ -84,6 +85,13 @@ fn encrypt(block: u64, keys: &[u64; 16], swapped: u64) -> u64 {
         .iter()
         .enumerate()
         .fold(0, |out, (at, bit)| out | (((output >> (63 - at)) & 1) << (64 - bit)))
+}
+
+/// Looks up the lowest six bits in an S-box. It reads every row, so the cache does not reveal which one they select.
+fn substitute(rows: &[u64; 4], bits: u64) -> u64 {
+    let (high, low) = (Choice::from_u64_lsb((bits >> 5) & 1), Choice::from_u64_lsb(bits & 1));
+    let row = rows[0].ct_select(&rows[1], low).ct_select(&rows[2].ct_select(&rows[3], low), high);
+    (row >> (60 - 4 * ((bits >> 1) & 15))) & 15
 }
 
 const INITIAL: [u8; 64] = [

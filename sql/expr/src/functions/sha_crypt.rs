@@ -1,16 +1,21 @@
 //! The password hashes `$5$` and `$6$` of `crypt`. <https://www.akkadia.org/drepper/SHA-crypt.txt>
 //!
-//! The rounds run here and not in a library, so that a high count can be cancelled.
+//! The `sha-crypt` crate cannot be interrupted, and many rounds or a long password take minutes. For those, the rounds
+//! run here, on the same hash functions.
 
-use super::crypt::{DIGITS, digit, invalid_salt};
+use super::crypt::{DIGITS, invalid_salt};
 use crate::context::EvalContext;
 use crate::error::Result;
+use base64ct::{Base64ShaCrypt, Encoding as _};
+use sha_crypt::{Params, sha256_crypt, sha512_crypt};
 use sha2::{Digest, Sha256, Sha512};
 use std::ops::RangeInclusive;
 
 pub(super) const ROUNDS: RangeInclusive<i32> = 1000..=999_999_999;
 pub(super) const ROUNDS_DEFAULT: i32 = 5000;
 pub(super) const SALT_BYTES_MAX: usize = 16;
+/// The most bytes that are hashed without a check for cancellation: about a quarter of a second.
+const UNINTERRUPTED_BYTES_MAX: usize = 64 << 20;
 
 /// `setting` begins with `$5$` or `$6$`, then `rounds=N$` or not, and the salt.
 pub(super) fn hash(password: &[u8], setting: &str, ctx: &EvalContext<'_>) -> Result<String> {
@@ -26,26 +31,31 @@ pub(super) fn hash(password: &[u8], setting: &str, ctx: &EvalContext<'_>) -> Res
     if !salt.iter().all(|own| DIGITS.contains(own)) {
         return Err(invalid_salt());
     }
-    let hash = match mark {
-        "$5$" => stretch::<Sha256>(password, &salt, rounds, ctx)?,
-        _ => stretch::<Sha512>(password, &salt, rounds, ctx)?,
+    let params = Params::new(rounds.unsigned_abs()).map_err(|_| invalid_salt())?;
+    // A round hashes the password twice, and the setup hashes it once for each of its bytes.
+    let bytes = rounds as usize * (128 + 2 * password.len()) + password.len().pow(2);
+    ctx.facts.expect_long_computation();
+    let hash = match (mark, bytes) {
+        ("$5$", ..=UNINTERRUPTED_BYTES_MAX) => sha256_crypt(password, &salt, params).to_vec(),
+        (_, ..=UNINTERRUPTED_BYTES_MAX) => sha512_crypt(password, &salt, params).to_vec(),
+        ("$5$", _) => cancellable::<Sha256>(password, &salt, rounds, ctx)?,
+        _ => cancellable::<Sha512>(password, &salt, rounds, ctx)?,
     };
+    ctx.charge(bytes)?;
     out.extend(salt.into_iter().map(char::from).chain(['$']));
     // Each group takes one byte from each third of the hash, in an order that rotates.
     let (third, is_short) = (hash.len() / 3, mark == "$5$");
-    let groups = (0..third).map(|at| {
-        let mut group = vec![at, at + third, at + 2 * third];
+    let groups = (0..third).flat_map(|at| {
+        let mut group = [at, at + third, at + 2 * third];
         group.rotate_left(if is_short { 2 * at % 3 } else { at % 3 });
-        group
+        group.into_iter().rev()
     });
-    for group in groups.chain([(3 * third..hash.len()).rev().collect::<Vec<usize>>()]) {
-        let bits = group.iter().fold(0_usize, |bits, at| (bits << 8) | usize::from(hash[*at]));
-        out.extend((0..=group.len()).map(|at| digit(bits >> (6 * at))));
-    }
+    let shuffled: Vec<u8> = groups.chain(3 * third..hash.len()).map(|at| hash[at]).collect();
+    out.push_str(&Base64ShaCrypt::encode_string(&shuffled));
     Ok(out)
 }
 
-fn stretch<D: Digest>(
+fn cancellable<D: Digest>(
     password: &[u8],
     salt: &[u8],
     rounds: i32,
