@@ -69,9 +69,14 @@ impl Search<'_> {
             outcome => return outcome.map_err(Failure::into_error),
         };
         let outcome = self.attempt(host, address, !asks_for_tls).await;
-        outcome.map_err(Failure::into_error).map_err(|second| match second == first {
-            true => second,
-            false => Error::new(&second.sqlstate, format!("{first}; then {second}")),
+        outcome.map_err(Failure::into_error).map_err(|second| {
+            // After a failed handshake the next host gets its turn, whatever this one says in clear text.
+            let sqlstate = if first.is_transient() { &first.sqlstate } else { &second.sqlstate };
+            if second == first {
+                second
+            } else {
+                Error::new(sqlstate, format!("{first}; then {second}"))
+            }
         })
     }
 

@@ -227,9 +227,6 @@ impl ConnInfo {
             ("port", &ports),
             ("dbname", database),
         ];
-        if query.split_terminator('&').any(|pair| !pair.contains('=')) {
-            return Err(invalid("an option lacks \"=\""));
-        }
         let listed = query.split_terminator('&').map(|pair| cut(pair, '='));
         for (name, value) in fixed.into_iter().chain(listed) {
             self.needs_format_9 |= name == "ssl" || name.contains('%');

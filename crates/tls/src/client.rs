@@ -1,6 +1,8 @@
 //! TLS towards a server outside the cluster: a database, with libpq's options, or any other, by the rules of the web.
 
-use crate::files::{Certified, read_certificates, read_revocation_lists, revocation_files};
+use crate::files::{
+    Certified, has_key, read_certificates, read_revocation_lists, revocation_files,
+};
 use crate::x509::signature::{self, Verdict};
 use crate::x509::{Certificate, Purpose, TrustStore};
 use crate::{ClientStream, Error, Result, ServerTls, end_point, error, provider};
@@ -56,7 +58,7 @@ pub struct ClientTls<'a> {
     pub revocation_file: Option<&'a Path>,
     /// As `openssl rehash` prepares it.
     pub revocation_directory: Option<&'a Path>,
-    /// The files of a client certificate and its key.
+    /// The files of a client certificate and its key. One file for both counts only if it has a key.
     pub identity: Option<(&'a Path, &'a Path)>,
     pub key_password: Option<&'a str>,
     pub sends_host_name: bool,
@@ -122,7 +124,11 @@ impl ClientTls<'_> {
     }
 
     fn config(&self, host: &str) -> Result<(ClientConfig, Arc<Identity>)> {
-        let key = self.identity.map(|(chain, key)| {
+        let files = self.identity.filter(|(chain, key)| chain != key || has_key(key));
+        if files != self.identity {
+            tracing::warn!("sending no client certificate, because it has no private key");
+        }
+        let key = files.map(|(chain, key)| {
             Certified::read_with_password(chain, key, self.key_password)?.into_signer()
         });
         let identity =

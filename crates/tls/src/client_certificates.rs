@@ -17,7 +17,9 @@ use tokio_rustls::rustls::{
 
 const PEM_BYTES_MAX: usize = 256 << 10;
 
-pub struct ClientAuthorities(TrustStore);
+/// It holds an error for a revocation list that format 8 has stored and this one cannot read. That refuses certificates,
+/// and leaves the other methods working.
+pub struct ClientAuthorities(Result<TrustStore>);
 
 impl ClientAuthorities {
     /// `pem` has the authorities' certificates, and any lists of revoked ones.
@@ -45,9 +47,13 @@ impl ClientAuthorities {
             return Err(error("the text has no certificate"));
         }
         let lists = sections::<CertificateRevocationListDer<'static>>(pem)?;
-        let revocations =
-            lists.iter().map(|der| RevocationList::parse(der)).collect::<Result<_>>()?;
-        Ok(Self(TrustStore { listed, revocations, requires_lists: false }))
+        match lists.iter().map(|der| RevocationList::parse(der)).collect::<Result<Vec<_>>>() {
+            Ok(revocations) => {
+                Ok(Self(Ok(TrustStore { listed, revocations, requires_lists: false })))
+            }
+            Err(cause) if Self::is_readable_by_format_8(pem) => Ok(Self(Err(cause))),
+            Err(cause) => Err(cause),
+        }
     }
 
     /// Nodes of format 8 parse the text with rustls, which refuses more, such as revocation lists of version 1.
@@ -66,7 +72,8 @@ impl ClientAuthorities {
     pub fn verify(&self, chain: &[CertificateDer<'_>]) -> Result<Option<String>> {
         let (own, intermediates) =
             chain.split_first().ok_or_else(|| error("the client has sent no certificate"))?;
-        Ok(self.0.verify(own, intermediates, Purpose::Client, UnixTime::now())?.common_name())
+        let store = self.0.as_ref().map_err(Clone::clone)?;
+        Ok(store.verify(own, intermediates, Purpose::Client, UnixTime::now())?.common_name())
     }
 }
 

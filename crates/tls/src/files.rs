@@ -87,6 +87,10 @@ pub(crate) fn revocation_files(directory: &Path) -> Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
+pub(crate) fn has_key(path: &Path) -> bool {
+    read_text(path).is_ok_and(|text| text.contains("PRIVATE KEY-----"))
+}
+
 /// In PEM or DER. An encrypted key must be PKCS #8 in PEM.
 fn read_key(path: &Path, password: Option<&str>) -> Result<PrivateKeyDer<'static>> {
     let text = read_text(path)?;

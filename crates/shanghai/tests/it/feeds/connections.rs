@@ -135,6 +135,9 @@ fn encryption_and_logins_follow_libpq() {
     ] {
         source.check(&format!("user=certified sslcert=~/certified.crt sslkey=~/{key}"), expected);
     }
+    assert!(answer(&source.url("sslcert=~/certified.crt"), "select").is_ok());
+    let unverified = answer(&source.url("user=secure sslrootcert=~/ca.crt"), "select").unwrap_err();
+    assert!(unverified.is_transient() && unverified.message.contains("unknown issuer"));
     // libpq would go on without the file.
     for options in ["sslrootcert=~/missing", "sslrootcert=~/root.crt sslcrl=~/missing"] {
         assert!(answer(&source.url(options), "select").unwrap_err().message.contains("missing"));
@@ -227,7 +230,6 @@ fn hosts_are_chosen_as_by_libpq() {
         (standby, standby, "ssl=true", None),
         (primary, standby, "ssl=true&%68ostaddr=127.0.0.1,", Some(primary)),
         (primary, standby, "hostaddr=127.0.0.1", None),
-        (primary, standby, "sslrootcert", None),
         (primary, standby, "application_name=a%00b", None),
     ] {
         source.compare(&url(first, second, query), "show port", expected.map(String::as_str));
@@ -295,9 +297,14 @@ fn migrate_and_its_subscription_use_the_options() {
     );
     let to = format!("{} target_session_attrs=read-write", node.server().url());
     let mut migrate = node.server().command_of(Major::V18, binary().to_str().unwrap());
-    migrate.args(["migrate", "--from", &from, "--to", &to, "--cut-over"]);
+    migrate.args(["migrate", "--from", &from, "--to", &to]);
     output_of(&mut migrate).unwrap();
     assert_eq!(ask(&node.server(), "table t").unwrap(), "1");
-    // A repeated run finds the source that the first has made read-only.
-    output_of(&mut migrate).unwrap();
+
+    // This is how an interrupted cut-over leaves the source.
+    psql(&source.postgres.server(), "do $$ begin execute (select format('comment on publication %I is %L', pubname,
+             replace(obj_description(oid, 'pg_publication'), 'Following', 'Paused')) from pg_publication); end $$;
+         alter database shanghai set default_transaction_read_only = on");
+    let report = output_of(migrate.arg("--cut-over")).unwrap();
+    assert!(report.contains("was interrupted") && report.contains("Writes paused"), "{report}");
 }

@@ -137,7 +137,6 @@ fn revocation_lists_cover_authorities_and_expire() {
         ("replaced", list("middle", PAST, None) + &root + &middle, true),
         ("client", list("middle", CURRENT, Some("ann")) + &root, false),
         ("middle", without_middle.clone() + &middle, false),
-        ("root", list("root", CURRENT, Some("root")) + &middle, false),
         ("expired below", list("middle", PAST, None) + &root, false),
         ("expired above", list("root", PAST, None) + &middle, false),
         ("early", list("middle", FUTURE, None) + &root, false),
@@ -147,6 +146,8 @@ fn revocation_lists_cover_authorities_and_expire() {
         assert_eq!(servers.admit("root.crt middle.crt", &lists, ""), [is_admitted; 2], "{case}");
     }
     assert_eq!(servers.admit("middle.crt", &without_middle, ""), [false; 2]);
+    // PostgreSQL's answer depends on its version of OpenSSL.
+    assert!(!servers.admit("root.crt", &list("root", CURRENT, Some("root")), "middle.crt")[0]);
     // Shanghai needs neither the root of a listed authority, nor a list from each authority.
     assert_eq!(servers.admit("middle.crt", "", ""), [true, false]);
     assert_eq!(servers.admit("root.crt", &middle, "middle.crt"), [true, false]);
