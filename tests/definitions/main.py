@@ -8,6 +8,7 @@ setting `privileges` is `enforced`.
 """
 
 import argparse
+import re
 import secrets
 import subprocess
 import sys
@@ -20,12 +21,15 @@ from dataclasses import dataclass, field
 import psycopg
 from psycopg import pq
 from psycopg.conninfo import make_conninfo
-from scenario import CHANGES_PER_SEED, DEFINITIONS_PER_SEED, SCHEMA, Scenario
+from scenario import CHANGES_PER_SEED, DEFINITIONS_PER_SEED, KINDS, SCHEMA, Scenario
 
 UNSUPPORTED = "0A000"
 DEPENDENT_OBJECTS = "2BP01"
 # What PostgreSQL reports for a dump whose text no longer finds one function.
 AMBIGUOUS_CALL = "is not unique"
+EXPIRY_OPTIONS = re.compile(rb"WITH \(ttl_expiration_expression=.*?ttl_pause='true'\)", re.DOTALL)
+# PostgreSQL refuses some random definitions.
+CANDIDATES_MAX = 50
 
 
 @dataclass(frozen=True)
@@ -111,6 +115,7 @@ class Run:
         self.servers = reference, shanghai
         self.reader = reader
         self.counts: Counter[str] = Counter()
+        self.kinds: set[str] = set()
 
     def report(self, trial: Trial, when: str, difference: Difference) -> None:
         self.counts["differences"] += 1
@@ -151,8 +156,14 @@ class Run:
 
         if not apply(f"SET search_path = {{s}}; {scenario.settings()}; {SCHEMA}"):
             raise psycopg.OperationalError(f"PostgreSQL refuses the schema of seed {trial.seed}")
-        definitions = [scenario.definition(number) for number in range(DEFINITIONS_PER_SEED)]
-        definitions = [own for own in definitions if apply(own.sql)]
+        # Consecutive seeds go through all kinds.
+        kind = list(KINDS)[trial.seed % len(KINDS)]
+        candidates = (scenario.definition(0, kind) for _ in range(CANDIDATES_MAX))
+        if not (first := next((own for own in candidates if apply(own.sql)), None)):
+            raise psycopg.OperationalError(f"PostgreSQL refuses every {kind} of seed {trial.seed}")
+        others = [scenario.definition(number) for number in range(1, DEFINITIONS_PER_SEED)]
+        definitions = [first, *(own for own in others if apply(own.sql))]
+        self.kinds.add(kind)
         self.counts["definitions"] += len(definitions)
         trial.settings = f"{scenario.settings()}; SET search_path = {scenario.random.choice(['public', '{s}'])}"
         apply(trial.settings)
@@ -181,7 +192,8 @@ class Run:
         script = dump(shanghai)
         for server, name in zip(self.servers, ("PostgreSQL", "Shanghai")):
             with scratch_database(server) as copy:
-                errors = [line for line in restore(script, copy) if AMBIGUOUS_CALL not in line]
+                suited = EXPIRY_OPTIONS.sub(b"", script) if name == "PostgreSQL" else script
+                errors = [line for line in restore(suited, copy) if AMBIGUOUS_CALL not in line]
                 for trial in trials:
                     if difference := self.first_difference(trial, copy):
                         detail = Difference("\n".join([str(difference), *errors[:10]]))
@@ -232,4 +244,5 @@ def main() -> int:
     except (psycopg.Error, subprocess.CalledProcessError) as error:
         print(f"the run failed: {error}", file=sys.stderr)
         return 2
+    print("-- kinds:", *sorted(run.kinds))
     return 1 if run.counts["differences"] else 0

@@ -22,7 +22,9 @@ INSERT INTO {u} VALUES (7, 1, 3, '2024-01-02 00:00+00'), (8, 2, 1, '2024-01-02 0
 INSERT INTO {w} VALUES (1, 2, 6, '-1 day +02:00'), (3, 1, 2, '-1 day -02:00'), (5, 3, 1, NULL);
 CREATE FUNCTION {f}({p} int, {n} int DEFAULT 2) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1 - $2';
 CREATE FUNCTION {g}(anyelement) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1::int + 1';
-CREATE FUNCTION {h}(VARIADIC int[]) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1[1] * 2'
+CREATE FUNCTION {h}(VARIADIC int[]) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1[1] * 2';
+CREATE FUNCTION evaluate(expression text, relation regclass) RETURNS SETOF text LANGUAGE plpgsql
+    AS $$ BEGIN RETURN QUERY EXECUTE format('SELECT (%s)::text FROM %s', expression, relation); END $$
 """
 OVERLOADS = [
     "{f}(int)",
@@ -33,6 +35,8 @@ OVERLOADS = [
     "{h}(int, int)",
     "length(varchar)",
 ]
+IS_SHANGHAI = "current_setting('ttl_interval', true) IS NOT NULL"
+ROW = Scope(columns_of("{t}", "{t}"))
 NEW_ROWS = ["(11, 1, '2024-01-02', '{sad}')", "(12, 3, '2024-02-01', '{fine}')"]
 
 
@@ -41,6 +45,11 @@ class Definition:
     sql: str
     # Each runs in a transaction that is rolled back. They use the names that hold after the changes.
     probes: list[str]
+
+
+def on_table(sql: str) -> Definition:
+    """A definition that new rows of table t meet."""
+    return Definition(sql, [f"INSERT INTO {{s}}.{{t}} VALUES {values} RETURNING *" for values in NEW_ROWS])
 
 
 @dataclass
@@ -81,11 +90,17 @@ class Scenario:
             f" SET IntervalStyle = {pick(['postgres', 'sql_standard', 'iso_8601'])}"
         )
 
-    def definition(self, number: int) -> Definition:
-        queries: list[Callable[[str], Definition]] = [self.view, self.function, self.procedure]
-        others = [self.policy, self.materialized_view, self.on_table, self.on_table, self.apart]
+    def definition(self, number: int, kind: str | None = None) -> Definition:
+        """One for the descriptor field `kind`, or else any, with queries the most likely."""
+        queries = [Scenario.view, Scenario.routine, Scenario.routine]
+        # A table has only one expiry expression.
+        others = [own for own in KINDS.values() if own is not Scenario.expiration]
+        make = KINDS[kind] if kind else self.random.choice(queries * 6 + others)
         self.generator.is_plain = False
-        return self.random.choice(queries * 3 + others)(f"def{number}")
+        return make(self, f"def{number}")
+
+    def routine(self, name: str) -> Definition:
+        return self.random.choice([self.function, self.procedure])(name)
 
     def view(self, name: str) -> Definition:
         sql = f"CREATE VIEW {name} AS {self.generator.query(None)}"
@@ -125,54 +140,92 @@ class Scenario:
         )
         return Definition(sql, [f"SET LOCAL ROLE {self.reader}; SELECT * FROM {{s}}.{{w}}"])
 
-    def on_table(self, name: str) -> Definition:
-        """A definition that new rows of table t meet."""
-        generator = self.generator
-        generator.is_plain = True
-        row = Scope(columns_of("{t}", "{t}"))
-        new = Scope([Column(own.name, own.type, "new", is_bare=False) for own in row.columns])
-        type_ = self.random.choice(list(LITERALS))
-        trigger = (
+    def plain(self) -> Generator:
+        self.generator.is_plain = True
+        return self.generator
+
+    def value(self) -> tuple[str, str]:
+        """A type, and an expression of that type without columns."""
+        type_ = self.random.choice(["int", *LITERALS])
+        return type_, self.plain().integer(Scope(), 3) if type_ == "int" else self.random.choice(LITERALS[type_])
+
+    def check(self, name: str) -> Definition:
+        return on_table(f"ALTER TABLE {{t}} ADD CONSTRAINT {name} CHECK ({self.plain().condition(ROW)}) NOT VALID")
+
+    def generated(self, name: str) -> Definition:
+        return on_table(f"ALTER TABLE {{t}} ADD {name} int GENERATED ALWAYS AS ({self.plain().integer(ROW, 3)}) STORED")
+
+    def default(self, name: str) -> Definition:
+        type_, value = self.value()
+        return on_table(f"ALTER TABLE {{t}} ADD {name} {type_} DEFAULT {value}")
+
+    def index(self, name: str) -> Definition:
+        key, predicate = self.plain().integer(ROW), self.plain().condition(ROW)
+        return on_table(f"CREATE UNIQUE INDEX {name} ON {{t}} (({key} % 10)) WHERE {predicate}")
+
+    def trigger(self, name: str) -> Definition:
+        new = Scope([Column(own.name, own.type, "new", is_bare=False) for own in ROW.columns])
+        return on_table(
             f"CREATE FUNCTION {name}() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';"
             f" CREATE TRIGGER {name} BEFORE INSERT ON {{t}} FOR EACH ROW"
-            f" WHEN ({generator.condition(new)}) EXECUTE FUNCTION {name}()"
+            f" WHEN ({self.plain().condition(new)}) EXECUTE FUNCTION {name}()"
         )
-        choices = [
-            f"ALTER TABLE {{t}} ADD CHECK ({generator.condition(row)}) NOT VALID",
-            f"ALTER TABLE {{t}} ADD {name} int GENERATED ALWAYS AS ({generator.integer(row, 3)}) STORED",
-            f"ALTER TABLE {{t}} ADD {name} int DEFAULT {generator.integer(Scope(), 3)}",
-            f"ALTER TABLE {{t}} ADD {name} {type_} DEFAULT {self.random.choice(LITERALS[type_])}",
-            f"CREATE UNIQUE INDEX ON {{t}} (({generator.integer(row)} % 10)) WHERE {generator.condition(row)}",
-            trigger,
-        ]
-        probes = [f"INSERT INTO {{s}}.{{t}} VALUES {values} RETURNING *" for values in NEW_ROWS]
-        return Definition(self.random.choice(choices), probes)
 
-    def apart(self, name: str) -> Definition:
-        """A domain's check, a parameter's default or a partition key."""
-        generator = self.generator
-        generator.is_plain = True
+    def domain_check(self, name: str) -> Definition:
         type_ = self.random.choice(["int", *LITERALS])
-        value = generator.integer(Scope(), 3) if type_ == "int" else self.random.choice(LITERALS[type_])
-        match self.random.randrange(3):
-            case 0:
-                condition = generator.condition(Scope([Column("VALUE", type_)]))
-                table, column = next((t, at) for t in TABLES for at, c in enumerate(TABLES[t]) if c[1] == type_)
-                aliases = ", ".join(f"c{at}" for at in range(column + 1))
-                rows = f"SELECT c{column} AS v FROM {{s}}.{table} r({aliases}) ORDER BY 1 LIMIT 1"
-                probe = f"SELECT v::{{s}}.{name} FROM ({rows}) r"
-                if table == "{u}":
-                    probe = f"SELECT '2024-01-02 00:00+00'::{{s}}.{name}"
-                return Definition(f"CREATE DOMAIN {name} AS {type_} CHECK ({condition})", [probe])
-            case 1:
-                header = f"CREATE FUNCTION {name}(v {type_} DEFAULT {value}) RETURNS {type_}"
-                return Definition(f"{header} LANGUAGE sql AS 'SELECT $1'", [f"SELECT {{s}}.{name}()"])
-        key = generator.integer(Scope(columns_of("{t}", None)), 3)
+        condition = self.plain().condition(Scope([Column("VALUE", type_)]))
+        table, column = next((t, at) for t in TABLES for at, c in enumerate(TABLES[t]) if c[1] == type_)
+        aliases = ", ".join(f"c{at}" for at in range(column + 1))
+        rows = f"SELECT c{column} AS v FROM {{s}}.{table} r({aliases}) ORDER BY 1 LIMIT 1"
+        probe = f"SELECT v::{{s}}.{name} FROM ({rows}) r"
+        if table == "{u}":
+            probe = f"SELECT '2024-01-02 00:00+00'::{{s}}.{name}"
+        return Definition(f"CREATE DOMAIN {name} AS {type_} CHECK ({condition})", [probe])
+
+    def domain_default(self, name: str) -> Definition:
+        type_, value = self.value()
+        sql = f"CREATE DOMAIN {name} AS {type_} DEFAULT {value}; CREATE TABLE {name}_user (v {name})"
+        return Definition(sql, [f"INSERT INTO {{s}}.{name}_user DEFAULT VALUES RETURNING v"])
+
+    def parameter_default(self, name: str) -> Definition:
+        type_, value = self.value()
+        header = f"CREATE FUNCTION {name}(v {type_} DEFAULT {value}) RETURNS {type_}"
+        return Definition(f"{header} LANGUAGE sql AS 'SELECT $1'", [f"SELECT {{s}}.{name}()"])
+
+    def partition_key(self, name: str) -> Definition:
+        key = self.plain().integer(Scope(columns_of("{t}", None)), 3)
         sql = (
             f"CREATE TABLE {name} (LIKE {{t}}) PARTITION BY RANGE (({key} + {{a}}));"
             f" CREATE TABLE {name}_part PARTITION OF {name} FOR VALUES FROM (2) TO (14)"
         )
         return Definition(sql, [f"INSERT INTO {{s}}.{name} VALUES {values}" for values in NEW_ROWS])
+
+    def row_filter(self, name: str) -> Definition:
+        name, date = f"{name}_{self.seed}", self.random.choice(LITERALS["date"])
+        condition = f"{{t}}.{{d}} <= {date} OR {{a}} > {{k}} + 1"
+        sql = f"CREATE PUBLICATION {name} FOR TABLE {{t}} WHERE ({condition}) WITH (publish = 'insert')"
+        text = f"SELECT rowfilter FROM pg_publication_tables WHERE pubname = '{name}'"
+        return Definition(sql, [f"SELECT {{s}}.evaluate(({text}), '{{s}}.{{t}}')"])
+
+    def expiration(self, name: str) -> Definition:
+        """PostgreSQL lacks the option, so a view has the expression there."""
+        date, time, interval, mood = (self.random.choice(own) for own in LITERALS.values())
+        # The option reads times in UTC.
+        time = time.removesuffix("'") + "+03'"
+        value = (
+            f"CASE WHEN {{t}}.{{d}} = {date} THEN {time} WHEN {{e}} = {mood} THEN to_timestamp({{k}})"
+            f" ELSE to_timestamp({{a}}) + interval {interval} END"
+        )
+        sql = (
+            f"CREATE VIEW {name} AS SELECT ({value})::text AS v FROM {{t}}; DO $do$ BEGIN IF {IS_SHANGHAI} THEN"
+            f" ALTER TABLE {{t}} SET (ttl_expiration_expression = $e${value}$e$, ttl_pause = true); END IF; END $do$"
+        )
+        probe = (
+            f"SELECT v FROM {{s}}.{name} WHERE NOT {IS_SHANGHAI} UNION ALL"
+            " SELECT {s}.evaluate(substring(o FROM '=(.*)'), oid) FROM pg_class, unnest(reloptions) o"
+            " WHERE oid = '{s}.{t}'::regclass AND o LIKE 'ttl_expiration%'"
+        )
+        return Definition(sql, [probe])
 
     def change(self) -> Change:
         pick, fill = self.random.choice, self.names.fill
@@ -208,3 +261,23 @@ class Scenario:
                 Change(f"ALTER SCHEMA {{s}} RENAME TO moved{self.seed}", ("s", f"moved{self.seed}")),
             ]
         )
+
+
+# By the descriptor field that holds the definition. The test that runs this program reads those fields from the source.
+KINDS: dict[str, Callable[[Scenario, str], Definition]] = {
+    "CheckConstraint.sql": Scenario.check,
+    "ColumnDescriptor.default": Scenario.default,
+    "DomainDescriptor.default": Scenario.domain_default,
+    "DomainCheck.sql": Scenario.domain_check,
+    "Generated.sql": Scenario.generated,
+    "IndexDescriptor.predicate": Scenario.index,
+    "IndexExpression.sql": Scenario.partition_key,
+    "Listing.filter": Scenario.row_filter,
+    "Materialized.definition": Scenario.materialized_view,
+    "Parameter.default": Scenario.parameter_default,
+    "PolicyExpression.sql": Scenario.policy,
+    "RoutineBody": Scenario.routine,
+    "TableOptions.expiration": Scenario.expiration,
+    "TriggerDescriptor.when": Scenario.trigger,
+    "ViewDescriptor.definition": Scenario.view,
+}
