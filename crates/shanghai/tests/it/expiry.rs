@@ -106,7 +106,8 @@ fn the_expression_is_one_of_the_row_and_stays_valid() {
         ("SET (ttl_expire_after = '1 day')".into(), "0A000"),
         ("SET (conflict_resolution = 'last_write_wins')".into(), "0A000"),
         ("DROP ends".into(), "42703"),
-        ("RENAME ends TO began".into(), "42703"),
+        ("DROP ends, ADD ends timestamptz DEFAULT now()".into(), "42703"),
+        ("DROP ends CASCADE, ADD ends timestamptz, SET (ttl_pause = false)".into(), "42703"),
         ("ALTER ends TYPE date".into(), "42804"),
     ] {
         let outcome = output_of(server.command("psql").args([
@@ -157,4 +158,73 @@ fn no_job_overrides_a_partitions_options_or_runs_another_owners_triggers() {
     start_jobs(&server);
     await_answer(&server, "SELECT bool_or(error ~ 'another owner') FROM shanghai.jobs", "t");
     assert_eq!(psql(&server, IDS).trim(), "1");
+}
+
+#[test]
+fn the_expression_keeps_its_meaning_under_other_settings_and_names() {
+    let (_node, server) = node(
+        "CREATE TYPE state AS ENUM ('done', 'open'); CREATE TABLE old (id int PRIMARY KEY, made timestamptz, state state);
+         INSERT INTO old VALUES (1, '2020-01-01', 'done'), (2, '2020-06-01', 'done'), (3, '2020-01-11 20:00+00', 'done'), (4, '2020-01-01', 'open');
+         SET DateStyle = 'ISO, DMY'; SET TimeZone = 'Asia/Tokyo';
+         ALTER TABLE old SET (ttl_expiration_expression = $$CASE WHEN old.made < '12/01/2020' AND state = 'done' THEN to_timestamp(id) END$$);
+         CREATE FUNCTION to_timestamp(int) RETURNS timestamptz RETURN 'infinity'::timestamptz;
+         ALTER TABLE old RENAME TO t; ALTER TABLE t RENAME made TO began; ALTER TABLE t ADD made timestamptz DEFAULT 'epoch';
+         ALTER TYPE state RENAME VALUE 'done' TO 'closed'; ALTER TYPE state RENAME VALUE 'open' TO 'done'",
+    );
+    start_jobs(&server);
+    await_answer(&server, IDS, "2 4");
+}
+
+#[test]
+fn a_column_or_a_type_is_dropped_only_together_with_the_expression() {
+    let (_node, server) = node(&format!(
+        "{TABLE}; CREATE DOMAIN moment timestamptz; CREATE TABLE copy (LIKE t INCLUDING ALL)"
+    ));
+    let options = "SELECT reloptions FROM pg_class WHERE relname IN ('t', 'copy')";
+    for (change, expected) in [
+        (
+            "ALTER TABLE t DROP ends, ADD ends timestamptz, SET (ttl_expiration_expression = 'ends')",
+            "{ttl_expiration_expression=ends}",
+        ),
+        (
+            "ALTER TABLE t DROP ends, ADD due date, SET (ttl_expiration_expression = 'due::public.moment')",
+            "{ttl_expiration_expression=(due)::public.moment}",
+        ),
+        (
+            "ALTER DOMAIN moment RENAME TO instant",
+            "{ttl_expiration_expression=(due)::public.instant}",
+        ),
+        ("DROP DOMAIN instant CASCADE", ""),
+        (
+            "ALTER TABLE t SET (ttl_expiration_expression = 'due::timestamptz'); ALTER TABLE t DROP due, RESET (ttl_expiration_expression)",
+            "",
+        ),
+    ] {
+        psql(&server, change);
+        assert_eq!(psql(&server, options).trim(), expected, "{change}");
+    }
+}
+
+#[test]
+fn one_roles_slow_tables_do_not_stop_the_expiry_of_another() {
+    let slow = ["a", "b", "c"].map(|name| {
+        format!(
+            "CREATE TABLE {name} (id int PRIMARY KEY) WITH (ttl_expiration_expression = 'to_timestamp(id)');
+             INSERT INTO {name} SELECT generate_series(1, 100); CREATE TRIGGER slow BEFORE DELETE ON {name} EXECUTE FUNCTION slow();"
+        )
+    });
+    let (_node, server) = node(&format!(
+        "CREATE ROLE ann; GRANT CREATE ON SCHEMA public TO ann; SET ROLE ann;
+         CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(3600); END'; {}",
+        slow.concat()
+    ));
+    start_jobs(&server);
+    let slow_jobs = "SELECT count(*) FROM shanghai.jobs WHERE description ~ 'public.[abc] '";
+    await_answer(&server, slow_jobs, "2");
+    psql(
+        &server,
+        &format!("{TABLE}; INSERT INTO t VALUES (1), (2); UPDATE t SET ends = NULL WHERE id = 2"),
+    );
+    await_answer(&server, IDS, "2");
+    assert_eq!(psql(&server, slow_jobs).trim(), "2");
 }

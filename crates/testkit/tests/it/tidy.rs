@@ -70,6 +70,52 @@ fn fenced_libraries_stay_in_their_crates() {
     }
 }
 
+/// Rust cannot make an item public to one other crate alone.
+#[test]
+fn fenced_items_stay_in_their_files() {
+    let fences: [(&str, &str, &[&str]); 3] = [
+        (
+            "from_binder",
+            "only the binder's printer makes stored SQL",
+            &[
+                "catalog/src/bound_sql.rs",
+                "sql/planner/src/bind/deparse",
+                "sql/planner/src/bind/typed_text.rs",
+            ],
+        ),
+        (
+            "ConnectParams",
+            "work without a client needs Server::open_internal",
+            &[
+                "wire/src",
+                "sql/src/lib.rs",
+                "sql/src/server/mod.rs",
+                "sql/src/server/connect.rs",
+                "sql/src/server/login.rs",
+                "sql/src/session/core.rs",
+                "sql/src/session/worker.rs",
+            ],
+        ),
+        (
+            "SessionCore::new",
+            "work without a client needs Server::open_internal",
+            &["sql/src/server/connect.rs", "sql/src/session/worker.rs"],
+        ),
+    ];
+    let (root, mut files) = (root(), Vec::new());
+    for (dir, _) in crates().values() {
+        rust_files(&dir.join("src"), &mut files);
+    }
+    for file in files {
+        let text = fs::read_to_string(&file).unwrap();
+        let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
+        for (item, reason, homes) in fences {
+            let is_home = homes.iter().any(|home| file.starts_with(root.join(home)));
+            assert!(is_home || !code.contains(item), "{} uses {item}: {reason}", file.display());
+        }
+    }
+}
+
 #[test]
 fn the_crate_map_is_the_workspaces() {
     let architecture = fs::read_to_string(root().join("ARCHITECTURE.md")).unwrap();

@@ -1,5 +1,6 @@
 //! The role that user code runs as, and what it can leave behind in another role's session.
 
+mod attached;
 mod captures;
 mod merges;
 mod places;
