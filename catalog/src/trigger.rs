@@ -134,16 +134,29 @@ impl Catalog {
         {
             return self.trigger_authors(parent, original);
         }
+        let may_attach = |role: &Oid| {
+            let rights = Rights::of(*role, table.database, self);
+            rights.has(Privileges::TRIGGER, Securable::Relation(table.oid), self)
+        };
+        self.owners_in_trigger(table, trigger)
+            .into_iter()
+            .filter(may_attach)
+            .chain([table.owner])
+            .collect()
+    }
+
+    /// The owners of the routines and domains that a trigger names.
+    pub fn owners_in_trigger(
+        &self,
+        table: &TableDescriptor,
+        trigger: &TriggerDescriptor,
+    ) -> Vec<Oid> {
         let in_condition = trigger.when.iter().flat_map(|sql| {
             let definition = Definition { sql, context: Context::Trigger(table) };
             self.routines_called(table.database, definition, None)
         });
         let called = in_condition.chain(trigger.function.routine());
         let owners = called.filter_map(|oid| Some(self.routine(oid)?.owner));
-        let may_attach = |role: &Oid| {
-            let rights = Rights::of(*role, table.database, self);
-            rights.has(Privileges::TRIGGER, Securable::Relation(table.oid), self)
-        };
         let named = trigger.when.iter().flat_map(|sql| {
             self.types_of(table.database).filter(move |ty| {
                 ty.domain().is_some()
@@ -152,7 +165,7 @@ impl Catalog {
                         .is_some_and(|schema| mentions(sql, schema, &ty.name))
             })
         });
-        owners.chain(named.map(|ty| ty.owner)).filter(may_attach).chain([table.owner]).collect()
+        owners.chain(named.map(|ty| ty.owner)).collect()
     }
 
     /// A trigger, with the OID of its relation.

@@ -106,7 +106,9 @@ impl ExecContext {
         if authors.is_empty() {
             return Ok(None);
         }
-        let role = self.weakest(authors.into_iter());
+        // The roles that can replace its code must not gain the author's privileges either.
+        let role =
+            self.weakest(authors.into_iter().chain(catalog.owners_in_trigger(table, trigger)));
         let restriction = Restriction::AllowsDeferral;
         Ok(Some(self.acting_for(Delegate { role, restriction, schema: Some(table.schema) })))
     }

@@ -96,6 +96,15 @@ fn a_cascade_lends_no_privileges_to_another_roles_trigger() {
     psql(&login(&server, "visitor"), "DELETE FROM s.t");
     assert_eq!(roles_seen(&server, "s"), "visitor");
 
+    attach(
+        &server,
+        "third",
+        "RESET ROLE; CREATE ROLE admin IN ROLE visitor; SET ROLE admin;
+         CREATE TRIGGER x BEFORE DELETE ON child FOR EACH ROW EXECUTE FUNCTION own()",
+    );
+    psql(&login(&server, "visitor"), "DELETE FROM third.t");
+    assert_eq!(roles_seen(&server, "third"), "visitor");
+
     psql(&server, "REASSIGN OWNED BY visitor TO shanghai; DROP OWNED BY visitor; DROP ROLE visitor; DELETE FROM seen;
          INSERT INTO s.t VALUES (1); INSERT INTO s.child VALUES (1); ALTER TABLE s.t SET (ttl_expiration_expression = 'to_timestamp(id)')");
     until("a reassigned trigger", &server, "SELECT count(*) FROM s.t", |count| count == "0");
