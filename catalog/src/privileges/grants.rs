@@ -7,7 +7,8 @@
 //! ```
 //!
 //! The rules of PostgreSQL 15, and formats before 9, store any role as the grantor, and keep a grant when its grantor loses the
-//! option or is dropped. Such a grant counts as the bootstrap superuser's, so every grant that is read here is supported.
+//! option or is dropped. Such a grant counts as that of the role whose option the grantor can use, or else as the bootstrap
+//! superuser's. So every grant that is read here is supported.
 
 use crate::bootstrap::BOOTSTRAP_ROLE;
 use crate::{Catalog, Oid, RoleMembership};
@@ -73,33 +74,43 @@ impl RoleGrants {
             }
         }
         for grants in all.values_mut() {
-            grants.adopt(|member, grant| {
-                !catalog.holds_admin_option(grant.grantor, grant.role)
-                    || (grant.admin_option && grant.grantor == member)
+            grants.reassign(|member, grant| {
+                if catalog.holds_admin_option(grant.grantor, grant.role) {
+                    return (grant.admin_option && grant.grantor == member)
+                        .then_some(BOOTSTRAP_ROLE);
+                }
+                let ordinary = catalog.role(grant.grantor).filter(|own| !own.superuser);
+                let holder = ordinary.and_then(|own| catalog.administrator(own.oid, grant.role));
+                Some(holder.unwrap_or(BOOTSTRAP_ROLE))
             });
             // What lacks support now hangs on a cycle of grantors.
             let grantors = grants.possible_grantors();
-            grants.adopt(|_, grant| grant.admin_option && !grantors.contains(&grant.grantor));
+            grants.reassign(|_, grant| {
+                (grant.admin_option && !grantors.contains(&grant.grantor)).then_some(BOOTSTRAP_ROLE)
+            });
         }
         all
     }
 
-    /// Makes the bootstrap superuser the grantor of some grants. Their members keep every option.
-    fn adopt(&mut self, is_orphan: impl Fn(Oid, &RoleMembership) -> bool) {
-        let orphans = self
+    /// Gives some grants another grantor. Their members keep every option.
+    fn reassign(&mut self, new_grantor: impl Fn(Oid, &RoleMembership) -> Option<Oid>) {
+        let moves: Vec<_> = self
             .iter()
-            .filter(|(member, grant)| grant.grantor != BOOTSTRAP_ROLE && is_orphan(*member, grant));
-        let orphans: Vec<_> = orphans.map(|(member, grant)| (member, grant.clone())).collect();
-        for (member, mut grant) in orphans {
-            self.0.remove(&(grant.grantor, member));
-            if let Some(other) = self.get(BOOTSTRAP_ROLE, member) {
+            .filter(|(_, grant)| grant.grantor != BOOTSTRAP_ROLE)
+            .filter_map(|(member, grant)| {
+                Some((member, grant.grantor, new_grantor(member, grant)?))
+            })
+            .collect();
+        for (member, former, grantor) in moves {
+            let Some(mut grant) = self.0.remove(&(former, member)) else { continue };
+            if let Some(other) = self.get(grantor, member) {
                 grant.admin_option |= other.admin_option;
                 grant.forbids_set &= other.forbids_set;
                 if other.inherit_option == Some(true) || grant.inherit_option == Some(false) {
                     grant.inherit_option = other.inherit_option;
                 }
             }
-            self.insert(member, RoleMembership { grantor: BOOTSTRAP_ROLE, ..grant });
+            self.insert(member, RoleMembership { grantor, ..grant });
         }
     }
 }

@@ -4,7 +4,7 @@ use super::predefined::{DATABASE_OWNER, MAINTAIN, READ_ALL_DATA, READ_ALL_STATS,
 use super::{Privileges, Securable, SecurableKind};
 use crate::{Catalog, CatalogError, ColumnId, Oid, Result, RoleDescriptor, RoleMembership, keys};
 use core_domain::Key;
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet, VecDeque};
 
 /// A role with its memberships worked out. It is valid for the catalog that it was made from.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -266,7 +266,7 @@ impl Catalog {
 
     /// `role` and the roles whose privileges it has. A membership that is not inherited ends a chain.
     pub fn inherited_roles(&self, role: Oid) -> Vec<Oid> {
-        self.reachable_roles(role, |member, grant| grant.inherit_option.unwrap_or(member.inherit))
+        self.reachable_roles(role, is_inherited)
     }
 
     /// Whether `member` itself has been granted `role` WITH ADMIN OPTION.
@@ -274,12 +274,22 @@ impl Catalog {
         self.memberships(member).iter().any(|grant| grant.role == role && grant.admin_option)
     }
 
-    /// The nearest holder of the ADMIN OPTION on `role` whose privileges `actor` has, now or after SET ROLE.
+    /// The nearest holder of the ADMIN OPTION on `role` whose privileges `actor` has, now or after SET ROLE. Among the roles
+    /// of one member the lowest OID wins, as in PostgreSQL.
     pub(crate) fn administrator(&self, actor: Oid, role: Oid) -> Option<Oid> {
-        let settable = self.settable_roles(actor).into_iter();
-        settable
-            .flat_map(|own| self.inherited_roles(own))
-            .find(|own| self.holds_admin_option(*own, role))
+        let mut seen = HashSet::new();
+        for start in self.settable_roles(actor) {
+            let mut open = VecDeque::from([start]);
+            while let Some(next) = open.pop_front() {
+                let Some(member) = self.role(next).filter(|_| seen.insert(next)) else { continue };
+                if self.holds_admin_option(next, role) {
+                    return Some(next);
+                }
+                let inherited = member.member_of.iter().filter(|grant| is_inherited(member, grant));
+                open.extend(inherited.map(|grant| grant.role).collect::<BTreeSet<Oid>>());
+            }
+        }
+        None
     }
 
     /// `role` and the roles that it may SET ROLE to. SET FALSE ends a chain.
@@ -307,4 +317,8 @@ impl Catalog {
         }
         roles
     }
+}
+
+fn is_inherited(member: &RoleDescriptor, grant: &RoleMembership) -> bool {
+    grant.inherit_option.unwrap_or(member.inherit)
 }

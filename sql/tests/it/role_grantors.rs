@@ -101,3 +101,14 @@ async fn the_grantors_of_other_servers_dumps_are_accepted() {
     assert!(c.run("grant team to bob granted by ann").await.contains("GRANTED BY is ignored"));
     assert_eq!(grants(&mut c).await, "ann/shanghai bob/shanghai");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_older_grant_by_an_inherited_option_belongs_to_the_oldest_holder() {
+    let db = Database::with(|options| options.cluster_version = 8);
+    let mut c = with_chain(&db).await;
+    succeed(&mut c, "create role ann in role deputy, lead; create role bob").await;
+    succeed(&mut c, "set role ann; grant team to bob; reset role").await;
+    assert!(grants(&mut c).await.starts_with("bob/lead "));
+    succeed(&mut c, "revoke team from lead cascade").await;
+    assert_eq!(grants(&mut c).await, "none");
+}
