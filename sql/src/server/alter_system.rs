@@ -3,7 +3,7 @@
 use super::Server;
 use crate::error::{SqlError, SqlResult};
 use crate::settings::registry::{SPECS, position};
-use crate::settings::system::{self, Source};
+use crate::settings::system::{self, ClusterSettings, Source, SystemSettings};
 use core_domain::{DomainEvent, Feature};
 
 impl Server {
@@ -31,7 +31,13 @@ impl Server {
         if name == Some("max_prepared_transactions") && value.is_some() {
             self.require_feature(Feature::PreparedLimit)?;
         }
-        if name == Some(system::REQUIRE_ENCRYPTION) && value.as_deref() == Some("on") {
+        let is_on_by_default = || {
+            SystemSettings::new(&self.config.settings, ClusterSettings::default())
+                .requires_encryption()
+        };
+        if name == Some(system::REQUIRE_ENCRYPTION)
+            && value.as_deref().map_or_else(is_on_by_default, |value| value == "on")
+        {
             self.require_feature(Feature::RequiredEncryption)?;
             if !self.config.keys.as_ref().is_some_and(encryption::Keys::encrypts) {
                 return Err(SqlError::new("55000", "this node has no active encryption key")

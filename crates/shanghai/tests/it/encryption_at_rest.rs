@@ -345,6 +345,10 @@ fn a_node_without_a_key_is_refused_or_else_reported() {
     run(&server, "ALTER SYSTEM SET require_encryption = off");
     second.wait_ready();
     until_status(&first, 1, "node 2 stores its data without encryption");
+    assert_has(
+        &ask(&second.server(), "ALTER SYSTEM RESET require_encryption").0.unwrap_err(),
+        &["55000"],
+    );
     restart(&mut second, &keys.flags());
     assert!(!second.http("/health/cluster").unwrap().1.contains("node_unencrypted"));
 }
