@@ -9,9 +9,10 @@
 
 {{/* A value as it was written. Helm reads a file's numbers as floats, and would print large ones with an exponent. */}}
 {{- define "shanghai.text" -}}
-{{- if and (kindIs "float64" .) (ge . 9007199254740992.0) }}
-{{- fail (printf "the number %.0f has too many digits: put it in quotes" .) }}
-{{- else if not (kindIs "invalid" .) }}
+{{- if kindIs "float64" . }}
+{{- if ge . 9007199254740992.0 }}{{ fail (printf "the number %.0f has too many digits: put it in quotes" .) }}{{ end }}
+{{- end }}
+{{- if not (kindIs "invalid" .) }}
 {{- ternary . (toJson .) (kindIs "string" .) }}
 {{- end }}
 {{- end }}
