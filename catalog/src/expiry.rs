@@ -1,9 +1,12 @@
 //! The options by which a table's rows expire. Their names are CockroachDB's.
 
 use crate::BoundSql;
+use crate::definitions::Printer;
+use crate::deparse::Names;
 use crate::options::boolean;
 use crate::temporary::is_temporary;
 use crate::{Catalog, CatalogError, Result, TableDescriptor};
+use datum::{DateOrder, DateStyle, DateStyleFormat, TypeContext};
 
 pub const EXPRESSION: &str = "ttl_expiration_expression";
 pub(crate) const PAUSE: &str = "ttl_pause";
@@ -16,6 +19,20 @@ impl TableDescriptor {
     /// The expression for the time at which a row expires.
     pub fn expiration(&self) -> Option<&BoundSql> {
         self.options.expiration.as_ref()
+    }
+
+    /// The expression for `reloptions`, and so for dumps. Format 8 stored it as typed, perhaps with dates such as
+    /// `'12/01/2020'`. Those are spelled out, since a dump may be loaded under another date style.
+    pub fn dumped_expiration(&self, catalog: &Catalog, printer: Option<Printer>) -> Option<String> {
+        let sql = self.expiration()?;
+        let readings = [DateOrder::Mdy, DateOrder::Dmy, DateOrder::Ymd].map(|order| {
+            let date_style = DateStyle { format: DateStyleFormat::Iso, order };
+            let types = TypeContext { date_style, ..TypeContext::default() };
+            let names = Names { printer, types: Some(&types), ..Names::qualifying(self.database) };
+            names.over_row(catalog, Some(self), sql, false)
+        });
+        let [by_job, others @ ..] = readings;
+        Some(if others.iter().all(|own| *own == by_job) { sql.to_string() } else { by_job })
     }
 
     /// Whether its expired rows are to be deleted now.

@@ -115,7 +115,11 @@ fn pg_class(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -
             _ => rows_of(oid),
         };
         let options: Vec<String> = match &relation {
-            Relation::Table(t) => t.options.texts().map(|(k, v)| format!("{k}={v}")).collect(),
+            Relation::Table(t) => {
+                let expiration = t.dumped_expiration(catalog, context.printer);
+                let expiration = expiration.map(|sql| (crate::expiry::EXPRESSION.to_owned(), sql));
+                expiration.iter().chain(t.options.iter()).map(|(k, v)| format!("{k}={v}")).collect()
+            }
             Relation::Index(_, i) => i.options.iter().map(|(k, v)| format!("{k}={v}")).collect(),
             Relation::View(v) => v.options.texts(),
             _ => Vec::new(),

@@ -52,3 +52,25 @@ fn a_view_of_format_7_keeps_log_positions_as_text() {
     // Built-in functions and operators take either type.
     world.plan("select length(r.a), r.a like '0/%', r.a < o.a, pg_wal_lsn_diff(r.a, o.a) from recent r, old o").unwrap();
 }
+
+#[test]
+fn a_dump_spells_out_the_ambiguous_dates_in_an_expiry_expression_of_format_8() {
+    let mut world = World::bare();
+    world.run("create table old (ends timestamptz)");
+    let catalog = &world.catalog;
+    let mut table =
+        catalog::TableDescriptor::clone(catalog.tables().find(|own| own.name == "old").unwrap());
+    for (typed, dumped) in [
+        ("ends + interval '1 day'", "ends + interval '1 day'"),
+        (
+            "coalesce(ends, '12/01/2020')",
+            "COALESCE(ends, '2020-12-01 00:00:00+00'::timestamp with time zone)",
+        ),
+    ] {
+        table.options.expiration = Some(BoundSql::from_binder(typed));
+        assert_eq!(
+            table.dumped_expiration(catalog, Some(planner::print_definition)).unwrap(),
+            dumped
+        );
+    }
+}
