@@ -4,6 +4,7 @@ use crate::allocator::{GROWING, balance};
 use crate::gauge::{INSTALLED, OutOfMemory};
 use std::any::{Any, TypeId};
 use std::cell::Cell;
+use std::convert::Infallible;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::ptr;
 
@@ -89,25 +90,30 @@ pub fn unguarded<T>(work: impl FnOnce() -> T) -> T {
     work()
 }
 
-/// Runs `work` without claims, for a caller that cannot fail and repeats what has succeeded before.
+/// Runs `work` without claims or interrupts, for a caller that cannot fail and repeats what has succeeded before.
 pub fn exempt<T>(work: impl FnOnce() -> T) -> T {
     unguarded(|| {
-        let guard = Guard::new(&|| None, TypeId::of::<std::convert::Infallible>());
+        let guard = Guard::new(&|| None, TypeId::of::<Infallible>());
         guard.granted.set(usize::MAX);
         guard.enter();
         work()
     })
 }
 
-/// Unwinds to the guard with `error`, past callers that would take it for bad input. Returns it if no guard expects its type.
+/// Unwinds to the guard with `error`, past callers that would take it for bad input. [`exempt`] work goes on.
+///
+/// # Errors
+/// `error`, if no guard expects its type.
 #[cold]
-pub fn raise<E: Send + 'static>(error: E) -> E {
-    let mut is_expected = false;
-    with_guard(|guard| is_expected = guard.error_type == TypeId::of::<E>());
-    if is_expected && !std::thread::panicking() {
-        resume_unwind(Box::new(error));
+pub fn raise<E: Send + 'static>(error: E) -> Result<(), E> {
+    let mut expected = None;
+    with_guard(|guard| expected = Some(guard.error_type));
+    if expected == Some(TypeId::of::<E>()) {
+        stop(Box::new(error));
+    } else if expected != Some(TypeId::of::<Infallible>()) {
+        return Err(error);
     }
-    error
+    Ok(())
 }
 
 /// A checkpoint before `bytes` are allocated or appended to a buffer.

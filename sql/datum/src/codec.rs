@@ -60,6 +60,7 @@ pub mod jsonb_tag {
 
 /// Appends the payload. NULL appends nothing.
 pub fn write_datum(datum: &Datum, out: &mut Vec<u8>) {
+    metering::reserve(datum.flat_bytes());
     match datum {
         Datum::Null => {}
         Datum::Bool(v) => out.push(u8::from(*v)),
@@ -191,12 +192,15 @@ fn push_range(range: &Range, out: &mut Vec<u8>) {
 fn push_sized_item(write: impl FnOnce(&mut Vec<u8>), out: &mut Vec<u8>) {
     let mut payload = Vec::new();
     write(&mut payload);
+    metering::reserve(payload.len());
     push_varint(payload.len() as u64 + 1, out);
     out.extend_from_slice(&payload);
 }
 
 fn push_jsonb(value: &Jsonb, out: &mut Vec<u8>) {
+    metering::step();
     let sized = |bytes: &[u8], out: &mut Vec<u8>| {
+        metering::reserve(bytes.len());
         push_varint(bytes.len() as u64, out);
         out.extend_from_slice(bytes);
     };

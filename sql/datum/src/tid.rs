@@ -29,6 +29,7 @@ pub fn of_key(key: &[Datum]) -> Datum {
     for value in key {
         payload.clear();
         codec::write_datum(value, &mut payload);
+        metering::reserve(payload.len());
         match u8::try_from(payload.len()) {
             Ok(length) if length != LONG_PAYLOAD => bytes.push(length),
             _ => {

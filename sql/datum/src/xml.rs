@@ -101,6 +101,7 @@ fn well_formed(tokens: Tokenizer<'_>, needs_element: bool) -> Result<(), String>
                 (attributes, has_element) = (HashSet::new(), true);
             }
             Token::Attribute { prefix, local, value, .. } => {
+                reserve_growth(&attributes);
                 if !attributes.insert((prefix.as_str(), local.as_str())) {
                     return Err(format!("attribute {local} is repeated"));
                 }
@@ -118,6 +119,7 @@ fn well_formed(tokens: Tokenizer<'_>, needs_element: bool) -> Result<(), String>
             Token::DtdStart { external_id: Some(_), .. }
             | Token::EmptyDtd { external_id: Some(_), .. } => entities = None,
             Token::EntityDeclaration { name, .. } => {
+                entities.iter().for_each(reserve_growth);
                 entities.iter_mut().for_each(|known| _ = known.insert(name.as_str()));
             }
             _ => {}
@@ -128,6 +130,11 @@ fn well_formed(tokens: Tokenizer<'_>, needs_element: bool) -> Result<(), String>
         None if needs_element && !has_element => Err("a document needs an element".to_owned()),
         None => Ok(()),
     }
+}
+
+/// A full hash table moves to one of more than twice its capacity.
+fn reserve_growth<T>(set: &HashSet<T>) {
+    metering::reserve(3 * set.capacity() * size_of::<T>());
 }
 
 fn check_references(text: &str, entities: Option<&HashSet<&str>>) -> Result<(), String> {

@@ -18,7 +18,7 @@ use std::cell::Cell;
 use std::cmp::Ordering;
 use std::panic::{self, AssertUnwindSafe};
 
-pub use metering::{STEP, exempt};
+pub use metering::{STEP, exempt, step};
 
 /// A single charge of this size announces a computation that may not check again for milliseconds.
 const UNITS_LONG: usize = 256 << 10;
@@ -131,7 +131,7 @@ impl EvalContext<'_> {
         if units >= UNITS_LONG {
             self.facts.expect_long_computation();
         }
-        self.facts.check_cancel().map_err(metering::raise)
+        self.facts.check_cancel().or_else(metering::raise)
     }
 
     /// How many levels of records `value` has. To be asked of a new record: its fields may share their parts, so that

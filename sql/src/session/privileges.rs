@@ -232,7 +232,7 @@ fn parse_privileges(list: &str, known: &[&str]) -> SqlResult<Vec<(String, bool)>
             }
         }
     };
-    list.split(',').map(parse).collect()
+    list.split(',').inspect(|_| metering::step()).map(parse).collect()
 }
 
 fn missing(sqlstate: &str, word: &str, name: &str) -> SqlError {

@@ -271,6 +271,7 @@ pub(super) fn identifiers(text: &str, separator: char) -> Vec<String> {
     let mut names = Vec::new();
     let mut rest = text.trim_blanks();
     while !rest.is_empty() {
+        metering::step();
         let name;
         if let Some(quoted) = rest.strip_prefix('"') {
             let mut text = String::new();

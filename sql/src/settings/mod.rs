@@ -304,6 +304,11 @@ impl Settings {
                 if spec.scope != Scope::Session || version::is_pinned(*at) {
                     return Err(not_changeable(spec.name));
                 }
+                // A list is split again whenever a setting changes, which cannot fail.
+                let list_bytes = value.len() + value.matches(',').count() * 2 * size_of::<String>();
+                metering::bounded(metering::ALLOWANCE * list_bytes, || {
+                    Ok::<_, datum::DatumError>(())
+                })?;
                 domain::normalise(spec, value, self.effective.types.date_style)?.into()
             }
             Name::Custom(_) => value.into(),
@@ -505,7 +510,8 @@ impl Settings {
             self.undo.push(Undo { name, before });
         }
         if moved {
-            self.recompute();
+            // The change must not stop halfway.
+            metering::unguarded(|| self.recompute());
         }
     }
 

@@ -19,6 +19,7 @@ mod tests;
 
 use crate::{ArrayValue, Datum, RecordValue, Result, SqlType, citext};
 use icu_collator::CollatorBorrowed;
+use metering::Metered;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::cmp::Ordering;
 use std::fmt;
@@ -143,6 +144,8 @@ impl Collator {
     }
 
     fn weights(&self, text: &str) -> Vec<u8> {
+        // ICU passes no checkpoint. A character may have several weights on each level.
+        metering::reserve(text.len() * if text.is_ascii() { 4 } else { 32 });
         marks::sort_key(&self.0.icu, text)
     }
 
@@ -150,11 +153,12 @@ impl Collator {
     fn citext_key(&self, folded: &str) -> String {
         let digits = self.weights(folded).into_iter().flat_map(|byte| [byte >> 4, byte & 15]);
         let digits = digits.filter_map(|digit| char::from_digit(digit.into(), 16));
-        digits.chain([SEPARATOR]).chain(self.spelling(folded).chars()).collect()
+        digits.chain([SEPARATOR]).chain(self.spelling(folded).chars()).metered().collect()
     }
 
     fn text_key(&self, text: &str) -> String {
         let weights = self.weights(text);
+        metering::reserve(2 * weights.len() + text.len());
         let mut key = String::with_capacity(2 * weights.len() + text.len());
         key.extend(weights.into_iter().filter_map(|byte| char::from_u32(u32::from(byte) + 1)));
         key.push(SEPARATOR);

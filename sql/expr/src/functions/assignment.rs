@@ -91,6 +91,7 @@ fn replaced(
     let source = source.get(..item_count(part)?);
     let source = source.ok_or_else(|| subscript_error("source array too small"))?;
     call.ctx.charge(size * size_of::<Datum>())?;
+    metering::reserve(2 * size * size_of::<Datum>());
     let before = old.first().map_or(0, |old| length(&(*new[0].start()..=*old.start())) - 1);
     array.items.splice(..0, std::iter::repeat_n(Datum::Null, before));
     array.items.resize(size, Datum::Null);

@@ -77,6 +77,7 @@ fn format(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
         let piece = piece(kind, value, index, call)?;
         let padding = (width.unwrap_or(0) as usize).saturating_sub(piece.chars().count());
         check_bytes(out.len() + padding + piece.len())?;
+        out.reserve(padding + piece.len());
         if !left {
             out.extend(std::iter::repeat_n(' ', padding));
         }

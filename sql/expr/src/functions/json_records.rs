@@ -11,6 +11,7 @@ use crate::json_text;
 use crate::operators::{as_text, own};
 use crate::registry::{BoundFunction, Invocation, Registry, Volatility, field_name};
 use datum::{ArrayDim, ArrayValue, ColumnType, Datum, Jsonb, SqlType};
+use metering::Metered;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -147,10 +148,11 @@ impl<'a> Json<'a> {
 
     fn elements(self) -> Result<Option<Vec<Self>>> {
         Ok(match self {
-            Self::Text(text) => {
-                json_text::elements(text)?.map(|all| all.into_iter().map(Self::Text).collect())
+            Self::Text(text) => json_text::elements(text)?
+                .map(|all| all.into_iter().map(Self::Text).metered().collect()),
+            Self::Binary(Jsonb::Array(items)) => {
+                Some(items.iter().map(Self::Binary).metered().collect())
             }
-            Self::Binary(Jsonb::Array(items)) => Some(items.iter().map(Self::Binary).collect()),
             Self::Binary(_) => None,
         })
     }
@@ -161,6 +163,7 @@ impl<'a> Json<'a> {
             Self::Text(text) => json_text::members(text)?
                 .map(|all| all.into_iter().map(|(key, value)| (key, Self::Text(value))).collect()),
             Self::Binary(Jsonb::Object(object)) => {
+                metering::reserve(metering::ALLOWANCE * size_of_val(object.entries()));
                 let entries = object.entries().iter();
                 Some(entries.map(|(key, value)| (key.to_string(), Self::Binary(value))).collect())
             }
@@ -302,6 +305,7 @@ impl Field<'_> {
             }
             let length = rows[0].len().try_into().map_err(|_| crate::error::too_large())?;
             dims.push(ArrayDim { length, lower: 1 });
+            metering::reserve(rows.len() * size_of_val(rows[0].as_slice()));
             level = rows.concat();
         }
         let items = level.into_iter().map(|item| self.convert(item, element, &Datum::Null));

@@ -348,6 +348,7 @@ fn unistr(s: &str) -> EvalResult {
 /// 54000, as in PostgreSQL if it might become too large.
 pub(crate) fn quote_literal(s: &str) -> Result<String> {
     check_bytes(s.len().saturating_mul(2))?;
+    metering::reserve(2 * metering::ALLOWANCE * s.matches(['\'', '\\']).count() + 5 * s.len());
     let quoted = s.replace('\'', "''");
     Ok(if s.contains('\\') {
         format!("E'{}'", quoted.replace('\\', "\\\\"))

@@ -319,7 +319,7 @@ fn make_interval(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
     }
     let micros = i128::from(part(4)? * MICROS_PER_HOUR)
         + i128::from(part(5)? * MICROS_PER_MINUTE)
-        + (seconds * MICROS_PER_SECOND as f64).round_ties_even() as i128;
+        + (seconds * MICROS_PER_SECOND as f64).round_ties_even().clamp(-1e30, 1e30) as i128;
     Ok(Datum::Interval(Interval::new(
         i32::try_from(months).map_err(|_| error())?,
         i32::try_from(days).map_err(|_| error())?,

@@ -68,6 +68,7 @@ fn read(input: &str, template: &str) -> Result<Found> {
     let mut rest = input.trim_start_blanks();
     let pieces = pieces(template);
     for (index, piece) in pieces.iter().enumerate() {
+        metering::step();
         match piece {
             Piece::Literal(literal) => rest = skip_literal(rest, literal),
             Piece::Field { key, ordinal, .. } => {
@@ -120,7 +121,7 @@ fn invalid(key: &str, rest: &str) -> ExprError {
 fn number<'a>(rest: &'a str, key: &str, width: usize, bounded: bool) -> Result<(i64, &'a str)> {
     let negative = rest.starts_with('-');
     let digits = rest.strip_prefix(['-', '+']).unwrap_or(rest);
-    let available = digits.bytes().take_while(u8::is_ascii_digit).count();
+    let available = digits.bytes().take(width.max(18)).take_while(u8::is_ascii_digit).count();
     let take = if bounded { available.min(width) } else { available.min(18) };
     if take == 0 {
         return Err(invalid(key, rest).with_detail("Value must be an integer."));

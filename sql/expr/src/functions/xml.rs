@@ -29,7 +29,10 @@ pub(super) fn register(r: &mut Registry) {
             [('&', "&amp;"), ('<', "&lt;"), ('>', "&gt;"), ('"', "&quot;"), ('\r', "&#13;")];
         Ok(escapes
             .iter()
-            .fold(text(args, 0)?.to_owned(), |all, (own, escape)| all.replace(*own, escape))
+            .fold(text(args, 0)?.to_owned(), |all, (own, escape)| {
+                metering::reserve(2 * (all.len() + escape.len() * all.matches(*own).count()));
+                all.replace(*own, escape)
+            })
             .into())
     });
     r.lenient("xmlconcat(xml, xml...) xml", |args, _| {

@@ -104,6 +104,7 @@ fn xml_name(identifier: &Datum) -> Result<String> {
     check_bytes(identifier.len().saturating_mul(7))?;
     let mut name = String::new();
     for (at, c) in identifier.char_indices() {
+        metering::step();
         let is_kept = match c {
             '_' => !identifier[at + 1..].starts_with('x'),
             ':' | '.' | '-' | '0'..='9' | '\u{b7}' => at > 0,
@@ -116,6 +117,8 @@ fn xml_name(identifier: &Datum) -> Result<String> {
             let _ = write!(name, "_x{:04X}_", u32::from(c));
         }
     }
+    // The caller copies it into a start tag and an end tag.
+    metering::reserve(4 * name.len());
     Ok(name)
 }
 

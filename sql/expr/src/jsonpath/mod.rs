@@ -185,6 +185,7 @@ impl<'a> Found<'a> {
             self.computed_bytes += json.size_bytes();
             check_bytes(self.computed_bytes)?;
         }
+        metering::step();
         self.items.push(item);
         Ok(())
     }

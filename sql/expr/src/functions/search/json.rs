@@ -68,6 +68,7 @@ fn filter(flags: &Jsonb) -> Result<HashSet<Piece>> {
         let Jsonb::String(flag) = flag else {
             return invalid("flag array element is not a string");
         };
+        metering::reserve((1 + metering::ALLOWANCE) * flag.len());
         match &*flag.to_ascii_lowercase() {
             "all" => wanted.extend([Piece::Key, Piece::String, Piece::Number, Piece::Boolean]),
             "key" => wanted.extend([Piece::Key]),

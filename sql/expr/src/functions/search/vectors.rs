@@ -92,6 +92,7 @@ impl VectorBuilder {
         dictionary::lexemes(config, text, ctx, |lexeme| {
             self.at += 1;
             let Some(lexeme) = lexeme else { return Ok(()) };
+            metering::reserve(3 * self.lexemes.capacity() * size_of::<(String, Vec<Position>)>());
             if self.lexemes.len() > LEXEMES_MAX {
                 return Err(ExprError::new("54000", "string is too long for tsvector"));
             }
