@@ -228,3 +228,18 @@ fn one_roles_slow_tables_do_not_stop_the_expiry_of_another() {
     await_answer(&server, IDS, "2");
     assert_eq!(psql(&server, slow_jobs).trim(), "2");
 }
+
+#[test]
+fn no_attribute_takes_the_place_of_a_dropped_one() {
+    let (_node, server) = node(
+        "CREATE TYPE life AS (spare int, ends timestamptz, made timestamptz);
+         CREATE TABLE t (id int PRIMARY KEY, c life) WITH (ttl_expiration_expression = '(c).ends');
+         INSERT INTO t VALUES (1, (0, 'infinity', 'epoch')), (2, (0, 'epoch', 'infinity'));
+         ALTER TYPE life DROP ATTRIBUTE spare, ADD ATTRIBUTE other int",
+    );
+    let replace = "ALTER TYPE life DROP ATTRIBUTE ends, ADD ATTRIBUTE ends timestamptz";
+    let error = output_of(server.command("psql").args(["-Xc", replace])).unwrap_err();
+    assert!(error.contains("would break the definition"), "{error}");
+    start_jobs(&server);
+    await_answer(&server, IDS, "1");
+}

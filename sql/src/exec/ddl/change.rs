@@ -4,6 +4,7 @@ use super::{programs, role};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use catalog::change::DatabaseCopy;
+use catalog::change::TypeChange;
 use catalog::keys::SequenceState;
 use catalog::partition::PartitionBound;
 use catalog::placement;
@@ -157,9 +158,7 @@ pub(super) fn apply(
         }
         DdlPlan::Refresh { table, query } => change.refresh(*table, query.is_some())?,
         DdlPlan::CreateType(new) => _ = change.create_type(new.clone())?,
-        DdlPlan::AlterType { ty, changes } => {
-            changes.iter().try_for_each(|own| change.alter_type(*ty, own))?
-        }
+        DdlPlan::AlterType { ty, changes } => alter_type(*ty, changes, change, ctx)?,
         DdlPlan::DropTypes { types, missing, cascade } => {
             missing.iter().for_each(|message| change.notice(format!("{message}, skipping")));
             change.drop_types(types, behavior(*cascade))?;
@@ -362,6 +361,28 @@ fn drop_database(
     }
     ctx.host.terminate_sessions_in(name)?;
     Ok(change.drop_database(database.oid)?)
+}
+
+/// Definitions follow each dropped attribute at once, so that one which is added next cannot take its place.
+fn alter_type(
+    ty: u32,
+    steps: &[TypeChange],
+    change: &mut CatalogChange,
+    ctx: &ExecContext,
+) -> SqlResult<()> {
+    let drops = |step: &TypeChange| matches!(step, TypeChange::DropAttribute { .. });
+    for steps in steps.chunk_by(|step, next| !drops(step) && !drops(next)) {
+        change.link_types()?;
+        let before = change.catalog().clone();
+        steps.iter().try_for_each(|own| change.alter_type(ty, own))?;
+        super::respell(
+            change,
+            &before,
+            ctx.database,
+            steps.iter().any(TypeChange::affects_definitions),
+        )?;
+    }
+    Ok(())
 }
 
 fn alter_sequence(

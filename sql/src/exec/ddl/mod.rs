@@ -93,7 +93,8 @@ impl SchemaChange {
         }
         let more = change::apply(plan, &mut change, ctx)?;
         expiry::refuse_dropped_columns(plan, &ctx.catalog, change.catalog())?;
-        if plan.template().is_none() {
+        // ALTER TYPE has done this step by step.
+        if plan.template().is_none() && !matches!(plan, DdlPlan::AlterType { .. }) {
             respell(&mut change, &ctx.catalog, ctx.database, plan.affects_definitions())?;
         }
         change.link_types()?;
