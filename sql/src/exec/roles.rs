@@ -100,9 +100,9 @@ impl ExecContext {
             let hint = "Let the table's owner create the trigger and its function, or have a superuser set trusted_owner for the first role.";
             return Err(SqlError::new("42501", message).with_hint(hint));
         }
-        // A guessed author must neither lend its own privileges, nor take those of an unrelated owner away.
+        // An unrelated author must not lend its own privileges, so its trigger keeps PostgreSQL's role.
         let rights = Rights::of(role, self.database, catalog);
-        authors.retain(|own| trigger.attached_by.is_some() || rights.may_become(*own, catalog));
+        authors.retain(|own| rights.may_become(*own, catalog));
         if authors.is_empty() {
             return Ok(None);
         }
