@@ -4,6 +4,7 @@ use super::{Evaluator, Found, Item, Outcome, Scope, data_error, methods, single_
 use crate::work::STEP;
 use datum::Jsonb;
 use datum::jsonpath::{LEVEL_LAST, Method, Node, Step};
+use metering::Metered;
 
 impl<'a> Evaluator<'_, 'a> {
     /// Applies the steps to an item, and collects what the last one yields.
@@ -133,7 +134,7 @@ impl<'a> Evaluator<'_, 'a> {
             self.query.call.ctx.charge(STEP)?;
             if level < last {
                 let siblings = pending.len();
-                pending.extend(item.children().map(|child| (child, level + 1)));
+                pending.extend(item.children().map(|child| (child, level + 1)).metered());
                 pending[siblings..].reverse();
             }
             let is_leaf = !matches!(item.json(), Some(Jsonb::Array(_) | Jsonb::Object(_)));
