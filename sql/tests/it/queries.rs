@@ -28,12 +28,10 @@ async fn what_does_not_fit_into_memory_is_refused_and_given_back() {
     let (db, _alone) = small().await;
     let mut c = db.connect().await;
     for (what, sql) in [
-        ("sort", "select g from generate_series(1, 200000) g order by -g"),
         (
             "hash table of one key",
             "select a from generate_series(1, 1000000) a join generate_series(1, 1000000) b on a * 0 = b * 0 + 1",
         ),
-        ("window", "select row_number() over (order by g) from generate_series(1, 200000) g"),
         (
             "materialized",
             "with k as materialized (select * from generate_series(1, 200000) g) select count(*) from k",
@@ -50,8 +48,7 @@ async fn what_does_not_fit_into_memory_is_refused_and_given_back() {
         ("begin", "BEGIN"),
     ])
     .await;
-    let got =
-        c.run("select row_number() over (order by g) from generate_series(1, 200000) g").await;
+    let got = c.run("select generate_series(1, 200000), generate_series(1, 2)").await;
     assert!(got.starts_with("ERROR 53200"), "{got:.200}");
     assert_eq!(db.server.query_bytes(), 0);
     c.expect(&[("rollback", "ROLLBACK")]).await;

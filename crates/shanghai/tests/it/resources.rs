@@ -106,3 +106,42 @@ fn the_data_directory_is_closed_to_other_users() {
     }
     assert_eq!(mode(&engine), 0o700);
 }
+
+#[test]
+fn statements_that_would_exhaust_the_process_are_refused_and_give_their_memory_back() {
+    // What an idle node maps depends on the machine.
+    let idle = node_after(&[], "export MALLOC_CONF=retain:false");
+    let status = fs::read_to_string(format!("/proc/{}/status", idle.pid())).unwrap();
+    let mut fields = status.split_whitespace().skip_while(|word| *word != "VmData:");
+    let idle_kb: usize = fields.nth(1).unwrap().parse().unwrap();
+    drop(idle);
+    let mut node = node_after(&[], &format!("ulimit -d {}", (idle_kb + 800_000) * 8 / 7));
+    let server = node.server();
+    psql(&server, "ALTER SYSTEM SET query_memory = '256MB'");
+    psql(&server, "CREATE EXTENSION ltree");
+    let run = |sql: &str| {
+        BlockingClient::connect(&server, 10 * TIMEOUT).unwrap().query(sql).unwrap().join(" ")
+    };
+    for sql in [
+        "SELECT count(*) FROM (SELECT jsonb_agg(g) j FROM generate_series(1, 200) g) numbers,
+         JSON_TABLE(j, '$[*]' PASSING j AS j COLUMNS (NESTED '$j[*]' COLUMNS (NESTED '$j[*]' COLUMNS (n int PATH '$')))) t",
+        "SELECT isempty(('{' || repeat('[1,2),', 20000000) || '[1,2)}')::int4multirange)",
+        "SELECT (repeat('a|', 50000000) || 'a')::lquery IS NULL",
+        "SELECT xml_is_well_formed(repeat('<a>', 35000000))",
+        "SELECT polygon(60000000, circle '<(0,0),1>')",
+        "SELECT cardinality(('{' || repeat('1,', 50000000) || '1}')::int[])",
+"SELECT to_regclass(repeat('a.', 20000000))",
+"SELECT set_config('search_path', repeat('a,', 20000000), false)",
+    ] {
+        std::thread::scope(|scope| {
+            for session in [(); 3].map(|()| scope.spawn(|| run(sql))) {
+                let answer = session.join().unwrap();
+                assert!(answer.contains("53200") || answer.contains("54000"), "{sql}: {answer:.200}");
+            }
+        });
+    }
+    // Together with its copy, this value is larger than `query_memory`.
+    let answer = run("SELECT length(repeat('x', 150000000))");
+    assert!(answer.contains("150000000"), "{answer}");
+    assert!(node.is_running());
+}

@@ -2,6 +2,8 @@
 
 mod aggregates;
 mod expressions;
+mod hostile_arguments;
 mod oids;
+mod pgcrypto;
 mod printing;
 mod small_parser;
