@@ -91,7 +91,7 @@ async fn any_owner_shadows_a_built_in_while_privileges_are_open() {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_way_to_name_an_object_asks_for_trust() {
     let c = &mut superuser().await;
-    succeed(c, "create extension pgcrypto; create extension intarray; create extension pg_trgm")
+    succeed(c, "create extension pgcrypto; create extension intarray; create extension pg_trgm; create extension citext")
         .await;
     let functions = [
         "pgp_sym_encrypt(text, text)",
@@ -100,6 +100,8 @@ async fn every_way_to_name_an_object_asks_for_trust() {
         "pg_available_extensions()",
         "erf(float8)",
         "date(text)",
+        "citext(bool)",
+        "has(int[], int[])",
         "jsonb_extract_path(jsonb, varchar)",
         "int4(int8)",
         "minus(int[], int)",
@@ -110,6 +112,7 @@ async fn every_way_to_name_an_object_asks_for_trust() {
         c,
         "create operator - (leftarg = int[], rightarg = int, function = minus);
         create operator % (leftarg = text, rightarg = text, function = alike);
+        create operator @> (leftarg = int[], rightarg = int[], function = has);
         create domain path as text; create table line (n int)",
     )
     .await;
@@ -123,6 +126,9 @@ async fn every_way_to_name_an_object_asks_for_trust() {
         "select date('2020-01-01')",
         "select int4(1::int8)",
         "select array[1] - 1",
+        "select array[1] @> array[1]",
+        "select array[1] operator(public.@>) array[1]",
+        "select citext(true)",
         "select array[1] operator(public.-) 1",
         "select 'a'::text % 'b'",
         "select 'erf'::regproc",

@@ -9,14 +9,19 @@ use crate::error::Result;
 use crate::registry::{ArgPattern, FunctionDef};
 use datum::{Since, SqlType};
 
-/// PostgreSQL's overloads that a more general one, or a cast, serves here: a name and the argument types.
+/// PostgreSQL's overloads that a more general one, or a cast, serves here: a name, the argument types, and any extension.
 const GENERALIZED: &str = include_str!("generalized.txt");
 
 /// How the built-ins stand to the routines of the catalog. No choice includes both without it.
 pub trait BuiltIns {
-    /// How many of the routines the search path has before `def`, or without one before `pg_catalog`.
-    /// `None` if the name does not reach it.
-    fn routines_before(&self, def: Option<&FunctionDef>) -> Option<usize>;
+    /// How many of the routines the search path has before the schema of `extension`, or without one before `pg_catalog`.
+    /// `None` if the name does not reach that schema.
+    fn routines_before(&self, extension: Option<&str>) -> Option<usize>;
+
+    /// The extension in whose schema the name finds `def`.
+    fn extension_of(&self, _def: &FunctionDef) -> Option<&'static str> {
+        None
+    }
 
     /// # Errors
     /// If the routine at this position may not take the place of the built-in with this signature.
@@ -76,7 +81,8 @@ impl<'a> Rivals<'a> {
 
     /// `has_yielded`: earlier releases have preferred a routine to it in such a call, whatever its age.
     pub fn add_built_in(&mut self, def: &FunctionDef, args: Vec<ArgPattern>, has_yielded: bool) {
-        let Some(rank) = self.built_ins.and_then(|own| own.routines_before(Some(def))) else {
+        let Some(rank) = self.built_ins.and_then(|own| own.routines_before(own.extension_of(def)))
+        else {
             return;
         };
         // No program is older than the types that it uses.
@@ -109,17 +115,20 @@ impl<'a> Rivals<'a> {
         if is_cast && self.types == [SqlType::Unknown] {
             return Some(as_given);
         }
-        if !is_cast && matches!(self.choose_among(|own| own.routine.is_none()), Choice::None) {
-            return None;
-        }
-        if let Some(rank) = pg_catalog {
-            let def =
-                Rival { routine: None, precedence: (rank, Tier::BuiltIn), may_be_shadowed: true };
-            self.all.extend(generalized(self.name).map(|args| Candidate {
-                def,
-                is_variadic: false,
-                args,
-            }));
+        let fits =
+            is_cast || !matches!(self.choose_among(|own| own.routine.is_none()), Choice::None);
+        for (args, extension) in generalized(self.name) {
+            // Where nothing here fits, the routine supplies an overload that is missing.
+            if let Some(rank) =
+                built_ins.routines_before(extension).filter(|_| fits || extension.is_some())
+            {
+                let def = Rival {
+                    routine: None,
+                    precedence: (rank, Tier::BuiltIn),
+                    may_be_shadowed: true,
+                };
+                self.all.push(Candidate { def, is_variadic: false, args });
+            }
         }
         // In PostgreSQL a fixed signature hides only the variadic one with the same types.
         self.all.iter_mut().for_each(|own| own.is_variadic = false);
@@ -156,9 +165,10 @@ impl<'a> Rivals<'a> {
     }
 }
 
-fn generalized(name: &str) -> impl Iterator<Item = Vec<ArgPattern>> {
+fn generalized(name: &str) -> impl Iterator<Item = (Vec<ArgPattern>, Option<&'static str>)> {
     let pattern = |ty: &str| SqlType::from_name(ty).map(ArgPattern::Exact);
     GENERALIZED.lines().filter_map(move |line| {
-        line.strip_prefix(name)?.strip_prefix(' ')?.split(' ').map(pattern).collect()
+        let mut parts = line.strip_prefix(name)?.strip_prefix(' ')?.split(": ");
+        Some((parts.next()?.split(' ').map(pattern).collect::<Option<_>>()?, parts.next()))
     })
 }

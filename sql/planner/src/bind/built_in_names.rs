@@ -29,7 +29,7 @@ pub(super) struct WrittenName<'a> {
 pub(super) struct StoredName;
 
 impl BuiltIns for StoredName {
-    fn routines_before(&self, _: Option<&FunctionDef>) -> Option<usize> {
+    fn routines_before(&self, _: Option<&str>) -> Option<usize> {
         Some(0)
     }
 
@@ -39,9 +39,9 @@ impl BuiltIns for StoredName {
 }
 
 impl BuiltIns for WrittenName<'_> {
-    fn routines_before(&self, def: Option<&FunctionDef>) -> Option<usize> {
+    fn routines_before(&self, extension: Option<&str>) -> Option<usize> {
         let NameScope { catalog, database, search_path, .. } = self.scope;
-        let home = match def.and_then(|def| self.extension_of(def)) {
+        let home = match extension {
             Some(extension) => catalog.extension_named(database, extension)?.schema,
             None => SystemSchema::PgCatalog.oid(),
         };
@@ -52,6 +52,14 @@ impl BuiltIns for WrittenName<'_> {
             None => catalog.search_schemas(database, search_path).contains(&home),
         };
         is_reached.then(|| self.scope.count_before(self.routines, home))
+    }
+
+    fn extension_of(&self, def: &FunctionDef) -> Option<&'static str> {
+        if def.is_operator {
+            return def.extension_of_operator();
+        }
+        let is_in_pg_catalog = Extension::is_also_built_in(def.name) && self.schema.is_none();
+        Extension::with_function(def.name).filter(|_| !is_in_pg_catalog).map(|own| own.name)
     }
 
     fn admit_shadow(&self, routine: usize, built_in: &str) -> expr::Result<()> {
@@ -68,17 +76,9 @@ impl<'a> WrittenName<'a> {
         Self { scope: scope.within(schema), schema, routines, has_extension_operand: false }
     }
 
-    fn extension_of(&self, def: &FunctionDef) -> Option<&'static str> {
-        if def.is_operator {
-            return def.extension_of_operator();
-        }
-        let is_in_pg_catalog = Extension::is_also_built_in(def.name) && self.schema.is_none();
-        Extension::with_function(def.name).filter(|_| !is_in_pg_catalog).map(|own| own.name)
-    }
-
     /// Whether the name means the first routine, which has the same parameters as `built_in`.
     fn hides(&self, built_in: &FunctionDef, may_be_shadowed: bool) -> expr::Result<bool> {
-        match self.routines_before(Some(built_in)) {
+        match self.routines_before(self.extension_of(built_in)) {
             Some(0) if may_be_shadowed => {
                 self.admit_shadow(0, &built_in.signature()).map(|()| true)
             }
