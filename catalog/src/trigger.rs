@@ -120,11 +120,12 @@ impl Catalog {
     /// The roles that may have chosen what a trigger of `table` runs.
     ///
     /// Older formats and dumps do not say which role has attached it. So the owner of a routine or domain in it counts too,
-    /// if that role may create triggers on the table.
+    /// if that role may create triggers on the table. With `suspects_all`, every role that may create them does.
     pub fn trigger_authors(
         &self,
         table: &TableDescriptor,
         trigger: &TriggerDescriptor,
+        suspects_all: bool,
     ) -> Vec<Oid> {
         if let Some(role) = trigger.attached_by {
             return vec![role];
@@ -132,14 +133,16 @@ impl Catalog {
         if let Some((parent, original)) = trigger.parent.and_then(|oid| self.trigger(oid))
             && let Some(parent) = self.table(parent)
         {
-            return self.trigger_authors(parent, original);
+            return self.trigger_authors(parent, original, suspects_all);
         }
         let may_attach = |role: &Oid| {
             let rights = Rights::of(*role, table.database, self);
             rights.has(Privileges::TRIGGER, Securable::Relation(table.oid), self)
         };
+        let others = self.roles().take_while(|_| suspects_all).map(|role| role.oid);
         self.owners_in_trigger(table, trigger)
             .into_iter()
+            .chain(others.filter(|role| !crate::privileges::predefined::is_predefined(*role)))
             .filter(may_attach)
             .chain([table.owner])
             .collect()

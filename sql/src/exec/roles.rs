@@ -82,13 +82,38 @@ impl ExecContext {
         table: &TableDescriptor,
         trigger: &TriggerDescriptor,
     ) -> SqlResult<Option<Arc<Self>>> {
+        self.for_trigger_code(table, trigger, false)
+    }
+
+    /// [`for_trigger`](Self::for_trigger), unless the condition needs no privileges.
+    pub(crate) fn for_trigger_condition(
+        &self,
+        table: &TableDescriptor,
+        trigger: &TriggerDescriptor,
+        condition: &expr::Expr,
+    ) -> SqlResult<Option<Arc<Self>>> {
+        let has_effects = condition.calls_routine() || condition.is_volatile();
+        if !has_effects && condition.volatility() == expr::Volatility::Immutable {
+            return Ok(None);
+        }
+        self.for_trigger_code(table, trigger, has_effects)
+    }
+
+    /// `may_hide_author`: the code can act without naming an object of its author, as `WHEN (setval(...) > 0)` does.
+    fn for_trigger_code(
+        &self,
+        table: &TableDescriptor,
+        trigger: &TriggerDescriptor,
+        may_hide_author: bool,
+    ) -> SqlResult<Option<Arc<Self>>> {
         let (effective, role, catalog) = (self.host.effective(), self.role(), &self.catalog);
         let identity = &effective.identity;
         let is_borrowed = identity.internal.is_some() || self.host.is_delegated();
         if !is_borrowed || !identity.actor.is_enforced {
             return Ok(None);
         }
-        let mut authors = catalog.trigger_authors(table, trigger);
+        let mut authors =
+            catalog.trigger_authors(table, trigger, may_hide_author && identity.is_confined());
         authors.retain(|author| !identity.trusts(role, *author, self.database, catalog));
         let Some(&author) = authors.first() else { return Ok(None) };
         if identity.is_confined() {
@@ -97,7 +122,7 @@ impl ExecContext {
             let message = format!(
                 "trigger \"{trigger}\" on \"{table}\" comes from role \"{author}\", and cannot run as role \"{role}\" in the background"
             );
-            let hint = "Let the table's owner create the trigger and its function, or have a superuser set trusted_owner for the first role.";
+            let hint = "Let the table's owner create the trigger and its function, and revoke TRIGGER from the first role. Or have a superuser set trusted_owner for that role.";
             return Err(SqlError::new("42501", message).with_hint(hint));
         }
         // An unrelated author must not lend its own privileges, so its trigger keeps PostgreSQL's role.

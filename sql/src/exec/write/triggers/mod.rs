@@ -181,10 +181,8 @@ impl Triggers<'_> {
         both.resize(self.code.width(), Datum::Null);
         both.extend(event.new.iter().flatten().cloned());
         let weakened = match &conditions[at] {
-            Some(own) if own.calls_routine() || own.volatility() != expr::Volatility::Immutable => {
-                self.ctx.for_trigger(&self.code.table, trigger)?
-            }
-            _ => None,
+            Some(own) => self.ctx.for_trigger_condition(&self.code.table, trigger, own)?,
+            None => None,
         };
         super::holds(conditions[at].as_ref(), &both, weakened.as_deref().unwrap_or(self.ctx)).await
     }
