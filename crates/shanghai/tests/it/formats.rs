@@ -64,6 +64,7 @@ fn assert_passes_check(server: &Server, format: u32) {
         (6, "check-6", "placed"),
         (7, "check-7", "app"),
         (8, "check-8", "bound"),
+        (9, "check-9", "guarded"),
     ]
     .into_iter();
     let later = later.filter(|(since, ..)| format >= *since);
@@ -144,7 +145,7 @@ fn stored_directories_open_whole_and_survive_ddl_and_restarts() {
         assert_eq!(run("SELECT nextval('tickets')"), "7000");
         assert_eq!(run("SELECT max(total) FROM sales.totals"), "8985");
         let settings = "SELECT setconfig FROM pg_db_role_setting
-                        WHERE setdatabase NOT IN (SELECT oid FROM pg_database WHERE datname = 'placed')";
+                        WHERE setdatabase NOT IN (SELECT oid FROM pg_database WHERE datname IN ('placed', 'guarded'))";
         assert_eq!(run(settings), "{consistency=causal}");
         // The rewritten descriptor of orders still cascades.
         run("DELETE FROM sales.customers WHERE id = 8");
