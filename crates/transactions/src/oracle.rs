@@ -189,7 +189,8 @@ impl Serving {
         let previous_until = if reached > time + CLOCK_OFFSET_MAX.as_micros() as i64 {
             // The clock was set back. It may have shown any time in the window.
             window_end
-        } else if window_end < time {
+        } else if window_end < time && self.window_end > 0 {
+            // A new cluster has had no window, and so has skipped no time.
             reached
         } else {
             time
