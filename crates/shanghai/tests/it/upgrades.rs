@@ -104,7 +104,7 @@ fn a_node_that_is_down_holds_the_version_back_until_it_counts_as_dead() {
     assert_eq!(ask(&server, versions).0, Ok(PREVIOUS.to_string()));
     let of_this_format = [
         "ALTER SYSTEM SET max_prepared_transactions = 5",
-        "ALTER SYSTEM SET require_encryption = off",
+        "CREATE SUBSCRIPTION s CONNECTION 'hostaddr=127.0.0.1' PUBLICATION p WITH (connect = false, slot_name = none)",
     ];
     ask(&server, "CREATE TABLE of_the_previous_format (at point, id uuid DEFAULT uuidv7())")
         .0
