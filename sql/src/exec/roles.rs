@@ -92,7 +92,9 @@ impl ExecContext {
         trigger: &TriggerDescriptor,
         condition: &expr::Expr,
     ) -> SqlResult<Option<Arc<Self>>> {
-        let has_effects = condition.calls_routine() || condition.is_volatile();
+        let has_effects = condition.calls_routine()
+            || condition.is_volatile()
+            || condition.any(&mut may_check_domain);
         if !has_effects && condition.volatility() == expr::Volatility::Immutable {
             return Ok(None);
         }
@@ -170,4 +172,16 @@ impl ExecContext {
         let is_weakest = |role: &Oid| distinct.iter().all(|other| may_become(*other, *role));
         distinct.iter().copied().find(is_weakest).unwrap_or(0)
     }
+}
+
+/// Whether it makes a value with a domain inside, whose checks are not among its operands.
+fn may_check_domain(node: &expr::Expr) -> bool {
+    fn has_domain(ty: &datum::ColumnType) -> bool {
+        ty.domain.is_some() || has_inner_domain(ty)
+    }
+    fn has_inner_domain(ty: &datum::ColumnType) -> bool {
+        ty.element().is_some_and(|element| has_domain(&element))
+            || ty.ty.composite().is_some_and(|own| own.fields.iter().any(has_domain))
+    }
+    matches!(node, expr::Expr::Cast { .. } | expr::Expr::Call { .. }) && has_inner_domain(node.ty())
 }

@@ -31,6 +31,7 @@ const EXPIRY: &[(&str, &str)] = &[
     ("CREATE CONSTRAINT TRIGGER x AFTER DELETE ON child INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION report()", REFUSED),
     ("CREATE TRIGGER x AFTER DELETE ON t WHEN (note('condition')) EXECUTE FUNCTION definer()", REFUSED),
     // As a dump or an older format has it.
+    ("CREATE DOMAIN d int CHECK (note('field')); CREATE TYPE c AS (a d); RESET ROLE; CREATE TRIGGER x AFTER DELETE ON t WHEN (('(1)'::text::c).a > 0) EXECUTE FUNCTION report()", REFUSED),
     ("CREATE DOMAIN public.hidden int CHECK (note('hidden')); RESET ROLE; CREATE TRIGGER x AFTER DELETE ON t WHEN (pg_input_is_valid('1', 'public' || '.hidden')) EXECUTE FUNCTION report()", REFUSED),
     ("RESET ROLE; CREATE SEQUENCE q; CREATE TRIGGER x AFTER DELETE ON t WHEN (setval('q', 7) > 0) EXECUTE FUNCTION report()", REFUSED),
     ("CREATE DOMAIN d int CHECK (note('domain')); RESET ROLE; CREATE TRIGGER x AFTER DELETE ON t WHEN (1::d > 0) EXECUTE FUNCTION report()", REFUSED),
