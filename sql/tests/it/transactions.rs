@@ -458,10 +458,15 @@ async fn a_statement_stops_when_cancelled_or_out_of_time() {
     let mut a = db.connect().await;
     let (pid, secret) = a.session.backend_key();
     let running = tokio::spawn(async move {
-        let got = a.run("select pg_sleep(30)").await;
+        let got = a.run("select pg_advisory_lock(1), pg_sleep(30)").await;
         (a, got)
     });
-    tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+    // A cancel that comes before the statement is ignored.
+    let locks = "select count(*) from pg_locks where locktype = 'advisory' and granted";
+    crate::harness::until("the statement runs", async || {
+        db.connect().await.run(locks).await == "1\nSELECT 1"
+    })
+    .await;
     db.server.cancel(pid, secret ^ 1).await;
     tokio::time::sleep(std::time::Duration::from_millis(50)).await;
     assert!(!running.is_finished());
