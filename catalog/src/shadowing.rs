@@ -10,18 +10,28 @@
 //! | The same | Yes | Error 42725 |
 //! | Any other role | | Error 42725 |
 //!
+//! The last row also holds for the names of PostgreSQL's built-ins that are absent here. Tools use them without a schema.
+//!
 //! [`NameScope`] alone decides this. Stored definitions do not ask it, because they name their objects exactly.
 
 use crate::deparse::{Names, qualified};
 use crate::routine::RoutineDescriptor;
-use crate::virtual_tables::SystemSchema;
+use crate::virtual_tables::{self, SystemSchema};
 use crate::{Catalog, CatalogError, Oid, Result, Rights};
 use datum::ColumnType;
 use datum::keywords::quote_identifier;
-use std::sync::Arc;
+use std::collections::HashSet;
+use std::sync::{Arc, LazyLock};
 
 /// A mark that a superuser stores among the settings of a role. Sessions have no such setting, and earlier releases ignore it.
 pub const TRUSTED_OWNER: &str = "trusted_owner";
+
+/// PostgreSQL 18's, without those that only implement a type, an operator or an aggregate.
+static ABSENT_FUNCTIONS: LazyLock<HashSet<&str>> =
+    LazyLock::new(|| include_str!("absent_functions.txt").split_whitespace().collect());
+
+const ABSENT_TYPES: [&str; 7] =
+    ["aclitem", "cid", "gtsvector", "pg_node_tree", "pg_snapshot", "regcollation", "txid_snapshot"];
 
 /// The role that looks names up, and where.
 #[derive(Clone, Copy)]
@@ -54,7 +64,32 @@ impl NameScope<'_> {
             self.admit(&object, place.schema, place.owner, &format!("pg_catalog.{name}"))?;
             return Ok(Some(own));
         }
-        Ok(catalog.resolve_type(database, search_path, schema, name))
+        let found = catalog.resolve_type(database, search_path, schema, name);
+        if schema.is_none()
+            && let Some(oid) = found.as_ref().and_then(ColumnType::defined_oid)
+            && is_absent_type(name)
+            && let Some(place) = catalog.type_place(database, oid)
+            && self.precedes(SystemSchema::PgCatalog.oid(), place.schema)
+            && !self.trusts(place.owner)
+        {
+            let object = format!("type {}", qualified(catalog, place.schema, place.name));
+            self.admit(&object, place.schema, place.owner, &format!("pg_catalog.{name}"))?;
+        }
+        Ok(found)
+    }
+
+    /// Checks a routine that a name has found where PostgreSQL may have found one of its own.
+    ///
+    /// # Errors
+    /// 42725.
+    pub fn admit_stand_in(self, routine: &RoutineDescriptor) -> Result<()> {
+        if ABSENT_FUNCTIONS.contains(&*routine.name)
+            && self.precedes(SystemSchema::PgCatalog.oid(), routine.schema)
+            && !self.trusts(routine.owner)
+        {
+            self.admit_routine(routine, &format!("{}(...) of PostgreSQL", routine.name))?;
+        }
+        Ok(())
     }
 
     /// Lets a function or an operator shadow the built-in one with the signature `built_in`.
@@ -119,6 +154,12 @@ impl NameScope<'_> {
             || catalog.role(owner).is_some_and(|role| role.superuser)
             || mark(database).or_else(|| mark(0)) == Some(true)
     }
+}
+
+/// The row types of system tables are absent too.
+fn is_absent_type(name: &str) -> bool {
+    let element = name.strip_prefix('_').unwrap_or(name);
+    ABSENT_TYPES.contains(&element) || virtual_tables::lookup("pg_catalog", element).is_some()
 }
 
 /// The stored form of a value for [`TRUSTED_OWNER`].

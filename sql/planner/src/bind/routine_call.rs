@@ -180,6 +180,9 @@ impl<'a> Binder<'a> {
             return Ok(None);
         };
         let routine = routines[placement.overload];
+        if call.name.schema().is_none() {
+            self.name_scope().admit_stand_in(routine)?;
+        }
         if routine.is_procedure() {
             let message = format!("{} is a procedure", spelled(call, args));
             return Err(self.error("42809", message, pos).hint("To call a procedure, use CALL."));
