@@ -239,6 +239,22 @@ impl TypeDescriptor {
 }
 
 impl Catalog {
+    /// The owner of a table, view, routine or domain, and the definitions that become part of a statement that uses it.
+    /// Triggers and the bodies of routines run apart from the statement, and are not among them.
+    pub fn definitions_in_statement(&self, oid: Oid) -> Option<(Oid, Vec<Definition<'_>>)> {
+        let table = self.table(oid);
+        let (owner, mut all) = (table.map(|own| (own.owner, own.definitions())))
+            .or_else(|| self.view(oid).map(|own| (own.owner, own.definitions())))
+            .or_else(|| self.routine(oid).map(|own| (own.owner, own.definitions())))
+            .or_else(|| self.defined_type(oid).map(|own| (own.owner, own.definitions())))?;
+        all.retain(|(place, _)| match place {
+            Place::When(_) | Place::Body | Place::Expiration => false,
+            Place::Query => table.is_none(),
+            _ => true,
+        });
+        Some((owner, all.into_iter().map(|(_, definition)| definition).collect()))
+    }
+
     /// The query of a view or a materialized view.
     pub fn query_of(&self, relation: Oid) -> Option<Definition<'_>> {
         match self.view(relation) {

@@ -204,9 +204,17 @@ impl BoundTypes {
 impl Catalog {
     /// The defined types that the columns of `table` are made of, at any depth.
     pub fn types_in_columns(&self, table: &crate::TableDescriptor) -> Vec<&TypeDescriptor> {
+        self.types_within(table.columns.iter().map(|column| &column.ty))
+    }
+
+    /// The defined types that values of `types` consist of, at any depth.
+    pub fn types_within<'t>(
+        &self,
+        types: impl IntoIterator<Item = &'t ColumnType>,
+    ) -> Vec<&TypeDescriptor> {
         let oids = std::cell::RefCell::new(std::collections::BTreeSet::new());
-        for column in &table.columns {
-            contains_any_type(&column.ty, &|oid| {
+        for ty in types {
+            contains_any_type(ty, &|oid| {
                 oids.borrow_mut().insert(oid);
                 false
             });

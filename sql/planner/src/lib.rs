@@ -30,8 +30,8 @@ pub mod stack;
 mod variables;
 
 pub use bind::deparse::{
-    bind_trigger_condition, check_definition, check_expiration, domain_check, may_have_effects,
-    objects_used, print_definition, respell_definition, row_filter, view_shape,
+    Borrower, bind_trigger_condition, check_definition, check_expiration, domain_check,
+    may_have_effects, objects_used, print_definition, respell_definition, row_filter, view_shape,
 };
 pub use bind::{
     bind, body_statements, bound_routine, column_type, constant, conversion, hides_built_in,

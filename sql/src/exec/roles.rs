@@ -82,7 +82,14 @@ impl ExecContext {
         table: &TableDescriptor,
         trigger: &TriggerDescriptor,
     ) -> SqlResult<Option<Arc<Self>>> {
-        self.for_trigger_code(table, trigger, false)
+        // Arguments are code where the function builds statements from them.
+        let function = trigger.function.routine().and_then(|oid| self.catalog.routine(oid));
+        let may_run_arguments = !trigger.arguments.is_empty()
+            && self.host.effective().identity.is_confined()
+            && function.is_some_and(|own| {
+                !own.security_definer && own.body.to_ascii_lowercase().contains("execute")
+            });
+        self.for_trigger_code(table, trigger, may_run_arguments)
     }
 
     /// [`for_trigger`](Self::for_trigger), unless the condition needs no privileges.

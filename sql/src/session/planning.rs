@@ -318,7 +318,9 @@ impl Session {
         types: &[SqlType],
     ) -> planner::Result<Planned> {
         before_scanning(&parsed.text);
-        self.binding(catalog, types, |context| planner::bind(parsed, context))
+        let planned = self.binding(catalog, types, |context| planner::bind(parsed, context))?;
+        self.refuse_lending_plan(&planned, catalog)?;
+        Ok(planned)
     }
 
     pub(super) fn binding<T>(

@@ -90,7 +90,7 @@ impl CommitCheck for DefinitionCheck {
 }
 
 /// `None` unless `oid` is a table, a view, a routine or a defined type.
-fn name_of(catalog: &Catalog, oid: Oid) -> Option<(&'static str, &str)> {
+pub(super) fn name_of(catalog: &Catalog, oid: Oid) -> Option<(&'static str, &str)> {
     let view = catalog.view(oid).map(|view| ("View", view.name.as_str()));
     view.or_else(|| Some(("Table", catalog.table(oid)?.name.as_str())))
         .or_else(|| Some(("Routine", catalog.routine(oid)?.name.as_str())))

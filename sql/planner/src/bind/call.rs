@@ -227,9 +227,11 @@ impl Binder<'_> {
                 if let ResolvedCall::Scalar(call) = &mut resolved {
                     self.compare_by_keys(call, &collation)?;
                 }
-                if let ResolvedCall::Scalar(Expr::Call { func, .. })
-                | ResolvedCall::Set(expr::SetCall { bound: func, .. }) = &mut resolved
+                if let ResolvedCall::Scalar(Expr::Call { func, args, .. })
+                | ResolvedCall::Set(expr::SetCall { bound: func, args, .. }) = &mut resolved
                 {
+                    let first = args.first().and_then(Expr::as_const);
+                    self.note(|notes| notes.built_ins.push((func.def.name, first.cloned())));
                     self.tell_function(func, &collation)?;
                     self.bind_built_in_routine(func);
                 }

@@ -64,6 +64,7 @@ impl<'a> Binder<'a> {
         }
         self.resolver.grow(1)?;
         if let (Some(domain), Some(own)) = (self.domain_of(ty), ty.own_domain()) {
+            self.types.get_mut().insert(own.oid);
             let base = self.type_constraints(&domain.base)?.map(Box::new);
             let checks = domain
                 .checks

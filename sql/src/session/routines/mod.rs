@@ -4,11 +4,13 @@
 //! loan.rs        a running statement lends its session to the routines that it calls
 //! frame.rs       one call: its role, its settings and its snapshot
 //! restricted.rs  a call within a security-restricted operation
+//! lending.rs     other roles' definitions within the statements of background work
 //! statements.rs  the statements of a body
 //! sql_body.rs    bodies in language SQL; those in PL/pgSQL are in `crate::plpgsql`
 //! ```
 
 mod frame;
+mod lending;
 mod loan;
 mod restricted;
 mod sql_body;

@@ -433,6 +433,9 @@ impl Nested for Body<'_> {
             }
             let from =
                 if from.ty == SqlType::Unknown { SqlType::Text.into() } else { from.clone() };
+            if self.session.effective.identity.is_confined() {
+                self.session.refuse_lending_type(to, &self.facts.catalog)?;
+            }
             let key = (from, to.clone());
             let conversion = match self.cache().conversions.get(&key) {
                 Some(known) => known.clone(),

@@ -36,10 +36,31 @@ const EXPIRY: &[(&str, &str)] = &[
     ("RESET ROLE; CREATE SEQUENCE q; CREATE TRIGGER x AFTER DELETE ON t WHEN (setval('q', 7) > 0) EXECUTE FUNCTION report()", REFUSED),
     ("CREATE DOMAIN d int CHECK (note('domain')); RESET ROLE; CREATE TRIGGER x AFTER DELETE ON t WHEN (1::d > 0) EXECUTE FUNCTION report()", REFUSED),
     ("RESET ROLE; CREATE TRIGGER x AFTER DELETE ON t EXECUTE FUNCTION own()", REFUSED),
+    ("RESET ROLE; CREATE FUNCTION run() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN EXECUTE tg_argv[0]; RETURN old; END';
+      CREATE TRIGGER x AFTER DELETE ON t EXECUTE FUNCTION run('ALTER ROLE visitor SUPERUSER')", REFUSED),
     ("RESET ROLE; CREATE TRIGGER x AFTER DELETE ON t EXECUTE FUNCTION own(); REVOKE ALL ON t FROM visitor", "visitor"),
     ("CREATE TRIGGER x AFTER DELETE ON t FOR EACH ROW WHEN (old.id > 0) EXECUTE FUNCTION definer()", "visitor"),
     ("CREATE TABLE c (id int REFERENCES t ON DELETE CASCADE); INSERT INTO c VALUES (1); CREATE TRIGGER x AFTER DELETE ON c EXECUTE FUNCTION own()", "visitor"),
     ("CREATE TRIGGER y AFTER INSERT ON t EXECUTE FUNCTION own(); RESET ROLE; CREATE TRIGGER x AFTER DELETE ON t EXECUTE FUNCTION report()", "shanghai"),
+];
+
+/// What the visitor defines, a statement of the superuser's trigger that uses it, and whether that may run.
+#[rustfmt::skip]
+const NAMED: &[(&str, &str, bool)] = &[
+    ("CREATE TABLE log (n serial, i int GENERATED ALWAYS AS IDENTITY, u uuid DEFAULT gen_random_uuid(), at date DEFAULT now(), b bool DEFAULT note('own'))", "INSERT INTO log DEFAULT VALUES", true),
+    ("CREATE VIEW v AS SELECT note('own'), current_setting('app.user', true) FROM child", "PERFORM * FROM v", true),
+    ("CREATE TABLE log (b bool DEFAULT promote())", "PERFORM * FROM log", true),
+    ("CREATE TABLE log (b bool DEFAULT promote())", "INSERT INTO log DEFAULT VALUES", false),
+    ("CREATE TABLE log (b bool DEFAULT promote()); CREATE VIEW v AS TABLE log", "INSERT INTO v DEFAULT VALUES", false),
+    ("CREATE TABLE log (n int DEFAULT nextval('private'))", "WITH w AS (INSERT INTO log DEFAULT VALUES) DELETE FROM child", false),
+    ("CREATE TABLE log (n int) PARTITION BY LIST (n); CREATE TABLE leaf PARTITION OF log (CHECK (promote())) DEFAULT", "INSERT INTO log VALUES (1)", false),
+    ("CREATE VIEW v AS SELECT promote()", "PERFORM * FROM v", false),
+    ("CREATE VIEW v AS SELECT note(query) FROM pg_stat_activity", "PERFORM * FROM v", false),
+    ("CREATE VIEW v WITH (security_invoker) AS SELECT note(word) FROM secret", "PERFORM * FROM v", false),
+    ("CREATE FUNCTION f(n int8 = setval('private', 7)) RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN 1; END'", "PERFORM f()", false),
+    ("CREATE OPERATOR ### (leftarg = regclass, rightarg = int8, function = setval)", "PERFORM 'private'::regclass ### 7", false),
+    ("CREATE DOMAIN d int CHECK (promote())", "DECLARE v d := 1; BEGIN END", false),
+    ("CREATE DOMAIN d int CHECK (promote()); CREATE VIEW v AS SELECT pg_input_is_valid('1', 'd')", "PERFORM * FROM v", false),
 ];
 
 fn start() -> (NodeProcess, Server) {
@@ -86,6 +107,30 @@ fn expiry_lends_no_privileges_to_another_roles_code() {
     psql(&server, "ALTER SYSTEM SET ttl_interval = '1s'");
     until("a trusted role's trigger", &server, "SELECT count(*) FROM s0.t", |count| count == "0");
     assert_eq!(roles_seen(&server, "s0"), "shanghai");
+}
+
+#[test]
+fn expiry_lends_no_privileges_to_definitions_that_its_trigger_uses() {
+    let (_node, server) = start();
+    psql(&server, "CREATE SEQUENCE private; CREATE TABLE secret AS SELECT 'sesame' word;
+         CREATE FUNCTION promote() RETURNS bool LANGUAGE sql AS 'ALTER ROLE visitor SUPERUSER; SELECT true'");
+    for (number, (definition, statement, _)) in NAMED.iter().enumerate() {
+        attach(&server, &format!("s{number}"), &format!(
+            "{definition}; RESET ROLE;
+             CREATE FUNCTION uses() RETURNS trigger SET search_path FROM CURRENT LANGUAGE plpgsql AS $$BEGIN {statement}; RETURN old; END$$;
+             CREATE TRIGGER x AFTER DELETE ON t EXECUTE FUNCTION uses(); ALTER TABLE t SET (ttl_expiration_expression = 'to_timestamp(id)')"
+        ));
+    }
+    for (number, (definition, _, may_run)) in NAMED.iter().enumerate() {
+        let job = format!(
+            "FROM shanghai.jobs WHERE description ~ ' s{number}.t ' AND status IN ('failed', 'succeeded')"
+        );
+        until(definition, &server, &format!("SELECT count(*) {job}"), |count| count == "1");
+        let outcome = psql(&server, &format!("SELECT status, error {job}"));
+        let expected = if *may_run { "succeeded" } else { "comes from role \"visitor\"" };
+        assert!(outcome.contains(expected), "{definition}: {outcome}");
+    }
+    assert_eq!(roles_seen(&server, "own"), "visitor");
 }
 
 #[test]

@@ -18,9 +18,11 @@
 //! sql_json.rs  SQL/JSON syntax           xml.rs      XMLELEMENT and its kind
 //! reference.rs  columns, rows and parameters         columns.rs  the names of columns after a change
 //! expiration.rs  the expression by which rows expire
+//! borrowing.rs  what a definition would do with another role's privileges
 //! ```
 
 mod body;
+mod borrowing;
 mod call;
 mod columns;
 mod defined;
@@ -35,6 +37,7 @@ mod sql_json;
 mod write;
 mod xml;
 
+pub use borrowing::Borrower;
 pub use expiration::check_expiration;
 pub(super) use notes::Notes;
 

@@ -17,6 +17,8 @@ pub(in crate::bind) struct Notes {
     pub relations: HashMap<Pos, Oid>,
     /// With the type that each argument is converted to.
     pub routines: HashMap<Pos, (Oid, Vec<datum::SqlType>)>,
+    /// The built-in functions that are called, each with its first argument if that is a constant.
+    pub built_ins: Vec<(&'static str, Option<datum::Datum>)>,
     /// The values that a cast of the catalog converts, with its target type.
     casts: HashMap<NodeKey, (Oid, datum::SqlType)>,
     pub collations: HashMap<Pos, Oid>,
