@@ -1,7 +1,6 @@
 //! What a commit depends on besides the transaction's own keys: the schema, locked tables and the leaders of its ranges.
 
 use crate::error::KvResult;
-use crate::key::{Key, Span};
 use crate::read_set::ReadSpan;
 use crate::time::Timestamp;
 use async_trait::async_trait;
@@ -15,21 +14,6 @@ pub trait KvCommitConditions: Send + Sync {
     /// The commit scans `rows`, and fails with `Conflict` if another transaction has written them since their timestamp.
     /// A provisional commit checks nothing.
     fn require_unchanged(&self, rows: ReadSpan);
-
-    /// Blocks other commits in `span` until this transaction ends. If it commits, transactions that began earlier stay
-    /// refused. Later reads see all that others have committed there. `decided_by` is a key that this transaction writes if
-    /// it changes the schema. A cluster of one node needs no fence, and gets none.
-    ///
-    /// # Errors
-    /// `Unavailable`: a range has no leader.
-    async fn fence(&self, span: &Span, decided_by: &Key) -> KvResult<()>;
-
-    /// Exempts the transaction from the fences of schema changes up to `schema_at`, although it began before them. It must
-    /// follow a schema at least that new, and not have written in `span`. A split or a leader change may end the exemption.
-    ///
-    /// # Errors
-    /// `Unavailable`: a range has no leader.
-    async fn pass_fences(&self, span: &Span, schema_at: Timestamp) -> KvResult<()>;
 
     /// Whether the cluster has one node. If so, no other joins until the transaction ends.
     ///

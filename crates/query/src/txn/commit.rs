@@ -75,14 +75,10 @@ impl Transaction {
         {
             Box::pin(self.take_deferred_locks()).await?;
         }
-        let (has_fences, has_checks) = {
-            let state = self.state.lock();
-            (state.fenced.is_some(), !state.checks.is_empty())
-        };
-        match (has_fences, has_checks && !has_writes) {
-            (true, _) => Box::pin(self.commit_schema_change()).await,
-            (false, true) => Box::pin(self.commit_without_writes()).await,
-            (false, false) => self.commit_buffer().await,
+        let has_checks = !self.state.lock().checks.is_empty();
+        match has_checks && !has_writes {
+            true => Box::pin(self.commit_without_writes()).await,
+            false => self.commit_buffer().await,
         }
     }
 
@@ -101,7 +97,7 @@ impl Transaction {
         }
         let (reads, late_locks) = (self.take_reads(), self.late_locks());
         let (writes, locked, snapshot) = self.take_writes()?;
-        let Some(primary) = self.primary_of(&writes) else {
+        let Some(primary) = writes.first().map(|write| write.key.clone()) else {
             let validated = match reads.is_empty() {
                 true => Ok(snapshot.unwrap_or_default()),
                 false => Box::pin(self.validate_alone(reads, locked)).await,
@@ -231,14 +227,6 @@ impl Transaction {
         tokio::time::timeout(EARLY_FLOOR_WAIT_MAX, allocating).await.ok()?.ok()?.ok()?;
         let (floor, state) = (self.context.oracle.latest(), self.state.lock());
         (floor >= state.newest_met.max(state.snapshot?)).then_some(floor)
-    }
-
-    /// Beside which key it is decided.
-    fn primary_of(&self, writes: &[Write]) -> Option<Key> {
-        let state = self.state.lock();
-        let told = state.fenced.as_ref().map(|fenced| &fenced.primary);
-        let told = told.filter(|key| writes.iter().any(|write| write.key == **key));
-        told.or(writes.first().map(|write| &write.key)).cloned()
     }
 
     /// Ends the statements; what there is to commit, in key order.

@@ -14,7 +14,6 @@ use core_domain::{
 };
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use transactions::RangeRequest;
 
 #[async_trait]
 impl KvTransaction for Transaction {
@@ -281,20 +280,6 @@ impl KvCommitConditions for Transaction {
 
     fn require_unchanged(&self, rows: ReadSpan) {
         self.state.lock().unchanged.push(rows);
-    }
-
-    async fn fence(&self, span: &Span, decided_by: &Key) -> KvResult<()> {
-        self.running()?;
-        self.put_up_fence(span, decided_by).await
-    }
-
-    async fn pass_fences(&self, span: &Span, schema_at: Timestamp) -> KvResult<()> {
-        // An id that is allocated later is above those fences anyway.
-        let Some(&txn) = self.id.get() else { return Ok(()) };
-        self.context
-            .resolver
-            .ask_along(span, |span| RangeRequest::PassFences { txn, span, schema_at })
-            .await
     }
 
     async fn is_alone(&self) -> KvResult<bool> {

@@ -282,13 +282,9 @@ impl Transaction {
         }
     }
 
-    /// Beside which key it is decided, now that everything is sent: the one that fences name, if it was written.
+    /// Beside which key it is decided, now that everything is sent.
     async fn primary_of_bulk(&self, bulk: &Bulk) -> KvResult<Key> {
-        let told = self.state.lock().fenced.as_ref().map(|fenced| fenced.primary.clone());
         let spans = bulk.spans();
-        if let Some(told) = told.filter(|key| spans.iter().any(|span| span.contains(key))) {
-            return Ok(told);
-        }
         let ranges = ranges_of(&self.context.commit, &spans).await?;
         let rules = self.context.commit.pool.rules();
         Ok(first_replicated(&spans, |key| {

@@ -21,7 +21,7 @@
 //! duplicate_locks.rs  lock requests that may arrive again
 //! advisory.rs         renews advisory locks, and proves that they are held
 //! heartbeat.rs        keeps its locks from expiring
-//! schema_change.rs    fences that keep writers out during a schema change
+//! schema_change.rs    whether its node is alone; waits at fences
 //! large.rs            spills writes ahead of the commit
 //! provisional.rs      takes no locks, and commits a hint
 //! prepared.rs         prepares it, or finishes a prepared one

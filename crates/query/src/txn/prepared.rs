@@ -42,7 +42,7 @@ impl Transaction {
         name: Key,
         description: Value,
     ) -> KvResult<CommitReceipt> {
-        if self.has_spilled() || self.is_provisional() || self.state.lock().fenced.is_some() {
+        if self.has_spilled() || self.is_provisional() {
             return Err(KvError::Internal(format!("{} cannot be prepared", self.id())));
         }
         self.ensure_id().await?;

@@ -7,7 +7,6 @@ use crate::txn::duplicate_locks::Duplicates;
 use crate::txn::held_locks::{HeldLock, LockStep};
 use crate::txn::parallel_locks::ExpectedLocks;
 use crate::txn::recent::Recent;
-use crate::txn::schema_change::Fenced;
 use core_domain::hash::HashMap;
 use core_domain::token::Dot;
 use core_domain::{
@@ -64,8 +63,6 @@ pub(crate) struct TxnState {
     pub checks: Checks,
     /// Keeps what its snapshots see from being dropped, until the end.
     pub held: Option<Arc<Epoch>>,
-    /// Where it changes the schema.
-    pub fenced: Option<Box<Fenced>>,
     /// No more statements.
     pub ended: bool,
     /// When the leaders last confirmed the advisory locks; `None`: there are none.
@@ -112,7 +109,6 @@ impl TxnState {
             unchanged: Vec::new(),
             checks: Checks::default(),
             held: Some(held),
-            fenced: None,
             ended: false,
             confirmed: None,
             level: ConsistencyLevel::Strong,

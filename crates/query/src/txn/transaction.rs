@@ -12,7 +12,6 @@
 use crate::commit::bulk::{Bulk, roll_back_bulk};
 use crate::commit::release::{Leftover, release};
 use crate::txn::TxnContext;
-use crate::txn::schema_change::settle_fences;
 use crate::txn::state::TxnState;
 use core_domain::{KvError, KvResult, NodeId, TxnId, TxnOptions, TxnStatus, WaitLimit};
 use parking_lot::Mutex;
@@ -20,7 +19,7 @@ use placement::Epoch;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
-use transactions::{Outcome, TXN_EXPIRY};
+use transactions::TXN_EXPIRY;
 
 /// What a transaction holds in memory unless told otherwise. Beyond that, it spills.
 const MEMORY_BYTES_MAX: u64 = 256 << 20;
@@ -156,11 +155,6 @@ impl Transaction {
         if let Some(bulk) = self.bulk.get().filter(|_| !ended) {
             roll_back_bulk(&self.context.commit, self.id(), bulk).await;
         }
-        if let Some(fenced) = self.take_fences().filter(|_| !ended) {
-            // A writer that meets a remaining fence resolves it.
-            let _ =
-                settle_fences(&self.context.resolver, self.id(), Outcome::RolledBack, fenced).await;
-        }
         let left = self.end();
         if !left.touched.is_empty() {
             release(&self.context.commit, self.id(), left).await;
@@ -203,11 +197,7 @@ impl Drop for Transaction {
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             let (context, id) = (self.context.clone(), self.id());
             let bulk = self.bulk.get().filter(|_| undecided).cloned();
-            let fenced = self.take_fences().filter(|_| undecided);
             runtime.spawn(async move {
-                if let Some(fenced) = fenced {
-                    let _ = settle_fences(&context.resolver, id, Outcome::RolledBack, fenced).await;
-                }
                 if let Some(bulk) = bulk {
                     roll_back_bulk(&context.commit, id, &bulk).await;
                 }

@@ -115,7 +115,7 @@ impl Transaction {
         Ok(())
     }
 
-    /// Releases or weakens the locks taken since `savepoint`, and removes the fences of schema changes that were undone.
+    /// Releases or weakens the locks taken since `savepoint`.
     pub(super) async fn undo_locks_since(&self, savepoint: SavepointId) -> KvResult<()> {
         self.running()?;
         let (freed, weakened) = {
@@ -126,8 +126,7 @@ impl Transaction {
         if !freed.is_empty() {
             self.unlock_unwritten(&freed).await?;
         }
-        self.weaken_keys(weakened).await?;
-        self.take_down_undone().await
+        self.weaken_keys(weakened).await
     }
 
     /// SQL does not come so far: who reads the past only reads.

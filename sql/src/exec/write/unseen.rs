@@ -264,14 +264,6 @@ impl KvCommitConditions for Unseen {
         self.inner.require_unchanged(rows);
     }
 
-    async fn fence(&self, span: &Span, decided_by: &Key) -> KvResult<()> {
-        self.inner.fence(span, decided_by).await
-    }
-
-    async fn pass_fences(&self, span: &Span, schema_at: Timestamp) -> KvResult<()> {
-        self.inner.pass_fences(span, schema_at).await
-    }
-
     async fn is_alone(&self) -> KvResult<bool> {
         self.inner.is_alone().await
     }
