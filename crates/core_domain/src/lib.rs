@@ -4,6 +4,7 @@
 //! key.rs          Key, Span, the keyspace's top-level layout
 //! time.rs         Timestamp (oracle time), Clock, cluster time
 //! scope.rs        NodeScope: the cluster time and the random numbers of one node
+//! services.rs     Service, Tracker: what background work waits for
 //! blocking.rs     blocking work: on threads, or as tasks of a simulated node
 //! hash.rs         hash tables for hot paths
 //! timeline.rs     Timeline: which timestamp belongs to which time, pure
@@ -63,6 +64,7 @@ pub mod record;
 pub mod round_trips;
 pub mod scan;
 pub mod scope;
+pub mod services;
 pub mod time;
 pub mod timeline;
 pub mod token;

@@ -1,10 +1,11 @@
-//! The state that each node has once, and that code in every layer reads: cluster time, the source of randomness, and in a
-//! simulation the scheduler.
+//! The state that each node has once, and that code in every layer reads: cluster time, the source of randomness, the
+//! reports of its background services, and in a simulation the scheduler.
 //!
 //! Several nodes can run in one process. Each thread of a node's runtime is bound to that node's [`NodeScope`], so a task finds
 //! its node's state without a parameter. A thread that is bound to no node uses a default scope, which the process shares.
 
 use crate::blocking::Scheduler;
+use crate::services::Registry;
 use rand::distr::uniform::{SampleRange, SampleUniform};
 use rand::distr::{Distribution, StandardUniform};
 use rand::rngs::StdRng;
@@ -13,8 +14,12 @@ use std::cell::Cell;
 use std::sync::atomic::AtomicI64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-static DEFAULT: NodeScope =
-    NodeScope { cluster_base: AtomicI64::new(0), seeded: None, scheduler: None };
+static DEFAULT: NodeScope = NodeScope {
+    cluster_base: AtomicI64::new(0),
+    seeded: None,
+    scheduler: None,
+    services: Registry::new(),
+};
 
 thread_local! {
     static CURRENT: Cell<&'static NodeScope> = const { Cell::new(&DEFAULT) };
@@ -35,6 +40,7 @@ pub struct NodeScope {
     pub(crate) cluster_base: AtomicI64,
     seeded: Option<Mutex<StdRng>>,
     pub(crate) scheduler: Option<Arc<dyn Scheduler>>,
+    pub(crate) services: Registry,
 }
 
 impl NodeScope {
@@ -43,7 +49,7 @@ impl NodeScope {
             Randomness::System => None,
             Randomness::Seeded(seed) => Some(Mutex::new(StdRng::seed_from_u64(seed))),
         };
-        Self { cluster_base: AtomicI64::new(0), seeded, scheduler }
+        Self { cluster_base: AtomicI64::new(0), seeded, scheduler, services: Registry::new() }
     }
 
     /// Makes this the scope of the calling thread, and returns the previous one.

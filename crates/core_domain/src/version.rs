@@ -33,6 +33,8 @@ pub enum Feature {
     RequiredEncryption,
     /// A stored `max_prepared_transactions`, which older nodes would ignore.
     PreparedLimit,
+    /// Provisional writes that are merged before earlier ones.
+    MergesAhead,
 }
 
 impl Feature {
@@ -40,7 +42,9 @@ impl Feature {
     pub fn since(self) -> u32 {
         match self {
             Self::DistributedQueries | Self::LateSql => FORMAT,
-            Self::Grantors | Self::RequiredEncryption | Self::PreparedLimit => 9,
+            Self::MergesAhead | Self::Grantors | Self::RequiredEncryption | Self::PreparedLimit => {
+                9
+            }
         }
     }
 }
@@ -49,6 +53,7 @@ impl fmt::Display for Feature {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::PreparedLimit => "limits on prepared transactions",
+            Self::MergesAhead => "merges ahead of blocked provisional writes",
             Self::Grantors => "memberships with several grantors",
             Self::RequiredEncryption => "clusters that require encryption",
             Self::DistributedQueries => "distributed queries",
