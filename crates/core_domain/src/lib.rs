@@ -31,6 +31,7 @@
 //! limits.rs       limits that a simulation shrinks
 //! probes.rs       places that a simulation should reach
 //! listed.rs       declares the enums of those three
+//! facts.rs        what nodes report to a simulation
 //! ```
 //!
 //! Invariants, as absences: nothing here touches a disk or a network; only `time.rs` reads the wall
@@ -43,6 +44,7 @@ pub mod consistency;
 pub mod dropped;
 pub mod error;
 pub mod event;
+pub mod facts;
 pub mod fail_points;
 pub mod handoff;
 pub mod hash;

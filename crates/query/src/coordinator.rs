@@ -209,6 +209,9 @@ impl KvStore for TxnCoordinator {
     /// Slow when the transaction is not of this node and now.
     async fn txn_status(&self, txn: TxnId) -> KvResult<TxnStatus> {
         let status = self.outcomes.outcome_of(txn).await?;
+        if let Some(report) = crate::txn::facts::STATUSES.observer() {
+            report(txn, status);
+        }
         if matches!(status, TxnStatus::InProgress | TxnStatus::RolledBack) {
             return Ok(status);
         }

@@ -40,3 +40,4 @@ pub use placement::{PeerList, SendTuning};
 pub use reads::closing::CLOSE_INTERVAL;
 pub use routing::directory::DIRECTORY_SERVICE;
 pub use routing::range_service::{RANGE_SERVICE, ROWS_SERVICE};
+pub use txn::facts;

@@ -51,6 +51,7 @@ pub use descriptor::{RangeDescriptor, ReplicaPlace, ReplicaRole, SYSTEM_RANGE};
 pub use error::{ReplicationError, Result};
 pub use log::format::{seal, unseal};
 pub use log::{LogTrace, NoTrace};
+pub use machine::facts;
 pub use network::RAFT_SERVICE;
 pub use observer::{Deaf, Observer};
 pub use records::{NoRecords, RangeRecords};

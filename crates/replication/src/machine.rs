@@ -6,6 +6,7 @@
 //! applied state.
 
 pub mod checksum;
+pub mod facts;
 #[cfg(test)]
 mod golden;
 mod ingestion;
@@ -312,7 +313,7 @@ impl MachineState {
                 self.commit(staged).await?;
                 staged = self.begin();
             }
-            let answer = self.stage(&mut staged, entry)?;
+            let answer = self.stage_and_report(&mut staged, entry)?;
             staged.answers.extend(responder.map(|responder| (responder, answer)));
         }
         self.commit(staged).await

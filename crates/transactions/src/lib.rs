@@ -63,7 +63,7 @@ mod tests;
 
 pub use commit::async_commit::ASYNC_KEYS_MAX;
 pub use commit::one_log::Share;
-pub use evaluator::Evaluator;
+pub use evaluator::{Evaluator, facts};
 pub use group::Group;
 pub use hints::HintDisk;
 pub use lock_table::deadlock::{Victim, WaitEdge, WaitReport};

@@ -20,6 +20,7 @@ use crate::clock::ClusterClock;
 use crate::group::{Group, not_leader};
 use crate::oracle_record::{WINDOW_MAX, put_timeline, put_window, read_timeline, read_window};
 use crate::request::RangeError;
+use core_domain::facts::Tap;
 use core_domain::fail_points::FailPoint;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::timeline::Anchor;
@@ -41,6 +42,9 @@ const DEVIATION_MAX: Duration = Duration::from_millis(2);
 const SKIP_MIN: Duration = Duration::from_secs(5);
 /// A leadership transfer waits this long for the window to be released.
 const RELEASE_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// Tells a simulation the last timestamp of each allocation, even if that never leaves the node.
+pub static ALLOCATIONS: Tap<fn(Timestamp)> = Tap::unobserved();
 
 pub(crate) struct Oracle {
     engine: Arc<dyn Engine>,
@@ -180,6 +184,9 @@ impl Serving {
             "rule 12: {count} timestamps from {first} are outside the reserved {next}..{window_end}"
         );
         (self.next, self.reached) = (first + count, first);
+        if let Some(report) = ALLOCATIONS.observer() {
+            report(Timestamp(first + count - 1));
+        }
     }
 
     /// The anchor from which the oracle continues at `time`.

@@ -14,6 +14,7 @@
 use crate::commit::checks::Checks;
 use crate::commit::phases::{Commit, Failure, Part, spawn_commit};
 use crate::commit::release::release;
+use crate::txn::facts::TxnFact;
 use crate::txn::large::large_bytes_min;
 use crate::txn::state::{Locking, tracks_reads};
 use crate::txn::transaction::Transaction;
@@ -42,6 +43,7 @@ impl Transaction {
         reads: Vec<ReadSpan>,
         checks: Arc<Checks>,
     ) -> Commit {
+        self.report(|| TxnFact::Identified(self.id()));
         Commit {
             context: self.context.commit.clone(),
             txn: self.id(),

@@ -27,6 +27,7 @@ impl KvCommitted for Transaction {
             let request = RangeRequest::Changes(ChangesRequest { span: here, after, at: later });
             match self.ask_for_rows(&descriptor, request, later).await? {
                 Some(RangeResponse::Changes(list)) => {
+                    self.report_spans_read(read_at, || [list.covered.clone()]);
                     self.note_reads(read_at, at, || [list.covered.clone()]);
                     return Ok(Changes::Listed { at, list: *list });
                 }

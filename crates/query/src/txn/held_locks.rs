@@ -350,6 +350,7 @@ impl Transaction {
         let LockedValue::Locked { value, committed_at, there_since } = locked else {
             return Ok(locked);
         };
+        self.report_lock(key, mode);
         let mut state = self.state.lock();
         if state.ended {
             return Err(KvError::Aborted { txn: self.id() });

@@ -1,5 +1,6 @@
 //! `KvTransaction`, the interface that SQL uses. The work is done in the other files of this folder.
 
+use crate::txn::facts::{CommitKind, TxnFact};
 use crate::txn::held_locks::HeldLock;
 use crate::txn::state::Locking;
 use crate::txn::transaction::Transaction;
@@ -66,7 +67,8 @@ impl KvTransaction for Transaction {
     }
 
     async fn commit(&self) -> KvResult<CommitReceipt> {
-        self.commit_by_kind().await
+        self.report_commit(CommitKind::Plain);
+        self.report_end(self.commit_by_kind().await)
     }
 
     async fn rollback(&self) {
@@ -74,7 +76,8 @@ impl KvTransaction for Transaction {
     }
 
     async fn prepare(&self, name: Key, description: Value) -> KvResult<CommitReceipt> {
-        self.commit_as_prepared(name, description).await
+        self.report_commit(CommitKind::Prepare);
+        self.report_end(self.commit_as_prepared(name, description).await)
     }
 
     async fn finish_prepared(
@@ -83,22 +86,32 @@ impl KvTransaction for Transaction {
         name: Key,
         verdict: Verdict,
     ) -> KvResult<CommitReceipt> {
-        self.commit_as_finisher(prepared, name, verdict).await
+        self.report_commit(CommitKind::Finish(prepared, verdict));
+        self.report_end(self.commit_as_finisher(prepared, name, verdict).await)
     }
 }
 
 #[async_trait]
 impl KvStatements for Transaction {
     async fn begin_statement(&self, mode: StatementMode<'_>) -> KvResult<Timestamp> {
-        match mode {
+        let asked = self.expect_new_snapshot(&mode);
+        let at = match mode {
             StatementMode::Strong => self.start_strong().await,
             StatementMode::Write => self.start_writing().await,
             StatementMode::Read(options, spans) => self.start_reading(options, spans).await,
+        }?;
+        if let Some(asked) = asked {
+            self.report(|| TxnFact::Snapshot { asked, at });
         }
+        Ok(at)
     }
 
     fn try_begin_recent(&self, statement: RecentStatement) -> Option<Timestamp> {
-        self.begin_recent(statement)
+        let snapshot = self.begin_recent(statement)?;
+        if statement.is_standalone {
+            self.report(|| TxnFact::Standalone);
+        }
+        Some(snapshot)
     }
 
     fn end_recent(&self) -> RecentUse {
@@ -121,11 +134,13 @@ impl KvStatements for Transaction {
 #[async_trait]
 impl KvReads for Transaction {
     async fn get(&self, key: &Key, at: ReadAt) -> KvResult<Option<Value>> {
-        self.read_key(key, at).await
+        self.read_key(key, at)
+            .await
+            .inspect(|_| self.report_keys_read(at, std::slice::from_ref(key)))
     }
 
     async fn multi_get(&self, keys: &[Key], at: ReadAt) -> KvResult<Vec<Option<Value>>> {
-        self.read_keys(keys, at).await
+        self.read_keys(keys, at).await.inspect(|_| self.report_keys_read(at, keys))
     }
 
     async fn scan_spans(
@@ -134,7 +149,9 @@ impl KvReads for Transaction {
         options: ScanOptions,
         pushdown: Option<&dyn Pushdown>,
     ) -> KvResult<SpansPage> {
-        self.read_spans(spans, options, pushdown).await
+        let page = self.read_spans(spans, options, pushdown).await?;
+        self.report_spans_read(options.read_at, || page.covered(spans, options.reverse));
+        Ok(page)
     }
 
     fn committed(&self) -> Option<&dyn KvCommitted> {
@@ -275,10 +292,11 @@ impl KvSavepoints for Transaction {
 #[async_trait]
 impl KvCommitConditions for Transaction {
     fn check_at_commit(&self, check: Arc<dyn core_domain::CommitCheck>) {
-        self.state.lock().checks.add(check);
+        self.state.lock().checks.add(self.reporting(check));
     }
 
     fn require_unchanged(&self, rows: ReadSpan) {
+        self.report(|| TxnFact::Read { span: rows.span.clone(), at: Some(rows.since) });
         self.state.lock().unchanged.push(rows);
     }
 

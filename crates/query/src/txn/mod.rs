@@ -26,6 +26,7 @@
 //! provisional.rs      takes no locks, and commits a hint
 //! prepared.rs         prepares it, or finishes a prepared one
 //! commit.rs           chooses the commit protocol
+//! facts.rs            what it reports to a simulation
 //! ```
 
 mod advisory;
@@ -35,6 +36,7 @@ mod committed;
 mod confirmed_reads;
 mod deferred_locks;
 mod duplicate_locks;
+pub mod facts;
 mod guesses;
 mod heartbeat;
 mod held_locks;

@@ -40,6 +40,7 @@ impl KvShared for Transaction {
 
     fn note_shared_reads(&self, spans: Vec<Span>, replicas: &[NodeId]) {
         let snapshot = self.state.lock().snapshot.unwrap_or_default();
+        self.report_spans_read(ReadAt::Snapshot, || spans.clone());
         self.note_reads(ReadAt::Snapshot, snapshot, || spans);
         for node in replicas {
             self.served(Served { node: *node, ..Served::default() });

@@ -33,7 +33,7 @@ pub(crate) struct Transaction {
     pub(super) context: Arc<TxnContext>,
     pub(super) id: OnceLock<TxnId>,
     /// Stands for `id` until that is set. Other nodes may see it, as the holder of a table lock.
-    virtual_id: TxnId,
+    pub(super) virtual_id: TxnId,
     pub(super) options: TxnOptions,
     began: Instant,
     pub(super) me: Weak<Transaction>,

@@ -1,6 +1,6 @@
 //! Closed timestamps and follower reads (rule 18), as `query` drives them.
 
-use super::Evaluator;
+use super::{Evaluator, facts};
 use crate::context::RangeContext;
 use crate::group::Group;
 use crate::read::Reader;
@@ -26,6 +26,7 @@ impl Evaluator {
         let range = RangeContext::new(&self.node, group, &gate);
         let closing = Reader(&range).close(drawn).await?;
         if let Some(closing) = closing {
+            facts::report_closed(&**group, closing.at);
             gate.closed.lock().note(closing);
         }
         Ok(closing)
@@ -50,7 +51,9 @@ impl Evaluator {
 
     /// The closed timestamp of the local replica. Zero: it serves no follower reads.
     pub fn closed(&self, group: &dyn Group) -> Timestamp {
-        self.node.gates.closed(group)
+        let closed = self.node.gates.closed(group);
+        facts::report_closed(group, closed);
+        closed
     }
 
     /// The closed timestamp once the local replica has applied the entries that its updates wait for.
@@ -86,7 +89,9 @@ impl Evaluator {
             Err(RangeError::Kv(KvError::Corruption(_))) if self.node.engine.is_damaged() => {
                 Err(RangeError::NotClosed { range: group.range(), upto: Timestamp::ZERO })
             }
-            answer => answer,
+            answer => answer.inspect(|response| {
+                facts::report_follower_read(&**group, || (request.clone(), response.clone()))
+            }),
         }
     }
 
@@ -98,7 +103,9 @@ impl Evaluator {
         key: &Key,
         after: Timestamp,
     ) -> Option<(Timestamp, Option<Version>)> {
-        try_get_closed(&self.node, group, key, after)
+        try_get_closed(&self.node, group, key, after).inspect(|(at, version)| {
+            facts::report_follower_read(group, || facts::point_read(key, *at, version.as_ref()))
+        })
     }
 
     /// The newest version of `key` that the local replica has, which proves nothing. `None`: it cannot be read now.

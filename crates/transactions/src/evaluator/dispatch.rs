@@ -1,6 +1,6 @@
 //! Hands each request to its handler.
 
-use super::Evaluator;
+use super::{Evaluator, facts};
 use crate::commit::Committer;
 use crate::commit::one_log::{Share, commit_in_one_log};
 use crate::context::RangeContext;
@@ -12,7 +12,7 @@ use crate::read::Reader;
 use crate::read::try_read::{KeyUse, try_get};
 use crate::request::{RangeError, RangeRequest, RangeResponse};
 use crate::system::Maintainer;
-use core_domain::{Generation, Key, KvError, LockMode, LockedValue, Timestamp, TxnId};
+use core_domain::{Generation, Key, KvError, LockMode, LockedValue, Timestamp, TxnId, WaitPolicy};
 use std::sync::Arc;
 use storage::mvcc::Version;
 
@@ -27,6 +27,7 @@ impl Evaluator {
         group: &Arc<dyn Group>,
         request: RangeRequest,
     ) -> Result<RangeResponse, RangeError> {
+        let pending = facts::report_request(&request);
         let gate = self.node.gates.get(group.range());
         let (request, by_quorum) = match request {
             RangeRequest::Confirmed(request) => (*request, true),
@@ -53,7 +54,7 @@ impl Evaluator {
         let (reader, locker) = (Reader(&range), Locker(&range));
         let (committer, maintainer) = (Committer(&range), Maintainer(&range));
         // Rare requests are boxed: this future is as large as the largest of them, and its callers move it.
-        match request {
+        let answer = match request {
             RangeRequest::Get { keys, at } => reader.get(&keys, at, None).await,
             RangeRequest::GetVersion { key, at } => reader.get_version(key, at).await,
             RangeRequest::Scan(scan) => reader.scan(&scan, None).await,
@@ -183,7 +184,9 @@ impl Evaluator {
             | RangeRequest::WithLateLocks { .. } => {
                 Err(KvError::Internal("a request is wrapped in the wrong order".into()).into())
             }
-        }
+        };
+        self.report_answer(&**group, pending, &answer);
+        answer
     }
 
     /// The version of `key` at `at`, without waiting. `None`: send an ordinary request.
@@ -194,7 +197,9 @@ impl Evaluator {
         at: Timestamp,
         by: KeyUse,
     ) -> Option<Option<Version>> {
-        try_get(&self.node, group, key, at, by)
+        try_get(&self.node, group, key, at, by).inspect(|version| {
+            self.report_call(group, || facts::point_read(key, at, version.as_ref()))
+        })
     }
 
     /// Locks `key` in the first of `modes`, without waiting, if its newest version is `acceptable`. The second is the mode
@@ -207,7 +212,14 @@ impl Evaluator {
         modes: (LockMode, Option<LockMode>),
         acceptable: impl FnOnce(&LockedValue) -> bool,
     ) -> Option<LockedValue> {
-        try_lock(&self.node, group, txn, key, modes, acceptable)
+        let locked = try_lock(&self.node, group, txn, key, modes, acceptable)?;
+        self.report_call(group, || {
+            let (keys, held, wait) = (vec![key.clone()], Vec::new(), WaitPolicy::NoWait);
+            let request =
+                RangeRequest::Lock { txn, keys, held, mode: modes.0, wait, snapshot: None };
+            (request, RangeResponse::Locked(vec![locked.clone()]))
+        });
+        Some(locked)
     }
 
     /// Commits `shares`, which are in the order of their ranges, by one log entry. `None`: nothing was done, and the

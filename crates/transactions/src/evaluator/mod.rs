@@ -13,6 +13,7 @@
 
 mod closed;
 mod dispatch;
+pub mod facts;
 mod garbage;
 mod hand_over;
 mod load;

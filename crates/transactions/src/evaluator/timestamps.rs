@@ -4,7 +4,7 @@ use super::Evaluator;
 use crate::clock::ClusterClock;
 use crate::context::RangeContext;
 use crate::group::Group;
-use crate::request::RangeError;
+use crate::request::{RangeError, RangeRequest, RangeResponse};
 use cluster::{Peer, Transport};
 use core_domain::{Timeline, Timestamp};
 use replication::{SYSTEM_RANGE, Store};
@@ -40,7 +40,12 @@ impl Evaluator {
 
     /// Allocates a timestamp without waiting, if this node serves the oracle and its window has room.
     pub fn try_draw(&self, system: &dyn Group) -> Option<Timestamp> {
-        self.node.oracle.try_draw(system, 1)
+        let first = self.node.oracle.try_draw(system, 1)?;
+        self.report_call(system, || {
+            let drawn = RangeResponse::Drawn { first, catalog: self.catalog_changed() };
+            (RangeRequest::Draw { count: 1, changes: false }, drawn)
+        });
+        Some(first)
     }
 
     /// Gives back the unused part of the oracle's window if `group` is the system range.
