@@ -97,6 +97,18 @@ listed_enum! {
         ReadMostlyDeletesLockNothing,
         /// A two-phase commit takes the timestamp of its first part's leader, whatever the others answer (rule 5).
         FirstLeadersTimestampIsTaken,
+        /// Validation leaves `max_ts` alone (rule 5).
+        ValidationRaisesNothing,
+        /// Validation does not wait for entries in flight (rule 5).
+        ValidationSkipsFlights,
+        /// A two-phase commit is decided below the timestamp to which it was pushed (rule 5).
+        TwoPhaseCommitIgnoresPushes,
+        /// The same in an asynchronous commit.
+        AsyncCommitIgnoresPushes,
+        /// A new leader accepts commits below the pushes of its predecessor (rule 5).
+        NewLeaderForgetsPushes,
+        /// Recovery commits at the `min_commit` of the primary, whatever the other intents have (rule 1).
+        RecoveryIgnoresSecondaries,
         /// A list of changes misses a large transaction that wrote before its earlier timestamp, and committed after it.
         ChangesIgnoreLargeCommits,
 /// All writers of a row put the same key into the queue of a vector index.

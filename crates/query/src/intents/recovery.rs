@@ -4,6 +4,7 @@
 
 use crate::intents::resolver::IntentResolver;
 use crate::routing::sender::surprise;
+use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::probes::CodeProbe;
 use core_domain::{Key, KvError, KvResult, Timestamp, TxnId, TxnStatus};
 use transactions::{RangeError, RangeRequest, RangeResponse, kv_error};
@@ -54,7 +55,9 @@ impl IntentResolver {
             left = elsewhere;
             match self.sender.send(&descriptor, request).await {
                 Ok((RangeResponse::Prewritten { min_commit }, _)) => {
-                    commit = commit.max(min_commit)
+                    if !is_planted(PlantedBug::RecoveryIgnoresSecondaries) {
+                        commit = commit.max(min_commit);
+                    }
                 }
                 // One part was concluded already: all had been prewritten.
                 Ok((RangeResponse::Status(TxnStatus::Committed(at)), _)) => return Ok(Some(at)),

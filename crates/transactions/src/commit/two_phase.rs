@@ -120,7 +120,10 @@ impl Committer<'_> {
             Some(part) => self.lowest_commit(&state, newest, part.floor)?,
             None => state.min_commit(newest),
         };
-        if of_async.is_some() && keys.contains(primary) {
+        if of_async.is_some()
+            && keys.contains(primary)
+            && !is_planted(PlantedBug::AsyncCommitIgnoresPushes)
+        {
             min_commit = min_commit.max(state.pushes.against(txn).next());
         }
         state.assert_above_reads(txn, min_commit);
@@ -207,6 +210,7 @@ impl Committer<'_> {
             let mut evaluated = self.finish(admission, txn, outcome, &all, usize::MAX, false)?;
             self.refuse_decided(&evaluated, &primary, txn)?;
             if own.secondaries.is_none()
+                && !is_planted(PlantedBug::TwoPhaseCommitIgnoresPushes)
                 && let Some(above) = self.pushed(&evaluated, txn, commit)
             {
                 return Ok(Step::Answer(RangeResponse::Pushed { above }));

@@ -29,6 +29,7 @@ use crate::request::{RangeError, RangeResponse, ValidatedCommit, check_span};
 use crate::state::gate::{Admission, Gate};
 use crate::state::hidden::{View, fates};
 use crate::state::intents::refuse;
+use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{Key, KvError, ReadSpan, Timestamp, TxnId, TxnStatus};
 use std::sync::Arc;
 
@@ -108,9 +109,12 @@ impl Committer<'_> {
                     return Ok(false);
                 }
                 state.fences.refuse_abandoned(reads)?;
-                state.raise(at);
+                if !is_planted(PlantedBug::ValidationRaisesNothing) {
+                    state.raise(at);
+                }
                 let against = |read: &ReadSpan| state.flights.against(&read.span, at, txn).cloned();
-                match reads.iter().find_map(against) {
+                let waits = !is_planted(PlantedBug::ValidationSkipsFlights);
+                match reads.iter().find_map(against).filter(|_| waits) {
                     Some(flight) => Err(flight),
                     None => {
                         let in_the_way = |write: &WriteIntent| {

@@ -330,7 +330,9 @@ impl GateState {
             self.intents = intents;
         }
         self.max_ts = self.max_ts.max(drawn);
-        self.pushes.start_above(drawn);
+        if !is_planted(PlantedBug::NewLeaderForgetsPushes) {
+            self.pushes.start_above(drawn);
+        }
         self.since = now;
         self.locked = Some(span);
         self.offered = None;
