@@ -161,35 +161,13 @@ impl Outgoing {
             Datum::Int8(value) => self.integer(*value),
             Datum::Int2(value) => self.integer(i64::from(*value)),
             Datum::Bool(value) => self.bytes.push(if *value { b't' } else { b'f' }),
-            // regclass and its kin print as names, which only the session knows.
-            Datum::Oid(oid) if ty.is_reg() => match session.reg_name(ty, *oid) {
-                Some(name) => self.bytes.extend_from_slice(name.as_bytes()),
-                None => self.integer(i64::from(*oid)),
-            },
-            Datum::Array(array) if ty.element_type().is_some_and(|element| element.is_reg()) => {
-                let element = ty.element_type().unwrap_or(SqlType::Oid);
-                let name = |item: &Datum| match item {
-                    Datum::Oid(oid) => {
-                        session.reg_name(&element, *oid).unwrap_or_else(|| oid.to_string()).into()
-                    }
-                    _ => Datum::Null,
-                };
-                let items = array.items.iter().map(name).collect();
-                let names =
-                    datum::ArrayValue { element: SqlType::Text, dims: array.dims.clone(), items };
-                self.text_value(
-                    &Datum::Array(names.into()),
-                    &SqlType::array_of(SqlType::Text),
-                    session,
-                )?;
-            }
             other => {
                 // After an error or a long text, the scratch string is freed.
                 let mut text = std::mem::take(&mut self.scratch);
                 text.clear();
                 let types = session.type_context();
                 datum::text::try_format::<DatumError>(
-                    other,
+                    &datum::reg::with_names(other, ty, &|ty, oid| session.reg_name(ty, oid)),
                     ty,
                     types,
                     &mut text,
@@ -265,14 +243,7 @@ fn text_parameter(
             // Zero bytes cannot be stored: the client could never be told where the value ends.
             if text.contains('\0') { Err(not_utf8(&[0])) } else { Ok(Datum::text(text)) }
         }
-        SqlType::Regclass
-        | SqlType::Regtype
-        | SqlType::Regproc
-        | SqlType::Regprocedure
-        | SqlType::Regoper
-        | SqlType::Regoperator
-        | SqlType::Regnamespace
-        | SqlType::Regrole => session.reg_value(ty, text),
+        ty if ty.contains_reg() => session.reg_value(ty, text),
         ty => {
             datum::text::parse(&ColumnType::new(ty.clone(), -1), text, context).map_err(sql_error)
         }

@@ -12,6 +12,7 @@ pub struct Encoder {
     types: Vec<ColumnType>,
     context: TypeContext,
     text: String,
+    object_name: Box<dyn Fn(&SqlType, u32) -> Option<String> + Send + Sync>,
 }
 
 impl Encoder {
@@ -21,7 +22,22 @@ impl Encoder {
         types: Vec<ColumnType>,
         context: TypeContext,
     ) -> Self {
-        Self { options, names, types, context, text: String::new() }
+        Self {
+            options,
+            names,
+            types,
+            context,
+            text: String::new(),
+            object_name: Box::new(|_, _| None),
+        }
+    }
+
+    /// Without a lookup, `regclass` and similar types are written as numbers.
+    pub fn name_objects(
+        &mut self,
+        lookup: impl Fn(&SqlType, u32) -> Option<String> + Send + Sync + 'static,
+    ) {
+        self.object_name = Box::new(lookup);
     }
 
     /// # Errors
@@ -68,7 +84,7 @@ impl Encoder {
             text.clear();
             let ty = &self.types[i].ty;
             datum::text::try_format::<DatumError>(
-                value,
+                &datum::reg::with_names(value, ty, &*self.object_name),
                 ty,
                 &self.context,
                 &mut text,

@@ -53,6 +53,7 @@ mod network;
 pub mod numeric;
 mod portable;
 mod range;
+pub mod reg;
 pub mod search;
 mod since;
 pub mod text;

@@ -310,9 +310,8 @@ fn read_input(ty: &ColumnType, text: &str, ctx: &EvalContext<'_>) -> EvalResult 
     use SqlType::*;
     match ty.ty {
         _ if ty.ty.is_reg() => parse_reg(&ty.ty, text, ctx),
-        Array(ref element) if element.is_reg() => {
-            let names = SqlType::array_of(Text);
-            convert(datum::text::parse(&names.clone().into(), text, ctx.types)?, &names, ty, ctx)
+        _ if ty.ty.contains_reg() => {
+            datum::reg::parse(ty, text, ctx.types, &|ty, name| parse_reg(ty, name, ctx))
         }
         Jsonpath => {
             let path = datum::JsonPath::parse(text)?;
@@ -342,33 +341,8 @@ pub fn write_output(
     ctx: &EvalContext<'_>,
     out: &mut String,
 ) -> Result<()> {
-    use SqlType::*;
-    match (ty, value) {
-        (_, Datum::Oid(oid)) if ty.is_reg() => match reg_name(ty, *oid, ctx) {
-            Some(name) => out.push_str(&name),
-            None if *oid == 0 && !ty.names_operator() => out.push('-'),
-            None => out.push_str(&oid.to_string()),
-        },
-        (Array(element), Datum::Array(array)) if element.is_reg() => {
-            let names = array
-                .items
-                .iter()
-                .map(|item| match item {
-                    Datum::Null => Ok(Datum::Null),
-                    item => output_text(item, element, ctx).map(Datum::from),
-                })
-                .collect::<Result<_>>()?;
-            let named = ArrayValue { element: Text, dims: array.dims.clone(), items: names };
-            datum::text::format(
-                &Datum::Array(Arc::new(named)),
-                &SqlType::array_of(Text),
-                ctx.types,
-                out,
-            );
-        }
-        _ => datum::text::try_format(value, ty, ctx.types, out, &mut |bytes| ctx.charge(bytes))?,
-    }
-    Ok(())
+    let value = datum::reg::with_names(value, ty, &|ty, oid| reg_name(ty, oid, ctx));
+    datum::text::try_format(&value, ty, ctx.types, out, &mut |bytes| ctx.charge(bytes))
 }
 
 fn parse_reg(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> EvalResult {
@@ -392,10 +366,10 @@ fn parse_reg(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> EvalResult {
             .ok_or_else(|| ExprError::new("42704", format!("type \"{name}\" does not exist"))),
         SqlType::Regproc | SqlType::Regprocedure => routines::parse(ty, name, ctx),
         SqlType::Regoper | SqlType::Regoperator => crate::regoper::parse(ty, name, ctx),
-        SqlType::Regnamespace => ctx.facts.namespace_oid(&unquoted()).ok_or_else(|| {
+        SqlType::Regnamespace => ctx.facts.namespace_oid(name).ok_or_else(|| {
             ExprError::new("3F000", format!("schema \"{}\" does not exist", unquoted()))
         }),
-        _ => ctx.facts.role_oid(&unquoted()).ok_or_else(|| {
+        _ => ctx.facts.role_oid(name).ok_or_else(|| {
             ExprError::new("42704", format!("role \"{}\" does not exist", unquoted()))
         }),
     };
@@ -439,7 +413,9 @@ fn built_in_type_oid(name: &str) -> Option<u32> {
         .or_else(|| routines::pseudo_type_oid(unquoted))
 }
 
-pub(crate) fn reg_name(ty: &SqlType, oid: u32, ctx: &EvalContext<'_>) -> Option<String> {
+/// The text of a value of `regclass` or a similar type. `None` if no object has the OID.
+pub fn reg_name(ty: &SqlType, oid: u32, ctx: &EvalContext<'_>) -> Option<String> {
+    let quoted = |name: String| datum::keywords::quote_identifier(&name).into_owned();
     match ty {
         SqlType::Regclass => ctx.facts.relation_name(oid),
         SqlType::Regtype => ctx.facts.type_name(oid).or_else(|| routines::type_name(oid)),
@@ -448,8 +424,8 @@ pub(crate) fn reg_name(ty: &SqlType, oid: u32, ctx: &EvalContext<'_>) -> Option<
         SqlType::Regoper | SqlType::Regoperator => {
             crate::regoper::name(ty, oid).or_else(|| ctx.facts.operator_name(ty, oid))
         }
-        SqlType::Regnamespace => ctx.facts.namespace_name(oid),
-        SqlType::Regrole => ctx.facts.role_name(oid),
+        SqlType::Regnamespace => ctx.facts.namespace_name(oid).map(quoted),
+        SqlType::Regrole => ctx.facts.role_name(oid).map(quoted),
         _ => None,
     }
 }

@@ -8,7 +8,7 @@ use catalog::publication::{Action, ReplicaIdentity, Route};
 use catalog::rows::RowDecoder;
 use catalog::{Catalog, TableDescriptor};
 use core_domain::Value;
-use datum::{ArrayValue, Datum, SqlType, TypeContext};
+use datum::{Datum, SqlType, TypeContext};
 use expr::{EvalContext, Expr, NoSession};
 use pgstream::pgoutput::{Column, Field, Message, OldRow, Relation, Tuple};
 use std::sync::Arc;
@@ -178,25 +178,9 @@ impl TableOutput {
 
     /// `regclass` and its kin go by their qualified names at the time of the change.
     fn text(&self, value: &Datum, ty: &SqlType, eval: &EvalContext<'_>) -> SqlResult<String> {
-        match (value, ty) {
-            (Datum::Oid(oid), _) if ty.is_reg() => {
-                Ok(reg_name_in(&self.catalog, self.database, &[], ty, *oid)
-                    .unwrap_or_else(|| oid.to_string()))
-            }
-            (Datum::Array(array), SqlType::Array(element)) if element.is_reg() => {
-                let name = |item: &Datum| {
-                    if item.is_null() {
-                        Ok(Datum::Null)
-                    } else {
-                        self.text(item, element, eval).map(Datum::from)
-                    }
-                };
-                let items = array.items.iter().map(name).collect::<SqlResult<_>>()?;
-                let names = ArrayValue { element: SqlType::Text, dims: array.dims.clone(), items };
-                self.text(&Datum::Array(names.into()), &SqlType::array_of(SqlType::Text), eval)
-            }
-            _ => Ok(expr::cast::output_text(value, ty, eval)?),
-        }
+        let lookup =
+            |ty: &SqlType, oid: u32| reg_name_in(&self.catalog, self.database, &[], ty, oid);
+        Ok(expr::cast::output_text(&datum::reg::with_names(value, ty, &lookup), ty, eval)?)
     }
 }
 

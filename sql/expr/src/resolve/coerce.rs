@@ -240,6 +240,6 @@ fn depends_on_session(ty: &SqlType, text: &str) -> bool {
         SqlType::Range(range) | SqlType::Multirange(range) => text
             .split(['[', '(', ','])
             .any(|bound| !bound.is_empty() && depends_on_session(&range.element(), bound)),
-        other => other.is_reg(),
+        other => other.contains_reg(),
     }
 }

@@ -110,7 +110,7 @@ impl SessionFacts for BindFacts<'_> {
     }
 
     fn namespace_oid(&self, name: &str) -> Option<u32> {
-        self.context.catalog.schema_oid(self.context.database, name)
+        find_written(name, |name| self.context.catalog.schema_oid(self.context.database, name))
     }
 
     fn namespace_name(&self, oid: u32) -> Option<String> {
@@ -118,10 +118,18 @@ impl SessionFacts for BindFacts<'_> {
     }
 
     fn role_oid(&self, name: &str) -> Option<u32> {
-        self.context.catalog.role_named(name).map(|r| r.oid)
+        find_written(name, |name| self.context.catalog.role_named(name).map(|r| r.oid))
     }
 
     fn role_name(&self, oid: u32) -> Option<String> {
         self.context.catalog.role(oid).map(|r| r.name.clone())
     }
+}
+
+/// Finds the object that one identifier names. Stored definitions may have it without the quotes that it needs.
+fn find_written(text: &str, find: impl Fn(&str) -> Option<u32>) -> Option<u32> {
+    find(text).or_else(|| match &crate::parse::identifiers(text)?[..] {
+        [name] => find(name),
+        _ => None,
+    })
 }

@@ -69,7 +69,7 @@ impl CopyInState {
             return Ok(Some(default.eval(&[], &self.ctx.eval())?));
         }
         let text = self.records.field(i).map(datum::binary::text_of).transpose()?;
-        let parsed = text.map(|text| datum::text::parse(&self.types[i], text, &self.ctx.types));
+        let parsed = text.map(|text| self.parse(&self.types[i], text));
         let value = match parsed {
             None => Datum::Null,
             Some(Ok(value)) => value,

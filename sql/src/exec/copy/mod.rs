@@ -44,6 +44,8 @@ pub(crate) struct CopyInState {
     code: Arc<TableCode>,
     records: Records,
     types: Vec<ColumnType>,
+    /// Some fields name objects, as `regclass` does.
+    has_names: bool,
     /// A record has all columns of the row, in their order.
     is_whole_row: bool,
     batch: Vec<Row>,
@@ -94,6 +96,7 @@ pub(crate) fn begin_in(
         columns: names.len(),
         state: CopyInState {
             records: Records::new(options_of(plan, &ctx), names),
+            has_names: types.iter().any(|ty| ty.ty.contains_reg()),
             types,
             is_whole_row,
             code,
@@ -238,7 +241,7 @@ impl CopyInState {
                     .and_then(|bytes| datum::binary::decode(ty, &bytes)),
                 false => text
                     .map_or_else(|| datum::binary::text_of(bytes), Ok)
-                    .and_then(|text| datum::text::parse(ty, text, &self.ctx.types)),
+                    .and_then(|text| self.parse(ty, text)),
             };
             row.push(value.map_err(|error| {
                 let column = &self.records.name(i);
@@ -252,6 +255,15 @@ impl CopyInState {
             })?);
         }
         Ok(row)
+    }
+
+    #[inline]
+    fn parse(&self, ty: &ColumnType, text: &str) -> datum::Result<Datum> {
+        if self.has_names && ty.ty.contains_reg() {
+            return expr::cast::parse_input(ty, text, &self.ctx.eval())
+                .map_err(|error| datum::DatumError::new(error.sqlstate, error.message.clone()));
+        }
+        datum::text::parse(ty, text, &self.ctx.types)
     }
 
     async fn flush(&mut self) -> SqlResult<()> {
@@ -308,7 +320,12 @@ pub(crate) async fn begin_out(plan: &CopyPlan, ctx: &Arc<ExecContext>) -> SqlRes
         Produced::Stream(rows) => rows,
         Produced::Written(_) => return Err(SqlError::unsupported("COPY of a writing statement")),
     };
-    let encoder = Encoder::new(options_of(plan, ctx), names, types, (*ctx.types).clone());
+    let has_names = types.iter().any(|ty| ty.ty.may_contain_reg());
+    let mut encoder = Encoder::new(options_of(plan, ctx), names, types, (*ctx.types).clone());
+    if has_names {
+        let ctx = ctx.clone();
+        encoder.name_objects(move |ty, oid| expr::cast::reg_name(ty, oid, &ctx.eval()));
+    }
     Ok(Outcome::CopyOut(Box::new(CopyOut {
         format: format_of(plan.options.format),
         columns: columns.len(),

@@ -196,6 +196,12 @@ impl Printer<'_> {
             (SqlType::Regconfig | SqlType::Regdictionary, _) => {
                 Some(datum::text::to_string(value, ty, types))
             }
+            (_, Datum::Array(_) | Datum::Record(_))
+                if self.style != Style::Stored && ty.contains_reg() =>
+            {
+                let lookup = |ty: &SqlType, oid: u32| self.output(&Datum::Oid(oid), ty);
+                Some(datum::text::to_string(&datum::reg::with_names(value, ty, &lookup), ty, types))
+            }
             (_, Datum::Array(array))
                 if let Some(element) = ty.element_type().filter(SqlType::is_oid_like) =>
             {
