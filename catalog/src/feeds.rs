@@ -103,6 +103,12 @@ pub struct SubscriptionOptions {
     pub skips_replicated: bool,
     /// No transaction is applied that commits at or above it.
     pub stop_at: Option<Lsn>,
+    /// The job removes `stop_at` when it has waited there for so long. Format 9.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stop_timeout_s: Option<u32>,
+    /// The tables are defined as the publisher's, which has checked the rows. Format 9.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_mirror: bool,
 }
 
 /// What the job of a subscription has last reported.

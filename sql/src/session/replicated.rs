@@ -27,8 +27,12 @@ impl Session {
     ) -> BoxFuture<'a, SqlResult<Self>> {
         Box::pin(async move {
             let name = format!("subscription {}", subscription.name);
+            let mut settings = SETTINGS.to_vec();
+            // The functions of a mirror's indexes and generated columns find names as they do for a client.
+            settings
+                .retain(|(name, _)| !(subscription.options.is_mirror && *name == "search_path"));
             let mut session =
-                Self::for_job(server, subscription.owner, subscription.database, name, &SETTINGS)
+                Self::for_job(server, subscription.owner, subscription.database, name, &settings)
                     .await?;
             session.is_subscriber = true;
             Ok(session)
@@ -95,7 +99,14 @@ impl Session {
                 }
             }
             let role = ctx.weakened_by_domains(role, held);
-            Ok((CopyPlan::clone(copy), ctx.acting_for(Delegate { role, ..owner })))
+            let mut copy = CopyPlan::clone(copy);
+            if subscription.options.is_mirror
+                && let planner::CopyDirection::From(from) = &mut copy.direction
+            {
+                // A row may be older than a NOT VALID check, or have passed at another time.
+                from.checks.clear();
+            }
+            Ok((copy, ctx.acting_for(Delegate { role, ..owner })))
         })
     }
 

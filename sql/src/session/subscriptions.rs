@@ -189,8 +189,8 @@ impl Command<'_> {
         mut options: Options,
     ) -> SqlResult<()> {
         use SubscriptionAction as A;
-        // A superuser has allowed this login, and no other.
-        if !own.options.requires_password {
+        // A superuser has allowed this login or trusted this publisher, and no other.
+        if !own.options.requires_password || own.options.is_mirror {
             self.check_login(&own)?;
         }
         let (mut is_enabled, mut refreshes, had_failover) =
@@ -375,7 +375,13 @@ impl Command<'_> {
         if !own.options.requires_password {
             self.rights.require_superuser("use password_required = false")?;
         }
-        if connection_of(own, self.rights.is_unrestricted())?.needs_format_9 {
+        if own.options.is_mirror {
+            self.rights.require_superuser("use mirror = true")?;
+        }
+        if connection_of(own, self.rights.is_unrestricted())?.needs_format_9
+            || own.options.is_mirror
+            || own.options.stop_timeout_s.is_some()
+        {
             self.session.server.require_feature(core_domain::Feature::LateSql)?;
         }
         Ok(())

@@ -37,10 +37,17 @@ impl Options {
             ("password_required", &mut stored.requires_password),
             ("run_as_owner", &mut stored.runs_as_owner),
             ("failover", &mut stored.has_failover),
+            ("mirror", &mut stored.is_mirror),
         ] {
             *flag = self.flag(name, *flag)?;
         }
         stored.stop_at = self.position("stop_lsn", stored.stop_at)?;
+        if let Some(seconds) = self.take("stop_timeout") {
+            let seconds = (seconds != "none").then(|| seconds.parse::<u32>()).transpose();
+            stored.stop_timeout_s = seconds.map_err(|_| {
+                SqlError::new("22023", "stop_timeout must be a number of seconds, or NONE")
+            })?;
+        }
         if let Some(origin) = self.take("origin") {
             stored.skips_replicated = is_origin_none(&origin)?;
         }

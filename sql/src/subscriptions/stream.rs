@@ -125,7 +125,21 @@ impl Stream<'_> {
                 .await?;
             self.reported = Instant::now();
         }
-        if has_stopped { std::future::pending().await } else { Ok(()) }
+        if has_stopped { Box::pin(self.wait_at_stop()).await } else { Ok(()) }
+    }
+
+    /// Ends this attempt after `stop_timeout`: the stream has passed the start of the next transaction.
+    async fn wait_at_stop(&mut self) -> SqlResult<()> {
+        let Some(seconds) = self.applier.subscription.options.stop_timeout_s else {
+            return std::future::pending().await;
+        };
+        tokio::time::sleep(Duration::from_secs(seconds.into())).await;
+        let txn = crate::jobs::store::begin(&*self.run.server.kv).await?;
+        let mut own = lock_own(self.run, &*txn, self.applier.subscription.oid).await?;
+        own.options.stop_at = None;
+        store::save(&*txn, &own)?;
+        txn.commit().await?;
+        Err(SqlError::new("40001", "stop_lsn has timed out"))
     }
 
     async fn take(&mut self, frame: Frame) -> SqlResult<()> {
