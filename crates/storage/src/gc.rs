@@ -204,7 +204,7 @@ impl Garbage {
     }
 
     /// From when on readers see a version; `None`: that is not decided, as far as is known.
-    fn seen_from(&self, commit: Timestamp, stored: &[u8]) -> Option<Timestamp> {
+    pub fn seen_from(&self, commit: Timestamp, stored: &[u8]) -> Option<Timestamp> {
         if !is_hidden(stored) {
             return Some(commit);
         }
