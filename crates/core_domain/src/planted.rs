@@ -109,6 +109,16 @@ listed_enum! {
         NewLeaderForgetsPushes,
         /// Recovery commits at the `min_commit` of the primary, whatever the other intents have (rule 1).
         RecoveryIgnoresSecondaries,
+        /// A slot from before RESTORE CLUSTER goes on reading a change log that no transaction writes.
+        SlotSurvivesRestore,
+        /// An update of a key to an equal value, such as 1.0 to 1.00, is logged without the old key.
+        EqualKeySendsNoOldKey,
+        /// A change is sent by the publications as they are at its commit.
+        PublicationsAreReadAtCommit,
+        /// The copy of a template database pauses expiry.
+        ClonedRowsNeverExpire,
+        /// A subscription stops at a row that has expired on its own side.
+        ExpiryStopsSubscription,
         /// A list of changes misses a large transaction that wrote before its earlier timestamp, and committed after it.
         ChangesIgnoreLargeCommits,
 /// All writers of a row put the same key into the queue of a vector index.

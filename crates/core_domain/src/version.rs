@@ -33,6 +33,8 @@ pub enum Feature {
     RequiredEncryption,
     /// A stored `max_prepared_transactions`, which older nodes would ignore.
     PreparedLimit,
+    /// Headings in change logs, and a prepared transaction's log entry in rows of its own.
+    ExtendedChangeLogs,
     /// Provisional writes that are merged before earlier ones.
     MergesAhead,
 }
@@ -42,9 +44,11 @@ impl Feature {
     pub fn since(self) -> u32 {
         match self {
             Self::DistributedQueries | Self::LateSql => FORMAT,
-            Self::MergesAhead | Self::Grantors | Self::RequiredEncryption | Self::PreparedLimit => {
-                9
-            }
+            Self::MergesAhead
+            | Self::Grantors
+            | Self::ExtendedChangeLogs
+            | Self::RequiredEncryption
+            | Self::PreparedLimit => 9,
         }
     }
 }
@@ -52,6 +56,7 @@ impl Feature {
 impl fmt::Display for Feature {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
+            Self::ExtendedChangeLogs => "extended change logs",
             Self::PreparedLimit => "limits on prepared transactions",
             Self::MergesAhead => "merges ahead of blocked provisional writes",
             Self::Grantors => "memberships with several grantors",
