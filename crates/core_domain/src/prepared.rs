@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! /system/prepared/by_id/<txn>      its writes and locks; empty once it is rolled back, deleted once it is committed
+//! /system/prepared/by_id/<txn>/<n>  its entry in a change log, if that does not fit above; deleted at its end
 //! /system/prepared/by_name/<name>   what SQL knows about it; deleted at its end
 //! ```
 //!
@@ -23,6 +24,11 @@ pub enum Verdict {
 
 pub fn record_key(txn: TxnId) -> Key {
     Key::system(&format!("{BY_ID}{:020}", txn.0))
+}
+
+/// These follow the transaction's [`record_key`] in order.
+pub fn overflow_key(txn: TxnId, number: u32) -> Key {
+    Key::system(&format!("{BY_ID}{:020}/{number:010}", txn.0))
 }
 
 /// The transaction whose [`record_key`] this is.
@@ -47,6 +53,7 @@ mod tests {
     #[test]
     fn only_a_record_key_names_a_transaction() {
         assert_eq!(recorded_at(&record_key(TxnId(42))), Some(TxnId(42)));
+        assert_eq!(recorded_at(&overflow_key(TxnId(42), 0)), None);
         assert_eq!(recorded_at(&name_key("42")), None);
         assert!(record_key(TxnId(u64::MAX)) < name_key(""));
         assert!(names_span().contains(&name_key("")));

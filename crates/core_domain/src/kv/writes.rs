@@ -21,6 +21,13 @@ pub trait KvWrites: Send + Sync {
     /// Those of [`put`](Self::put); `Internal` if the transaction has only a virtual id.
     fn append(&self, log: crate::TableId, bytes: &[u8]) -> KvResult<()>;
 
+    /// Appends bytes that apply to all that follows about `subject`. Does nothing if they are that subject's last heading
+    /// already, or if the cluster version has no headings.
+    ///
+    /// # Errors
+    /// Those of [`append`](Self::append).
+    fn append_heading(&self, log: crate::TableId, subject: u32, bytes: &[u8]) -> KvResult<()>;
+
     /// Has `span` erased after the commit, once no snapshot needs it. Its keys must never be used again, as those of a
     /// dropped table or index.
     ///

@@ -224,6 +224,16 @@ impl KvWrites for Transaction {
     fn append(&self, log: core_domain::TableId, bytes: &[u8]) -> KvResult<()> {
         self.append_to_log(log, bytes)
     }
+
+    fn append_heading(
+        &self,
+        log: core_domain::TableId,
+        subject: u32,
+        bytes: &[u8],
+    ) -> KvResult<()> {
+        self.append_heading_to_log(log, subject, bytes)
+    }
+
     fn put(&self, key: Key, value: Value) -> KvResult<()> {
         self.write(key, Some(value))
     }

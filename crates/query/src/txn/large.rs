@@ -35,7 +35,7 @@ impl Transaction {
     /// From how many bytes on it writes ahead: not before it must, while somebody may want to go back to
     /// a savepoint.
     fn bulk_from(&self, bytes_min: u64) -> u64 {
-        let bytes_max = self.memory_bytes_max();
+        let (bytes_min, bytes_max) = (bytes_min + self.log_allowance(), self.memory_bytes_max());
         match self.state.lock().may_return_to {
             Some(_) => bytes_max,
             None => bytes_min.min(bytes_max),

@@ -13,6 +13,7 @@
 //! shared.rs           its snapshot, read by other nodes on its behalf
 //! visible.rs          its own and provisional writes, over those rows
 //! writes.rs           the write buffer and savepoints
+//! log_entry.rs        its entry in a change log
 //! at_once.rs          reads and locks at a local leader, without a request
 //! held_locks.rs       the locks that it holds at leaders
 //! parallel_locks.rs   asks several leaders for them at once
@@ -42,6 +43,7 @@ mod heartbeat;
 mod held_locks;
 mod kv;
 mod large;
+mod log_entry;
 mod parallel_locks;
 mod prepared;
 mod provisional;

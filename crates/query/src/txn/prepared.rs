@@ -10,9 +10,11 @@
 //! The record's row lock lets only one transaction finish it.
 
 use crate::commit::parts::VALUE_BYTES_MAX;
-use crate::commit::phases::Commit;
+use crate::commit::phases::{Commit, PART_BYTES_MAX};
+use crate::txn::log_entry::PREPARED_LOG_BYTES_MAX;
 use crate::txn::transaction::Transaction;
-use core_domain::prepared::{Verdict, record_key};
+use crate::txn::writes::check_size;
+use core_domain::prepared::{Verdict, overflow_key, record_key};
 use core_domain::{
     CommitReceipt, Key, KvError, KvResult, LockMode, LockedValue, ReadSpan, Timestamp, TxnId,
     Value, WaitPolicy, record,
@@ -28,12 +30,22 @@ use transactions::{LockedKey, TXN_EXPIRY, Write};
 const LOCK_WAIT_MAX: Duration = TXN_EXPIRY.saturating_mul(3);
 
 /// Stored as CBOR. Both lists are in key order.
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 struct PreparedRecord {
     /// A write without a value deletes its key.
     writes: Vec<(Key, Option<Value>)>,
     /// Including those of the written keys.
     locks: Vec<(Key, LockMode)>,
+    /// So many more records, under [`overflow_key`], have its entry in a change log.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    overflow: Option<u32>,
+}
+
+impl PreparedRecord {
+    fn decode(stored: &[u8]) -> KvResult<Self> {
+        record::decode("a prepared transaction", stored)
+            .map_err(|error| KvError::Corruption(error.to_string()))
+    }
 }
 
 impl Transaction {
@@ -53,19 +65,8 @@ impl Transaction {
             return Err(KvError::Conflict { key: name, other: TxnId::default() });
         }
         let (prepared, locked) = self.describe();
-        let encoded = Value::from(record::encode(&prepared));
-        if encoded.len() as u64 > VALUE_BYTES_MAX {
-            return Err(KvError::TooLarge {
-                what: "a prepared transaction".into(),
-                bytes: encoded.len() as u64,
-                bytes_max: VALUE_BYTES_MAX,
-            });
-        }
-        let primary = record_key(self.id());
-        let writes = vec![
-            Write { key: primary.clone(), value: Some(encoded), seen: None },
-            Write { key: name, value: Some(description), seen: Some(seen) },
-        ];
+        let (primary, mut writes) = (record_key(self.id()), self.rows_of_record(prepared)?);
+        writes.push(Write { key: name, value: Some(description), seen: Some(seen) });
         self.commit_at_record(primary, writes, locked, self.take_reads()).await
     }
 
@@ -82,18 +83,28 @@ impl Transaction {
             // Another transaction has finished it.
             return Err(KvError::Conflict { key: primary, other: TxnId::default() });
         };
-        let stored: PreparedRecord = record::decode("a prepared transaction", &stored)
-            .map_err(|error| KvError::Corruption(error.to_string()))?;
+        let (mut stored, mut overflow) = (PreparedRecord::decode(&stored)?, Vec::new());
+        for number in 0..stored.overflow.unwrap_or(0) {
+            let key = overflow_key(prepared, number);
+            let (Some(part), seen) = self.lock_record(&key).await? else {
+                // The lock on the record was lost, and another transaction has finished it.
+                return Err(KvError::Conflict { key, other: TxnId::default() });
+            };
+            let part = PreparedRecord::decode(&part)?;
+            stored.writes.extend(part.writes);
+            stored.locks.extend(part.locks);
+            overflow.push(Write { key, value: None, seen: Some(seen) });
+        }
+        stored.writes.sort_by(|a, b| a.0.cmp(&b.0));
         let (remainder, rows) = match verdict {
             Verdict::Commit => (None, stored.writes),
             // For `txid_status`: the transaction's status record is that of the commit that prepared it.
             Verdict::Rollback => (Some(Value::new()), Vec::new()),
         };
         let mut locks: BTreeMap<Key, LockMode> = stored.locks.into_iter().collect();
-        let mut writes = vec![
-            Write { key: primary.clone(), value: remainder, seen: Some(seen) },
-            Write { key: name, value: None, seen: Some(name_seen) },
-        ];
+        let mut writes = vec![Write { key: primary.clone(), value: remainder, seen: Some(seen) }];
+        writes.append(&mut overflow);
+        writes.push(Write { key: name, value: None, seen: Some(name_seen) });
         for (key, value) in rows {
             locks.remove(&key);
             writes.push(Write { key, value, seen: None });
@@ -101,6 +112,45 @@ impl Transaction {
         let locked =
             locks.into_iter().map(|(key, mode)| LockedKey { key, mode, seen: Timestamp::ZERO });
         self.commit_at_record(primary, writes, locked.collect(), Vec::new()).await
+    }
+
+    /// In key order.
+    ///
+    /// # Errors
+    /// `TooLarge`.
+    fn rows_of_record(&self, mut prepared: PreparedRecord) -> KvResult<Vec<Write>> {
+        let row = |key, value: Vec<u8>| Write { key, value: Some(value.into()), seen: None };
+        let (mut encoded, mut overflow) = (record::encode(&prepared), Vec::new());
+        if encoded.len() as u64 > VALUE_BYTES_MAX && self.has_extended_logs() {
+            overflow = self.split_off_log(&mut prepared)?;
+            encoded = record::encode(&prepared);
+        }
+        check_size("a prepared transaction", encoded.len() as u64, VALUE_BYTES_MAX)?;
+        let overflow = (0..)
+            .zip(overflow)
+            .map(|(number, part)| row(overflow_key(self.id(), number), record::encode(&part)));
+        Ok([row(record_key(self.id()), encoded)].into_iter().chain(overflow).collect())
+    }
+
+    /// Moves the chunks of the change log, and their locks, into further records.
+    fn split_off_log(&self, prepared: &mut PreparedRecord) -> KvResult<Vec<PreparedRecord>> {
+        let state = self.state.lock();
+        prepared.locks.retain(|(key, _)| !state.log_entry.has(key));
+        let (mut parts, mut bytes) = (Vec::new(), 0);
+        for (key, value) in prepared.writes.extract_if(.., |(key, _)| state.log_entry.has(key)) {
+            let number = bytes / PART_BYTES_MAX;
+            bytes += key.len() + value.as_ref().map_or(0, Value::len);
+            parts.resize_with(number + 1, PreparedRecord::default);
+            parts[number].locks.push((key.clone(), LockMode::NoKeyExclusive));
+            parts[number].writes.push((key, value));
+        }
+        check_size(
+            "the change log of a prepared transaction",
+            bytes as u64,
+            PREPARED_LOG_BYTES_MAX,
+        )?;
+        prepared.overflow = Some(parts.len() as u32);
+        Ok(parts)
     }
 
     /// Index entries and new row ids are written without a lock. With one, the cutoff of an index build meets the transaction
@@ -141,6 +191,7 @@ impl Transaction {
         let prepared = PreparedRecord {
             writes: state.buffer.iter().map(|(key, value)| (key.clone(), value.clone())).collect(),
             locks: locked.iter().map(|held| (held.key.clone(), held.mode)).collect(),
+            overflow: None,
         };
         (prepared, locked)
     }

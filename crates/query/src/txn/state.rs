@@ -5,6 +5,7 @@ use crate::commit::release::Touched;
 use crate::txn::confirmed_reads::Confirmations;
 use crate::txn::duplicate_locks::Duplicates;
 use crate::txn::held_locks::{HeldLock, LockStep};
+use crate::txn::log_entry::LogEntry;
 use crate::txn::parallel_locks::ExpectedLocks;
 use crate::txn::recent::Recent;
 use core_domain::hash::HashMap;
@@ -34,8 +35,7 @@ pub(crate) struct TxnState {
     /// See [`core_domain::KvStatements::pin_statement`].
     pub pinned: Option<SavepointId>,
     pub buffer: WriteBuffer,
-    /// The number of its last chunk in a change log. It never falls.
-    pub last_chunk: u64,
+    pub log_entry: LogEntry,
     pub locked: HashMap<Key, HeldLock>,
     pub locking: Locking,
     pub expected: Option<Box<ExpectedLocks>>,
@@ -92,7 +92,7 @@ pub(crate) struct TxnState {
 impl TxnState {
     pub fn new(options: TxnOptions, held: Arc<Epoch>) -> Self {
         Self {
-            last_chunk: 0,
+            log_entry: LogEntry::default(),
             snapshot: options.as_of,
             pinned: None,
             buffer: WriteBuffer::default(),

@@ -4,17 +4,12 @@ use crate::commit::parts::{LOADED_ROW_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::handoff::log::HINT_BYTES_MAX;
 use crate::txn::large::check_savepoint;
 use crate::txn::transaction::Transaction;
-use core_domain::change_log::chunk_key;
 use core_domain::kv::insert_by_locks;
-use core_domain::{Key, KvError, KvResult, PackedRows, SavepointId, TableId, Value, WaitPolicy};
+use core_domain::{Key, KvError, KvResult, PackedRows, SavepointId, Value, WaitPolicy};
 
 const SYSTEM_SLACK_BYTES: u64 = 4096;
 /// A transaction with no more than this never spills.
 const LIGHT_BYTES: u64 = 64 << 10;
-/// Of a chunk in a change log.
-const CHUNK_BYTES_MAX: usize = 128 << 10;
-/// Extending a chunk copies it, and each savepoint keeps a copy.
-const EXTENDED_BYTES_MAX: usize = 1 << 10;
 
 impl Transaction {
     pub(super) fn has_writes(&self) -> bool {
@@ -49,29 +44,6 @@ impl Transaction {
         Ok(())
     }
 
-    /// Extends the last chunk while that is small and still in the buffer, so that a small transaction writes one key.
-    pub(super) fn append_to_log(&self, log: TableId, bytes: &[u8]) -> KvResult<()> {
-        let id = self.id.get().filter(|_| !self.is_provisional());
-        let id = *id
-            .ok_or_else(|| KvError::Internal(format!("{} cannot write a change log", self.id())))?;
-        for piece in bytes.chunks(CHUNK_BYTES_MAX) {
-            let (key, value) = {
-                let mut state = self.state.lock();
-                let key = chunk_key(log, id, state.last_chunk);
-                match state.buffer.get(&key) {
-                    Some(Some(last)) if last.len() + piece.len() <= EXTENDED_BYTES_MAX => {
-                        (key, [last, piece].concat())
-                    }
-                    _ => {
-                        state.last_chunk += 1;
-                        (chunk_key(log, id, state.last_chunk), piece.to_vec())
-                    }
-                }
-            };
-            self.write(key, Some(value.into()))?;
-        }
-        Ok(())
-    }
     /// Inserts rows whose keys must hold nothing. Returns a key that holds something.
     pub(super) async fn insert_new(
         &self,
@@ -111,6 +83,7 @@ impl Transaction {
         let mut state = self.state.lock();
         check_savepoint(state.sent_upto, savepoint.0)?;
         state.buffer.rollback_to(savepoint);
+        state.log_entry.rollback_to(savepoint);
         state.may_return_to = Some(savepoint);
         Ok(())
     }

@@ -204,6 +204,15 @@ impl KvWrites for Unseen {
         self.inner.delete(key)
     }
 
+    fn append_heading(
+        &self,
+        log: core_domain::TableId,
+        subject: u32,
+        bytes: &[u8],
+    ) -> KvResult<()> {
+        self.inner.append_heading(log, subject, bytes)
+    }
+
     fn append(&self, log: core_domain::TableId, bytes: &[u8]) -> KvResult<()> {
         self.inner.append(log, bytes)
     }
