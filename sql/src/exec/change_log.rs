@@ -7,9 +7,11 @@ use super::context::ExecContext;
 use crate::error::{SqlError, SqlResult};
 use bytes::{Buf, Bytes, BytesMut};
 use catalog::persistence::ObjectKey;
-use catalog::publication::Action;
-use catalog::{Catalog, Oid, TableDescriptor};
+use catalog::publication::{Action, ReplicaIdentity};
+use catalog::rows::RowEncoder;
+use catalog::{Catalog, ColumnId, Oid, TableDescriptor};
 use core_domain::{Key, KvWrites, TableId, Value};
+use datum::Datum;
 use planner::DdlPlan;
 use serde::{Deserialize, Serialize};
 use std::collections::HashSet;
@@ -19,7 +21,8 @@ const LENGTH_BYTES: usize = size_of::<u32>();
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Record {
-    /// Rows as they are stored. An update has no `old` if its replica identity is the same in `new`.
+    /// Rows as they are stored. An update has no `old` if its replica identity is identical in `new`. Outside
+    /// the identity, `old` may have NULLs.
     Row {
         table: Oid,
         action: Action,
@@ -40,17 +43,51 @@ pub(crate) enum Record {
     Schema(Vec<(Key, Option<Value>)>),
     /// A subscription writes what follows.
     Replicated,
+    /// How the table's following changes were published when they were made. Publications can change before the commit.
+    Routes {
+        table: Oid,
+        routes: Vec<LoggedRoute>,
+    },
+}
+
+/// A [`catalog::publication::Route`] that outlasts its publication.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LoggedRoute {
+    pub publication: String,
+    pub actions: Vec<Action>,
+    /// The table that consumers are told of, and the name of its schema.
+    pub relation: Oid,
+    pub schema: String,
+    /// The columns of `relation` that are not sent.
+    pub omitted: Vec<ColumnId>,
+    /// With the OID of its listing.
+    pub filter: Option<(Oid, String)>,
+}
+
+/// Logs one action on one table.
+pub(crate) struct TableLog {
+    log: TableId,
+    table: Oid,
+    action: Action,
+    /// An encoded [`Record::Routes`].
+    routes: Vec<u8>,
+    /// The ordinals by which consumers find a row. `None`: they get all of every old row.
+    pub identity: Option<Vec<usize>>,
 }
 
 impl Record {
     pub fn append_to(&self, log: TableId, txn: &dyn KvWrites) -> SqlResult<()> {
+        Ok(txn.append(log, &self.encode()?)?)
+    }
+
+    fn encode(&self) -> SqlResult<Vec<u8>> {
         let mut bytes = Vec::with_capacity(256);
         bytes.resize(LENGTH_BYTES, 0);
         let mut bytes = postcard::to_extend(self, bytes)
             .map_err(|error| SqlError::internal(error.to_string()))?;
         let length = (bytes.len() - LENGTH_BYTES) as u32;
         bytes[..LENGTH_BYTES].copy_from_slice(&length.to_le_bytes());
-        Ok(txn.append(log, &bytes)?)
+        Ok(bytes)
     }
 
     /// Removes the first record from `entry`, if all of it is there.
@@ -70,16 +107,88 @@ impl Record {
     }
 }
 
-/// The log that takes this action on a row of `table`, if there is one.
-///
-/// # Errors
-/// Those of [`Catalog::publishes`], whether or not there is a log.
-pub(crate) fn log_for(
-    table: &TableDescriptor,
-    action: Action,
-    catalog: &Catalog,
-) -> SqlResult<Option<TableId>> {
-    Ok(catalog.publishes(table, action)?.then(|| log_of(table.database, catalog)).flatten())
+impl LoggedRoute {
+    pub fn all_of(table: &TableDescriptor, catalog: &Catalog) -> Vec<Self> {
+        let routes = catalog
+            .routes(table)
+            .filter(|route| route.publication.via_root || !table.is_partitioned());
+        let logged = routes.map(|route| {
+            let omitted = route.relation.columns.iter().filter(|column| !route.sends(column));
+            Self {
+                publication: route.publication.name.clone(),
+                actions: route.publication.actions.clone(),
+                relation: route.relation.oid,
+                schema: catalog.schema_name(route.relation.schema).unwrap_or_default().to_owned(),
+                omitted: omitted.map(|column| column.id).collect(),
+                filter: route.listing.map(|own| own.oid).zip(route.filter().map(str::to_owned)),
+            }
+        });
+        logged.collect()
+    }
+}
+
+impl TableLog {
+    /// `None` if the action is not published, or the database has no log.
+    ///
+    /// # Errors
+    /// Those of [`Catalog::publishes`], whether or not there is a log.
+    pub fn of(
+        table: &TableDescriptor,
+        action: Action,
+        catalog: &Catalog,
+    ) -> SqlResult<Option<Box<Self>>> {
+        let log = catalog.publishes(table, action)?.then(|| log_of(table.database, catalog));
+        let Some(log) = log.flatten() else { return Ok(None) };
+        let routes =
+            Record::Routes { table: table.oid, routes: LoggedRoute::all_of(table, catalog) }
+                .encode()?;
+        let identity = identity_of(table, catalog);
+        Ok(Some(Box::new(Self { log, table: table.oid, action, routes, identity })))
+    }
+
+    /// What it may append besides the rows.
+    pub fn heading_bytes(&self) -> usize {
+        self.routes.len()
+    }
+
+    /// Leaves out what no consumer gets of an old row.
+    pub fn encode_old(&self, row: &[Datum], encoder: &RowEncoder) -> Value {
+        let Some(identity) = &self.identity else { return encoder.encode(row) };
+        let mut reduced = vec![Datum::Null; row.len()];
+        identity.iter().for_each(|at| reduced[*at] = row[*at].clone());
+        encoder.encode(&reduced)
+    }
+
+    pub fn append_row(
+        &self,
+        old: Option<Value>,
+        new: Option<Value>,
+        txn: &dyn KvWrites,
+    ) -> SqlResult<()> {
+        self.append_routes(txn)?;
+        Record::Row { table: self.table, action: self.action, old, new }.append_to(self.log, txn)
+    }
+
+    fn append_routes(&self, txn: &dyn KvWrites) -> SqlResult<()> {
+        Ok(txn.append_heading(self.log, self.table, &self.routes)?)
+    }
+}
+
+/// A partition may be published with the identity of an ancestor, or with its own and the partition keys.
+fn identity_of(table: &TableDescriptor, catalog: &Catalog) -> Option<Vec<usize>> {
+    let mut all = Vec::new();
+    for own in [table].into_iter().chain(catalog.ancestors(table.oid).map(Arc::as_ref)) {
+        if own.publishing.identity == ReplicaIdentity::Full {
+            return None;
+        }
+        let identity = own.replica_identity_ordinals().unwrap_or_default();
+        for (at, column) in own.columns.iter().enumerate() {
+            if identity.contains(&at) || own.is_partitioned_by(column.id) {
+                all.push(table.column_named(&column.name)?.0);
+            }
+        }
+    }
+    Some(all)
 }
 
 pub(crate) fn log_of(database: Oid, catalog: &Catalog) -> Option<TableId> {
@@ -103,8 +212,16 @@ pub(crate) fn log_schema_change(
         let emptied = changed.filter(|(old, new)| old.id != new.id).map(|(old, _)| old);
         let (named, mut seen) =
             (tables.iter().flat_map(|oid| before.partition_tree(*oid)), HashSet::new());
-        let tables =
-            named.chain(emptied).map(|table| table.oid).filter(|oid| seen.insert(*oid)).collect();
+        let mut tables = Vec::new();
+        for table in named.chain(emptied).filter(|table| seen.insert(table.oid)) {
+            if let Some(own) = TableLog::of(table, Action::Truncate, &before)? {
+                own.append_routes(&*ctx.txn)?;
+                tables.push(table.oid);
+            }
+        }
+        if tables.is_empty() {
+            return Ok(());
+        }
         // New storage changes nothing in how rows are decoded.
         return Record::Truncate { tables, cascade: *cascade, restart_identity: *restart_identity }
             .append_to(log, &*ctx.txn);

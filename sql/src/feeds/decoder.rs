@@ -1,21 +1,23 @@
 //! Turns the entries of a change log into the messages of `pgoutput`.
 //!
 //! An entry is decoded with the catalog from just before its commit, and its own schema changes on top. Its table locks have
-//! kept other transactions from changing its tables since it wrote them.
+//! kept other transactions from changing its tables since it wrote them. They do not cover publications, so the entry itself
+//! says how each change was published.
 
 use super::claim::Claim;
 use super::options::StreamOptions;
-use super::output::TableOutput;
+use super::output::{TableOutput, logged_table};
 use super::position;
 use super::reader::{Entry, Exported, LogReader};
 use crate::error::{SqlError, SqlResult};
-use crate::exec::change_log::Record;
+use crate::exec::change_log::{LoggedRoute, Record};
 use crate::server::Server;
 use crate::session::SessionCore;
 use bytes::Bytes;
 use catalog::publication::Action;
 use catalog::{Catalog, Oid, persistence};
 use core_domain::history::Export;
+use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{Key, TableId, Timestamp, Value};
 use datum::{Lsn, TypeContext};
 use pgstream::pgoutput::Message;
@@ -75,6 +77,8 @@ struct Transaction {
     is_skipped: bool,
     /// Its schema changes that no row has needed yet.
     unapplied: CatalogRecords,
+    /// By table. An entry of format 8 has none, and follows the publications at its commit.
+    routes: HashMap<Oid, Vec<LoggedRoute>>,
 }
 
 /// How the tables of one catalog are sent.
@@ -82,9 +86,14 @@ struct Tables {
     catalog: Arc<Catalog>,
     options: StreamOptions,
     types: TypeContext,
-    outputs: HashMap<Oid, Option<Arc<TableOutput>>>,
+    outputs: HashMap<Oid, CachedOutput>,
     /// By the relation's OID.
     announced: HashMap<Oid, Arc<TableOutput>>,
+}
+
+struct CachedOutput {
+    logged_routes: Option<Vec<LoggedRoute>>,
+    output: Option<Arc<TableOutput>>,
 }
 
 impl Decoder {
@@ -196,6 +205,7 @@ impl Decoder {
                     has_begun: false,
                     is_skipped: false,
                     unapplied,
+                    routes: HashMap::new(),
                 }));
             }
         }
@@ -242,6 +252,11 @@ impl Tables {
             _ if txn.is_skipped => {}
             Record::Replicated => txn.is_skipped = self.options.skips_replicated,
             Record::Schema(records) => txn.unapplied.extend(records),
+            Record::Routes { .. } if is_planted(PlantedBug::PublicationsAreReadAtCommit) => {}
+            Record::Routes { table, mut routes } => {
+                routes.retain(|route| self.options.publications.contains(&route.publication));
+                txn.routes.insert(table, routes);
+            }
             Record::Row { table, action, old, new } => {
                 if let Some(output) = self.output(table, txn)?
                     && let Some(change) = output.change(action, [old, new], &self.types)?
@@ -283,17 +298,20 @@ impl Tables {
         if !txn.unapplied.is_empty() {
             self.follow(&Arc::new(self.catalog.with_records(std::mem::take(&mut txn.unapplied))?));
         }
-        if let Some(known) = self.outputs.get(&table) {
-            return Ok(known.clone());
+        let logged = txn.routes.get(&table);
+        if let Some(known) =
+            self.outputs.get(&table).filter(|own| own.logged_routes.as_ref() == logged)
+        {
+            return Ok(known.output.clone());
         }
-        let unknown =
-            || SqlError::new("XX001", format!("a change log names the unknown table {table}"));
-        let output = TableOutput::new(
-            self.catalog.table(table).ok_or_else(unknown)?,
-            &self.catalog,
-            &self.options,
-        )?;
-        Ok(self.outputs.entry(table).or_insert(output.map(Arc::new)).clone())
+        let table = logged_table(table, &self.catalog)?;
+        let routes = logged.cloned().unwrap_or_else(|| LoggedRoute::all_of(table, &self.catalog));
+        let output = TableOutput::new(table, &routes, &self.catalog, &self.options)?.map(Arc::new);
+        self.outputs.insert(
+            table.oid,
+            CachedOutput { logged_routes: logged.cloned(), output: output.clone() },
+        );
+        Ok(output)
     }
 
     fn announce(&mut self, output: Arc<TableOutput>, txn: &mut Transaction, out: &mut Batch) {

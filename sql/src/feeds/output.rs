@@ -2,9 +2,10 @@
 
 use super::options::StreamOptions;
 use crate::error::{SqlError, SqlResult};
+use crate::exec::change_log::LoggedRoute;
 use crate::exec::outcome::Row;
 use crate::session::reg_name_in;
-use catalog::publication::{Action, ReplicaIdentity, Route};
+use catalog::publication::{Action, ReplicaIdentity};
 use catalog::rows::RowDecoder;
 use catalog::{Catalog, TableDescriptor};
 use core_domain::Value;
@@ -34,43 +35,47 @@ impl TableOutput {
     /// 0A000 if the publications disagree on the columns.
     pub fn new(
         table: &TableDescriptor,
+        routes: &[LoggedRoute],
         catalog: &Arc<Catalog>,
         options: &StreamOptions,
     ) -> SqlResult<Option<Self>> {
-        let routes = catalog
-            .routes(table)
-            .filter(|route| options.publications.contains(&route.publication.name));
-        let routes: Vec<Route<'_>> =
-            routes.filter(|route| route.publication.via_root || !table.is_partitioned()).collect();
-        let Some(top) =
-            routes.iter().min_by_key(|route| catalog.ancestors(route.relation.oid).count())
+        let routes = Vec::from_iter(
+            routes.iter().filter(|route| options.publications.contains(&route.publication)),
+        );
+        let Some(top) = routes.iter().min_by_key(|route| catalog.ancestors(route.relation).count())
         else {
             return Ok(None);
         };
-        let (relation, mut selections) = (top.relation, Vec::new());
-        let schema = catalog.schema_name(relation.schema).unwrap_or_default();
-        for route in routes.iter().filter(|route| route.relation.oid == relation.oid) {
-            if !route.columns().eq(top.columns()) {
+        let (relation, schema) = (logged_table(top.relation, catalog)?, &top.schema);
+        let mut selections = Vec::new();
+        for route in routes.iter().filter(|route| route.relation == relation.oid) {
+            if route.omitted != top.omitted {
                 let message = format!(
                     "cannot use different column lists for table \"{schema}.{}\" in different publications",
                     relation.name
                 );
                 return Err(SqlError::new("0A000", message));
             }
-            let filter = route
-                .filter()
-                .map(|sql| planner::row_filter(catalog, relation, sql))
-                .transpose()?;
-            selections.push((route.publication.actions.clone(), filter));
+            let filter = route.filter.as_ref().map(|(listing, logged)| {
+                // The text of a listing that still exists has followed renames.
+                let listing = relation.publishing.listings.iter().find(|own| own.oid == *listing);
+                let sql = listing.and_then(|own| own.filter.as_deref()).unwrap_or(logged.as_str());
+                planner::row_filter(catalog, relation, sql)
+            });
+            selections.push((route.actions.clone(), filter.transpose()?));
         }
         // As in PostgreSQL, a publication of a partition adds the actions that those of the ancestor lack, without its filter.
-        let all = routes.iter().flat_map(|route| route.publication.actions.iter().copied());
+        let all = routes.iter().flat_map(|route| route.actions.iter().copied());
         let added =
             all.filter(|action| selections.iter().all(|(own, _)| !own.contains(action))).collect();
         selections.push((added, None));
-        let sent = relation.columns.iter().enumerate().filter(|(_, column)| top.sends(column));
+        let sent = relation
+            .columns
+            .iter()
+            .enumerate()
+            .filter(|(_, column)| !top.omitted.contains(&column.id));
         Ok(Some(Self {
-            relation: describe(*top, table, schema, catalog),
+            relation: describe(top, relation, table, catalog),
             catalog: catalog.clone(),
             database: table.database,
             rows: RowDecoder::new(table, relation.ordinals_in(table)),
@@ -184,15 +189,21 @@ impl TableOutput {
     }
 }
 
+/// # Errors
+/// XX001.
+pub(super) fn logged_table(oid: u32, catalog: &Catalog) -> SqlResult<&TableDescriptor> {
+    let unknown = || SqlError::new("XX001", format!("a change log names the unknown table {oid}"));
+    catalog.table(oid).map(Arc::as_ref).ok_or_else(unknown)
+}
+
 /// An ancestor without a replica identity takes that of its partition `table`. That is unique only together with the
 /// partition keys.
 fn describe(
-    route: Route<'_>,
+    route: &LoggedRoute,
+    relation: &TableDescriptor,
     table: &TableDescriptor,
-    schema: &str,
     catalog: &Catalog,
 ) -> Relation {
-    let relation = route.relation;
     let identifying = if relation.replica_identity_ordinals().is_some() { relation } else { table };
     let identity = identifying.replica_identity_ordinals().unwrap_or_default();
     let is_borrowed = identifying.oid != relation.oid && !identity.is_empty();
@@ -201,7 +212,8 @@ fn describe(
             own.column_named(name).is_some_and(|(_, column)| own.is_partitioned_by(column.id))
         })
     };
-    let columns = route.columns().map(|column| Column {
+    let sent = relation.columns.iter().filter(|column| !route.omitted.contains(&column.id));
+    let columns = sent.map(|column| Column {
         is_key: identity.iter().any(|at| identifying.columns[*at].name == column.name)
             || is_borrowed && selects_partition(&column.name),
         name: column.name.clone(),
@@ -210,7 +222,7 @@ fn describe(
     });
     Relation {
         oid: relation.oid,
-        schema: schema.to_owned(),
+        schema: route.schema.clone(),
         name: relation.name.clone(),
         identity: identifying.publishing.identity.letter(),
         columns: columns.collect(),

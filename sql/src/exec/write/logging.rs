@@ -4,12 +4,18 @@ use super::referential::same;
 use super::row::Placed;
 use super::writer::Writer;
 use crate::error::SqlResult;
-use crate::exec::change_log::{Record, log_for};
+use crate::exec::change_log::TableLog;
 use crate::exec::outcome::Row;
 use catalog::publication::Action;
 use core_domain::Key;
+use core_domain::planted::{PlantedBug, is_planted};
 use datum::Datum;
 use std::collections::HashMap;
+use std::sync::OnceLock;
+
+/// A writer's [`TableLog`] for each action, from its first such row on.
+#[derive(Default)]
+pub(crate) struct Logs([OnceLock<Option<Box<TableLog>>>; Action::ALL.len()]);
 
 impl Writer<'_> {
     /// A provisional write is logged when it is merged.
@@ -23,18 +29,23 @@ impl Writer<'_> {
             (Some(_), Some(_)) => Action::Update,
             (Some(_), None) => Action::Delete,
         };
-        let Some(log) = log_for(table, action, &ctx.catalog)?.filter(|_| !ctx.is_provisional)
-        else {
-            return Ok(());
+        let known = &self.logs.0[action as usize];
+        let log = match known.get() {
+            Some(log) => log,
+            None => {
+                let log = TableLog::of(table, action, &ctx.catalog)?;
+                known.get_or_init(|| log)
+            }
         };
-        // A partition may be published with the identity of an ancestor.
-        let key = table.replica_identity_index().filter(|_| table.parent().is_none());
-        let keeps_key = key
-            .zip(old.zip(new))
-            .is_some_and(|(key, (old, new))| same(table, &table.index_ordinals(key), old, new));
-        let [old, new] =
-            [old.filter(|_| !keeps_key), new].map(|row| Some(self.code.encoder.encode(row?)));
-        Record::Row { table: table.oid, action, old, new }.append_to(log, &*ctx.txn)
+        let Some(log) = log.as_ref().filter(|_| !ctx.is_provisional) else { return Ok(()) };
+        // Values that are equal here, such as 1.0 and 1.00, may be two keys for a consumer.
+        let keeps_key = log.identity.as_ref().zip(old.zip(new)).is_some_and(|(key, (old, new))| {
+            key.iter().all(|at| expr::is_identical(&old[*at], &new[*at]))
+                || is_planted(PlantedBug::EqualKeySendsNoOldKey) && same(table, key, old, new)
+        });
+        let encoder = &self.code.encoder;
+        let old = old.filter(|_| !keeps_key).map(|row| log.encode_old(row, encoder));
+        log.append_row(old, new.map(|row| encoder.encode(row)), &*ctx.txn)
     }
 
     /// For rows that are all replaced at once. A consumer applies one change at a time, so a row whose unique value another

@@ -7,13 +7,13 @@
 
 use super::footprint;
 use super::row::{self, EntryChange, Placed, Rules};
-use crate::exec::change_log::{Record, log_for};
+use crate::exec::change_log::TableLog;
 use crate::exec::oltp::project;
 use crate::exec::outcome::Row;
 use crate::exec::point::{PointKey, is_self_contained_or_generated};
 use crate::exec::statistics::activity::Changes;
 use crate::exec::table_code::TableCode;
-use catalog::publication::{self, ReplicaIdentity};
+use catalog::publication;
 use catalog::rows::Lineage;
 use catalog::{Catalog, TableDescriptor};
 use core_domain::{Key, KvTransaction, LockMode, Timestamp, Value};
@@ -32,7 +32,7 @@ pub(crate) struct SingleRow {
     /// The ordinals that its expressions read of the stored row.
     columns: Vec<usize>,
     /// The change log that takes the write.
-    log: Option<(core_domain::TableId, publication::Action)>,
+    log: Option<Box<TableLog>>,
 }
 
 enum Action {
@@ -137,7 +137,14 @@ impl SingleRow {
             WriteOp::Delete(_) => publication::Action::Delete,
             WriteOp::Insert(_) | WriteOp::Merge(_) => publication::Action::Insert,
         };
-        let log = log_for(table, logged, catalog).ok()?.map(|log| (log, logged));
+        let log = TableLog::of(table, logged, catalog).ok()?;
+        // A change to an equal value leaves the index entries alone, and still changes the replica identity.
+        if let (Some(TableLog { identity: Some(identity), .. }), Action::Update { set, .. }) =
+            (log.as_deref(), &action)
+            && set.iter().any(|(ordinal, _)| identity.contains(ordinal))
+        {
+            return None;
+        }
         Some(Self { table: table.clone(), action, output, columns: Vec::new(), log })
     }
 
@@ -164,7 +171,8 @@ impl SingleRow {
     pub fn run(&self, with: &Execution<'_>) -> Option<Option<Row>> {
         let (mut writes, mut old) = (Writes::new(), None);
         let mut lock = |key, mode| {
-            with.lock(key, mode).inspect(|(_, stored)| old = self.log.map(|_| stored.clone()))
+            with.lock(key, mode)
+                .inspect(|(_, stored)| old = self.log.as_ref().map(|_| stored.clone()))
         };
         let row = match &self.action {
             Action::Lock { key, mode } => {
@@ -184,22 +192,21 @@ impl SingleRow {
         let output = output.transpose().ok()?;
         let bytes =
             writes.iter().map(|(key, value)| key.len() + value.as_ref().map_or(0, Value::len));
-        if bytes.sum::<usize>() + old.as_ref().map_or(0, Value::len) > with.bytes_max {
+        let logged = old.as_ref().map_or(0, Value::len)
+            + self.log.as_deref().map_or(0, TableLog::heading_bytes);
+        if bytes.sum::<usize>() + logged > with.bytes_max {
             return None;
         }
         // Only a transaction that has ended refuses these, and it refuses the ordinary way as well.
-        if let Some((log, action)) = self.log {
+        if let Some(log) = &self.log {
             let new = writes
                 .iter()
                 .find(|(key, _)| key.index() == Some(catalog::table::ROWS_INDEX))
                 .and_then(|(_, row)| row.clone());
-            // An update here changes no unique value.
-            let old = old.filter(|_| {
-                new.is_none() || self.table.publishing.identity == ReplicaIdentity::Full
-            });
-            Record::Row { table: self.table.oid, action, old, new }
-                .append_to(log, with.txn)
-                .ok()?;
+            if log.identity.is_some() {
+                old = self.deletes().then(|| log.encode_old(&row, &with.code.encoder));
+            }
+            log.append_row(old, new, with.txn).ok()?;
         }
         for (key, value) in writes {
             match value {

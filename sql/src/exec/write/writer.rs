@@ -1,6 +1,7 @@
 //! Rows and index entries of one table: the level below SQL's statements.
 
 use super::lines::KeyLines;
+use super::logging::Logs;
 use super::postponed::Postponed;
 use super::referential::Effects;
 use super::row::{self, EntryChange, Placed, Rules};
@@ -34,6 +35,7 @@ pub(crate) struct Writer<'a> {
     pub unchecked: exclusion::Unchecked,
     /// A vector index that is behind, and the rows for which the statement has yet to wait.
     pub in_long_queue: Mutex<Option<(catalog::Oid, u32)>>,
+    pub logs: Logs,
 }
 
 #[derive(Clone, Copy)]
@@ -71,6 +73,7 @@ impl<'a> Writer<'a> {
             read_at_mark: None,
             unchecked: exclusion::Unchecked::default(),
             in_long_queue: Mutex::default(),
+            logs: Logs::default(),
         }
     }
 
