@@ -135,6 +135,10 @@ impl Claim {
         &self.shared.server
     }
 
+    pub fn slot_name(&self) -> &str {
+        &self.shared.name
+    }
+
     pub fn progress(&self) -> parking_lot::MutexGuard<'_, Progress> {
         self.shared.progress.lock()
     }
@@ -232,8 +236,8 @@ impl Shared {
             true => slots::remove(&*txn, name).await?,
             false => store::put_record(&*txn, slots::key(name), &slot)?,
         }
+        let hold = if self.server.has_gap(&slot).await? { None } else { hold };
         txn.commit().await?;
-        let hold = hold.filter(|_| slot.recovery == self.server.config.cluster_view.recovery());
         Ok((slot, hold))
     }
 }

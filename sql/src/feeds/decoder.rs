@@ -7,8 +7,8 @@
 use super::claim::Claim;
 use super::options::StreamOptions;
 use super::output::{TableOutput, logged_table};
-use super::position;
 use super::reader::{Entry, Exported, LogReader};
+use super::{position, slots};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::change_log::{LoggedRoute, Record};
 use crate::server::Server;
@@ -33,6 +33,7 @@ type CatalogRecords = BTreeMap<Key, Option<Value>>;
 pub(crate) struct Decoder {
     server: Arc<Server>,
     core: Arc<SessionCore>,
+    slot: String,
     log: TableId,
     reader: LogReader,
     /// Every transaction that commits below it has been decoded, or is not wanted.
@@ -126,6 +127,7 @@ impl Decoder {
         let (outputs, announced) = Default::default();
         let decoder = Self {
             core: core.clone(),
+            slot: claim.slot_name().to_owned(),
             reader: LogReader::new(log, restart, restart),
             limit: Lsn(u64::MAX),
             committed: catalog.clone(),
@@ -221,6 +223,9 @@ impl Decoder {
             let before = self.committed.clone();
             self.committed = Arc::new(before.with_records(first.remove())?);
             self.warn_of_missing_publications(Some(&before));
+        }
+        if slots::is_abandoned(self.log, self.core.database_oid, &self.committed) {
+            return Err(slots::lost(&self.slot));
         }
         self.tables.follow(&self.committed);
         Ok(())

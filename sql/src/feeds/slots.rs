@@ -11,10 +11,11 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::change_log::log_of;
 use crate::jobs::store;
 use crate::server::Server;
-use catalog::Oid;
 use catalog::bootstrap::BOOTSTRAP_ROLE;
 use catalog::feeds::{Slot, SlotHolder, SlotInfo};
+use catalog::{Catalog, Oid};
 use core_domain::history::{encode_hold, slot_hold_key};
+use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{Key, KvTransaction, Span, TableId, Timestamp};
 use datum::Lsn;
 use std::time::Duration;
@@ -80,8 +81,14 @@ pub(super) fn live_holder(slot: &Slot, now: Timestamp) -> Option<&SlotHolder> {
 
 pub(super) fn lost(name: &str) -> SqlError {
     SqlError::new("55000", format!("can no longer access replication slot \"{name}\""))
-        .with_detail("It lagged by more than slot_lag_max, or while a disk was nearly full, or the cluster was recovered.")
+        .with_detail("It lagged by more than slot_lag_max, or while a disk was nearly full, or the cluster was recovered or restored.")
         .with_hint("Drop the slot, and copy the tables again.")
+}
+
+/// Whether the database exists, and its writers do not append to `log`.
+pub(super) fn is_abandoned(log: TableId, database: Oid, catalog: &Catalog) -> bool {
+    catalog.database(database).is_some_and(|own| own.change_log != Some(log))
+        && !is_planted(PlantedBug::SlotSurvivesRestore)
 }
 
 /// Keeps other transactions from adding slots and from dropping logs. `txn` then reads at a new snapshot.
@@ -117,7 +124,19 @@ impl Server {
         txn: &dyn KvTransaction,
     ) -> SqlResult<Option<Timestamp>> {
         let hold = store::read_record(txn, &slot_hold_key(&slot.name)).await?;
-        Ok(hold.filter(|_| slot.recovery == self.config.cluster_view.recovery()))
+        Ok(if self.has_gap(slot).await? { None } else { hold })
+    }
+
+    /// Whether the slot's log lacks changes, after a recovery or RESTORE CLUSTER.
+    pub(super) async fn has_gap(&self, slot: &Slot) -> SqlResult<bool> {
+        if self.catalog.is_outdated() {
+            self.catalog.catch_up().await?;
+        }
+        let is_cut_off = |catalog: &Catalog| is_abandoned(slot.log, slot.database, catalog);
+        // The slot may be newer than the catalog that this node knows.
+        Ok(slot.recovery != self.config.cluster_view.recovery()
+            || is_cut_off(&*self.catalog.current().await?)
+                && is_cut_off(&*self.catalog.refresh().await?))
     }
 
     /// As of now, whatever the caller's snapshot is.

@@ -203,18 +203,18 @@ async fn expire(server: &Server, name: &str) -> SqlResult<()> {
     };
     let hold = slots::raise_hold(&*txn, name, Timestamp::ZERO).await?;
     let ago = |age: Duration| server.timeline().rewind(Timestamp(txn.id().0), age);
-    let is_recovered = slot.recovery != server.config.cluster_view.recovery();
+    let has_gap = server.has_gap(&slot).await?;
     if slot.is_temporary && slot.heartbeat < ago(ABANDONED_AFTER)
         || server.catalog.refresh().await?.database(slot.database).is_none()
     {
         slots::remove(&*txn, name).await?;
     } else if hold.is_some_and(|hold| {
-        is_recovered || hold < ago(server.settings.current().duration("slot_lag_max"))
+        has_gap || hold < ago(server.settings.current().duration("slot_lag_max"))
     }) {
         txn.delete(slot_hold_key(name))?;
         tracing::warn!(
             slot = name,
-            "a replication slot is lost: it lags by more than slot_lag_max, or the cluster was recovered"
+            "a replication slot is lost: it lags by more than slot_lag_max, or the cluster was recovered or restored"
         );
     }
     Ok(txn.commit().await.map(drop)?)

@@ -291,7 +291,23 @@ impl CatalogChange {
         for table in restored.tables.iter().filter(|_| *source.selection != Selection::Cluster) {
             restored.conversions.extend(self.convert_table(*table, &mut restored.identifiers)?);
         }
+        restored.tables.iter().for_each(|table| self.warn_of_unsent_rows(*table));
         Ok(restored)
+    }
+
+    /// A table can be restored into a publication of all tables, or of its schema.
+    fn warn_of_unsent_rows(&mut self, table: Oid) {
+        let catalog = &self.catalog;
+        let Some(table) = catalog.table(table) else { return };
+        let has_slots =
+            catalog.database(table.database).is_some_and(|own| own.change_log.is_some());
+        if has_slots && catalog.routes(table).next().is_some() {
+            let message = format!(
+                "change feeds do not send the rows of the restored table \"{}\": their consumers must copy it again",
+                table.name
+            );
+            self.notices_push("01000", message, None);
+        }
     }
 
     fn restore_cluster(
@@ -309,6 +325,9 @@ impl CatalogChange {
         }
         let before = std::mem::replace(&mut self.catalog, source.catalog.clone());
         (self.catalog.version, self.catalog.next_oid) = (before.version, before.next_oid);
+        // Their slots are lost: no log has the restored rows.
+        let logs = before.databases().filter_map(|database| database.change_log);
+        self.update.dropped_spans.extend(logs.map(|log| Span::prefix(Key::table_prefix(log))));
         for database in &source.databases {
             self.alter_database(database.oid, |database| {
                 (database.group, database.change_log) = (reservation.groups[&database.group], None);
