@@ -7,6 +7,7 @@ use crate::privileges::is_initial_schema;
 use crate::virtual_tables::class;
 use crate::{Catalog, CatalogError, Oid, Result, Securable};
 use core_domain::TableId;
+use core_domain::planted::{PlantedBug, is_planted};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -53,7 +54,8 @@ impl CatalogChange {
         let original = original.ok_or_else(|| CatalogError::no_database(&template.to_string()))?;
         let selection =
             Selection::Database { name: original.name.clone(), new_name: Some(name.to_owned()) };
-        let source = Source::new(&catalog, &selection, &[], true, finder)?;
+        let mut source = Source::new(&catalog, &selection, &[], true, finder)?;
+        source.is_backup = is_planted(PlantedBug::ClonedRowsNeverExpire);
         let reservation = self.reserve(&source)?;
         let row_id_min = catalog.tables_of(template).map(|table| table.row_id_min).max();
         let restored = self.restore(&source, &reservation, row_id_min.unwrap_or(0), true)?;
@@ -65,8 +67,34 @@ impl CatalogChange {
         self.drop_comments(class::DATABASE, database, None);
         self.drop_acls(Securable::Database(database));
         self.alter_database(database, |own| own.owner = owner)?;
+        if owner != original.owner && catalog.routines_of(template).next().is_some() {
+            self.pause_expiry_of_others(&restored.tables, owner)?;
+        }
         self.update.new_groups.extend(reservation.groups());
         let originals = source.storage(&reservation).into_iter().map(|(old, new)| (new, old));
         Ok(DatabaseCopy { originals: originals.collect(), restored })
+    }
+
+    /// The copy's `owner` can replace the functions in `public`, which expiry would call as each table's owner. A superuser's job
+    /// lends them no privileges.
+    fn pause_expiry_of_others(&mut self, tables: &[Oid], owner: Oid) -> Result<()> {
+        for oid in tables {
+            let mut table = self.edit_table(*oid)?;
+            let is_superuser = |role| self.catalog.role(role).is_some_and(|own| own.superuser);
+            if table.expires_rows()
+                && table.owner != owner
+                && !is_superuser(owner)
+                && !is_superuser(table.owner)
+            {
+                table.pause_expiry();
+                let message = format!(
+                    "the copy of table \"{}\" keeps its expired rows until its owner resets the option ttl_pause",
+                    table.name
+                );
+                self.notices_push("01000", message, None);
+                self.put_table(table);
+            }
+        }
+        Ok(())
     }
 }

@@ -111,6 +111,8 @@ pub struct Source<'a> {
     dependents: Vec<Object>,
     /// The backup is of the cluster that restores it.
     is_same_cluster: bool,
+    /// False for a template database.
+    pub(super) is_backup: bool,
 }
 
 impl Selection {
@@ -179,7 +181,16 @@ impl<'a> Source<'a> {
             tables.sort_by_key(|table| table.oid);
             tables.dedup_by_key(|table| table.oid);
         }
-        Ok(Self { catalog, selection, databases, tables, named, dependents, is_same_cluster })
+        Ok(Self {
+            catalog,
+            selection,
+            databases,
+            tables,
+            named,
+            dependents,
+            is_same_cluster,
+            is_backup: true,
+        })
     }
 
     /// Where the rows of each selected table go, by its storage id in the backup.
@@ -259,7 +270,7 @@ impl CatalogChange {
         };
         let mut tables: Vec<TableDescriptor> = source.tables.iter().map(placed).collect();
         // The restore may be meant to bring back rows that have expired.
-        for table in tables.iter_mut().filter(|table| table.expires_rows()) {
+        for table in tables.iter_mut().filter(|table| source.is_backup && table.expires_rows()) {
             table.pause_expiry();
             self.notices_push("01000", format!("the restored table \"{}\" keeps its expired rows until you reset its option ttl_pause", table.name), None);
         }
