@@ -202,6 +202,8 @@ pub struct Session {
     routines: routines::Routines,
     /// It applies a subscription.
     is_subscriber: bool,
+    /// Keeps the snapshot of CREATE_REPLICATION_SLOT from garbage collection until the next command, as in PostgreSQL.
+    exported_snapshot: Option<Arc<dyn core_domain::KvTransaction>>,
     /// Takes the session's place while that is lent to routines.
     stand_in: Option<Box<Session>>,
     is_stand_in: bool,
@@ -265,6 +267,7 @@ impl Session {
             bets: recent::Bets::default(),
             index_job: None,
             is_subscriber: false,
+            exported_snapshot: None,
             routines: routines::Routines::default(),
             stand_in: None,
             is_stand_in,

@@ -10,6 +10,7 @@ use crate::feeds::options::StreamOptions;
 use crate::feeds::stream::ChangeStream;
 use crate::feeds::{creation, position};
 use catalog::{Catalog, Rights};
+use core_domain::TxnOptions;
 use datum::{Datum, SqlType};
 use futures::future::BoxFuture;
 use pgstream::{Command, Snapshot};
@@ -63,6 +64,7 @@ impl Session {
         text: &'a str,
     ) -> BoxFuture<'a, SqlResult<Option<Reply>>> {
         Box::pin(async move {
+            self.exported_snapshot = None;
             let Some(command) = Command::parse(text).inspect_err(|_| self.fail())? else {
                 return Ok(None);
             };
@@ -109,11 +111,18 @@ impl Session {
             }
             Command::CreateSlot { name, plugin, is_temporary, snapshot } => {
                 self.check_block_for(snapshot)?;
+                // The slot's own hold moves on while nothing is published.
+                let as_of = Some(server.kv.now().await?);
+                let held = server
+                    .kv
+                    .begin(TxnOptions { read_only: true, as_of, ..TxnOptions::default() })
+                    .await?;
                 let start = creation::create(&server, &core, &name, &plugin, is_temporary).await?;
                 let id = start.0.to_string();
                 if snapshot == Snapshot::Use {
                     self.import_snapshot(&id).await?;
                 }
+                self.exported_snapshot = (snapshot == Snapshot::Export).then_some(held);
                 let exported = if snapshot == Snapshot::Export { id.into() } else { Datum::Null };
                 let row = [
                     name.into(),
