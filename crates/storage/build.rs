@@ -1,15 +1,17 @@
-//! Compiles the encrypting file system against the headers of the RocksDB that is linked.
+//! Compiles the file systems against the headers of the RocksDB that is linked.
 
-const SOURCE: &str = "src/rocks_engine/encrypted_env.cc";
+const SOURCES: [&str; 2] = ["src/rocks_engine/encrypted_env.cc", "src/rocks_engine/gated_env.cc"];
 
 fn main() {
-    println!("cargo::rerun-if-changed={SOURCE}");
+    for source in SOURCES {
+        println!("cargo::rerun-if-changed={source}");
+    }
     let rocksdb = std::env::var("DEP_ROCKSDB_CARGO_MANIFEST_DIR").expect("librocksdb-sys sets it");
     cc::Build::new()
         .cpp(true)
         .std("c++20")
         .define("NDEBUG", "1")
         .flag(format!("-isystem{rocksdb}/rocksdb/include"))
-        .file(SOURCE)
-        .compile("encrypted_env");
+        .files(SOURCES)
+        .compile("file_systems");
 }

@@ -1,4 +1,4 @@
-//! Starts admission control, and tells it how far compactions are behind.
+//! Starts admission control, and tells it how far compactions are behind. The same loop has the engine guard its disk's reserve.
 
 use core_domain::Live;
 use core_domain::blocking::spawn_blocking;
@@ -20,7 +20,10 @@ async fn watch_compactions(engine: Weak<dyn Engine>, threshold: Live<f64>) {
         tokio::time::sleep(BACKLOG_INTERVAL).await;
         let Some(engine) = engine.upgrade() else { return };
         // RocksDB takes a lock that a flush may hold.
-        let read = spawn_blocking(move || engine.compaction_backlog());
+        let read = spawn_blocking(move || {
+            engine.guard_reserve();
+            engine.compaction_backlog()
+        });
         let Ok(backlog) = read.await else { return };
         let was_slowed = writes.bytes_per_second().is_some();
         writes.set_backlog(backlog / threshold.get());

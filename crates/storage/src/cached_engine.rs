@@ -17,6 +17,7 @@ use crate::gc::Garbage;
 use crate::hidden_part::HiddenPart;
 use crate::key_cache::KeyCache;
 use crate::row_cache::RowCache;
+use crate::space::Claim;
 use bytes::Bytes;
 use std::path::Path;
 use std::sync::Arc;
@@ -122,6 +123,18 @@ impl<E: Engine> Engine for CachedEngine<E> {
 
     fn is_nearly_full(&self) -> bool {
         self.inner.is_nearly_full()
+    }
+
+    fn has_room(&self, claim: Claim, bytes: u64) -> bool {
+        self.inner.has_room(claim, bytes)
+    }
+
+    fn guard_reserve(&self) {
+        self.inner.guard_reserve();
+    }
+
+    fn reclaim(&self) -> StorageResult<()> {
+        self.inner.reclaim()
     }
 
     fn compaction_backlog(&self) -> f64 {

@@ -16,6 +16,7 @@ use crate::hidden_part::HiddenPart;
 use crate::key_cache::KeyCache;
 use crate::keyspace::SUFFIX;
 use crate::row_cache::RowCache;
+use crate::space::Claim;
 use bytes::Bytes;
 use std::path::Path;
 use std::sync::Arc;
@@ -274,6 +275,19 @@ pub trait Engine: EngineReader + 'static {
     /// the system.
     fn is_nearly_full(&self) -> bool {
         false
+    }
+
+    /// Whether `claim` may take `bytes` more of the disk. Cheap while the disk has ample room.
+    fn has_room(&self, _claim: Claim, _bytes: u64) -> bool {
+        true
+    }
+
+    /// Restores the ballast, and pauses or resumes compactions as the free space requires. Call it several times a second.
+    fn guard_reserve(&self) {}
+
+    /// If space is low, compacts some files that may hold garbage. Blocks until that is done.
+    fn reclaim(&self) -> StorageResult<()> {
+        Ok(())
     }
 
     /// How far compactions are behind. From 1.0 on, the engine itself slows every write.

@@ -5,6 +5,7 @@
 //! recovery does not find it. So the failure never becomes a value that a caller could ignore. The next start recovers from
 //! what is on the disk.
 
+use crate::disk_gate::DiskGate;
 use std::fmt::Display;
 use std::fs::{self, File};
 use std::io::Write;
@@ -37,13 +38,16 @@ impl<T, E: Display> OrStop<T> for Result<T, E> {
 }
 
 /// Durably gives the file `name` in `dir` this content. A crash leaves either the old file or the whole new one.
-/// A failure ends the process.
+/// It waits while the disk is full. Any other failure ends the process.
 pub fn replace_file(dir: &Path, name: &str, content: &[u8]) {
     let (path, partial) = (dir.join(name), dir.join(format!("{name}.partial")));
-    File::create(&partial)
-        .and_then(|mut file| file.write_all(content).and_then(|()| file.sync_all()))
-        .and_then(|()| fs::rename(&partial, &path))
-        .or_stop(path.display());
+    let write = || {
+        let mut file = File::create(&partial)?;
+        file.write_all(content)?;
+        file.sync_all()?;
+        fs::rename(&partial, &path)
+    };
+    DiskGate::new(dir).persist(write).or_stop(path.display());
     sync_directory(dir);
 }
 

@@ -35,6 +35,7 @@ use crate::keyspace::{
     SUFFIX, end_of_family, has_suffix, span_bounds, txn_timestamp, version_timestamp,
 };
 use crate::mvcc;
+use crate::space::Claim;
 use core_domain::hash::HashMap;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::probes::CodeProbe;
@@ -57,6 +58,12 @@ const BATCH_VERSIONS_MAX: usize = 1000;
 const BATCH_KEYS_MAX: usize = 10_000;
 /// A sweep that deleted so many versions is followed by a compaction of its span.
 const COMPACT_VERSIONS_MIN: u64 = 1000;
+/// While space is low, so is one that deleted so many bytes.
+const COMPACT_BYTES_MIN: u64 = 256 << 10;
+/// A sweep takes room until its span is compacted. While space is low, it stops for that after so many batches,
+const LOW_SPACE_BATCHES_MAX: usize = 256;
+/// or after so many if it has no room at all.
+const NO_SPACE_BATCHES_MAX: usize = 8;
 /// What erased spans may go on taking, all together, in files that hold other things, too: to rewrite these at
 /// once would take the disk and the processor from whoever loads the next table.
 const ERASED_BYTES_MAX: u64 = 32 << 20;
@@ -234,6 +241,11 @@ impl Garbage {
         self.removed.lock().push((first.to_vec(), [last, &[0]].concat()));
     }
 
+    /// All versions between these engine keys have been deleted, and others may have taken their place.
+    pub(crate) fn note_overwritten(&self, start: &[u8], end: &[u8]) {
+        self.remains.lock().push((start.to_vec(), end.to_vec()));
+    }
+
     /// Versions and records dropped since the start.
     pub fn dropped(&self) -> u64 {
         self.dropped.load(Ordering::Relaxed)
@@ -283,11 +295,17 @@ pub fn collect(engine: &dyn Engine) -> StorageResult<u64> {
     if let Some(index) = engine.change_index() {
         index.maintain(threshold);
     }
+    let is_space_low = !engine.has_room(Claim::Garbage, 0);
+    // First, because deleting files needs no room.
+    give_back(engine, is_space_low)?;
+    engine.reclaim()?;
     let (mut dropped, mut sparse) = (0, Vec::new());
-    for run in garbage.take_ripe(threshold) {
-        let swept = sweep(engine, &run, threshold)?;
-        dropped += swept;
-        if swept >= COMPACT_VERSIONS_MIN {
+    for mut run in garbage.take_ripe(threshold) {
+        let swept = sweep(engine, &mut run, threshold, is_space_low)?;
+        dropped += swept.versions;
+        if swept.versions >= COMPACT_VERSIONS_MIN
+            || is_space_low && swept.bytes >= COMPACT_BYTES_MIN
+        {
             sparse.push(run);
         }
     }
@@ -295,7 +313,6 @@ pub fn collect(engine: &dyn Engine) -> StorageResult<u64> {
     for run in sparse {
         engine.compact(Cf::Data, &run.start, &run.upper())?;
     }
-    give_back(engine)?;
     if let Some(cache) = engine.row_cache() {
         cache.sweep_some();
     }
@@ -305,7 +322,7 @@ pub fn collect(engine: &dyn Engine) -> StorageResult<u64> {
 
 /// The room of erased spans: whole files at once; what else files hold of them when it is much or the disk nearly
 /// full, or by the compactions that come anyway.
-fn give_back(engine: &dyn Engine) -> StorageResult<()> {
+fn give_back(engine: &dyn Engine, is_space_low: bool) -> StorageResult<()> {
     let garbage = engine.garbage();
     let erased = std::mem::take(&mut *garbage.erased.lock());
     let mut remains = garbage.remains.lock();
@@ -317,7 +334,9 @@ fn give_back(engine: &dyn Engine) -> StorageResult<()> {
         engine.write(again, false)?;
         remains.push((start, end));
     }
-    remains.extend(take_emptied(engine)?);
+    remains.extend(take_emptied(engine, is_space_low)?);
+    remains.sort();
+    remains.dedup();
     let mut taken = 0;
     let mut left = Vec::new();
     for (start, end) in remains.drain(..) {
@@ -325,7 +344,8 @@ fn give_back(engine: &dyn Engine) -> StorageResult<()> {
         taken += bytes;
         left.extend((bytes > 0).then_some((start, end)));
     }
-    if taken < ERASED_BYTES_MAX && !engine.is_nearly_full() {
+    let taken_max = if is_space_low { COMPACT_BYTES_MIN } else { ERASED_BYTES_MAX };
+    if taken < taken_max && !engine.is_nearly_full() {
         *remains = left;
         return Ok(());
     }
@@ -334,8 +354,8 @@ fn give_back(engine: &dyn Engine) -> StorageResult<()> {
 }
 
 /// The noted spans that have no version left, joined where none lies between them. Their deletions would otherwise stay in the
-/// first levels, far above the ingested rows that they hide.
-fn take_emptied(engine: &dyn Engine) -> StorageResult<Vec<Bounds>> {
+/// first levels, far above the ingested rows that they hide. While space is low, the spans that have other versions count too.
+fn take_emptied(engine: &dyn Engine, is_space_low: bool) -> StorageResult<Vec<Bounds>> {
     let is_empty = |lower: &[u8], upper: &[u8]| {
         let (lower, upper) = (Some(lower.to_vec()), Some(upper.to_vec()));
         let options = IterOptions { lower, upper, bulk: true, ..IterOptions::default() };
@@ -347,7 +367,7 @@ fn take_emptied(engine: &dyn Engine) -> StorageResult<Vec<Bounds>> {
     removed.sort();
     let mut emptied: Vec<Bounds> = Vec::new();
     for (start, end) in removed {
-        if !is_empty(&start, &end)? {
+        if !is_space_low && !is_empty(&start, &end)? {
             continue;
         }
         match emptied.last_mut() {
@@ -360,27 +380,49 @@ fn take_emptied(engine: &dyn Engine) -> StorageResult<Vec<Bounds>> {
     Ok(emptied)
 }
 
+/// What a sweep has deleted.
+#[derive(Default)]
+struct Swept {
+    versions: u64,
+    bytes: u64,
+}
+
 /// Deletes every tombstone of `run` that is the newest version at or below `threshold`, together
-/// with all that is older.
-fn sweep(engine: &dyn Engine, run: &Run, threshold: Timestamp) -> StorageResult<u64> {
+/// with all that is older. If it stops early, it shortens `run` and notes the rest.
+fn sweep(
+    engine: &dyn Engine,
+    run: &mut Run,
+    threshold: Timestamp,
+    is_space_low: bool,
+) -> StorageResult<Swept> {
     let garbage = engine.garbage();
-    let mut dropped = 0;
+    let (mut swept, mut batches) = (Swept::default(), 0);
     let mut left: Option<Run> = None;
     let mut from = Some(run.start.clone());
     while let Some(lower) = from {
+        if is_space_low && batches >= LOW_SPACE_BATCHES_MAX
+            || batches >= NO_SPACE_BATCHES_MAX && !engine.has_room(Claim::Cleanup, 0)
+        {
+            let next = lower[..lower.len() - SUFFIX].to_vec();
+            garbage.note(Run { start: next.clone(), ..run.clone() });
+            run.end = next;
+            break;
+        }
         let _alone = garbage.rewriting();
         let mut batch = WriteBatch::new();
-        from = gather(engine, lower, run.upper(), threshold, &mut batch, &mut left)?;
-        dropped += batch.ops().len() as u64;
+        from =
+            gather(engine, lower, run.upper(), threshold, &mut batch, &mut left, &mut swept.bytes)?;
+        swept.versions += batch.ops().len() as u64;
+        batches += 1;
         if !batch.is_empty() {
             engine.write(batch, false)?;
         }
     }
-    garbage.dropped.fetch_add(dropped, Ordering::Relaxed);
+    garbage.dropped.fetch_add(swept.versions, Ordering::Relaxed);
     if let Some(left) = left {
         garbage.note(left);
     }
-    Ok(dropped)
+    Ok(swept)
 }
 
 /// One batch of a sweep; where the next one begins. Tombstones that are too young are added to
@@ -392,6 +434,7 @@ fn gather(
     threshold: Timestamp,
     batch: &mut WriteBatch,
     left: &mut Option<Run>,
+    deleted_bytes: &mut u64,
 ) -> StorageResult<Option<Vec<u8>>> {
     let options =
         IterOptions { lower: Some(lower), upper: Some(upper), bulk: true, ..Default::default() };
@@ -433,6 +476,7 @@ fn gather(
             let hides = first_below || !is_planted(PlantedBug::TombstoneDroppedEarly);
             if deleting && hides {
                 CodeProbe::TombstoneCollected.reach();
+                *deleted_bytes += cursor.value().len() as u64;
                 batch.delete(Cf::Data, at.to_vec());
             }
         }
@@ -442,7 +486,7 @@ fn gather(
     Ok(None)
 }
 
-fn is_tombstone(stored: &[u8]) -> bool {
+pub(crate) fn is_tombstone(stored: &[u8]) -> bool {
     mvcc::is_deletion(stored) || is_hidden_deletion(stored)
 }
 

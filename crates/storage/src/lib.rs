@@ -1,9 +1,10 @@
 //! Ordered versioned bytes on disk.
 //!
 //! ```text
-//! ballast.rs       room that is given back to a store whose disk is full when it starts
+//! ballast.rs       room that is given back to a store whose disk is full
 //! cached_engine.rs the caches and the change index, in front of any engine
 //! change_index.rs  which keys were written lately
+//! disk_gate.rs     decides which writes may take the last room on the disk
 //! export.rs        committed versions, for backups and checksums
 //! fail_stop.rs     ends the process when a write, sync or rename fails
 //! file_keys.rs     which encryption key each file has
@@ -33,6 +34,7 @@ mod ballast;
 mod cached_engine;
 mod change_index;
 pub mod crash_engine;
+mod disk_gate;
 pub mod engine;
 pub mod error;
 mod export;
@@ -55,6 +57,7 @@ mod sync_mark;
 pub use cached_engine::{CachedEngine, ROW_CACHE_BYTES_DEFAULT};
 pub use change_index::{ChangeIndex, Changed};
 pub use crash_engine::CrashEngine;
+pub use disk_gate::DiskGate;
 pub use engine::{
     BatchOp, Cf, DamagedFile, Engine, EngineIterator, EngineMetric, EngineReader, IterOptions,
     WriteBatch,
@@ -69,6 +72,6 @@ pub use key_cache::KeyCache;
 pub use lookup::Lookup;
 pub use rocks_engine::{RocksEngine, RocksOptions};
 pub use row_cache::RowCache;
-pub use space::{Space, space_of};
+pub use space::{Claim, Space, space_of};
 pub use span_reader::SpanReader;
 pub use sync_mark::{LogLoss, LossKind};

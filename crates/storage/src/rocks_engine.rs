@@ -7,7 +7,7 @@
 //! Each sync is numbered in RocksDB's default family, so that a log that has lost synced writes is
 //! noticed at the next start (`sync_mark.rs`).
 //!
-//! A write, sync or flush that fails ends the process (`writes.rs`).
+//! A write, sync or flush that fails ends the process (`writes.rs`). None fails for lack of space (`disk_gate.rs`).
 //!
 //! Memory is bounded by `RocksOptions`: one cache for all blocks, indexes and filters, one budget
 //! for all memory tables.
@@ -17,8 +17,10 @@ mod c_api;
 mod cursors;
 mod damage;
 mod encrypted_env;
+mod gated_env;
 mod idle_cursors;
 mod ingestion;
+mod low_space;
 mod metrics;
 mod options;
 mod rotation;
@@ -27,7 +29,7 @@ mod writes;
 
 pub use rotation::Rewrite;
 
-use crate::ballast::Ballast;
+use crate::disk_gate::DiskGate;
 use crate::engine::{
     BatchOp, Cf, DamagedFile, Engine, EngineIterator, EngineReader, IterOptions, WriteBatch,
 };
@@ -35,7 +37,7 @@ use crate::error::{StorageError, StorageResult};
 use crate::fail_stop::OrStop;
 use crate::gc::{Filter, Garbage};
 use crate::hidden_part::HiddenPart;
-use crate::space::{Space, space_of};
+use crate::space::{Claim, RESERVE_BYTES_MAX, Space, space_of};
 use crate::sync_mark::{LogLoss, LossKind, MarkFile, Replayed, Synced, set_logs_aside};
 use bytes::Bytes;
 use cursors::RocksIterator;
@@ -43,6 +45,7 @@ use damage::{Findings, NamedRecords};
 use encryption::{Keyring, Keys};
 use idle_cursors::IdleCursors;
 use ingestion::Ingestion;
+use low_space::LowSpace;
 use options::{database_options, family_options};
 use parking_lot::{Mutex, RwLock};
 use rocksdb::compaction_filter::CompactionFilter;
@@ -61,9 +64,6 @@ use writes::{TABLE_FILES, Writes, flush};
 /// Families are made when it is opened, and never later.
 type Db = DBWithThreadMode<SingleThreaded>;
 
-/// What is kept free for compactions, at most. Several large ones at once may need more.
-const COMPACTED_BYTES_MAX: u64 = 1 << 30;
-
 /// Limits of one store.
 #[derive(Clone, Debug)]
 pub struct RocksOptions {
@@ -75,6 +75,8 @@ pub struct RocksOptions {
     pub wal_bytes_max: u64,
     /// Log files that are kept to be written again.
     pub recycled_logs: usize,
+    /// The free space that flushes and compactions are sized for. A small disk lowers it.
+    pub reserve_bytes: u64,
     pub open_files_max: i32,
     pub background_jobs: i32,
     /// They must cover all files (see [`crate::first_undecryptable`]): an encrypted file without its key looks damaged.
@@ -88,6 +90,7 @@ impl Default for RocksOptions {
             memtable_bytes_max: 96 << 20,
             wal_bytes_max: 256 << 20,
             recycled_logs: 2,
+            reserve_bytes: RESERVE_BYTES_MAX,
             open_files_max: 512,
             background_jobs: 2,
             keys: None,
@@ -106,8 +109,7 @@ pub struct RocksEngine {
     findings: Arc<Findings>,
     named: NamedRecords,
     dir: PathBuf,
-    /// How the room on the disk is found out.
-    measure: fn(&Path) -> Option<Space>,
+    low_space: LowSpace,
     /// The number of the last sync. Held while the next number is written, to keep their order.
     last_sync: Mutex<u64>,
     /// Written since the last sync.
@@ -124,23 +126,25 @@ struct Opener {
     /// Clones share its statistics.
     options: Options,
     cache: Cache,
-    /// `None` without encryption.
-    env: Option<Env>,
+    gate: Arc<DiskGate>,
+    env: Env,
     garbage: Arc<Garbage>,
     findings: Arc<Findings>,
 }
 
 impl Opener {
-    fn new(limits: RocksOptions, findings: &Arc<Findings>) -> Self {
+    fn new(dir: &Path, limits: RocksOptions, findings: &Arc<Findings>) -> Self {
         let mut options = database_options(&limits);
         options.set_info_logger(findings.logger());
         let cache = Cache::new_hyper_clock_cache(limits.block_cache_bytes, 0);
-        let env = limits
-            .keys
-            .as_ref()
-            .map(encrypted_env::encrypted_env)
-            .inspect(|env| options.set_env(env));
-        Self { limits, options, cache, env, garbage: Arc::default(), findings: findings.clone() }
+        let gate = Arc::new(DiskGate::new(dir));
+        let env = match &limits.keys {
+            Some(keys) => encrypted_env::encrypted_env(keys, gate.clone()),
+            None => gated_env::gated_env(gate.clone()),
+        };
+        options.set_env(&env);
+        let (garbage, findings) = (Arc::default(), findings.clone());
+        Self { limits, options, cache, gate, env, garbage, findings }
     }
 
     fn keyring(&self) -> Arc<Keyring> {
@@ -150,7 +154,7 @@ impl Opener {
     /// For table files that are written outside the database.
     fn file_options(&self) -> Options {
         let mut options = family_options(Cf::Data, &self.cache, &self.limits);
-        self.env.iter().for_each(|env| options.set_env(env));
+        options.set_env(&self.env);
         options
     }
 
@@ -214,10 +218,8 @@ impl RocksEngine {
     ) -> Result<Self, E> {
         let space = space_of(dir).or_else(|| space_of(dir.parent()?));
         let findings = Arc::<Findings>::default();
-        let opener = Opener::new(options.clone().fit(space), &findings);
+        let opener = Opener::new(dir, options.clone().fit(space), &findings);
         let (mark, found) = MarkFile::open(dir)?;
-        let ballast = Ballast::new(dir, opener.limits.wal_bytes_max);
-        ballast.give_back_if_full(space);
         let marked = found.map_or(0, |found| found.synced.number);
         damage::finish_reset(dir, marked, &opener)?;
         let mut decision = WriteBatch::new();
@@ -243,9 +245,9 @@ impl RocksEngine {
                 }
             }
         }
-        drop(ballast.open(|| opener.open(dir, true))?);
-        let db = ballast.open(|| opener.open(dir, false))?;
-        ballast.keep(space_of(dir).map_or(0, |space| space.available));
+        drop(opener.open(dir, true)?);
+        let db = opener.open(dir, false)?;
+        opener.gate.make_room_to_start();
         let engine = Self {
             named: NamedRecords::load(&db)?,
             db: RwLock::new(Some(Arc::new(db))),
@@ -255,7 +257,7 @@ impl RocksEngine {
             writes: Writes::default(),
             findings,
             dir: dir.to_owned(),
-            measure: space_of,
+            low_space: LowSpace::default(),
             last_sync: Mutex::new(0),
             unsynced_bytes: AtomicU64::new(0),
             is_closing: AtomicBool::new(false),
@@ -263,6 +265,7 @@ impl RocksEngine {
         };
         engine.resume_numbering(marked, &decision)?;
         engine.garbage().load(&engine)?;
+        engine.guard_reserve();
         Ok(engine)
     }
 
@@ -346,18 +349,21 @@ fn translate(db: &Db, batch: &WriteBatch) -> rocksdb::WriteBatch {
 }
 
 impl RocksOptions {
-    /// On a small disk, logs and memory tables that are small beside it, and no spare logs.
+    /// On a small disk, logs, memory tables and levels that are small beside its reserve, and no spare logs.
     fn fit(mut self, space: Option<Space>) -> Self {
-        if let Some(space) = space {
-            let share = space.total / 8;
-            if share < self.wal_bytes_max {
-                self.recycled_logs = 0;
-            }
-            self.wal_bytes_max = self.wal_bytes_max.min(share);
-            self.memtable_bytes_max =
-                self.memtable_bytes_max.min(usize::try_from(share).unwrap_or(usize::MAX));
+        if let Some(space) = space.filter(|space| space.reserve() < self.reserve_bytes) {
+            self.reserve_bytes = space.reserve();
+            self.recycled_logs = 0;
+            self.wal_bytes_max = self.wal_bytes_max.min(self.reserve_bytes);
+            let memtables = self.scaled(Self::default().memtable_bytes_max as u64);
+            self.memtable_bytes_max = self.memtable_bytes_max.min(memtables as usize);
         }
         self
+    }
+
+    /// A size that suits the largest reserve, in proportion to this one.
+    fn scaled(&self, bytes: u64) -> u64 {
+        bytes * self.reserve_bytes / RESERVE_BYTES_MAX
     }
 }
 
@@ -423,6 +429,7 @@ impl Engine for RocksEngine {
             true => self.write_synced(&db, rocks),
             false => self.writes.write(&db, rocks, false),
         }
+        self.low_space.follow(batch);
         Ok(())
     }
 
@@ -472,12 +479,19 @@ impl Engine for RocksEngine {
     }
 
     fn is_nearly_full(&self) -> bool {
-        let Some(space) = (self.measure)(&self.dir) else { return false };
-        let in_memory = self.of_all("rocksdb.cur-size-all-mem-tables");
-        // A compaction writes its output before its input goes.
-        let compacted = self.of_all("rocksdb.estimate-pending-compaction-bytes");
-        let compacted = compacted.min(COMPACTED_BYTES_MAX).min(space.total / 4);
-        space.is_nearly_full(in_memory + compacted)
+        !self.admits(Claim::Rows, 0)
+    }
+
+    fn has_room(&self, claim: Claim, bytes: u64) -> bool {
+        self.admits(claim, bytes)
+    }
+
+    fn guard_reserve(&self) {
+        self.adapt_to_space();
+    }
+
+    fn reclaim(&self) -> StorageResult<()> {
+        self.reclaim_some()
     }
 
     fn garbage(&self) -> &Garbage {
@@ -602,28 +616,5 @@ impl EngineReader for RocksSnapshot {
 
     fn iter(&self, cf: Cf, options: IterOptions) -> Box<dyn EngineIterator + '_> {
         Box::new(RocksIterator::of_snapshot(self, cf, options))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_disk_is_nearly_full_while_too_little_is_left_and_no_longer() {
-        let dir = tempfile::tempdir().unwrap();
-        let options = RocksOptions { memtable_bytes_max: 256 << 20, ..RocksOptions::default() };
-        let mut engine = RocksEngine::open(dir.path(), &options).unwrap();
-        engine.measure = |_| Some(Space { total: 64 << 30, used: 0, available: 1 << 20 });
-        assert!(engine.is_nearly_full());
-        engine.measure = |_| Some(Space { total: 64 << 30, used: 0, available: 272 << 20 });
-        assert!(!engine.is_nearly_full());
-        // What is in memory only will need room as well.
-        let mut batch = WriteBatch::new();
-        batch.put(Cf::Data, vec![0u8; 17], vec![0u8; 20 << 20]);
-        engine.write(batch, false).unwrap();
-        assert!(engine.is_nearly_full());
-        engine.measure = |_| None;
-        assert!(!engine.is_nearly_full(), "a system that does not say is trusted");
     }
 }

@@ -1,4 +1,13 @@
-//! How much room the file system has.
+//! How much room the file system has, and how much of it each kind of write must leave.
+//!
+//! The unit is the *reserve*, an eighth of the disk and at most 256 MB. One reserve stays free, and the ballast file holds another.
+//! The writes that make room stop last:
+//!
+//! ```text
+//! [ data ...... ][      free reserve      ][            ballast             ]
+//!               ▲            ▲                    ▲        ▲           ▲  ▲
+//!              Rows        Spill              Deletion  Cleanup  Compaction  LogEntry
+//! ```
 
 use std::ffi::CString;
 use std::mem::MaybeUninit;
@@ -7,7 +16,26 @@ use std::path::Path;
 
 /// Room that is kept free beyond what is about to be written out.
 const RESERVE_BYTES_MIN: u64 = 8 << 20;
-const RESERVE_BYTES_MAX: u64 = 256 << 20;
+pub(crate) const RESERVE_BYTES_MAX: u64 = 256 << 20;
+
+/// What a writer needs room for, in the order in which a filling disk refuses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Claim {
+    /// Garbage that waits for ordinary compactions. Without room for it, it is removed at once.
+    Garbage,
+    /// New rows, and other data that stays, such as a backup.
+    Rows,
+    /// The temporary file of a statement.
+    Spill,
+    /// The tombstones of a DELETE, or a Raft snapshot that replaces a replica's data.
+    Deletion,
+    /// The markers that remove tombstones and rolled-back versions.
+    Cleanup,
+    /// The output of a compaction.
+    Compaction,
+    /// What a leader has already accepted, and what DROP and TRUNCATE write outside the catalog.
+    LogEntry,
+}
 
 /// Bytes of the file system that holds a directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,9 +47,24 @@ pub struct Space {
 }
 
 impl Space {
+    /// Whether `claim` may take `bytes` more. `ballast` is the present size of the ballast file.
+    pub fn admits(self, claim: Claim, bytes: u64, ballast: u64) -> bool {
+        let (reserve, with_ballast) = (self.reserve(), self.available + ballast);
+        let (room, floor) = match claim {
+            Claim::Garbage => (self.available, 4 * reserve),
+            Claim::Rows => (self.available, reserve),
+            Claim::Spill => (self.available, reserve / 2),
+            Claim::Deletion => (with_ballast, reserve / 4 * 3),
+            Claim::Cleanup => (with_ballast, reserve / 2),
+            Claim::Compaction => (with_ballast, reserve / 8),
+            Claim::LogEntry => (with_ballast, reserve / 16),
+        };
+        room >= floor + bytes
+    }
+
     /// Whether no more may be taken: `unwritten` bytes have yet to find room.
     pub fn is_nearly_full(self, unwritten: u64) -> bool {
-        self.available < self.reserve() + unwritten
+        !self.admits(Claim::Rows, unwritten, 0)
     }
 
     /// Whether half of the reserve is gone too.
@@ -29,8 +72,9 @@ impl Space {
         self.available < self.reserve() / 2
     }
 
-    fn reserve(self) -> u64 {
-        (self.total / 64).clamp(RESERVE_BYTES_MIN, RESERVE_BYTES_MAX)
+    /// What new rows leave free. It is also the full size of the ballast.
+    pub fn reserve(self) -> u64 {
+        (self.total / 8).clamp(RESERVE_BYTES_MIN, RESERVE_BYTES_MAX)
     }
 }
 
@@ -69,7 +113,7 @@ mod tests {
     #[test]
     fn a_share_of_the_disk_stays_free_within_limits_and_room_for_what_is_in_memory() {
         for (total, reserve) in
-            [(64 << 20, RESERVE_BYTES_MIN), (4 << 30, 64 << 20), (1 << 40, RESERVE_BYTES_MAX)]
+            [(64 << 20, RESERVE_BYTES_MIN), (512 << 20, 64 << 20), (1 << 40, RESERVE_BYTES_MAX)]
         {
             for unwritten in [0, 100 << 20] {
                 let full =

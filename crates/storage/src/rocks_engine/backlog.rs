@@ -16,6 +16,10 @@ pub(super) fn level_zero_files_max(cf: Cf) -> i32 {
 
 /// See [`Engine::compaction_backlog`](crate::Engine::compaction_backlog).
 pub(super) fn of(engine: &RocksEngine) -> f64 {
+    if engine.low_space.are_compactions_paused() {
+        // RocksDB slows no write then.
+        return 0.0;
+    }
     let db = engine.db();
     let of_family = |cf| {
         let property = |name: &str| {

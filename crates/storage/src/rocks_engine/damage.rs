@@ -39,7 +39,7 @@ pub(super) struct Findings {
     /// RocksDB's message by the file's name. The name is empty if the message has none.
     by_file: Mutex<BTreeMap<String, String>>,
     /// Families whose compactions are switched off.
-    paused: Mutex<BTreeSet<String>>,
+    pub paused: Mutex<BTreeSet<String>>,
 }
 
 impl Findings {

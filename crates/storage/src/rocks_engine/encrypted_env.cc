@@ -30,6 +30,10 @@ struct Callbacks {
 };
 }
 
+// From gated_env.cc.
+struct GateCallbacks;
+std::shared_ptr<rocksdb::FileSystem> NewGatedFileSystem(const GateCallbacks* rust);
+
 namespace {
 using namespace rocksdb;
 
@@ -114,7 +118,7 @@ class LogFile final : public FSSequentialFile {
 
 class EncryptingFileSystem final : public FileSystemWrapper {
  public:
-  explicit EncryptingFileSystem(const Callbacks& rust) : FileSystemWrapper(FileSystem::Default()), rust_(rust) {}
+  EncryptingFileSystem(const Callbacks& rust, const GateCallbacks* gate) : FileSystemWrapper(NewGatedFileSystem(gate)), rust_(rust) {}
   ~EncryptingFileSystem() override { rust_.drop_keys(rust_.keys); }
 
   const char* Name() const override { return "EncryptingFileSystem"; }
@@ -240,6 +244,6 @@ class EncryptingFileSystem final : public FileSystemWrapper {
 };
 }  // namespace
 
-extern "C" rocksdb_env_t* shanghai_encrypted_env(Callbacks rust) {
-  return new rocksdb_env_t{NewCompositeEnv(std::make_shared<EncryptingFileSystem>(rust)).release(), false};
+extern "C" rocksdb_env_t* shanghai_encrypted_env(Callbacks rust, const GateCallbacks* gate) {
+  return new rocksdb_env_t{NewCompositeEnv(std::make_shared<EncryptingFileSystem>(rust, gate)).release(), false};
 }

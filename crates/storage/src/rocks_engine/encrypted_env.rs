@@ -1,10 +1,13 @@
 //! Gives the file system of `encrypted_env.cc` its keys and ciphers.
 #![allow(unsafe_code)]
 
+use super::gated_env::GateCallbacks;
+use crate::disk_gate::DiskGate;
 use encryption::{HEADER_BYTES, Header, KeyId, Keys, Keystream};
 use librocksdb_sys::rocksdb_env_t;
 use rocksdb::Env;
 use std::slice;
+use std::sync::Arc;
 
 /// The C++ side sees `Keys` and `Keystream` only as pointers. Each pointer to bytes that it passes is valid for its length.
 #[repr(C)]
@@ -20,11 +23,12 @@ struct Callbacks {
 
 unsafe extern "C" {
     #[allow(improper_ctypes)]
-    fn shanghai_encrypted_env(callbacks: Callbacks) -> *mut rocksdb_env_t;
+    fn shanghai_encrypted_env(callbacks: Callbacks, gate: &GateCallbacks) -> *mut rocksdb_env_t;
 }
 
 /// An environment that encrypts new files with the active key, and reads each file with the key that its header names.
-pub(super) fn encrypted_env(keys: &Keys) -> Env {
+/// Its writes pass through `gate`.
+pub(super) fn encrypted_env(keys: &Keys, gate: Arc<DiskGate>) -> Env {
     let keys = Box::new(keys.clone());
     let callbacks = Callbacks {
         keys,
@@ -36,7 +40,7 @@ pub(super) fn encrypted_env(keys: &Keys) -> Env {
         drop_stream: release,
     };
     // SAFETY: `Callbacks` has the layout of its C++ twin, and the new environment has no other owner.
-    unsafe { Env::from_raw(shanghai_encrypted_env(callbacks)) }
+    unsafe { Env::from_raw(shanghai_encrypted_env(callbacks, &GateCallbacks::new(gate))) }
 }
 
 extern "C" fn release<T>(owned: Box<T>) {

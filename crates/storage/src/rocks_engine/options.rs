@@ -13,9 +13,13 @@ use std::time::Duration;
 const FILE_AGE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The size of level 1 of the versions. Each further level takes ten times as much.
-const FIRST_LEVEL_BYTES: u64 = 64 << 20;
+pub(super) const FIRST_LEVEL_BYTES: u64 = 64 << 20;
 /// The size of its files. It doubles with each level.
 const FIRST_LEVEL_FILE_BYTES: u64 = 2 << 20;
+/// RocksDB's defaults, which the other families have.
+const BASE_LEVEL_BYTES: u64 = 256 << 20;
+const FILE_BYTES: u64 = 64 << 20;
+const MANIFEST_PREALLOCATION_BYTES: u64 = 4 << 20;
 
 pub(super) fn database_options(options: &RocksOptions) -> Options {
     let mut db = Options::default();
@@ -35,6 +39,7 @@ pub(super) fn database_options(options: &RocksOptions) -> Options {
     db.set_db_write_buffer_size(options.memtable_bytes_max);
     db.set_max_open_files(options.open_files_max);
     db.set_max_background_jobs(options.background_jobs);
+    db.set_manifest_preallocation_size(options.scaled(MANIFEST_PREALLOCATION_BYTES) as usize);
     db.set_bytes_per_sync(1 << 20);
     db.set_log_level(LogLevel::Warn);
     db.enable_statistics();
@@ -87,7 +92,10 @@ pub(super) fn family_options(cf: Cf, cache: &Cache, options: &RocksOptions) -> O
         Cf::Local => {}
     }
     if cf == Cf::Data {
-        fill_levels_from_the_top(&mut family);
+        fill_levels_from_the_top(&mut family, options);
+    } else {
+        family.set_max_bytes_for_level_base(options.scaled(BASE_LEVEL_BYTES));
+        family.set_target_file_size_base(options.scaled(FILE_BYTES));
     }
     family.set_level_zero_slowdown_writes_trigger(backlog::level_zero_files_max(cf));
     // Of one size: whichever is full has all of them flushed.
@@ -98,11 +106,11 @@ pub(super) fn family_options(cf: Cf, cache: &Cache, options: &RocksOptions) -> O
 
 /// With dynamic sizes, recent writes are merged into the last levels, and each compaction rewrites the loaded rows around them.
 /// With fixed sizes, they stay in the first levels, and ingested files lie undisturbed in the empty ones below.
-fn fill_levels_from_the_top(family: &mut Options) {
+fn fill_levels_from_the_top(family: &mut Options, options: &RocksOptions) {
     family.set_level_compaction_dynamic_level_bytes(false);
-    family.set_max_bytes_for_level_base(FIRST_LEVEL_BYTES);
+    family.set_max_bytes_for_level_base(options.scaled(FIRST_LEVEL_BYTES));
     // Nothing can be ingested between the bounds of a running compaction, and small files keep those narrow.
-    family.set_target_file_size_base(FIRST_LEVEL_FILE_BYTES);
+    family.set_target_file_size_base(options.scaled(FIRST_LEVEL_FILE_BYTES));
     family.set_target_file_size_multiplier(2);
     // Older files move down to the last level, where their versions meet those that they have replaced.
     family.set_ttl(FILE_AGE_MAX.as_secs());
