@@ -43,6 +43,9 @@ pub enum Action {
 pub struct Publishing {
     pub identity: ReplicaIdentity,
     pub listings: Vec<Listing>,
+    /// Only a publication that names the table or an ancestor has it. Its rows are stored like any others.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unlogged: bool,
 }
 
 /// What tells a consumer which row an update or a deletion means. `I` names an index.
@@ -111,7 +114,8 @@ impl Publication {
         catalog: &'a Catalog,
     ) -> Option<Route<'a>> {
         let has_schema_of = |own: &TableDescriptor| {
-            self.has_all_tables || self.schemas.iter().any(|it| it.schema == own.schema)
+            !table.publishing.is_unlogged
+                && (self.has_all_tables || self.schemas.iter().any(|it| it.schema == own.schema))
         };
         let ancestors = table.parent().into_iter().flat_map(|_| catalog.ancestors(table.oid));
         let upwards = [table].into_iter().chain(ancestors.map(Arc::as_ref));

@@ -28,6 +28,7 @@ pub struct NewTable {
     pub expiration: Option<BoundSql>,
     pub materialized: Option<crate::Materialized>,
     pub on_commit: crate::temporary::OnCommit,
+    pub is_unlogged: bool,
     pub exclusions: Vec<NewExclusion>,
     pub partition_key: Option<NewPartitionKey>,
     /// The parent and the bound. `columns` are then [`NewColumn::inherited`], with the statement's options applied.

@@ -132,6 +132,19 @@ impl CatalogChange {
         Ok(())
     }
 
+    /// Has no effect on a partitioned or temporary table, or while older nodes would still publish the table.
+    ///
+    /// # Errors
+    /// 42P01.
+    pub fn set_unlogged(&mut self, table: Oid, is_unlogged: bool) -> Result<()> {
+        let mut table = self.edit_table(table)?;
+        if table.is_publishable() && !table.is_partitioned() && !self.has_older_nodes {
+            table.publishing.is_unlogged = is_unlogged;
+            self.put_table(table);
+        }
+        Ok(())
+    }
+
     /// Gives the database a change log in new storage, or drops the one that it has.
     ///
     /// # Errors

@@ -72,6 +72,9 @@ impl CatalogChange {
         if let Some(key) = &new.partition_key {
             self.set_partition_key(oid, key)?;
         }
+        if new.is_unlogged {
+            self.set_unlogged(oid, true)?;
+        }
         self.link_new_child(oid, &new.inherits.parents, &undeclared)?;
         if let Some((parent, bound)) = new.partition_of {
             self.link_partition(parent, oid, bound, PrimaryKeyPlacement::Empty)?;

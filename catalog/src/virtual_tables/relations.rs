@@ -134,6 +134,7 @@ fn pg_class(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -
             .put("relowner", owner)
             .put("relam", method)
             .put("relfilenode", storage)
+            .put("relpersistence", persistence(&relation, catalog))
             .put("reltuples", tuples)
             .put("relhasindex", stored.is_some_and(|t| !t.indexes.is_empty()))
             .put("relnatts", natts)
@@ -171,6 +172,17 @@ fn pg_class(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -
             .done()
     });
     everything(catalog, context).map(row).chain(composites).collect()
+}
+
+/// Indexes and owned sequences are unlogged with their table.
+fn persistence(relation: &Relation<'_>, catalog: &Catalog) -> u8 {
+    let table = match relation {
+        _ if crate::temporary::is_temporary(relation.oid()) => return b't',
+        Relation::Table(table) | Relation::Index(table, _) => Some(*table),
+        Relation::Sequence(own) => own.owned_by.and_then(|(table, _)| catalog.table(table)),
+        Relation::View(_) | Relation::Virtual(_) => None,
+    };
+    if table.is_some_and(|table| table.publishing.is_unlogged) { b'u' } else { b'p' }
 }
 
 /// What follows from the kind of relation, or is the same for all without storage.

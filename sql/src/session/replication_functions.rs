@@ -40,7 +40,11 @@ impl Facts {
                 vec![
                     catalog
                         .relation_by_oid(oid)
-                        .map(|_| catalog.table(oid).is_some_and(|own| own.is_publishable()))
+                        .map(|_| {
+                            catalog.table(oid).is_some_and(|own| {
+                                own.is_publishable() && !own.publishing.is_unlogged
+                            })
+                        })
                         .into(),
                 ]
             }

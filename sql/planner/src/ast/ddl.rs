@@ -132,6 +132,7 @@ pub struct ExclusionClause {
 #[derive(Clone, Debug)]
 pub struct CreateTableAsStmt {
     pub name: ObjectName,
+    pub unlogged: bool,
     pub if_not_exists: bool,
     pub on_commit: OnCommit,
     pub columns: Vec<Ident>,
@@ -232,6 +233,7 @@ pub enum AlterTableAction {
     EnableTriggers(TriggerSelector, TriggerEnabled),
     EnableRowSecurity(bool),
     ForceRowSecurity(bool),
+    SetUnlogged(bool),
     ReplicaIdentity(catalog::publication::ReplicaIdentity<String>),
     AttachPartition(ObjectName, PartitionBound<Expr>),
     DetachPartition {

@@ -93,6 +93,7 @@ pub struct Select {
 #[derive(Clone, Debug)]
 pub struct IntoTable {
     pub name: ObjectName,
+    pub unlogged: bool,
 }
 
 #[derive(Clone, Debug)]

@@ -300,6 +300,7 @@ impl Binder<'_> {
                 AlterTable::EnableTriggers(selector.clone(), *enabled)
             }
             A::EnableRowSecurity(on) => AlterTable::EnableRowSecurity(*on),
+            A::SetUnlogged(is) => AlterTable::SetUnlogged(*is),
             A::ReplicaIdentity(identity) => AlterTable::ReplicaIdentity(identity.clone()),
             A::ForceRowSecurity(on) => AlterTable::ForceRowSecurity(*on),
             A::AttachPartition(partition, bound) => {

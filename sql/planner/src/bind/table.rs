@@ -85,6 +85,7 @@ impl Binder<'_> {
             name: stmt.name.name().to_string(),
             options: stmt.options.clone(),
             on_commit: stmt.on_commit,
+            is_unlogged: stmt.unlogged,
             ..NewTable::default()
         };
         let mut row: Vec<NamedType> = Vec::new();
@@ -166,12 +167,7 @@ impl Binder<'_> {
             let names = generated().map(|c| &c.name).chain(&inherited_generated);
             refuse_generated(column, names.map(String::as_str))?;
         }
-        let plan = DdlPlan::CreateTable {
-            table,
-            if_not_exists: stmt.if_not_exists,
-            unlogged: stmt.unlogged,
-            partition_of,
-        };
+        let plan = DdlPlan::CreateTable { table, if_not_exists: stmt.if_not_exists, partition_of };
         Ok(planned(Plan::Ddl(Box::new(plan)), Tag("CREATE TABLE")))
     }
 
@@ -640,6 +636,7 @@ impl Binder<'_> {
             name: stmt.name.name().to_string(),
             options: stmt.options.clone(),
             on_commit: stmt.on_commit,
+            is_unlogged: stmt.unlogged,
             materialized,
             ..NewTable::default()
         };

@@ -150,6 +150,13 @@ impl Parser<'_> {
         if self.accept_words(&["replica", "identity"]) {
             return self.replica_identity().map(A::ReplicaIdentity);
         }
+        if self.accept_words(&["set", "logged"]) {
+            return Ok(A::SetUnlogged(false));
+        }
+        if self.at_words(&["set", "unlogged"]) {
+            self.advance();
+            return Ok(A::SetUnlogged(self.unlogged()));
+        }
         if self.storage_action()? {
             return Ok(A::Nothing);
         }
@@ -176,14 +183,11 @@ impl Parser<'_> {
             self.table_access_method()?;
         } else if self.accept_words(&["set", "without"]) {
             self.accept_one_of(&["cluster", "oids"]).ok_or_else(|| self.unexpected())?;
-        } else if self.at_words(&["set", "unlogged"]) {
-            self.advance();
-            self.unlogged();
         } else if self.accept_words(&["cluster", "on"]) {
             self.name()?;
             self.ignore("CLUSTER ON", KEY_ORDER);
         } else {
-            return Ok(self.accept_words(&["set", "logged"]));
+            return Ok(false);
         }
         Ok(true)
     }

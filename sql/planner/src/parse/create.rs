@@ -116,6 +116,7 @@ impl Parser<'_> {
             let with_data = self.data_clause()?;
             return Ok(Stmt::CreateTableAs(Box::new(CreateTableAsStmt {
                 name,
+                unlogged,
                 if_not_exists,
                 on_commit,
                 columns,
@@ -192,6 +193,7 @@ impl Parser<'_> {
         let (on_commit, with_data) = (OnCommit::default(), self.data_clause()?);
         Ok(Stmt::CreateTableAs(Box::new(CreateTableAsStmt {
             name,
+            unlogged: false,
             if_not_exists,
             on_commit,
             columns,

@@ -36,7 +36,7 @@ impl Parser<'_> {
     pub(super) fn unlogged(&mut self) -> bool {
         let found = self.accept_word("unlogged");
         if found {
-            self.ignore("UNLOGGED", "every change is logged and replicated");
+            self.ignore("UNLOGGED", "every change is logged and replicated, but publications of all tables or of a schema leave the table out");
         }
         found
     }

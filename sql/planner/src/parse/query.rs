@@ -259,10 +259,10 @@ impl Parser<'_> {
         }
         if self.accept_word("into") {
             let temporary = self.accept_one_of(&["temporary", "temp"]).is_some();
-            self.unlogged();
+            let unlogged = self.unlogged();
             self.accept_word("table");
             let name = self.new_relation_name(temporary)?;
-            select.into = Some(IntoTable { name });
+            select.into = Some(IntoTable { name, unlogged });
         }
         if self.accept_word("from") {
             select.from = self.from_list()?;

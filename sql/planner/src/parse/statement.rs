@@ -120,6 +120,7 @@ fn select_into(mut query: Query) -> Stmt {
     let name: ObjectName = into.name;
     Stmt::CreateTableAs(Box::new(CreateTableAsStmt {
         name,
+        unlogged: into.unlogged,
         if_not_exists: false,
         on_commit: Default::default(),
         columns: Vec::new(),

@@ -61,7 +61,6 @@ pub enum DdlPlan {
     CreateTable {
         table: NewTable,
         if_not_exists: bool,
-        unlogged: bool,
         /// The parent, and the bound that the executor evaluates.
         partition_of: Option<(Oid, PartitionBound<expr::Expr>)>,
     },
@@ -447,6 +446,7 @@ pub enum AlterTable {
     EnableTriggers(TriggerSelector, TriggerEnabled),
     EnableRowSecurity(bool),
     ForceRowSecurity(bool),
+    SetUnlogged(bool),
     ReplicaIdentity(catalog::publication::ReplicaIdentity<String>),
     AttachPartition(Oid, PartitionBound<expr::Expr>),
     DetachPartition(Oid),

@@ -509,6 +509,7 @@ fn alter_table(
                 warn_if_open("row-level security is enabled", more, ctx);
             }
         }
+        AlterTable::SetUnlogged(is) => change.set_unlogged(table, *is)?,
         AlterTable::ReplicaIdentity(identity) => change.set_replica_identity(table, identity)?,
         AlterTable::ForceRowSecurity(on) => change.set_row_security(table, None, Some(*on))?,
         AlterTable::AttachPartition(partition, bound) => {
