@@ -39,6 +39,8 @@ listed_enum! {
         TokenIsIgnored,
         /// A leader trusts its lease for ever (rule 11).
         LeasesNeverLapse,
+        /// A nearly full disk refuses what a deletion adds to a change log or to the queue of a vector index.
+        DeletesNeedRoom,
         /// A node numbers two hints alike (rule 19).
         DotsAreReused,
         /// The transaction that drains a hint does not say so (rule 19).

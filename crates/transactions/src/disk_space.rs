@@ -1,18 +1,22 @@
-//! Refuses new rows while the disk is nearly full.
+//! Refuses new rows while the disk is nearly full, and deletions once they would leave no room for compactions.
 
-use core_domain::{KvError, KvResult, RangeId, WriteRef};
+use core_domain::key::TABLE_KEY_HEADER;
+use core_domain::planted::{PlantedBug, is_planted};
+use core_domain::{KvError, KvResult, RangeId, TxnId, WriteRef};
 use parking_lot::RwLock;
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use storage::Engine;
+use storage::{Claim, Engine};
 use tokio::sync::Notify;
 
 /// How often the free space is checked while rows are written or the disk is nearly full.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// How often it is checked otherwise.
 const CHECK_INTERVAL_IDLE: Duration = Duration::from_secs(1);
+/// What a DROP or TRUNCATE may put into a range when deletions are refused too.
+const SCHEMA_CHANGE_BYTES_MAX: usize = 256 << 10;
 
 pub(crate) struct DiskSpace {
     engine: Arc<dyn Engine>,
@@ -42,9 +46,9 @@ impl DiskSpace {
     pub fn refuse_growth<'w>(
         &self,
         range: RangeId,
-        mut writes: impl Iterator<Item = WriteRef<'w>>,
+        txn: TxnId,
+        writes: impl Iterator<Item = WriteRef<'w>>,
     ) -> KvResult<()> {
-        let grows = |write: WriteRef<'_>| write.value.is_some() && !write.is_system();
         let room =
             self.refuse_more().and_then(|()| match self.short_of_room.read().contains(&range) {
                 true => Err(KvError::DiskFull(format!(
@@ -53,10 +57,34 @@ impl DiskSpace {
                 ))),
                 false => Ok(()),
             });
-        room.or_else(|full| match writes.any(grows) {
-            true => Err(full),
-            false => Ok(()),
+        let Err(full) = room else { return Ok(()) };
+        let (mut deletes_rows, mut is_system, mut put_bytes) = (false, true, 0);
+        for write in writes {
+            is_system &= write.is_system();
+            match write.value {
+                None => deletes_rows |= !write.is_system(),
+                Some(_) if write.is_system() || is_change_record(write, txn) => {
+                    put_bytes += write.bytes();
+                }
+                Some(_) => return Err(full),
+            }
+        }
+        let fits = match deletes_rows || put_bytes > SCHEMA_CHANGE_BYTES_MAX {
+            true => self.engine.has_room(Claim::Deletion, put_bytes as u64),
+            false => is_system || self.engine.has_room(Claim::LogEntry, put_bytes as u64),
+        };
+        fits.then_some(()).ok_or_else(|| {
+            KvError::DiskFull(
+                "no space left on device, even for deletions: delete fewer rows at a time, or use TRUNCATE or DROP".into(),
+            )
         })
+    }
+
+    /// Call it before each batch that removes rolled-back versions. The removal takes room until a compaction follows.
+    pub async fn wait_for_cleanup(&self) {
+        while !self.engine.has_room(Claim::Cleanup, 0) {
+            tokio::time::sleep(CHECK_INTERVAL_IDLE).await;
+        }
     }
 
     pub fn set_short_of_room(&self, ranges: HashSet<RangeId>) {
@@ -95,4 +123,13 @@ impl DiskSpace {
             }
         }
     }
+}
+
+/// Whether `write` only describes another change of `txn`, as a chunk of a change log or an entry in the queue of a vector index
+/// does. Both have their writer's id at the start of the key. If that other change adds a row, its own range refuses it.
+fn is_change_record(write: WriteRef<'_>, txn: TxnId) -> bool {
+    let (columns, id) =
+        (write.key.get(TABLE_KEY_HEADER..).unwrap_or_default(), txn.0.to_be_bytes());
+    let is_queued = columns.strip_prefix(&[0]).is_some_and(|rest| rest.starts_with(&id));
+    (columns.starts_with(&id) || is_queued) && !is_planted(PlantedBug::DeletesNeedRoom)
 }

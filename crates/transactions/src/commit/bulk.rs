@@ -76,7 +76,7 @@ impl Committer<'_> {
         loop {
             let admission = self.admit_effects().await?;
             check_span(&admission.descriptor, &span)?;
-            self.node.disk.refuse_growth(self.group.range(), part.writes.iter())?;
+            self.node.disk.refuse_growth(self.group.range(), part.txn, part.writes.iter())?;
             let prepared = {
                 let state = self.gate.state.lock();
                 let is_written = |key: &&Key| part.writes.find(key.as_slice()).is_some();

@@ -86,7 +86,11 @@ impl Committer<'_> {
         concluded: &Concluded,
     ) -> Result<Timestamp, Obstacle> {
         self.refuse_forgotten(txn)?;
-        self.node.disk.refuse_growth(self.group.range(), writes.iter().map(Write::borrowed))?;
+        self.node.disk.refuse_growth(
+            self.group.range(),
+            txn,
+            writes.iter().map(Write::borrowed),
+        )?;
         let lost_lock = match self.late_locks {
             None => self.check_held_locks(state, txn, writes, locked, concluded)?,
             Some(modes) => {
@@ -104,11 +108,11 @@ impl Committer<'_> {
 
     /// For the commit that prepares a transaction. The one that finishes it is not refused on a nearly full disk, so this one
     /// is. Its locks do not tell deletions from other changes.
-    pub(super) fn check_room_to_prepare(&self, locked: &[LockedKey]) -> KvResult<()> {
+    pub(super) fn check_room_to_prepare(&self, txn: TxnId, locked: &[LockedKey]) -> KvResult<()> {
         let changed = locked.iter().filter(|held| held.mode.conflicts_with(LockMode::Unchanged));
         let writes =
             changed.map(|held| WriteRef { key: held.key.as_slice(), value: Some(&[]), seen: None });
-        self.node.disk.refuse_growth(self.group.range(), writes)
+        self.node.disk.refuse_growth(self.group.range(), txn, writes)
     }
 
     /// Replaces [`check_writes`](Self::check_writes) for the commit that finishes the transaction `prepared`. Only its locks

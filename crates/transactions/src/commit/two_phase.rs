@@ -110,7 +110,7 @@ impl Committer<'_> {
         state.fences.admit_or_refuse(txn, keys.iter())?;
         let floor = of_async.map_or(Timestamp::ZERO, |part| part.floor);
         if recorded_at(primary) == Some(txn) {
-            self.check_room_to_prepare(locked)?;
+            self.check_room_to_prepare(txn, locked)?;
         }
         let newest = match finished_by(txn, primary) {
             Some(prepared) => self.check_finisher(&state, txn, prepared, writes)?,
