@@ -124,6 +124,11 @@ impl Placement {
         self.node.census(&Span::all()).await
     }
 
+    /// From now on, purges Raft logs early while a disk is low on space.
+    pub fn purge_logs_for_space(&self) {
+        tokio::spawn(replicas::log_purges::run(Arc::downgrade(&self.node)));
+    }
+
     /// While `is_exhausted`, pauses the replicas here that their ranges can do without. Call it several times a second.
     pub fn spare_disk(&self, is_exhausted: bool) {
         self.node.spare_disk(is_exhausted);

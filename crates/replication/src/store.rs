@@ -23,6 +23,7 @@ pub(crate) mod probes;
 pub mod rebuild;
 pub mod recovery;
 pub(crate) mod repair;
+mod room;
 mod service;
 
 use crate::descriptor::{RangeDescriptor, ReplicaPlace, SYSTEM_RANGE};
@@ -68,8 +69,7 @@ pub struct Store {
     damaged: RwLock<BTreeMap<RangeId, ReplicationError>>,
     /// Serialises creation and removal of replicas.
     pub(crate) changing: tokio::sync::Mutex<()>,
-    /// Snapshots of which chunks come, by their ids.
-    arriving: Mutex<HashMap<RangeId, u64>>,
+    arriving: Mutex<HashMap<RangeId, room::Arrival>>,
     pub(crate) rebuilds: Rebuilds,
     pub(crate) repairs: Repairs,
 }
@@ -323,11 +323,16 @@ impl Store {
         sequence: u32,
         chunk: Bytes,
     ) -> Result<()> {
+        let arrival = room::Arrival { id, staged_bytes: 0, refused: None };
         if sequence == 0
-            && let Some(before) = self.arriving.lock().insert(range, id)
-            && before != id
+            && let Some(before) = self.arriving.lock().insert(range, arrival)
+            && before.id != id
+            && before.refused.is_none()
         {
-            snapshot::forget_staged(&**self.engine(), range, before)?;
+            snapshot::forget_staged(&**self.engine(), range, before.id)?;
+        }
+        if let Some(arrival) = self.arriving.lock().get_mut(&range) {
+            arrival.staged_bytes += chunk.len() as u64;
         }
         snapshot::stage_chunk(&**self.engine(), range, id, sequence, chunk)
     }
@@ -335,7 +340,7 @@ impl Store {
     /// All parts of snapshot `id` were sent: from now on they are the installation's.
     pub(crate) fn has_arrived(&self, range: RangeId, id: u64) {
         let mut arriving = self.arriving.lock();
-        if arriving.get(&range) == Some(&id) {
+        if arriving.get(&range).is_some_and(|arrival| arrival.id == id) {
             arriving.remove(&range);
         }
     }

@@ -10,6 +10,7 @@ const INTERVAL: Duration = Duration::from_millis(250);
 
 /// Runs for as long as the node does.
 pub async fn watch(coordinator: Arc<TxnCoordinator>, host: Arc<dyn Host>) {
+    coordinator.placement().purge_logs_for_space();
     let mut was_exhausted = false;
     loop {
         tokio::time::sleep(INTERVAL).await;

@@ -5,9 +5,11 @@
 //! rebalancing.rs  moves replicas for locality, disks and balance
 //! pins.rs         carries a range to chosen nodes, and keeps it there
 //! full_disks.rs   ranges do without a node whose disk is full
+//! log_purges.rs   frees the room of Raft logs early
 //! ```
 
 pub(crate) mod full_disks;
+pub(crate) mod log_purges;
 pub(crate) mod pins;
 pub(crate) mod rebalancing;
 pub(crate) mod repair;

@@ -367,7 +367,10 @@ impl Replica {
     }
 
     /// Forgets log entries up to `upto`, which are applied.
-    pub(crate) async fn purge_log(&self, upto: LogSequenceNumber) -> Result<()> {
+    ///
+    /// # Errors
+    /// The replica has stopped, or the purge takes too long.
+    pub async fn purge_log(&self, upto: LogSequenceNumber) -> Result<()> {
         let upto = upto.0;
         let running = self.running();
         let trigger = running.raft.trigger();

@@ -4,15 +4,17 @@
 //! The leader's appends show that: they bring uncommitted entries again and again, and the commit index stands still.
 //! A replica that is far behind is sent only committed entries, or a snapshot, so the leader also tells it.
 
+use crate::log::format::entry_key;
 use crate::network::message::{Envelope, Message};
 use crate::raft_types::Place;
 use crate::replica::Replica;
-use core_domain::NodeId;
+use core_domain::{LogSequenceNumber, NodeId};
 use openraft::LogIdOptionExt;
 use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use storage::Cf;
 use tokio::time::Instant;
 
 /// Long enough for a voter that is merely busy to acknowledge an entry.
@@ -21,6 +23,25 @@ const STALL_MAX: Duration = Duration::from_secs(3);
 const RESUME_PERIOD: Duration = Duration::from_secs(30);
 
 impl Replica {
+    /// At the leader: the last entry that every replica on the chosen nodes has. `None` elsewhere, and without such a replica.
+    pub fn replicated_to(&self, is_chosen: impl Fn(NodeId) -> bool) -> Option<LogSequenceNumber> {
+        let matched = self.running().metrics.borrow_watched().replication.clone()?;
+        let descriptor = self.descriptor();
+        let places = descriptor.replicas.iter().filter(|place| is_chosen(place.node));
+        let last = places.map(|place| matched.get(&place.replica).and_then(LogIdOptionExt::index));
+        last.min().map(|index| LogSequenceNumber(index.unwrap_or(0)))
+    }
+
+    /// About how much room a purge of the log up to `last` would free.
+    pub fn log_bytes_upto(&self, last: LogSequenceNumber) -> u64 {
+        let first = self.running().log.purged().next_index();
+        if first > last.0 {
+            return 0;
+        }
+        let (start, end) = (entry_key(self.range(), first), entry_key(self.range(), last.0 + 1));
+        self.engine().approximate_bytes(Cf::Raft, &start, &end).unwrap_or(0)
+    }
+
     /// At the leader, several times a second: resumes the replicas on the `full` nodes if nothing commits without them.
     pub fn resume_if_stalled(&self, full: &[NodeId]) {
         let (last, committed) = {

@@ -57,18 +57,12 @@ impl Replica {
         }
     }
 
-    /// Whether a paused replica refuses `message`.
+    /// Whether a paused replica refuses `message`. It takes a snapshot that fits, which may be smaller than what it has.
     fn has_no_room_for(&self, message: &Message) -> bool {
-        let now = Instant::now();
-        match message {
-            Message::Append(request) => {
-                let Some(last) = request.entries.last() else { return false };
-                let committed = request.leader_commit.as_ref().map(|id| id.index);
-                self.pause.note_append(last.log_id.index, committed, now);
-            }
-            Message::SnapshotChunk { .. } => {}
-            _ => return false,
-        }
+        let Message::Append(request) = message else { return false };
+        let Some(last) = request.entries.last() else { return false };
+        let (committed, now) = (request.leader_commit.as_ref().map(|id| id.index), Instant::now());
+        self.pause.note_append(last.log_id.index, committed, now);
         !self.pause.is_needed(now)
     }
 

@@ -103,6 +103,11 @@ impl Evaluator {
         self.node.disk.set_short_of_room(ranges);
     }
 
+    /// Whether the disk has too little room to keep garbage for ordinary compactions.
+    pub fn is_disk_space_low(&self) -> bool {
+        !self.node.engine.has_room(storage::Claim::Garbage, 0)
+    }
+
     /// As of the last check.
     pub fn is_disk_nearly_full(&self) -> bool {
         self.node.disk.is_nearly_full()
