@@ -5,8 +5,10 @@ use crate::definitions::Printer;
 use crate::deparse::Names;
 use crate::options::boolean;
 use crate::temporary::is_temporary;
-use crate::{Catalog, CatalogError, Result, TableDescriptor};
+use crate::{Catalog, CatalogError, ForeignKeyAction, Oid, Result, TableDescriptor};
 use datum::{DateOrder, DateStyle, DateStyleFormat, TypeContext};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 pub const EXPRESSION: &str = "ttl_expiration_expression";
 pub(crate) const PAUSE: &str = "ttl_pause";
@@ -54,6 +56,39 @@ impl TableDescriptor {
     }
 }
 
+impl Catalog {
+    /// Whether expiry can have deleted rows of the table, also through cascading foreign keys. It may be paused by now.
+    pub fn loses_rows_to_expiry(&self, table: Oid) -> bool {
+        let (mut seen, mut open) = (BTreeSet::from([table]), vec![table]);
+        while let Some(table) = open.pop() {
+            for own in self.sharing_rows_with(table) {
+                if own.expiration().is_some() {
+                    return true;
+                }
+                let cascading = own
+                    .foreign_keys()
+                    .filter(|(_, key)| key.on_delete == ForeignKeyAction::Cascade);
+                open.extend(
+                    cascading.map(|(_, key)| key.referenced_table).filter(|oid| seen.insert(*oid)),
+                );
+            }
+        }
+        false
+    }
+
+    /// Whether a foreign key changes other rows when one of the table is deleted.
+    pub fn has_delete_actions(&self, table: Oid) -> bool {
+        let mut keys = self.sharing_rows_with(table).flat_map(|own| self.referenced_by(own.oid));
+        keys.any(|(_, _, key)| {
+            !matches!(key.on_delete, ForeignKeyAction::NoAction | ForeignKeyAction::Restrict)
+        })
+    }
+
+    fn sharing_rows_with(&self, table: Oid) -> impl Iterator<Item = &Arc<TableDescriptor>> {
+        self.ancestors(table).chain(self.partition_tree(table))
+    }
+}
+
 /// # Errors
 /// 0A000 for a table that no job can delete from.
 pub(crate) fn check(table: &TableDescriptor) -> Result<()> {
@@ -70,7 +105,7 @@ pub(crate) fn check(table: &TableDescriptor) -> Result<()> {
 /// # Errors
 /// 0A000 for options on two levels, since the parent's job would ignore the partition's.
 pub fn check_levels(table: &TableDescriptor, catalog: &Catalog) -> Result<()> {
-    let mut relatives = catalog.ancestors(table.oid).chain(catalog.partition_tree(table.oid));
+    let mut relatives = catalog.sharing_rows_with(table.oid);
     if let Some(other) =
         relatives.find(|other| other.oid != table.oid && other.has_expiry_options())
     {

@@ -1,4 +1,5 @@
-//! Writes the rows that a subscription receives. Only row triggers fire, and each change must find its row.
+//! Writes the rows that a subscription receives. Only row triggers fire, and each change must find its row, unless that
+//! can have expired here.
 
 use super::modifier::Modifier;
 use super::referential::{Effects, is_same, row_with};
@@ -10,6 +11,7 @@ use crate::exec::outcome::Row;
 use crate::exec::table_code::TableCode;
 use catalog::rows::Lineage;
 use catalog::trigger::TriggerEvent;
+use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{Key, LockMode, LockedValue};
 use datum::Datum;
 use futures::future::BoxFuture;
@@ -79,25 +81,30 @@ impl Destination {
     /// [`MISSING_ROW`], and those of any write.
     pub fn apply<'a>(&'a self, changes: &'a [&'a RowChange]) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(async move {
-            let mut rest = changes;
+            // The first of the rest may be an update of a row that has expired.
+            let (mut rest, mut revives) = (changes, false);
+            // Batches start small after such a row, or each of many would lock all the rest.
+            let mut rows_max = usize::MAX;
             while let Some(first) = rest.first() {
                 self.ctx.check_cancel()?;
-                let (mut effects, operations) = (Effects::default(), [first.operation]);
+                let operation = if revives { TriggerEvent::Insert } else { first.operation };
+                let (mut effects, operations) = (Effects::default(), [operation]);
                 let rules = Rules { checks: &self.plan.checks, generated: &self.plan.generated };
                 let mut modifier =
                     Modifier::new(&self.ctx, self.root.clone(), rules, &operations, &mut effects);
                 let batch = &rest[..if modifier.has_triggers {
                     1
                 } else {
-                    modifier.batch_rows().min(rest.len())
+                    modifier.batch_rows().min(rest.len()).min(rows_max)
                 }];
-                let done = match first.operation {
+                let done = match operation {
                     TriggerEvent::Insert => self.insert(batch, &mut modifier).await?,
                     _ => self.change(batch, &mut modifier).await?,
                 };
                 modifier.put_postponed().await?;
                 effects.finish(&self.ctx).await?;
-                rest = &rest[done..];
+                (rest, revives) = (&rest[done..], done == 0);
+                rows_max = if revives { 1 } else { rows_max.saturating_mul(2) };
                 tokio::task::consume_budget().await;
             }
             Ok(())
@@ -121,23 +128,33 @@ impl Destination {
         modifier.insert(rows).await.map(|_| batch.len())
     }
 
-    /// Updates or deletes the first rows of `batch` that are independent of each other. Returns how many.
+    /// Updates or deletes the first rows of `batch` that are independent of each other. Returns how many: none if the
+    /// first is an update of a row that has expired.
     async fn change(&self, batch: &[&RowChange], modifier: &mut Modifier<'_>) -> SqlResult<usize> {
-        let (leaf, keys) = self.locate(batch).await?;
         let is_update = batch[0].operation == TriggerEvent::Update;
+        let Some((leaf, keys)) = self.locate(batch).await? else {
+            return self.accept_missing(batch[0]).map(|()| usize::from(!is_update));
+        };
         // The writer strengthens the lock if a key changes.
         let mode = if is_update { LockMode::NoKeyExclusive } else { LockMode::Exclusive };
         let locked = self.ctx.txn.lock(&keys, mode, self.ctx.wait()).await?;
-        let mut changes = Vec::with_capacity(keys.len());
+        let (mut changes, mut count) = (Vec::with_capacity(keys.len()), keys.len());
         for ((key, locked), change) in keys.into_iter().zip(locked).zip(batch) {
             let LockedValue::Locked { value: Some(stored), .. } = locked else {
-                return Err(self.missing(change)?);
+                self.accept_missing(change)?;
+                if is_update {
+                    count = changes.len();
+                    break;
+                }
+                continue;
             };
             let old = routing::convert(leaf.decode_all(&stored)?, &leaf, &self.root);
             let new = if is_update { self.updated(&old, &change.new).await? } else { Row::new() };
             changes.push(Change { key, old, lineage: Lineage::of(&stored)?, new });
         }
-        let count = changes.len();
+        if changes.is_empty() {
+            return Ok(count);
+        }
         if is_update {
             if modifier.has_triggers {
                 modifier.assigns(&self.root.table, self.plan.columns.iter().copied());
@@ -151,8 +168,24 @@ impl Destination {
         Ok(count)
     }
 
-    /// The keys of one or more of the first rows.
-    async fn locate(&self, batch: &[&RowChange]) -> SqlResult<(Arc<TableCode>, Vec<Key>)> {
+    /// # Errors
+    /// [`MISSING_ROW`], unless the row can have expired here, and an update has all that went with it.
+    fn accept_missing(&self, change: &RowChange) -> SqlResult<()> {
+        let (catalog, table) = (&self.ctx.catalog, self.root.table.oid);
+        if !catalog.loses_rows_to_expiry(table) || is_planted(PlantedBug::ExpiryStopsSubscription) {
+            return Err(self.missing(change)?);
+        }
+        if change.operation == TriggerEvent::Update
+            && (change.new.contains(&Field::Unchanged) || catalog.has_delete_actions(table))
+        {
+            let hint = "It may have expired here, and the update cannot bring back its large values or dependent rows.";
+            return Err(self.missing(change)?.with_hint(hint));
+        }
+        Ok(())
+    }
+
+    /// The keys of one or more of the first rows. `None` if a search has not found the first.
+    async fn locate(&self, batch: &[&RowChange]) -> SqlResult<Option<(Arc<TableCode>, Vec<Key>)>> {
         let (mut keys, mut seen) = (Vec::new(), HashSet::new());
         for change in batch.iter().take_while(|_| !self.root.table.is_partitioned()) {
             let key = self.sought(change)?.primary_key(&self.root)?;
@@ -164,7 +197,7 @@ impl Destination {
             }
         }
         if !keys.is_empty() {
-            return Ok((self.root.clone(), keys));
+            return Ok(Some((self.root.clone(), keys)));
         }
         let sought = self.sought(batch[0])?;
         // The identity usually includes the partition key.
@@ -174,15 +207,15 @@ impl Destination {
             &row_with(&self.root.table, &sought.ordinals, &sought.values),
         ) && let Some(key) = self.search(&leaf, &sought).await?
         {
-            return Ok((leaf, vec![key]));
+            return Ok(Some((leaf, vec![key])));
         }
         for leaf in self.ctx.catalog.leaf_partitions(self.root.table.oid) {
             let leaf = self.ctx.code(leaf)?;
             if let Some(key) = self.search(&leaf, &sought).await? {
-                return Ok((leaf, vec![key]));
+                return Ok(Some((leaf, vec![key])));
             }
         }
-        Err(self.missing(batch[0])?)
+        Ok(None)
     }
 
     /// Locks a row with these values. It uses the index that begins with most of the columns.
