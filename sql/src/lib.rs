@@ -79,7 +79,7 @@ pub use exec::outcome::{
     ColumnDesc, CopyFormat, CopyIn, CopyOut, Outcome, Row, RowSource, RowStream,
 };
 pub use exec::relational::QUERY_BYTES_DEFAULT;
-pub use exec::spill::SpillSpace;
+pub use exec::spill::{DiskGuard, FilePurpose, SpillSpace};
 pub use exec::stored_row::{Field, StoredRow};
 pub use feeds::stream::ChangeStream;
 pub use feeds::upkeep::FeedStatus;

@@ -31,6 +31,8 @@ const SECRETS: [&str; 3] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_S
 /// A store that stands in for an S3 server.
 pub type Bucket = Arc<dyn ObjectStore>;
 
+type RoomCheck = dyn Fn(&std::path::Path, u64) -> bool + Send + Sync;
+
 #[derive(Clone)]
 pub struct Destination {
     url: String,
@@ -40,6 +42,7 @@ pub struct Destination {
     folder: Option<PathBuf>,
     patience: Duration,
     keyring: Arc<Keyring>,
+    has_room: Arc<RoomCheck>,
 }
 
 /// What a listing says of a file.
@@ -97,6 +100,7 @@ impl Destination {
             folder,
             patience: Duration::ZERO,
             keyring: Arc::default(),
+            has_room: Arc::new(|_, _| true),
         })
     }
 
@@ -110,6 +114,15 @@ impl Destination {
     #[must_use]
     pub fn with_keyring(self, keyring: Arc<Keyring>) -> Self {
         Self { keyring, ..self }
+    }
+
+    /// A local folder takes a file only if `has_room` allows so many more bytes there.
+    #[must_use]
+    pub fn with_room_check(
+        self,
+        has_room: impl Fn(&std::path::Path, u64) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        Self { has_room: Arc::new(has_room), ..self }
     }
 
     /// Also reads files that are not encrypted, and so not authenticated.
@@ -159,9 +172,13 @@ impl Destination {
 
     /// The file appears whole or not at all, and is durable on return.
     pub(crate) async fn put(&self, name: &str, content: Bytes) -> Result<()> {
-        // A backup has every row and every password verifier.
-        self.in_folder(|folder| {
-            std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)
+        let (has_room, bytes) = (self.has_room.clone(), content.len() as u64);
+        self.in_folder(move |folder| {
+            // A backup has every row and every password verifier.
+            std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&folder)?;
+            has_room(&folder, bytes).then_some(()).ok_or_else(|| {
+                std::io::Error::other("no space left on device, apart from the database's reserve")
+            })
         })
         .await?;
         let path = self.path(name);

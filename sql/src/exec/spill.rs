@@ -41,9 +41,25 @@ pub struct SpillSpace {
     pub directory: PathBuf,
     /// Of all spill files together; a statement that needs more ends with 53100.
     pub bytes_max: u64,
-    /// Whether the disk of a directory can take so many bytes more now, without endangering the store.
-    pub has_room: fn(&Path, u64) -> bool,
+    /// `None`: the files cannot endanger the store.
+    pub guard: Option<Arc<dyn DiskGuard>>,
     pub is_encrypted: bool,
+}
+
+/// Keeps the files that SQL writes out of the room that the store needs.
+pub trait DiskGuard: std::fmt::Debug + Send + Sync {
+    /// Whether a file in `directory` may take `bytes` more now.
+    fn has_room(&self, directory: &Path, purpose: FilePurpose, bytes: u64) -> bool;
+}
+
+/// Why SQL writes a file.
+#[derive(Clone, Copy, Debug)]
+pub enum FilePurpose {
+    /// The statement fails without it.
+    Spill,
+    /// The statement is only slower without it.
+    OptionalSpill,
+    Backup,
 }
 
 /// Only the first call counts, and only before any statement. Without it, files go to the system's temporary directory.
@@ -54,7 +70,12 @@ pub(crate) fn spill_to(space: &SpillSpace) {
 /// Whether a statement that could do without may spill `bytes` more. It leaves half of the limit to those that cannot.
 pub(crate) fn may_spill_by_choice(bytes: u64) -> bool {
     DISK.used_disk_space() + bytes <= DISK.max_temp_directory_size() / 2
-        && SPACE.get().is_none_or(|space| (space.has_room)(&space.directory, bytes))
+        && has_room(FilePurpose::OptionalSpill, bytes)
+}
+
+fn has_room(purpose: FilePurpose, bytes: u64) -> bool {
+    let Some(SpillSpace { directory, guard: Some(guard), .. }) = SPACE.get() else { return true };
+    guard.has_room(directory, purpose, bytes)
 }
 
 /// How DataFusion's operators get their files.
@@ -135,10 +156,31 @@ impl SpillFile for Spill {
     }
 
     fn open_writer(&self) -> Result<Box<dyn SpillWriter>> {
-        let file = self.file.open_writer()?;
+        let file: Box<dyn SpillWriter> = Box::new(GuardedWriter(self.file.open_writer()?));
         let Some(keystream) = self.keystream.clone() else { return Ok(file) };
         let offset = self.size().ok_or(io::Error::from(io::ErrorKind::Unsupported))?;
         Ok(Box::new(EncryptingWriter { file, keystream, offset }))
+    }
+}
+
+struct GuardedWriter(Box<dyn SpillWriter>);
+
+impl Write for GuardedWriter {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if !has_room(FilePurpose::Spill, bytes.len() as u64) {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        self.0.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.0.flush()
+    }
+}
+
+impl SpillWriter for GuardedWriter {
+    fn finish(&mut self) -> Result<()> {
+        self.0.finish()
     }
 }
 

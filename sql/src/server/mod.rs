@@ -397,7 +397,11 @@ impl Server {
 
     pub(crate) fn open_destination(&self, url: &str) -> backup::Result<backup::Destination> {
         let keyring = self.config.keys.as_ref().map(encryption::Keys::current).unwrap_or_default();
-        Ok(backup::Destination::open_with(url, self.config.bucket.clone())?.with_keyring(keyring))
+        let guard = self.config.spill.as_ref().and_then(|space| space.guard.clone());
+        let destination = backup::Destination::open_with(url, self.config.bucket.clone())?;
+        Ok(destination.with_keyring(keyring).with_room_check(move |folder, bytes| {
+            guard.iter().all(|guard| guard.has_room(folder, spill::FilePurpose::Backup, bytes))
+        }))
     }
 
     /// The open transactions of this node that have written something.

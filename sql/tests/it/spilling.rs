@@ -13,7 +13,7 @@ async fn connect(directory: &Path, spill_bytes_max: u64) -> (Database, Client) {
             is_encrypted: true,
             directory: directory.to_owned(),
             bytes_max: spill_bytes_max,
-            has_room: |_, _| true,
+            guard: None,
         });
     });
     let client = db.connect().await;

@@ -14,7 +14,7 @@ async fn with_table(directory: &Path) -> (Database, Client) {
             is_encrypted: false,
             directory: directory.to_owned(),
             bytes_max: 1 << 30,
-            has_room: |_, _| true,
+            guard: None,
         });
     });
     let mut c = db.connect().await;

@@ -21,7 +21,7 @@ async fn with_table(directory: &Path, spill_bytes_max: u64) -> (Database, Client
             is_encrypted: true,
             directory: directory.to_owned(),
             bytes_max: spill_bytes_max,
-            has_room: |_, _| true,
+            guard: None,
         });
     });
     let mut c = db.connect().await;
