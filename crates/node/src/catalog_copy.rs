@@ -3,6 +3,7 @@
 //! The catalog is written when it changes. A second, small record says up to when it was the newest.
 
 use anyhow::{Result, anyhow};
+use core_domain::services::Service;
 use core_domain::{KvStore, Timestamp, record};
 use replication::{SYSTEM_RANGE, Store};
 use sql::CatalogCopy;
@@ -25,10 +26,13 @@ pub fn start(server: &sql::Server, kv: Arc<dyn KvStore>, store: Arc<Store>) {
     if let Some((copy, newest_at)) = stored.filter(|_| !has_system_range(&store)) {
         server.fall_back_on(copy, newest_at);
     }
-    tokio::spawn(async move {
+    Service::ClusterMetadata.spawn(|tracker| async move {
         loop {
             tokio::time::sleep(COPY_INTERVAL).await;
-            if let Err(error) = update(&*kv, &store, &mut known).await {
+            tracker.begin_step();
+            let outcome = update(&*kv, &store, &mut known).await;
+            tracker.end_attempt(outcome.as_ref().err().map(crate::registry::blocker_of));
+            if let Err(error) = outcome {
                 tracing::debug!("failed to copy the catalog: {error:#}");
             }
         }

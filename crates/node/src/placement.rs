@@ -4,6 +4,7 @@ pub mod full_disk;
 
 use core_domain::Live;
 use core_domain::placement::Rules;
+use core_domain::services::Tracker;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -16,10 +17,11 @@ pub async fn follow_rules(
     server: Weak<sql::Server>,
     registered: Arc<AtomicBool>,
     rules: Live<Option<Arc<Rules>>>,
+    tracker: Tracker,
 ) {
     while let Some(server) = server.upgrade() {
         if registered.load(Ordering::Acquire) {
-            match server.placement_rules().await {
+            match tracker.attempt(server.placement_rules()).await {
                 Ok(now) => rules.set(Some(Arc::new(now))),
                 Err(error) => tracing::debug!(%error, "failed to read the placement rules"),
             }

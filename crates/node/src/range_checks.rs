@@ -4,6 +4,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use catalog::virtual_tables::RangeCheckInfo;
 use cluster::Handler;
+use core_domain::services::Tracker;
 use core_domain::{KvStore, NodeId, RangeId, StatementMode, TxnOptions, record};
 use replication::Store;
 use sql::settings::system::SystemSettings;
@@ -47,7 +48,11 @@ impl RangeChecker {
 
     /// Goes round the ranges that this node leads, once in each `range_check_interval`. A lone replica is read too, which finds
     /// damaged blocks.
-    pub async fn check_in_turn(self: Arc<Self>, settings: watch::Receiver<Arc<SystemSettings>>) {
+    pub async fn check_in_turn(
+        self: Arc<Self>,
+        settings: watch::Receiver<Arc<SystemSettings>>,
+        tracker: Tracker,
+    ) {
         // The first is chosen at random, so that a node which often restarts comes to all of them.
         let (mut last, mut began) = (None, Instant::now());
         let mut pause = TICK;
@@ -76,7 +81,7 @@ impl RangeChecker {
             );
             let range = led[next % led.len()];
             (last, began) = (Some(range), Instant::now());
-            match self.check(range, true).await {
+            match tracker.long_step(self.check(range, true)).await {
                 Ok(check) => tracing::debug!(?check, "compared the replicas of a range"),
                 Err(error) => {
                     tracing::info!(%range, "failed to compare the replicas of a range: {error:#}")

@@ -22,6 +22,7 @@ use anyhow::{Result, anyhow};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{Handler, Identity, Transport};
+use core_domain::services::{Blocker, ToBlocker};
 use core_domain::{
     ClusterId, Key, KvError, KvLocks, KvReads, KvStore, KvTransaction, KvWrites, LockMode,
     LockedValue, NodeId, ReadAt, ScanOptions, Span, StatementMode, TokenKey, TxnOptions, Value,
@@ -378,9 +379,13 @@ pub async fn ask_to_join(
 /// Whether the cluster had no majority to answer with.
 pub fn is_unavailable(error: &anyhow::Error) -> bool {
     matches!(
-        error.downcast_ref::<KvError>(),
-        Some(KvError::Unavailable { .. } | KvError::OutcomeUnknown { .. })
-    )
+            error.downcast_ref::<KvError>(),
+            Some(KvError::Unavailable { .. }
+
+    pub(crate) fn blocker_of(error: &anyhow::Error) -> Blocker {
+    error.downcast_ref::<core_domain::KvError>().map_or(Blocker::Error(None), ToBlocker::to_blocker)
+    } | KvError::OutcomeUnknown { .. })
+        )
 }
 
 /// Runs `body` in a transaction, again as long as the cluster says that it may succeed.

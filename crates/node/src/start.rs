@@ -27,6 +27,7 @@ use cluster::{
 };
 use core_domain::key::TABLE_PREFIX;
 use core_domain::planted::{PlantedBug, is_planted};
+use core_domain::services::Service;
 use core_domain::time::{cluster_micros, machine_micros};
 use core_domain::{EventBus, Feature, Key, KvStore, LocalEvents, NodeId, NodeState, RangeId, Span};
 use futures::future::BoxFuture;
@@ -500,11 +501,14 @@ impl Startup {
         let mut changes = server.system_settings();
         // The server may have read newer ones already.
         changes.mark_changed();
-        tokio::spawn(crate::placement::follow_rules(
-            Arc::downgrade(server),
-            self.is_registered.clone(),
-            self.knobs.placement.rules.clone(),
-        ));
+        Service::ClusterMetadata.spawn(|tracker| {
+            crate::placement::follow_rules(
+                Arc::downgrade(server),
+                self.is_registered.clone(),
+                self.knobs.placement.rules.clone(),
+                tracker,
+            )
+        });
         tokio::spawn(self.knobs.clone().follow(changes, self.parts.engine.clone()));
     }
 
@@ -525,9 +529,12 @@ impl Startup {
         server.start_reclaiming();
         server.forget_earlier_listeners();
         kv.store.start_repairs();
-        tokio::spawn(registry::replacements::follow(decommissions, server.clone()));
+        Service::ClusterMetadata.spawn(|tracker| {
+            registry::replacements::follow(decommissions, server.clone(), tracker)
+        });
         transport.register(CHECK_SERVICE, kv.checker.clone());
-        tokio::spawn(kv.checker.clone().check_in_turn(server.system_settings()));
+        Service::RangeChecks
+            .spawn(|tracker| kv.checker.clone().check_in_turn(server.system_settings(), tracker));
     }
 
     async fn start_recovery_and_upgrades(

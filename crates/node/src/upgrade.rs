@@ -17,6 +17,7 @@ use bytes::Bytes;
 use catalog::virtual_tables::VersionInfo;
 use cluster::identities::is_refusal_by_stranger;
 use cluster::{Handler, Membership, Peer, Transport, TransportError};
+use core_domain::services::Service;
 use core_domain::{ClusterVersion, KvStore, NodeId, NodeState, record};
 use futures::future::join_all;
 use replication::{Leadership, SYSTEM_RANGE, Store};
@@ -104,14 +105,20 @@ impl Upgrade {
         let version = self.transport.cluster_version().clone();
         let is_alone = self.store.is_alone();
         let waits = is_alone && self.membership.peers().len() <= 1 && !is_held(&self.server);
-        let raising = tokio::spawn(async move {
+        let raising = Service::ClusterMetadata.spawn(|tracker| async move {
             let mut silent_since = HashMap::new();
             while version.active() < version.binary() {
                 let system = self.store.group(SYSTEM_RANGE);
                 if !is_alone && system.is_none_or(|own| own.leadership() == Leadership::Follower) {
                     silent_since.clear();
-                } else if let Err(error) = self.try_to_raise(&mut silent_since).await {
-                    tracing::info!("the cluster version stays for now: {error:#}");
+                    tracker.finish();
+                } else {
+                    tracker.begin_step();
+                    let outcome = self.try_to_raise(&mut silent_since).await;
+                    tracker.end_attempt(outcome.as_ref().err().map(crate::registry::blocker_of));
+                    if let Err(error) = outcome {
+                        tracing::info!("the cluster version stays for now: {error:#}");
+                    }
                 }
                 if version.active() < version.binary() {
                     tokio::time::sleep(SURVEY_INTERVAL).await;

@@ -50,6 +50,7 @@ pub use ranges::merges::Merges;
 
 use census::{CENSUS_SERVICE, CensusService};
 use core_domain::Span;
+use core_domain::services::Service;
 use replicas::ReplicaMover;
 use std::sync::Arc;
 
@@ -88,11 +89,11 @@ impl Placement {
             mover.clone(),
         ));
         let merges = Merges::start(node.clone(), coordinator.clone(), pool.clone(), mover.clone());
-        tokio::spawn(ranges::size_splits::watch(Arc::downgrade(&boundaries)));
-        tokio::spawn(ranges::load_splits::watch(
-            Arc::downgrade(&boundaries),
-            Arc::downgrade(&pool),
-        ));
+        Service::RangeSplits
+            .spawn(|tracker| ranges::size_splits::watch(Arc::downgrade(&boundaries), tracker));
+        Service::RangeSplits.spawn(|tracker| {
+            ranges::load_splits::watch(Arc::downgrade(&boundaries), Arc::downgrade(&pool), tracker)
+        });
         let gc = Arc::new(GarbageCollector {
             node: node.clone(),
             coordinator,
@@ -109,8 +110,10 @@ impl Placement {
             self.node.transport.register(CENSUS_SERVICE, census);
             let mover = Arc::downgrade(&self.mover);
             tokio::spawn(replicas::survey(mover.clone()));
-            tokio::spawn(replicas::repair::run(mover.clone(), Arc::downgrade(&self.boundaries)));
-            tokio::spawn(replicas::rebalancing::run(mover));
+            Service::ReplicaMoves.spawn(|tracker| {
+                replicas::repair::run(mover.clone(), Arc::downgrade(&self.boundaries), tracker)
+            });
+            Service::ReplicaMoves.spawn(|tracker| replicas::rebalancing::run(mover, tracker));
         }
     }
 

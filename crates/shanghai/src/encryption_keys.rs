@@ -2,6 +2,7 @@
 
 use anyhow::{Result, bail};
 use clap::Args;
+use core_domain::services::{Blocker, Service, Tracker};
 use encryption::{KeyId, KeySource, Keyring, Keys};
 use sql::KeyUsage;
 use std::collections::BTreeMap;
@@ -137,18 +138,20 @@ impl Rotator {
     /// # Errors
     /// The signal cannot be handled.
     pub fn start(self) -> Result<()> {
-        tokio::spawn(self.run(signal(SignalKind::hangup())?));
+        let hangups = signal(SignalKind::hangup())?;
+        Service::KeyRotation.spawn(|tracker| self.run(hangups, tracker));
         Ok(())
     }
 
-    async fn run(self, mut hangups: Signal) {
+    async fn run(self, mut hangups: Signal, tracker: Tracker) {
         loop {
             tokio::select! {
-                () = self.rotate() => {
-                    hangups.recv().await;
-                }
-                _ = hangups.recv() => {}
-            }
+                            () = self.rotate(&tracker) => {
+            tracker.finish();
+                                hangups.recv().await;
+                            }
+                            _ = hangups.recv() => {}
+                        }
             match self.blocking(Self::reload).await {
                 Ok(()) => tracing::info!("reloaded the encryption keys"),
                 Err(error) => tracing::error!(
@@ -173,10 +176,12 @@ impl Rotator {
     }
 
     /// Returns when all files have the active key.
-    async fn rotate(&self) {
+    async fn rotate(&self, tracker: &Tracker) {
         let (key, mut pause) = (self.keys.current().active(), RETRY_PAUSE_MIN);
         loop {
-            match self.rewrite_stale_files().await {
+            let rewritten = self.rewrite_stale_files(tracker).await;
+            tracker.end_attempt(rewritten.is_err().then_some(Blocker::Error(None)));
+            match rewritten {
                 Ok(true) => return tracing::info!(%key, "all files have the active encryption key"),
                 _ if pause < RETRY_PAUSE_MAX => {}
                 Ok(false) => {
@@ -190,13 +195,14 @@ impl Rotator {
     }
 
     /// True if there was none. One file's failure does not keep the others from being rewritten.
-    async fn rewrite_stale_files(&self) -> Result<bool> {
+    async fn rewrite_stale_files(&self, tracker: &Tracker) -> Result<bool> {
         let Some(steps) = self.blocking(|own| Ok(own.engine.inner().plan_rotation()?)).await?
         else {
             return Ok(true);
         };
         let mut outcome = Ok(());
         for step in steps {
+            tracker.begin_long_step();
             let began = Instant::now();
             outcome =
                 outcome.and(self.blocking(move |own| Ok(own.engine.inner().rewrite(&step)?)).await);

@@ -2,14 +2,18 @@
 //!
 //! ```text
 //! schedule.rs  starts a job for each table, once in `ttl_interval`
+//! backlog.rs   reports the tables whose last job has left expired rows
 //! sweep.rs     the job's pass over the table, in the order of its primary key
 //! ```
 //!
 //! The job runs plain DELETE statements as the table's owner, so triggers, foreign keys and change feeds see them. It stores no
 //! position: a node that takes it over begins at the first row.
 
+mod backlog;
 pub(crate) mod schedule;
 mod sweep;
+
+pub(crate) use backlog::Backlog;
 
 use crate::error::SqlResult;
 use crate::jobs::{Run, store};

@@ -4,8 +4,8 @@ use super::ExpiryTask;
 use crate::error::SqlResult;
 use crate::jobs::{Job, Task, store};
 use crate::server::Server;
-use catalog::Oid;
 use catalog::deparse::qualified;
+use catalog::{Catalog, Oid, TableDescriptor};
 use core_domain::kv::KvTransaction;
 use core_domain::{Key, Timestamp};
 use std::collections::BTreeMap;
@@ -33,11 +33,7 @@ pub(crate) async fn follow(
     let Some(catalog) = server.catalog.known().filter(|_| !interval.is_zero()) else {
         return Ok(false);
     };
-    let is_in_use = |database| {
-        catalog.database(database).is_some_and(|own| own.allow_connections && !own.is_template)
-    };
-    let expiring =
-        catalog.tables().filter(|table| table.expires_rows() && is_in_use(table.database));
+    let expiring = catalog.tables().filter(|table| has_jobs(table, &catalog));
     let owners = BTreeMap::from_iter(expiring.map(|table| (table.oid, table.owner)));
     if owners.keys().all(|table| running.contains(table)) {
         return Ok(false);
@@ -66,6 +62,13 @@ pub(crate) async fn follow(
         .await?;
     txn.commit().await?;
     Ok(true)
+}
+
+pub(super) fn has_jobs(table: &TableDescriptor, catalog: &Catalog) -> bool {
+    table.expires_rows()
+        && catalog
+            .database(table.database)
+            .is_some_and(|own| own.allow_connections && !own.is_template)
 }
 
 /// Owners take turns, and so do the tables of each. `owners` has the owner of each table whose rows expire.

@@ -121,7 +121,7 @@ struct Sweep<'a> {
 /// Returns a warning for the job.
 ///
 /// # Errors
-/// That of the first row which could not be deleted, after the others have been. 40001 if the pass must begin again.
+/// That of the first row which could not be deleted, after the others have been. Class 40 if the pass must begin again.
 pub(super) async fn sweep(run: &Run, table: Oid) -> SqlResult<Option<String>> {
     let server = &run.server;
     let Some(target) = Target::find(table, &*server.catalog.refresh().await?)? else {
@@ -147,13 +147,16 @@ pub(super) async fn sweep(run: &Run, table: Oid) -> SqlResult<Option<String>> {
         &SETTINGS,
     )
     .await?;
+    server.background_waiters.add_session(&session, &run.tracker);
     let mut sweep = Sweep { run, session, target, is_expired, skipped: 0, failure: None };
     let outcome = sweep.all_pages().await;
     let Sweep { session, skipped, failure, .. } = sweep;
     session.close().await;
     match (outcome, failure) {
-        // The table is locked, or the session was ended, perhaps with its node.
-        (Err(error), _) if is_wait(&error) || error.sqlstate.starts_with("57P") => {
+        // The table is locked. The job repeats this class of errors, and health shows a lock.
+        (Err(error), _) if is_wait(&error) => Err(SqlError::new("40P01", &error.message)),
+        // The session was ended, perhaps with its node.
+        (Err(error), _) if error.sqlstate.starts_with("57P") => {
             Err(SqlError::new("40001", &error.message))
         }
         (Err(error), _) => Err(error),
@@ -210,7 +213,7 @@ impl Sweep<'_> {
         while let Some(batch) = batches.pop_if(|_| failures < FAILURES_MAX) {
             let began = Instant::now();
             match self.delete(batch).await? {
-                Ok(()) => {}
+                Ok(()) => self.run.tracker.progress(),
                 Err(_) if batch.len() > 1 => batches.extend(batch.rchunks(batch.len().div_ceil(2))),
                 Err(error) => {
                     failures += 1;

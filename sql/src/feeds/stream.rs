@@ -8,6 +8,7 @@ use crate::error::{About, SqlError, SqlResult};
 use crate::server::Server;
 use crate::session::now_micros;
 use catalog::feeds::StreamState;
+use core_domain::services::Service;
 use datum::Lsn;
 use pgstream::{Feedback, Frame};
 use std::sync::Arc;
@@ -90,10 +91,10 @@ async fn decode(
     mut decoder: Decoder,
     sender: mpsc::Sender<SqlResult<Decoded>>,
 ) {
-    let mut last = Step::End;
+    let (mut last, tracker) = (Step::End, Service::Slots.tracker());
     loop {
         let mut batch = Batch::default();
-        let filled = fill(&server, &mut decoder, &mut last, &mut batch).await;
+        let filled = tracker.attempt(fill(&server, &mut decoder, &mut last, &mut batch)).await;
         let decoded = Decoded {
             batch,
             position: decoder.position,

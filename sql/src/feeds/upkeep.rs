@@ -12,6 +12,7 @@ use catalog::Oid;
 use catalog::feeds::{Slot, SlotInfo};
 use core_domain::change_log::entries;
 use core_domain::history::slot_hold_key;
+use core_domain::services::{Blocker, Service, Tracker, Waiting};
 use core_domain::{NodeState, ScanOptions, TableId, Timestamp, TxnId};
 use datum::Lsn;
 use serde::Serialize;
@@ -57,15 +58,27 @@ impl Server {
     }
 }
 
-pub(crate) async fn follow(server: Weak<Server>) {
+pub(crate) async fn follow(server: Weak<Server>, tracker: Tracker) {
+    let (slots, subscriptions) = (Service::Slots.tracker(), Service::Subscriptions.tracker());
     let mut upkeep = Upkeep::default();
     loop {
         tokio::time::sleep(INTERVAL).await;
         let Some(server) = server.upgrade() else { return };
-        if let Err(error) = upkeep.round(&server).await {
+        if let Err(error) = tracker.attempt(upkeep.round(&server)).await {
             tracing::debug!(%error, "failed to look after the replication slots");
         }
+        let feeds = server.feed_statuses();
+        slots.observe(largest_lag(&feeds, "slot", Some(Blocker::Consumer)));
+        subscriptions.observe(largest_lag(&feeds, "subscription", None));
     }
+}
+
+/// Lag alone is no stall: a consumer may read once a day, and a subscription may be catching up.
+fn largest_lag(feeds: &[FeedStatus], kind: &str, blocker: Option<Blocker>) -> Option<Waiting> {
+    let feeds = feeds.iter().filter(|feed| feed.kind == kind && feed.status != "disabled");
+    let age = Duration::from_millis(feeds.filter_map(|feed| feed.lag_ms).max()?);
+    // An idle slot's position moves only once in a round or two.
+    (age > 3 * INTERVAL).then(|| Waiting { age, blocker, ..Waiting::default() })
 }
 
 impl Upkeep {

@@ -31,6 +31,7 @@ use crate::server::Server;
 use catalog::Rights;
 use catalog::privileges::predefined::READ_ALL_STATS;
 use catalog::virtual_tables::JobInfo;
+use core_domain::services::Service;
 use core_domain::{KvTransaction, NodeId, Timeline, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -101,6 +102,16 @@ impl Task {
             Self::Expiry(_) => "expiry",
             Self::Index(index) => index.kind(),
             Self::Subscription(_) => "subscription",
+        }
+    }
+
+    fn service(&self) -> Service {
+        match self {
+            Self::Backup(_) => Service::Backups,
+            Self::Restore(_) => Service::Restores,
+            Self::Expiry(_) => Service::Expiry,
+            Self::Index(_) => Service::IndexBuilds,
+            Self::Subscription(_) => Service::Subscriptions,
         }
     }
 

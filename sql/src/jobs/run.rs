@@ -5,6 +5,7 @@ use super::{Failure, Job, Progress, Status, cancelled, store};
 use crate::error::{About, SqlError, SqlResult};
 use crate::server::Server;
 use core_domain::blocking::suspendable;
+use core_domain::services::{Subject, Tracker};
 use core_domain::{DomainEvent, KvTransaction};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -20,6 +21,8 @@ pub(crate) struct Run {
     claim: u64,
     /// The next heartbeat stores it.
     pub progress: Mutex<Progress>,
+    /// [`pace`](Self::pace) reports the steps to it.
+    pub tracker: Tracker,
     pacer: Pacer,
 }
 
@@ -36,6 +39,7 @@ impl Run {
             id,
             claim,
             progress: Mutex::new(seen.progress),
+            tracker: seen.task.service().tracker().about(Subject::Job(id)),
             pacer: Pacer::default(),
         };
         if run.claim(&seen).await != Ok(true) {
@@ -52,6 +56,7 @@ impl Run {
             tracing::warn!(job = id, %error, "failed to record the end of a job");
             tokio::time::sleep(RETRY_PAUSE).await;
         }
+        run.tracker.finish();
         run.server.jobs.ended.notify_waiters();
     }
 
@@ -72,7 +77,10 @@ impl Run {
     }
 
     async fn work(self: Arc<Self>) -> SqlResult<()> {
-        let attempt = || async { self.update(|_| {}).await?.task.carry_out(&self).await };
+        let attempt = || {
+            self.tracker
+                .attempt(Box::pin(async { self.update(|_| {}).await?.task.carry_out(&self).await }))
+        };
         tokio::select! {
             outcome = persistently(attempt) => outcome,
             error = self.send_heartbeats() => Err(error),
@@ -150,7 +158,12 @@ impl Run {
 
     /// Call it after each piece of work, which began at `began`.
     pub async fn pace(&self, began: Instant, bytes: usize) {
+        if bytes > 0 {
+            self.tracker.progress();
+        }
+        self.tracker.pause();
         self.pacer.pause(&self.server.settings.current(), began.elapsed(), bytes).await;
+        self.tracker.begin_step();
         admission::controller().admit(admission::Priority::Job).await;
     }
 

@@ -9,6 +9,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::server::Server;
 use crate::server::console::Viewer;
 use catalog::virtual_tables::JobInfo;
+use core_domain::services::{Service, Subject, Tracker};
 use core_domain::{NodeId, TxnId};
 use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
@@ -41,16 +42,23 @@ struct Runner {
     running: HashMap<u64, AbortHandle>,
     /// For each job that could run: its claim and heartbeats, and since when they have been the same.
     silences: HashMap<u64, ((u64, u64), Instant)>,
+    /// For each job that this node has tried to claim: its count of heartbeats then. The report ends with the next one.
+    claims: HashMap<u64, (u64, Tracker)>,
+    expiry: crate::expiry::Backlog,
 }
 
 impl Server {
     /// From now on this node runs jobs, scheduled backups and the upkeep of slots, until it shuts down.
     pub fn start_jobs(self: &Arc<Self>) {
         if !self.jobs.is_started.swap(true, Ordering::AcqRel) {
-            self.background_tasks
-                .lock()
-                .spawn(follow(Arc::downgrade(self), self.jobs.wake.clone()));
-            self.background_tasks.lock().spawn(crate::feeds::upkeep::follow(Arc::downgrade(self)));
+            self.background_tasks.lock().spawn(
+                Service::Jobs
+                    .task(|tracker| follow(Arc::downgrade(self), self.jobs.wake.clone(), tracker)),
+            );
+            self.background_tasks.lock().spawn(
+                Service::Slots
+                    .task(|tracker| crate::feeds::upkeep::follow(Arc::downgrade(self), tracker)),
+            );
         }
     }
 
@@ -102,10 +110,10 @@ impl Server {
     }
 }
 
-async fn follow(server: Weak<Server>, wake: Arc<Notify>) {
+async fn follow(server: Weak<Server>, wake: Arc<Notify>, tracker: Tracker) {
     let mut runner = Runner::default();
     while let Some(server) = server.upgrade() {
-        let pause = runner.round(&server).await.unwrap_or_else(|error| {
+        let pause = tracker.attempt(runner.round(&server)).await.unwrap_or_else(|error| {
             tracing::debug!(%error, "failed to look for jobs");
             None
         });
@@ -125,11 +133,20 @@ impl Runner {
         self.running.retain(|_, task| !task.is_finished());
         let txn = store::begin_reading(&*server.kv).await?;
         let active = store::active(&*txn).await?;
+        self.claims.retain(|id, (heartbeats, _)| {
+            active.iter().any(|job| job.id == *id && job.heartbeats == *heartbeats)
+        });
         for job in self.claimable(&active, server.config.node, Instant::now()) {
+            self.claims.entry(job.id).or_insert_with(|| {
+                let tracker = Service::Jobs.tracker().about(Subject::Job(job.id));
+                tracker.begin_step();
+                (job.heartbeats, tracker)
+            });
             self.running.insert(job.id, self.tasks.spawn(Run::take(server.clone(), job.clone())));
         }
         let next_backup = schedule::follow(server, &*txn, &active).await?;
         let has_started = crate::expiry::schedule::follow(server, &*txn, &active).await?;
+        self.expiry.follow(server, &*txn, &active).await?;
         Ok(if has_started { Some(Duration::ZERO) } else { next_backup })
     }
 

@@ -205,6 +205,11 @@ pub(crate) async fn active(txn: &dyn KvTransaction) -> SqlResult<Vec<Job>> {
     list(txn, ACTIVE).await
 }
 
+/// The ended jobs of the schedule from the id `first` on, oldest first.
+pub(crate) async fn scheduled_from(txn: &dyn KvTransaction, first: u64) -> SqlResult<Vec<Job>> {
+    records(txn, Span::new(key(SCHEDULED, first), key(SCHEDULED, u64::MAX))).await
+}
+
 /// Newest first.
 pub(crate) async fn all(txn: &dyn KvTransaction) -> SqlResult<Vec<Job>> {
     let mut jobs =

@@ -15,6 +15,7 @@ use crate::exec::limits::Limits;
 use crate::jobs::store;
 use crate::session::SessionCore;
 use core_domain::prepared::names_span;
+use core_domain::services::{Blocker, Tracker};
 use core_domain::{KvStore, StatementMode, Timestamp, TxnId, TxnOptions, record};
 use planner::TableLockMode;
 use serde::{Deserialize, Serialize};
@@ -43,7 +44,7 @@ impl PreparedTransaction {
             .map_err(|error| SqlError::new("XX001", error.to_string()))
     }
 
-    fn blocks(&self, (table, mode): TableLock) -> bool {
+    pub fn blocks(&self, (table, mode): TableLock) -> bool {
         self.tables.iter().any(|(held, held_mode)| *held == table && held_mode.conflicts_with(mode))
     }
 }
@@ -102,9 +103,15 @@ pub(crate) async fn outwait_writers(
     table: u32,
     before: Timestamp,
     timeout: Option<Duration>,
+    tracker: &Tracker,
 ) -> SqlResult<()> {
     let is_older_writer = |held: &PreparedTransaction| {
-        Timestamp(held.txn.0) < before && held.blocks((table, TableLockMode::Exclusive))
+        let is_awaited =
+            Timestamp(held.txn.0) < before && held.blocks((table, TableLockMode::Exclusive));
+        if is_awaited {
+            tracker.blocked_by(Blocker::PreparedTransaction(held.txn));
+        }
+        is_awaited
     };
     if !list(kv).await?.iter().any(is_older_writer) {
         return Ok(());

@@ -14,6 +14,7 @@ use super::readers::{RENEWAL_INTERVAL, Readers};
 use super::{Message, Notification};
 use crate::error::SqlResult;
 use crate::session::SessionCore;
+use core_domain::services::{Service, Tracker};
 use core_domain::{KvStore, KvTransaction, NodeId, Timestamp};
 use parking_lot::Mutex;
 use std::collections::{BTreeSet, HashMap};
@@ -213,7 +214,7 @@ impl Listeners {
         position.wanted = Some(Instant::now());
         // First, so that the record is deleted even if this future is dropped.
         if !std::mem::replace(&mut position.is_followed, true) {
-            tokio::spawn(follow(Arc::downgrade(self)));
+            Service::Notifications.spawn(|tracker| follow(Arc::downgrade(self), tracker));
         }
         if position.last.is_none() {
             self.publish(position, self.queue.last().await?).await?;
@@ -267,7 +268,8 @@ impl Listeners {
             self.tidy_now.notify_one();
         }
         if !self.is_tidying.swap(true, Ordering::AcqRel) {
-            tokio::spawn(tidy(Arc::downgrade(self), self.tidy_now.clone()));
+            Service::Notifications
+                .spawn(|tracker| tidy(Arc::downgrade(self), self.tidy_now.clone(), tracker));
         }
         Ok(last)
     }
@@ -354,7 +356,7 @@ impl Listeners {
 }
 
 /// Reads on for as long as a session listens.
-async fn follow(listeners: Weak<Listeners>) {
+async fn follow(listeners: Weak<Listeners>, tracker: Tracker) {
     loop {
         let Some(news) = listeners.upgrade().map(|listeners| listeners.news.clone()) else {
             return;
@@ -362,7 +364,7 @@ async fn follow(listeners: Weak<Listeners>) {
         let _ = tokio::time::timeout(LOOK_INTERVAL, news.notified()).await;
         let Some(listeners) = listeners.upgrade() else { return };
         let mut position = listeners.position.lock().await;
-        if let Err(error) = listeners.keep_up(&mut position).await {
+        if let Err(error) = tracker.attempt(listeners.keep_up(&mut position)).await {
             tracing::debug!(%error, "notifications wait");
         }
         if !position.is_followed {
@@ -372,11 +374,11 @@ async fn follow(listeners: Weak<Listeners>) {
 }
 
 /// Deletes entries that are read or old, until only the last one is left.
-async fn tidy(listeners: Weak<Listeners>, now: Arc<Notify>) {
+async fn tidy(listeners: Weak<Listeners>, now: Arc<Notify>, tracker: Tracker) {
     loop {
         let is_early = tokio::time::timeout(TIDY_INTERVAL, now.notified()).await.is_ok();
         let Some(listeners) = listeners.upgrade() else { return };
-        match listeners.queue.tidy().await {
+        match tracker.attempt(listeners.queue.tidy()).await {
             Ok(true) => {}
             // The transaction that has woken this task may not have committed yet.
             Ok(false) if is_early => {}

@@ -68,6 +68,9 @@ pub(super) async fn fill(task: &mut IndexTask, run: &Run) -> SqlResult<()> {
         while !skipped.rows.is_empty() {
             let Skipped { rows, busy } = skipped;
             skipped = persistently(|| write_batch(task, run, &rows, busy.as_ref())).await?;
+            if skipped.rows.len() < rows.len() {
+                run.tracker.progress();
+            }
         }
         checkpoint.rest = page.rest.filter(|rest| !rest.is_empty());
         checkpoint.rows_done += rows.len() as u64;
@@ -94,7 +97,11 @@ pub(super) async fn drain_queue(task: &IndexTask, run: &Run) -> SqlResult<()> {
         let began = Instant::now();
         match persistently(|| supervised(run.server.drain_vector_queue(task.index))).await? {
             QueueState::Long => run.pace(began, 0).await,
-            QueueState::LongAndBusy => tokio::time::sleep(BATCH_TIME).await,
+            // The node that drains it reports a stall.
+            QueueState::LongAndBusy => {
+                run.tracker.begin_step();
+                tokio::time::sleep(BATCH_TIME).await;
+            }
             QueueState::Empty | QueueState::Short | QueueState::Unknown => break,
         }
     }
@@ -130,6 +137,7 @@ async fn write_batch(
     let txn = store::begin(&*run.server.kv).await?;
     let mut target = task.target(&run.server).await?;
     if let Some(key) = busy {
+        run.server.background_waiters.add_transaction(&txn, &run.tracker);
         let is_row = target.code.row_keys.span().contains(key);
         let mode = if is_row { LockMode::Share } else { LockMode::Exclusive };
         match txn.claim(std::slice::from_ref(key), mode, WaitPolicy::Wait(Some(WAIT_MAX))).await {

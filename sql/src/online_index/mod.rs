@@ -97,7 +97,8 @@ impl IndexTask {
             let catalog = run.server.catalog.refresh().await?;
             let state = catalog.index(self.index).map(|(_, index)| index.state);
             if state.is_some() && self.checkpoint.is_none() {
-                older_writers::end(&self, &catalog, &run.server).await?;
+                older_writers::end(&self, &catalog, run).await?;
+                run.tracker.progress();
             }
             match (self.goal, state) {
                 (Goal::Create, None) => return Err(self.dropped()),

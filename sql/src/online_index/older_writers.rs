@@ -14,10 +14,12 @@
 
 use super::{Goal, IndexTask};
 use crate::error::{SqlError, SqlResult};
+use crate::jobs::Run;
 use crate::locks::prepared;
 use crate::server::Server;
 use crate::server::peers::Question;
 use catalog::{Catalog, Oid};
+use core_domain::services::Blocker;
 use core_domain::{Cutoff, Key, NodeState, Span, Timestamp, TxnId};
 use planner::TableLockMode;
 use serde::{Deserialize, Serialize};
@@ -106,7 +108,8 @@ impl Server {
 ///
 /// # Errors
 /// 55P03 after the task's lock timeout.
-pub(super) async fn end(task: &IndexTask, catalog: &Catalog, server: &Server) -> SqlResult<()> {
+pub(super) async fn end(task: &IndexTask, catalog: &Catalog, run: &Run) -> SqlResult<()> {
+    let server = &*run.server;
     let (table, index) = catalog.index(task.index).ok_or_else(|| task.dropped())?;
     let (before, began) = (server.kv.now().await?, Instant::now());
     let mut wait = Wait {
@@ -121,6 +124,9 @@ pub(super) async fn end(task: &IndexTask, catalog: &Catalog, server: &Server) ->
         let (writers, is_heard) =
             wait.poll(server, &question, || server.open_transactions(table.oid)).await;
         shown.set(task.advisory_holder, &writers);
+        if let Some(txn) = writers.first() {
+            run.tracker.blocked_by(Blocker::Transaction(TxnId(*txn)));
+        }
         match writers.first() {
             None if is_heard => break,
             Some(txn) if task.lock_timeout.is_some_and(|limit| began.elapsed() > limit) => {
@@ -142,7 +148,7 @@ pub(super) async fn end(task: &IndexTask, catalog: &Catalog, server: &Server) ->
         (task.goal == Goal::Drop).then(|| Span::prefix(Key::index_prefix(table.id, index.id)));
     server.kv.cut_off(&Cutoff { before, exempt, spans, abandoned }).await?;
     // The cutoff has ended the older transactions that were not prepared by then.
-    prepared::outwait_writers(&*server.kv, table.oid, before, task.lock_timeout).await
+    prepared::outwait_writers(&*server.kv, table.oid, before, task.lock_timeout, &run.tracker).await
 }
 
 /// Returns once every transaction that has an id by now has ended, or cannot commit in the database of the session `core`.

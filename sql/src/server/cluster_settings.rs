@@ -6,6 +6,7 @@
 use crate::error::{SqlError, SqlResult};
 use crate::exec::relational::memory;
 use crate::settings::system::{ClusterSettings, NodeSettings, REQUIRE_ENCRYPTION, SystemSettings};
+use core_domain::services::Tracker;
 use core_domain::{
     DomainEvent, EventBus, Key, KvStore, KvTransaction, LockMode, LockedValue, ReadAt, SeenEvent,
     StatementMode, TxnOptions, Value, WaitPolicy, record,
@@ -175,9 +176,9 @@ impl SettingsService {
     }
 
     /// Keeps this node's settings up to date, for as long as it is polled.
-    pub async fn follow(self: Arc<Self>) {
+    pub async fn follow(self: Arc<Self>, tracker: Tracker) {
         loop {
-            let pause = match self.reload().await {
+            let pause = match tracker.attempt(self.reload()).await {
                 Ok(()) => RECHECK_INTERVAL,
                 Err(error) => {
                     tracing::debug!(%error, "failed to read the cluster's settings");

@@ -4,6 +4,7 @@ use crate::cpu::supervised;
 use crate::exec::columns::{ColumnCache, Upkeep};
 use crate::settings::system::SystemSettings;
 use core_domain::KvStore;
+use core_domain::services::Tracker;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -28,6 +29,6 @@ pub(super) async fn follow(
 }
 
 /// Folds and rebuilds the segments of recently scanned tables. Runs until it is dropped.
-pub(super) async fn refresh(cache: Arc<ColumnCache>, kv: Arc<dyn KvStore>) {
-    supervised(Upkeep::new(cache, kv).run()).await;
+pub(super) async fn refresh(cache: Arc<ColumnCache>, kv: Arc<dyn KvStore>, tracker: Tracker) {
+    supervised(Upkeep::new(cache, kv, tracker).run()).await;
 }

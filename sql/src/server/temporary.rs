@@ -12,6 +12,7 @@ use super::Server;
 use crate::error::{SqlError, SqlResult};
 use crate::jobs::store;
 use catalog::temporary::{FIRST_TEMPORARY_GROUP, TemporaryIds};
+use core_domain::services::{Service, Tracker};
 use core_domain::{Key, KvStore, NodeId, Span, TableId};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -38,7 +39,9 @@ impl Server {
     /// From now on this node frees the storage of temporary tables, beginning with what its earlier runs have left.
     pub fn start_reclaiming(&self) {
         if !self.temporary.is_started.swap(true, Ordering::AcqRel) {
-            self.background_tasks.lock().spawn(self.temporary.clone().reclaim());
+            self.background_tasks.lock().spawn(
+                Service::TemporaryTables.task(|tracker| self.temporary.clone().reclaim(tracker)),
+            );
         }
     }
 
@@ -69,9 +72,9 @@ impl TemporaryStorage {
         self.wake.notify_one();
     }
 
-    async fn reclaim(self: Arc<Self>) {
+    async fn reclaim(self: Arc<Self>, tracker: Tracker) {
         loop {
-            match self.drop_unused().await {
+            match tracker.attempt(self.drop_unused()).await {
                 Ok(()) => {
                     self.wake.notified().await;
                     tokio::time::sleep(BATCH_PAUSE).await;

@@ -10,6 +10,7 @@ use crate::exec::table_code::TableCode;
 use crate::jobs::store;
 use admission::Priority;
 use catalog::{IndexId, Oid};
+use core_domain::services::{Service, ToBlocker, Tracker};
 use core_domain::{KvTransaction, LockMode, LockedValue, ReadAt, StatementMode, WaitPolicy};
 use futures::FutureExt;
 use std::panic::AssertUnwindSafe;
@@ -27,7 +28,9 @@ impl Server {
         }
         let (cache, mut settings) = (self.shared.vector_cache.clone(), self.settings.subscribe());
         let mut tasks = self.background_tasks.lock();
-        tasks.spawn(follow(Arc::downgrade(self), self.shared.vector_backlog.clone()));
+        tasks.spawn(Service::VectorIndexes.task(|tracker| {
+            follow(Arc::downgrade(self), self.shared.vector_backlog.clone(), tracker)
+        }));
         tasks.spawn(async move {
             settings.mark_changed();
             while settings.changed().await.is_ok() {
@@ -83,14 +86,16 @@ async fn lock_head(snapshot: &Snapshot<'_>, txn: &dyn KvTransaction) -> SqlResul
     Ok(txn.get(&head, ReadAt::Snapshot).await? == value)
 }
 
-async fn follow(server: Weak<Server>, backlog: Arc<Backlog>) {
+async fn follow(server: Weak<Server>, backlog: Arc<Backlog>, tracker: Tracker) {
     let mut tasks = JoinSet::new();
     loop {
         for index in backlog.due().await {
             if tasks.len() == TASKS_MAX {
                 tasks.join_next().await;
             }
+            tracker.begin_step();
             admission::controller().admit(Priority::Job).await;
+            tracker.finish();
             let Some(server) = server.upgrade().filter(|server| !server.is_shutting_down()) else {
                 return;
             };
@@ -100,8 +105,18 @@ async fn follow(server: Weak<Server>, backlog: Arc<Backlog>) {
 }
 
 async fn poll(server: Arc<Server>, index: Oid) {
+    let Some(tracker) = server.shared.vector_backlog.tracker(index) else { return };
+    tracker.begin_step();
     let drained = AssertUnwindSafe(server.drain_vector_queue(index)).catch_unwind().await;
     let drained = drained.unwrap_or_else(|_| Err(SqlError::internal("a panic")));
+    match &drained {
+        // If another node is at work on it, that one reports a stall.
+        Ok(state) if state.is_long() => {
+            tracker.progress();
+            tracker.pause();
+        }
+        outcome => tracker.end_attempt(outcome.as_ref().err().map(ToBlocker::to_blocker)),
+    }
     let has_changed = server
         .shared
         .vector_backlog

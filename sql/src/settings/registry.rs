@@ -864,6 +864,12 @@ pub static SPECS: &[Spec] = &[
         Domain::Int { min: 1, max: i32::MAX as i64, unit: Unit::Milliseconds },
         "The cluster counts as degraded while a node's replicas lag further behind.",
     ),
+    node(
+        "health_stall_max",
+        "30000",
+        Domain::Int { min: 1, max: i32::MAX as i64, unit: Unit::Milliseconds },
+        "The cluster counts as degraded while background work has made no progress for longer.",
+    ),
 ];
 
 /// The position of a setting, by PostgreSQL's case-insensitive names and their old spellings.

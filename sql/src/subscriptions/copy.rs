@@ -8,6 +8,7 @@ use crate::jobs::{self, Run};
 use crate::session::Session;
 use bytes::BytesMut;
 use catalog::feeds::{SubscribedTable, Subscription};
+use core_domain::services::Blocker;
 use datum::Lsn;
 use parking_lot::Mutex;
 use pgstream::{Mode, literal};
@@ -35,6 +36,7 @@ pub(super) async fn copy_tables(
     tables: Vec<SubscribedTable>,
 ) -> SqlResult<()> {
     // The snapshot lasts while this connection stays idle.
+    run.tracker.blocked_by(Blocker::Publisher);
     let mut exporter = Publisher::connect(&run.server, &subscription, Mode::Replication).await?;
     // A slot that is created after the snapshot would begin too late.
     exporter.confirmed_position(&subscription).await?;
@@ -84,6 +86,7 @@ impl Round {
             .query(&format!("SET TRANSACTION SNAPSHOT {}", literal(&self.snapshot)))
             .await?;
         let mut session = Session::for_subscription(&self.run.server, &self.subscription).await?;
+        self.run.server.background_waiters.add_session(&session, &self.run.tracker);
         loop {
             let Some((table, source)) = self.queue.lock().pop() else { return Ok(()) };
             let copied = Box::pin(self.copy(table, &source, &mut publisher, &mut session)).await;
@@ -91,6 +94,7 @@ impl Round {
                 error.add_context(format!("copying table \"{}.{}\"", source.schema, source.name))
             })?;
             self.run.progress.lock().fraction += self.share;
+            self.run.tracker.progress();
         }
     }
 
@@ -110,9 +114,11 @@ impl Round {
         publisher.client.start_copy(&source.copy_statement()).await?;
         loop {
             let row = publisher.client.copy_data().await?;
+            self.run.tracker.begin_step();
             chunk.extend_from_slice(row.as_deref().unwrap_or_default());
             if row.is_none() || chunk.len() >= CHUNK_BYTES {
                 self.run.progress.lock().bytes += chunk.len() as u64;
+                self.run.tracker.progress();
                 admission::controller().admit(admission::Priority::Job).await;
                 session.copy_write(&mut copy, chunk.split().freeze()).await?;
             }

@@ -25,6 +25,7 @@ use crate::jobs::{self, Run};
 use catalog::Oid;
 use catalog::feeds::Subscription;
 use core_domain::KvTransaction;
+use core_domain::services::{Blocker, ToBlocker};
 use datum::Lsn;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
@@ -60,7 +61,14 @@ impl SubscriptionTask {
         Box::pin(async move {
             let mut attempts = Attempts::default();
             loop {
+                run.tracker.begin_step();
                 let Err(error) = self.attempt(run, &mut attempts).await;
+                let is_remote = error.sqlstate.starts_with("08");
+                run.tracker.end_attempt(Some(if is_remote {
+                    Blocker::Publisher
+                } else {
+                    error.to_blocker()
+                }));
                 let failing_for = attempts.failing_since.get_or_insert_with(Instant::now).elapsed();
                 let is_transient = is_transient(&error);
                 if !std::mem::take(&mut attempts.was_batch)

@@ -7,6 +7,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::jobs::Run;
 use crate::session::{Session, now_micros};
 use catalog::feeds::{SubscribedTable, Subscription, SubscriptionActivity};
+use core_domain::services::Blocker;
 use datum::Lsn;
 use pgstream::pgoutput::Message;
 use pgstream::{Feedback, Frame, Mode};
@@ -45,6 +46,8 @@ pub(super) async fn follow(
     attempts: &mut Attempts,
 ) -> SqlResult<Infallible> {
     let session = Session::for_subscription(&run.server, &subscription).await?;
+    run.server.background_waiters.add_session(&session, &run.tracker);
+    run.tracker.blocked_by(Blocker::Publisher);
     let mut publisher = Publisher::connect(&run.server, &subscription, Mode::Replication).await?;
     publisher.start(&subscription).await?;
     run.progress.lock().fraction = 1.0;
@@ -80,6 +83,11 @@ impl Stream<'_> {
             if self.batched > 0 && !self.is_in_transaction { BATCH_GAP } else { REPORT_INTERVAL };
         let frame = timeout(wait, self.publisher.client.frame()).await.ok().transpose()?;
         let is_quiet = frame.is_none();
+        if is_quiet && self.is_in_transaction {
+            self.run.tracker.blocked_by(Blocker::Publisher);
+        } else {
+            self.run.tracker.begin_step();
+        }
         if let Some(warning) = self.publisher.client.warning.take() {
             tracing::warn!(subscription = ?self.applier.subscription.name, ?warning, "the publisher warns");
             self.run.update(|job| job.warnings = vec![warning]).await?;
@@ -109,6 +117,7 @@ impl Stream<'_> {
         };
         if is_due {
             Box::pin(self.commit_batch()).await?;
+            self.run.tracker.finish();
         }
         if is_due || self.reported.elapsed() >= REPORT_INTERVAL {
             let (written, applied) = (self.activity.received, self.applier.subscription.applied);

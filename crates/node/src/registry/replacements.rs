@@ -14,6 +14,7 @@ use crate::registry::departures::Departures;
 use crate::registry::{self, departures};
 use anyhow::Result;
 use core_domain::placement::REPLICAS_DEFAULT;
+use core_domain::services::Tracker;
 use core_domain::{NodeId, NodeState};
 use replication::{Leadership, SYSTEM_RANGE};
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,7 +36,7 @@ struct Replacements {
 }
 
 /// Follows the registry for as long as the node runs.
-pub async fn follow(node: Arc<Decommissions>, server: Arc<sql::Server>) {
+pub async fn follow(node: Arc<Decommissions>, server: Arc<sql::Server>, tracker: Tracker) {
     let mut replacements = Replacements {
         node,
         server,
@@ -44,7 +45,10 @@ pub async fn follow(node: Arc<Decommissions>, server: Arc<sql::Server>) {
         left_unrecorded: BTreeSet::new(),
     };
     loop {
-        if let Err(error) = replacements.round().await {
+        tracker.begin_step();
+        let outcome = replacements.round().await;
+        tracker.end_attempt(outcome.as_ref().err().map(crate::registry::blocker_of));
+        if let Err(error) = outcome {
             tracing::debug!("failed to follow the registry's departures: will retry: {error:#}");
         }
         tokio::time::sleep(INTERVAL).await;

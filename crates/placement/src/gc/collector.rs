@@ -18,9 +18,11 @@
 use crate::boundaries::Boundaries;
 use crate::coordinator::Coordinator;
 use crate::gc::abandoned::Abandoned;
+use crate::gc::backlog::{Backlog, Thresholds};
 use crate::gc::erasing;
 use crate::gc::snapshots::Snapshots;
 use crate::node::LocalNode;
+use core_domain::services::{Service, ToBlocker, Tracker};
 use core_domain::{Key, KvError, KvResult, Live, Timestamp, TxnId};
 use replication::{Leadership, SYSTEM_RANGE};
 use std::sync::{Arc, Weak};
@@ -73,8 +75,9 @@ pub struct GarbageCollector {
 impl GarbageCollector {
     /// Takes part in garbage collection until the collector is dropped.
     pub fn collect_garbage(self: &Arc<Self>, tuning: GcTuning) {
-        tokio::spawn(erasing::run(Arc::downgrade(self), tuning.clone()));
-        tokio::spawn(run(Arc::downgrade(self), tuning));
+        Service::DroppedData
+            .spawn(|tracker| erasing::run(Arc::downgrade(self), tuning.clone(), tracker));
+        Service::GarbageCollection.spawn(|tracker| run(Arc::downgrade(self), tuning, tracker));
     }
 
     /// One round, for tests: reports, moves the marks if the system range is led here, takes over what they
@@ -84,20 +87,26 @@ impl GarbageCollector {
     /// The system range could not be reached, or the disk failed.
     pub async fn collect_garbage_once(&self, tuning: &GcTuning) -> KvResult<Marks> {
         self.report().await?;
-        self.move_marks(tuning, true).await?;
+        self.move_marks(tuning, true, &mut Backlog::new()).await?;
         let marks = self.report().await?;
-        self.erase_dropped(tuning.silence_max, &erasing::Remnants::default()).await?;
+        self.erase_dropped(
+            tuning.silence_max,
+            &erasing::Remnants::default(),
+            &Service::DroppedData.tracker(),
+        )
+        .await?;
         Ok(marks)
     }
 }
 
-async fn run(gc: Weak<GarbageCollector>, tuning: GcTuning) {
+async fn run(gc: Weak<GarbageCollector>, tuning: GcTuning, reports: Tracker) {
+    let (moves, mut backlog) = (Service::GarbageCollection.tracker(), Backlog::new());
     let mut moved = Instant::now();
     let mut records_moved = Instant::now();
     loop {
         tokio::time::sleep(tuning.report_interval).await;
         let Some(gc) = gc.upgrade() else { return };
-        if let Err(error) = gc.report().await {
+        if let Err(error) = reports.attempt(gc.report()).await {
             tracing::debug!(%error, "no report of this node's snapshots");
         }
         if moved.elapsed() < tuning.move_interval {
@@ -108,7 +117,10 @@ async fn run(gc: Weak<GarbageCollector>, tuning: GcTuning) {
         if with_records {
             records_moved = Instant::now();
         }
-        if let Err(error) = gc.move_marks(&tuning, with_records).await {
+        moves.begin_long_step();
+        let outcome = gc.move_marks(&tuning, with_records, &mut backlog).await;
+        moves.end_attempt(outcome.as_ref().err().map(ToBlocker::to_blocker));
+        if let Err(error) = outcome {
             tracing::debug!(%error, "what may be dropped stays as it is");
         }
     }
@@ -157,8 +169,14 @@ impl GarbageCollector {
     }
 
     /// Only where the system range is led: once in the cluster is enough.
-    async fn move_marks(&self, tuning: &GcTuning, with_records: bool) -> KvResult<()> {
+    async fn move_marks(
+        &self,
+        tuning: &GcTuning,
+        with_records: bool,
+        backlog: &mut Backlog,
+    ) -> KvResult<()> {
         if self.node.store.leadership(SYSTEM_RANGE) == Leadership::Follower {
+            *backlog = Backlog::new();
             return Ok(());
         }
         let (retention, hold_max) = if self.lacks_room() {
@@ -175,6 +193,10 @@ impl GarbageCollector {
         let silence_max = tuning.silence_max;
         let wanted = Marks { threshold, records: Timestamp::ZERO };
         let moved = self.marks(RangeRequest::MoveMarks { wanted, silence_max }).await?;
+        backlog.note(
+            Thresholds { due: rewind(retention), unheld: threshold, reached: moved.threshold },
+            retention,
+        );
         if !with_records || moved.records >= moved.threshold {
             return Ok(());
         }

@@ -20,6 +20,7 @@ use crate::census::uncovered;
 use crate::gc::collector::{GarbageCollector, GcTuning};
 use crate::gc::holds::oldest_hold;
 use core_domain::dropped::{dropped_rows, dropped_span};
+use core_domain::services::Tracker;
 use core_domain::{
     Key, KvError, KvResult, LockMode, LockedValue, ScanOptions, Span, StatementMode, Timestamp,
     TxnOptions, Value, WaitPolicy,
@@ -37,14 +38,16 @@ const ERASED_AT_ONCE: usize = 256;
 /// The dropped spans that could not be erased whole, each with its parts that are left.
 pub(crate) type Remnants = Mutex<HashMap<Span, Vec<Span>>>;
 
-pub(crate) async fn run(gc: Weak<GarbageCollector>, tuning: GcTuning) {
+pub(crate) async fn run(gc: Weak<GarbageCollector>, tuning: GcTuning, tracker: Tracker) {
     let remnants = Remnants::default();
     // Until then a node may not know all others.
     tokio::time::sleep(tuning.silence_max).await;
     loop {
         tokio::time::sleep(tuning.report_interval).await;
         let Some(gc) = gc.upgrade() else { return };
-        if let Err(error) = gc.erase_dropped(tuning.silence_max, &remnants).await {
+        if let Err(error) =
+            tracker.attempt(gc.erase_dropped(tuning.silence_max, &remnants, &tracker)).await
+        {
             tracing::debug!(%error, "what was dropped stays for now");
         }
     }
@@ -56,19 +59,21 @@ impl GarbageCollector {
         &self,
         silence_max: Duration,
         remnants: &Remnants,
+        tracker: &Tracker,
     ) -> KvResult<()> {
         if self.node.store.leadership(SYSTEM_RANGE) == Leadership::Follower {
             return Ok(());
         }
         let threshold = self.node.evaluator.marks().threshold;
         let mut rest = Some(dropped_rows());
+        let mut outcome = Ok(());
         while let Some(span) = rest {
             let txn = self.coordinator.begin(TxnOptions::default()).await?;
             txn.begin_statement(StatementMode::Strong).await?;
             let options = ScanOptions { rows_max: ERASED_AT_ONCE, ..ScanOptions::default() };
             let page = txn.scan(&span, options).await?;
             if page.rows.is_empty() {
-                return Ok(());
+                break;
             }
             // What was dropped until then is read by nobody.
             let unread = match txn.is_alone().await? {
@@ -88,12 +93,17 @@ impl GarbageCollector {
                 LockedValue::Locked { value: None, .. } | LockedValue::Skipped => None,
             });
             let erased = due.map(|(key, value)| self.erase(key, value, threshold, remnants));
-            for key in futures::future::join_all(erased).await.into_iter().flatten() {
-                txn.delete(key)?;
+            tracker.begin_long_step();
+            for erased in futures::future::join_all(erased).await {
+                match erased {
+                    Ok(Some(key)) => txn.delete(key)?,
+                    Ok(None) => {}
+                    Err(error) => outcome = Err(error),
+                }
             }
             txn.commit().await?;
         }
-        Ok(())
+        outcome
     }
 
     /// Answers the key of the span's row if that may go now.
@@ -103,7 +113,7 @@ impl GarbageCollector {
         value: Value,
         threshold: Timestamp,
         remnants: &Remnants,
-    ) -> Option<Key> {
+    ) -> KvResult<Option<Key>> {
         let erased = async {
             let span = dropped_span(&key, &value)?;
             if !remnants.lock().contains_key(&span) {
@@ -118,10 +128,10 @@ impl GarbageCollector {
             self.erase_available(span, threshold, remnants).await.map(|()| false)
         };
         match erased.await {
-            Ok(is_erased) => is_erased.then_some(key),
+            Ok(is_erased) => Ok(is_erased.then_some(key)),
             Err(error) => {
                 tracing::info!(%key, %error, "failed to erase dropped data: will retry");
-                None
+                Err(error)
             }
         }
     }

@@ -9,6 +9,7 @@
 //! ```
 
 pub(crate) mod abandoned;
+mod backlog;
 pub(crate) mod collector;
 mod erasing;
 mod holds;

@@ -12,6 +12,7 @@
 use crate::boundaries::Boundaries;
 use crate::node::LocalNode;
 use crate::pool::NodePool;
+use core_domain::services::Tracker;
 use core_domain::{Key, NodeState, RangeId, Span};
 use replication::{RangeDescriptor, SYSTEM_RANGE};
 use std::collections::{BTreeSet, HashMap};
@@ -31,7 +32,7 @@ enum Search {
     Confirming(Key),
 }
 
-pub(crate) async fn watch(boundaries: Weak<Boundaries>, pool: Weak<NodePool>) {
+pub(crate) async fn watch(boundaries: Weak<Boundaries>, pool: Weak<NodePool>, tracker: Tracker) {
     let mut counts: HashMap<RangeId, u64> = HashMap::new();
     let mut searches: HashMap<RangeId, Search> = HashMap::new();
     let mut counted = Instant::now();
@@ -69,7 +70,7 @@ pub(crate) async fn watch(boundaries: Weak<Boundaries>, pool: Weak<NodePool>) {
             searches.insert(range, search);
         }
         for key in keys {
-            if let Err(error) = boundaries.split_until_merged(&key).await {
+            if let Err(error) = tracker.long_step(boundaries.split_until_merged(&key)).await {
                 tracing::info!(at = %key, %error, "failed to split a hot range: will retry");
             }
         }

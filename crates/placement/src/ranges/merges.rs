@@ -22,6 +22,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::Handler;
 use core_domain::blocking::spawn_blocking;
+use core_domain::services::{Service, Tracker};
 use core_domain::{Key, KvResult, NodeId, RangeId, Timestamp, record};
 use parking_lot::Mutex;
 use replication::{Leadership, RangeDescriptor, Replica, ReplicationError, SYSTEM_RANGE};
@@ -145,7 +146,7 @@ impl Merges {
         let merges = Arc::new(Self { node, coordinator, pool, mover, loads, engaged });
         let service = Arc::new(MergeService(Arc::downgrade(&merges)));
         merges.node.transport.register(MERGE_SERVICE, service);
-        tokio::spawn(watch(Arc::downgrade(&merges)));
+        Service::RangeMerges.spawn(|tracker| watch(Arc::downgrade(&merges), tracker));
         merges
     }
 
@@ -161,7 +162,7 @@ impl Merges {
 }
 
 /// Offers the ranges that are led here and could merge.
-async fn watch(merges: Weak<Merges>) {
+async fn watch(merges: Weak<Merges>, tracker: Tracker) {
     while let Some(tuning) = merges.upgrade().map(|merges| merges.node.tuning.clone()) {
         let interval = match tuning.merge_delay.get() {
             Duration::ZERO => tuning.size_check_interval,
@@ -184,7 +185,7 @@ async fn watch(merges: Weak<Merges>) {
             if now.is_some_and(|now| now.span == right.span)
                 && let Some(_engaged) = merges.engage(right.range)
             {
-                match merges.offer(&right, bytes).await {
+                match tracker.long_step(merges.offer(&right, bytes)).await {
                     Ok(true) => {}
                     Ok(false) => merges.note_declined(right.range),
                     Err(error) => {

@@ -10,13 +10,14 @@
 use crate::boundaries::Boundaries;
 use core_domain::Key;
 use core_domain::blocking::spawn_blocking;
+use core_domain::services::{ToBlocker, Tracker};
 use replication::{Leadership, Replica, SYSTEM_RANGE};
 use std::sync::{Arc, Weak};
 
 /// Of so many rounds, ranges at rest take part in one.
 const ROUNDS_AT_REST: u32 = 12;
 
-pub(crate) async fn watch(boundaries: Weak<Boundaries>) {
+pub(crate) async fn watch(boundaries: Weak<Boundaries>, tracker: Tracker) {
     for round in 0u32.. {
         let Some(tuning) = boundaries.upgrade().map(|boundaries| boundaries.node.tuning.clone())
         else {
@@ -29,12 +30,18 @@ pub(crate) async fn watch(boundaries: Weak<Boundaries>) {
         };
         let replicas = boundaries.node.store.led_here().into_iter().filter(has_turn).collect();
         let measuring = move || find_large(replicas, tuning.range_bytes_max.get());
+        let mut failure = None;
+        tracker.begin_long_step();
         // Those that a panic kept from being measured are measured again.
         for (replica, middle) in spawn_blocking(measuring).await.unwrap_or_default() {
             if let Err(error) = boundaries.split_until_merged(&middle).await {
                 tracing::info!(range = %replica.range(), %error, "failed to split a large range: will retry");
+                failure = Some(error.to_blocker());
+            } else {
+                tracker.progress();
             }
         }
+        tracker.end_attempt(failure);
     }
 }
 

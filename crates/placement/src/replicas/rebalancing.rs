@@ -17,6 +17,7 @@ use crate::pool::usage::SURVEY_INTERVAL;
 use crate::replicas::ReplicaMover;
 use crate::replicas::pins::{PIN_CHECK_INTERVAL, PIN_DURATION, Request};
 use core_domain::placement::Rule;
+use core_domain::services::Tracker;
 use core_domain::{NodeId, RangeId};
 use replication::{Leadership, Replica};
 use std::sync::{Arc, Weak};
@@ -36,7 +37,7 @@ const MEASURING_TIME: Duration = SURVEY_INTERVAL.saturating_mul(3);
 const _: () =
     assert!(RENEWAL_INTERVAL.as_secs() + MEASURING_TIME.as_secs() < PIN_DURATION.as_secs());
 
-pub(crate) async fn run(mover: Weak<ReplicaMover>) {
+pub(crate) async fn run(mover: Weak<ReplicaMover>, tracker: Tracker) {
     for round in 0u64.. {
         tokio::time::sleep(REBALANCE_INTERVAL).await;
         let Some(mover) = mover.upgrade() else { return };
@@ -47,7 +48,7 @@ pub(crate) async fn run(mover: Weak<ReplicaMover>) {
                 continue;
             }
             let Some(chosen) = allocator.rebalance(&range, &rule, round) else { continue };
-            if !mover.make_move(&replica, &range, chosen).await {
+            if !tracker.long_step(mover.make_move(&replica, &range, chosen)).await {
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
             match mover.allocator_for_moves() {

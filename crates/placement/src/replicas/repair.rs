@@ -14,6 +14,7 @@ use crate::replicas::ReplicaMover;
 use cluster::Peer;
 use core_domain::NodeId;
 use core_domain::placement::{REPLICAS_DEFAULT, Rules};
+use core_domain::services::Tracker;
 use futures::StreamExt;
 use parking_lot::Mutex;
 use replication::{RangeDescriptor, Replica};
@@ -25,7 +26,7 @@ const REPAIR_INTERVAL: Duration = Duration::from_secs(1);
 /// Ranges that are repaired at the same time: one may have to wait for a node that is silent.
 const REPAIRED_AT_ONCE: usize = 8;
 
-pub(crate) async fn run(mover: Weak<ReplicaMover>, boundaries: Weak<Boundaries>) {
+pub(crate) async fn run(mover: Weak<ReplicaMover>, boundaries: Weak<Boundaries>, tracker: Tracker) {
     loop {
         tokio::time::sleep(REPAIR_INTERVAL).await;
         let Some((mover, boundaries)) = mover.upgrade().zip(boundaries.upgrade()) else { return };
@@ -37,7 +38,8 @@ pub(crate) async fn run(mover: Weak<ReplicaMover>, boundaries: Weak<Boundaries>)
         };
         let repairs: Vec<_> =
             mover.node.store.led_here().into_iter().map(|replica| round.repair(replica)).collect();
-        futures::stream::iter(repairs).buffer_unordered(REPAIRED_AT_ONCE).count().await;
+        let mut repairs = futures::stream::iter(repairs).buffer_unordered(REPAIRED_AT_ONCE);
+        while tracker.long_step(repairs.next()).await.is_some() {}
         mover.pool.is_repairing.store(round.any.load(Ordering::Relaxed), Ordering::Relaxed);
     }
 }

@@ -12,6 +12,7 @@
 use crate::intents::resolver::IntentResolver;
 use crate::routing::range_service::{Envelope, Reply, encode};
 use core_domain::TxnId;
+use core_domain::services::Tracker;
 use futures::future::join_all;
 use std::sync::Weak;
 use std::time::Duration;
@@ -20,7 +21,7 @@ use transactions::TXN_EXPIRY;
 const INTERVAL: Duration = Duration::from_millis(250);
 
 /// Frees the locks that such transactions hold at leaders here.
-pub(crate) async fn watch(resolver: Weak<IntentResolver>) {
+pub(crate) async fn watch(resolver: Weak<IntentResolver>, tracker: Tracker) {
     loop {
         tokio::time::sleep(INTERVAL).await;
         let Some(resolver) = resolver.upgrade() else { return };
@@ -32,7 +33,9 @@ pub(crate) async fn watch(resolver: Weak<IntentResolver>) {
                 }
             }
         });
+        tracker.begin_step();
         join_all(quiet).await;
+        tracker.finish();
     }
 }
 

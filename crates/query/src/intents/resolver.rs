@@ -5,6 +5,7 @@ use crate::registry::TxnRegistry;
 use crate::routing::sender::RangeSender;
 use crate::timestamp::oracle_client::OracleClient;
 use core_domain::probes::CodeProbe;
+use core_domain::services::Service;
 use core_domain::{Key, KvError, KvResult, Span, Timestamp, TxnId, TxnStatus};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,7 +31,8 @@ impl IntentResolver {
         registry: Arc<TxnRegistry>,
     ) -> Arc<Self> {
         let resolver = Arc::new(Self { sender, oracle, registry });
-        tokio::spawn(super::orphans::watch(Arc::downgrade(&resolver)));
+        Service::AbandonedWrites
+            .spawn(|tracker| super::orphans::watch(Arc::downgrade(&resolver), tracker));
         resolver
     }
 

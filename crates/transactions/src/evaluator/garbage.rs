@@ -2,6 +2,7 @@
 
 use super::Evaluator;
 use core_domain::blocking::spawn_blocking;
+use core_domain::services::{Blocker, Tracker};
 use core_domain::{KvError, KvResult, Timestamp};
 use std::sync::Weak;
 use std::time::Duration;
@@ -43,12 +44,15 @@ impl Evaluator {
 }
 
 /// Removes tombstones until `evaluator` is dropped.
-pub(super) async fn collect_periodically(evaluator: Weak<Evaluator>) {
+pub(super) async fn collect_periodically(evaluator: Weak<Evaluator>, tracker: Tracker) {
     loop {
         tokio::time::sleep(COLLECTION_INTERVAL).await;
         admission::controller().admit(admission::Priority::Job).await;
         let Some(evaluator) = evaluator.upgrade() else { return };
-        match evaluator.collect_garbage().await {
+        tracker.begin_long_step();
+        let collected = evaluator.collect_garbage().await;
+        tracker.end_attempt(collected.is_err().then_some(Blocker::Error(None)));
+        match collected {
             Ok(0) => {}
             Ok(dropped) => tracing::debug!(dropped, "deleted rows are gone"),
             Err(error) => tracing::error!(%error, "garbage collection failed"),

@@ -25,6 +25,7 @@ use crate::disk_space::DiskSpace;
 use crate::lock_table::deadlock::WaitGraph;
 use crate::node_state::{NodeState, TimestampSource};
 use crate::system::garbage::Reports;
+use core_domain::services::Service;
 use core_domain::{Clock, KvResult, PushdownDecoder, RangeId};
 use parking_lot::Mutex;
 use std::collections::HashSet;
@@ -72,7 +73,8 @@ impl Evaluator {
             return;
         }
         tokio::spawn(DiskSpace::watch(Arc::downgrade(&self.node.disk)));
-        tokio::spawn(garbage::collect_periodically(Arc::downgrade(self)));
+        Service::GarbageCollection
+            .spawn(|tracker| garbage::collect_periodically(Arc::downgrade(self), tracker));
         tokio::spawn(locks::expire_locks(Arc::downgrade(&self.node)));
     }
 

@@ -22,6 +22,7 @@ use crate::exec::rows::profile::ReadCounts;
 use crate::exec::table_code::TableCode;
 use admission::Priority;
 use core_domain::probes::CodeProbe;
+use core_domain::services::Tracker;
 use core_domain::{
     ChangeList, Changes, Key, KvStore, ReadAt, Span, StatementMode, TableId, Timestamp, TxnOptions,
 };
@@ -45,6 +46,7 @@ pub(crate) struct Upkeep {
     kv: Arc<dyn KvStore>,
     polls: BTreeMap<TableId, Poll>,
     working_since: Instant,
+    tracker: Tracker,
 }
 
 /// When the task last asked for the changes of a table, and when it last found any.
@@ -54,8 +56,8 @@ struct Poll {
 }
 
 impl Upkeep {
-    pub fn new(cache: Arc<ColumnCache>, kv: Arc<dyn KvStore>) -> Self {
-        Self { cache, kv, polls: BTreeMap::new(), working_since: Instant::now() }
+    pub fn new(cache: Arc<ColumnCache>, kv: Arc<dyn KvStore>, tracker: Tracker) -> Self {
+        Self { cache, kv, tracker, polls: BTreeMap::new(), working_since: Instant::now() }
     }
 
     /// Runs until it is dropped.
@@ -65,7 +67,12 @@ impl Upkeep {
             self.polls.retain(|id, _| tables.iter().any(|own| own.code.table.id == *id));
             match tables.is_empty() {
                 true => self.cache.await_scan().await,
-                false => self.round(&tables).await,
+                // After a failure, scans read the changes themselves.
+                false => {
+                    self.tracker.begin_step();
+                    self.round(&tables).await;
+                    self.tracker.finish();
+                }
             }
         }
     }
@@ -193,6 +200,7 @@ impl Upkeep {
 
     /// Keeps the task within its share of a core, and behind the statements of an overloaded node.
     async fn pace(&mut self) {
+        self.tracker.progress();
         let worked = self.working_since.elapsed();
         if worked >= SLICE {
             sleep(worked.min(STEP_CHARGE_MAX) * (SHARE - 1)).await;

@@ -6,6 +6,7 @@
 use crate::error::SqlResult;
 use crate::exec::context::ExecContext;
 use catalog::Oid;
+use core_domain::services::{Service, Subject, Tracker};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -45,6 +46,7 @@ struct Poll {
     is_running: bool,
     /// When the rows that were added to the long queue have been waited for.
     throttled_until: Instant,
+    tracker: Tracker,
 }
 
 impl Backlog {
@@ -54,12 +56,13 @@ impl Backlog {
         if indexes.is_empty() {
             self.noted.notify_one();
         }
-        let poll = indexes.entry(index).or_insert(Poll {
+        let poll = indexes.entry(index).or_insert_with(|| Poll {
             state: QueueState::Empty,
             active: now,
             polled: now,
             is_running: false,
             throttled_until: now,
+            tracker: Service::VectorIndexes.tracker().about(Subject::Relation(index)),
         });
         poll.active = now;
         poll.state.is_long()
@@ -110,6 +113,11 @@ impl Backlog {
                 }
             }
         }
+    }
+
+    /// `None` if the index has been forgotten.
+    pub fn tracker(&self, index: Oid) -> Option<Tracker> {
+        self.indexes.lock().get(&index).map(|poll| poll.tracker.clone())
     }
 
     /// Returns whether the state has changed.

@@ -15,6 +15,7 @@ use crate::exec::statistics::activity::{Next, Priority};
 use crate::exec::statistics::sample::{Request, Sample};
 use catalog::TableDescriptor;
 use catalog::keys::RowKeys;
+use core_domain::services::Tracker;
 use core_domain::{Key, ScanOptions, Span, SpansPage, StatementMode, TableId, TxnOptions};
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,7 +34,7 @@ const WAKE_DELAY: Duration = Duration::from_millis(500);
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 
 impl StatisticsService {
-    pub(super) async fn analyze_due_tables(self: Arc<Self>, priority: Priority) {
+    pub(super) async fn analyze_due_tables(self: Arc<Self>, priority: Priority, tracker: Tracker) {
         let (burst, share) = match priority {
             Priority::Urgent => (URGENT_BURST, URGENT_SHARE),
             Priority::Routine => (ROUTINE_BURST, ROUTINE_SHARE),
@@ -43,16 +44,23 @@ impl StatisticsService {
         drop(self.is_loaded.subscribe().wait_for(|is_loaded| *is_loaded).await);
         loop {
             match self.next(priority) {
-                Next::Analyze(claim) => match self.analyze(claim.table, &mut throttle).await {
-                    Ok(true) => activity.finish(&claim),
-                    Ok(false) => {}
-                    Err(error) => {
-                        tracing::debug!(table = %claim.table, %error, "automatic analysis failed");
-                        sleep(RETRY_PAUSE).await;
+                Next::Analyze(claim) => {
+                    match tracker.attempt(self.analyze(claim.table, &mut throttle, &tracker)).await
+                    {
+                        Ok(true) => activity.finish(&claim),
+                        Ok(false) => {}
+                        Err(error) => {
+                            tracing::debug!(table = %claim.table, %error, "automatic analysis failed");
+                            sleep(RETRY_PAUSE).await;
+                        }
                     }
-                },
-                Next::Later => sleep(WAKE_DELAY).await,
+                }
+                Next::Later => {
+                    tracker.finish();
+                    sleep(WAKE_DELAY).await;
+                }
                 Next::Nothing => {
+                    tracker.finish();
                     activity.woken(priority).await;
                     sleep(WAKE_DELAY).await;
                 }
@@ -78,8 +86,13 @@ impl StatisticsService {
     }
 
     /// False if the analysis has become pointless on the way.
-    async fn analyze(&self, id: TableId, throttle: &mut Throttle) -> SqlResult<bool> {
-        throttle.wait().await;
+    async fn analyze(
+        &self,
+        id: TableId,
+        throttle: &mut Throttle,
+        tracker: &Tracker,
+    ) -> SqlResult<bool> {
+        throttle.wait(tracker).await;
         let table = self.table(id).filter(|_| !self.cache.is_being_analyzed(id));
         let Some(table) = table else { return Ok(false) };
         let began = Instant::now();
@@ -99,7 +112,7 @@ impl StatisticsService {
             let page = self.read_page(&span, options).await?;
             rest = sample.offer_page(page, span)?;
             throttle.charge_request(began);
-            throttle.wait().await;
+            throttle.wait(tracker).await;
             let is_overtaken = self.cache.is_being_analyzed(id)
                 || self
                     .cache
@@ -156,8 +169,10 @@ impl Throttle {
         now + self.full_at.saturating_duration_since(now).saturating_sub(self.burst * self.share)
     }
 
-    async fn wait(&self) {
+    async fn wait(&self, tracker: &Tracker) {
+        tracker.pause();
         sleep_until(self.resumes_at(Instant::now())).await;
+        tracker.begin_step();
     }
 }
 

@@ -15,6 +15,7 @@ use crate::cpu::supervised;
 use crate::exec::statistics::Statistics;
 use crate::exec::statistics::activity::Priority;
 use crate::server::catalog_cache::CatalogCache;
+use core_domain::services::Service;
 use core_domain::{DomainEvent, EventBus, KvStore, SeenEvent};
 use std::sync::Arc;
 use tokio::runtime::Handle;
@@ -53,9 +54,12 @@ impl StatisticsService {
                 cache.reload.notify_one();
             }
         }));
-        tasks.spawn(self.clone().follow_store());
+        tasks.spawn(Service::Statistics.task(|tracker| self.clone().follow_store(tracker)));
         for priority in [Priority::Urgent, Priority::Routine] {
-            tasks.spawn(supervised(self.clone().analyze_due_tables(priority)));
+            tasks
+                .spawn(Service::Statistics.task(|tracker| {
+                    supervised(self.clone().analyze_due_tables(priority, tracker))
+                }));
         }
         tasks
     }

@@ -8,6 +8,7 @@ use crate::error::{SqlError, SqlResult};
 use catalog::Catalog;
 use catalog::statistics::{Analysis, stored};
 use catalog::temporary::is_temporary_storage;
+use core_domain::services::Tracker;
 use core_domain::{
     ConsistencyLevel, DomainEvent, KvReads, LockMode, LockedValue, ReadAt, ReadWish, ScanOptions,
     StatementMode, TableId, Timestamp, TxnOptions, WaitPolicy,
@@ -52,15 +53,15 @@ impl StatisticsService {
         }
     }
 
-    pub(super) async fn follow_store(self: Arc<Self>) {
+    pub(super) async fn follow_store(self: Arc<Self>, tracker: Tracker) {
         loop {
             self.cache.is_fresh.store(true, Ordering::Relaxed);
-            if let Err(error) = self.reload().await {
+            if let Err(error) = tracker.attempt(self.reload()).await {
                 tracing::debug!(%error, "failed to reload statistics");
                 sleep(RETRY_PAUSE).await;
                 continue;
             }
-            if let Err(error) = self.delete_orphans().await {
+            if let Err(error) = tracker.long_step(self.delete_orphans()).await {
                 tracing::debug!(%error, "failed to delete the statistics of dropped tables");
             }
             sleep(RELOAD_PAUSE).await;
