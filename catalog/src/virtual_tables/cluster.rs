@@ -242,7 +242,9 @@ fn pg_stat_activity(
 
 fn pg_locks(table: &VirtualTable, _catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
     let rows = context.locks.iter().map(|lock| {
-        let virtual_transaction = format!("{}/{}", lock.pid, lock.holder);
+        // A prepared transaction has no session.
+        let pid = Some(lock.pid).filter(|pid| *pid != 0);
+        let virtual_transaction = format!("{}/{}", pid.unwrap_or(-1), lock.holder);
         Row::new(table)
             .put("locktype", lock.kind)
             .put("database", lock.database)
@@ -253,7 +255,7 @@ fn pg_locks(table: &VirtualTable, _catalog: &Catalog, context: &VirtualContext) 
             .put("objid", lock.advisory.map(|(_, object, _)| object))
             .put("objsubid", lock.advisory.map(|(.., sub)| sub))
             .put("virtualtransaction", virtual_transaction)
-            .put("pid", lock.pid)
+            .put("pid", pid)
             .put("mode", lock.mode)
             .put("granted", lock.granted)
             .put("fastpath", false)

@@ -7,6 +7,7 @@ use crate::propose::convoy::{Convoys, PATIENCE};
 use crate::state::gates::Gates;
 use crate::state::horizon::Horizon;
 use async_trait::async_trait;
+use core_domain::LockWait;
 use core_domain::{Clock, KvError, KvResult, PushdownDecoder, Timestamp};
 use parking_lot::Mutex;
 use std::sync::{Arc, OnceLock};
@@ -31,6 +32,8 @@ pub(crate) struct NodeState {
     pub clock: Arc<dyn Clock>,
     /// Where both are held, a gate's state is locked first.
     pub locks: Mutex<LockTable>,
+    /// The requests that wait for prepared transactions, which have no place in `locks`.
+    pub prepared_waits: Arc<Mutex<Vec<Arc<LockWait>>>>,
     pub gates: Gates,
     pub convoys: Arc<Convoys>,
     /// Serves only while this node leads the system range. It knows the schema epoch on every node.
@@ -48,6 +51,7 @@ impl NodeState {
     pub fn new(engine: Arc<dyn Engine>, clock: Arc<dyn Clock>) -> Self {
         Self {
             locks: Mutex::default(),
+            prepared_waits: Arc::default(),
             gates: Gates::open(engine.clone()),
             convoys: Convoys::new(PATIENCE),
             oracle: Arc::new(Oracle::new(engine.clone(), clock.clone())),

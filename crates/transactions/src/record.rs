@@ -211,12 +211,20 @@ impl Intents {
 
     /// Whether a prepared transaction holds the key against `mode`, and no commit that would finish it has an intent here.
     pub(crate) fn is_prepared_against(&self, mode: LockMode) -> bool {
-        let is_finishing = |lock: &LockIntent| {
+        self.prepared_against(mode).next().is_some()
+    }
+
+    /// Those transactions.
+    pub(crate) fn prepared_against(&self, mode: LockMode) -> impl Iterator<Item = TxnId> {
+        let is_finishing = move |lock: &LockIntent| {
             self.primaries().any(|(txn, primary)| txn != lock.txn && *primary == lock.primary)
         };
         self.locks
             .iter()
-            .any(|lock| lock.is_prepared() && lock.mode.conflicts_with(mode) && !is_finishing(lock))
+            .filter(move |lock| {
+                lock.is_prepared() && lock.mode.conflicts_with(mode) && !is_finishing(lock)
+            })
+            .map(|lock| lock.txn)
     }
 
     /// The transaction and the primary key of each intent.

@@ -9,18 +9,25 @@
 //! ```
 //!
 //! Row locks that nobody waits for are not listed, as in PostgreSQL, which keeps them in the rows.
-//! Every node reports a strong table lock, which is listed once.
+//! Every node reports a strong table lock, which is listed once. A prepared transaction has its `transactionid` and
+//! its `relation` locks, under the process id 0.
 
 use crate::error::SqlResult;
-use crate::locks::table_queue::TableWait;
+use crate::locks::prepared::{self, PreparedTransaction};
+use crate::locks::table_queue::{Blocked, TableWait};
 use crate::server::Server;
-use crate::server::peers::{Report, SessionReport};
+use crate::server::peers::{Report, SessionReport, Unheard};
 use crate::session::SessionCore;
 use catalog::Catalog;
 use catalog::virtual_tables::LockInfo;
+use core_domain::services::Blocker;
 use core_domain::{LockMode, LockWait, TxnId};
 use std::collections::{BTreeSet, HashMap, HashSet};
+use std::time::Duration;
 use tokio::sync::OnceCell;
+
+/// Sessions are shown without a quorum too.
+const PREPARED_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What one statement sees. It looks once: `pg_blocking_pids` of every session would otherwise ask
 /// all nodes as often, and wait for a silent one each time.
@@ -40,37 +47,99 @@ pub(crate) struct Locks {
     /// The sessions' transactions, and the holders of their advisory locks.
     owners: HashMap<u64, i32>,
     waits: Vec<LockWait>,
+    /// `None` if their list could not be read.
+    prepared: Option<Vec<PreparedTransaction>>,
 }
 
 impl Locks {
     async fn gather(server: &Server, asker: &SessionCore) -> SqlResult<Self> {
-        let (waits, (all, unheard)) = tokio::join!(server.kv.lock_waits(), server.report_of_all());
+        let (locks, unheard) = Self::of_cluster(server).await?;
         unheard.warn(asker, "sessions", "shown");
-        Ok(Self::new(all, waits?))
+        Ok(locks)
     }
 
-    pub fn new(all: Report, waits: Vec<LockWait>) -> Self {
+    /// # Errors
+    /// As [`LocksSeen::get`].
+    pub async fn of_cluster(server: &Server) -> SqlResult<(Self, Unheard)> {
+        let prepared = tokio::time::timeout(PREPARED_TIMEOUT, prepared::list(&*server.kv));
+        let (waits, prepared, (all, unheard)) =
+            tokio::join!(server.kv.lock_waits(), Box::pin(prepared), server.report_of_all());
+        Ok((Self::new(all, waits?, prepared.ok().and_then(Result::ok)), unheard))
+    }
+
+    pub fn new(
+        mut all: Report,
+        waits: Vec<LockWait>,
+        prepared: Option<Vec<PreparedTransaction>>,
+    ) -> Self {
+        let listed = prepared.as_deref().unwrap_or_default();
+        // The nodes grant a strong lock first, and its owner then waits for the prepared transactions.
+        let strong = all.tables.iter().chain(all.table_waits.iter().map(|blocked| &blocked.wait));
+        let behind_prepared: Vec<Blocked> = strong
+            .filter(|lock| lock.mode.keeps_writers_out())
+            .filter_map(|lock| {
+                let holders = listed.iter().filter(|held| held.blocks((lock.table, lock.mode)));
+                let holders: Vec<u64> = holders.map(|held| held.txn.0).collect();
+                (!holders.is_empty()).then_some(Blocked { wait: *lock, holders, ahead: Vec::new() })
+            })
+            .collect();
+        all.table_waits.extend(behind_prepared);
         let mut owners = HashMap::new();
         for session in &all.sessions {
             owners.extend(session.transactions().map(|txn| (txn, session.pid)));
         }
-        Self { all, owners, waits }
+        for held in listed {
+            let owner = held.txn.0;
+            owners.insert(owner, 0);
+            all.tables.extend(held.tables.iter().map(|&(table, mode)| TableWait {
+                table,
+                owner,
+                mode,
+            }));
+        }
+        Self { all, owners, waits, prepared }
+    }
+
+    pub fn knows_prepared(&self) -> bool {
+        self.prepared.is_some()
     }
 
     pub fn sessions(&self) -> &[SessionReport] {
         &self.all.sessions
     }
 
-    /// `pg_blocking_pids`; 0 stands for a transaction of a node that did not answer.
+    /// `pg_blocking_pids`; 0 stands for a prepared transaction, or for one of a node that did not answer.
     pub fn blocking(&self, pid: i32) -> Vec<i32> {
-        let waits = self.waits.iter().filter(|wait| self.is_of(wait.waiter.0, pid));
-        let rows = waits.flat_map(|wait| wait.blockers.iter().map(|blocker| blocker.0));
-        let waits =
-            self.all.table_waits.iter().filter(|blocked| self.is_of(blocked.wait.owner, pid));
-        let tables =
-            waits.flat_map(|blocked| blocked.holders.iter().chain(&blocked.ahead).copied());
-        let pids: BTreeSet<i32> = rows.chain(tables).map(|txn| self.pid(txn)).collect();
+        let blockers = self.blockers(&|txn| self.is_of(txn, pid));
+        let pids: BTreeSet<i32> = blockers.into_iter().map(|txn| self.pid(txn)).collect();
         pids.into_iter().collect()
+    }
+
+    /// The transactions that the chosen waiters wait for.
+    fn blockers(&self, is_chosen: &dyn Fn(u64) -> bool) -> Vec<u64> {
+        let waits = self.waits.iter().filter(|wait| is_chosen(wait.waiter.0));
+        let rows = waits.flat_map(|wait| wait.blockers.iter().map(|blocker| blocker.0));
+        let waits = self.all.table_waits.iter().filter(|blocked| is_chosen(blocked.wait.owner));
+        rows.chain(waits.flat_map(|blocked| blocked.holders.iter().chain(&blocked.ahead).copied()))
+            .collect()
+    }
+
+    pub fn blocker_of_session(&self, pid: i32) -> Option<Blocker> {
+        let session = self.all.sessions.iter().find(|session| session.pid == pid)?;
+        session.transactions().find_map(|txn| self.blocker_of(txn))
+    }
+
+    /// What is at the end of the chain of waits that begins with the transaction `waiter`.
+    pub fn blocker_of(&self, waiter: u64) -> Option<Blocker> {
+        let next = |waiter: u64| self.blockers(&|txn| txn == waiter).first().copied();
+        let mut seen = HashSet::from([waiter]);
+        let chain = std::iter::successors(next(waiter), |txn| next(*txn));
+        let last = chain.take_while(|txn| seen.insert(*txn)).last()?;
+        Some(match self.owners.get(&last) {
+            Some(0) => Blocker::PreparedTransaction(TxnId(last)),
+            Some(pid) => Blocker::Session(*pid),
+            None => Blocker::Transaction(TxnId(last)),
+        })
     }
 
     fn pid(&self, txn: u64) -> i32 {
@@ -127,6 +196,14 @@ impl Locks {
         for session in &self.all.sessions {
             self.add_session(session, &mut infos);
         }
+        infos.extend(self.prepared.iter().flatten().map(|held| LockInfo {
+            kind: "transactionid",
+            transaction: Some(held.txn.0),
+            holder: held.txn.0,
+            mode: "ExclusiveLock",
+            granted: true,
+            ..LockInfo::default()
+        }));
         // A request that waits on one node is not granted, whatever it holds on others.
         let waits = self.all.table_waits.iter().map(|blocked| &blocked.wait);
         let waited: HashSet<&TableWait> = waits.clone().collect();

@@ -38,6 +38,9 @@ impl Facts {
             }
             _ => None,
         };
+        if table.name == "pg_locks" && locks.is_some_and(|locks| !locks.knows_prepared()) {
+            self.core.warn_once("prepared transactions are not shown: their list is unavailable");
+        }
         let conflicts = match table.name {
             "conflicts" => conflicts(&*ctx.txn).await?,
             _ => Vec::new(),

@@ -73,6 +73,7 @@ impl Committer<'_> {
             };
         }
         let deadline = self.locker().deadline(part.wait);
+        let mut listed = None;
         loop {
             let admission = self.admit_effects().await?;
             check_span(&admission.descriptor, &span)?;
@@ -84,9 +85,14 @@ impl Committer<'_> {
                 state.intents.prepared_among(keys, part.mode)
             };
             if let Some(key) = prepared.first() {
-                self.locker().pause_for_prepared(key, part.wait, deadline).await?;
+                listed = Some(
+                    self.locker()
+                        .pause_for_prepared(part.txn, key, part.mode, part.wait, deadline)
+                        .await?,
+                );
                 continue;
             }
+            drop(listed.take());
             {
                 let mut locks = self.node.locks.lock();
                 let expires = self.node.expiry();

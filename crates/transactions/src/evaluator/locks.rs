@@ -4,6 +4,7 @@ use super::Evaluator;
 use crate::lock_table::TXN_EXPIRY;
 use crate::lock_table::deadlock::{Victim, WaitEdge};
 use crate::node_state::NodeState;
+use core_domain::LockWait;
 use core_domain::TxnId;
 use core_domain::fail_points::FailPoint;
 use core_domain::probes::CodeProbe;
@@ -13,7 +14,16 @@ use std::time::Duration;
 impl Evaluator {
     /// The waits in this node's lock queues. `again`: only those that the previous such call saw too.
     pub fn waits(&self, again: bool) -> Vec<WaitEdge> {
-        self.node.locks.lock().waits(again)
+        let mut edges = self.node.locks.lock().waits(again);
+        let mut listed = std::collections::BTreeSet::new();
+        for wait in self.node.prepared_waits.lock().iter() {
+            let LockWait { waiter, key, mode, blockers } = LockWait::clone(wait);
+            if listed.insert((waiter, key.clone())) {
+                // It is part of no deadlock, so it needs no ticket by which it could be ended.
+                edges.push(WaitEdge { ticket: u64::MAX, waiter, key, mode, blockers });
+            }
+        }
+        edges
     }
 
     /// Ends the wait of a deadlock victim, if it still waits.

@@ -58,6 +58,7 @@ impl Locker<'_> {
     ) -> Result<Vec<LockedValue>, RangeError> {
         let mut deadline = self.deadline(wait);
         let mut waited_at = None;
+        let mut listed = None;
         'again: loop {
             let admission = self.admit().await?;
             check_keys(&admission.descriptor, keys.iter())?;
@@ -68,9 +69,11 @@ impl Locker<'_> {
             }
             let prepared = self.gate.state.lock().intents.prepared_among(keys.iter(), mode);
             if let Some(key) = prepared.first().filter(|_| wait != WaitPolicy::SkipLocked) {
-                Box::pin(self.pause_for_prepared(key, wait, deadline)).await?;
+                listed =
+                    Some(Box::pin(self.pause_for_prepared(txn, key, mode, wait, deadline)).await?);
                 continue;
             }
+            drop(listed.take());
             let mut held_ahead = held_before.iter().peekable();
             let mut held: Vec<bool> = Vec::with_capacity(keys.len());
             let mut judged = 0;

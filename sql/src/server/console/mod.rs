@@ -123,10 +123,13 @@ impl Server {
     /// The sessions of clients on all nodes.
     pub async fn console_sessions(&self, viewer: &Viewer) -> Sessions {
         let waits = tokio::time::timeout(READ_TIMEOUT, self.kv.lock_waits());
-        let (waits, (report, unheard)) = tokio::join!(waits, self.report_of_all());
+        let prepared = tokio::time::timeout(READ_TIMEOUT, crate::locks::prepared::list(&*self.kv));
+        let (waits, prepared, (report, unheard)) =
+            tokio::join!(waits, prepared, self.report_of_all());
         let waits = waits.ok().and_then(Result::ok);
         let waits_known = waits.is_some();
-        let locks = Locks::new(report, waits.unwrap_or_default());
+        let locks =
+            Locks::new(report, waits.unwrap_or_default(), prepared.ok().and_then(Result::ok));
         let (now, catalog) = (crate::session::now_micros(), self.catalog.known());
         let waits_on = |pid| {
             let catalog = catalog.as_deref()?;
