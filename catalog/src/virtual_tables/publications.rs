@@ -89,7 +89,10 @@ fn tables(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> 
                 .put("pubname", &route.publication.name)
                 .put("schemaname", catalog.schema_name(route.relation.schema))
                 .put("tablename", &route.relation.name)
-                .put("attnames", Datum::array(SqlType::Name, names.collect()))
+                .put(
+                    "attnames",
+                    route.columns().next().map(|_| Datum::array(SqlType::Name, names.collect())),
+                )
                 .put("rowfilter", route.filter().map(print))
                 .done()
         });

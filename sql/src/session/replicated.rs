@@ -13,8 +13,9 @@ use catalog::deparse::qualified;
 use catalog::feeds::Subscription;
 use catalog::{Catalog, Oid, Privileges, Rights, Securable, TableDescriptor};
 use core_domain::KvTransaction;
+use expr::Expr;
 use futures::future::BoxFuture;
-use planner::{CopyPlan, Plan};
+use planner::{CopyDirection, CopyPlan, Plan};
 use std::sync::Arc;
 
 const SETTINGS: [(&str, &str); 3] =
@@ -75,17 +76,16 @@ impl Session {
         Box::pin(async move {
             let catalog = self.catalog().await?;
             let known = subscribed(&catalog, table)?;
-            let sql = format!(
-                "COPY {} ({columns}) FROM STDIN",
-                qualified(&catalog, known.schema, &known.name)
-            );
+            let name = qualified(&catalog, known.schema, &known.name);
+            let sql = match columns {
+                "" => format!("COPY {name} FROM STDIN (DEFAULT 'default')"),
+                _ => format!("COPY {name} ({columns}) FROM STDIN"),
+            };
             let (plan, ctx) = self.begin_unchecked(&sql).await?;
             let held = subscribed(&ctx.catalog, table)?;
-            let (Plan::Copy(copy), true) = (
-                &plan.planned.plan,
-                qualified(&ctx.catalog, held.schema, &held.name)
-                    == qualified(&catalog, known.schema, &known.name),
-            ) else {
+            let (Plan::Copy(copy), true) =
+                (&plan.planned.plan, qualified(&ctx.catalog, held.schema, &held.name) == name)
+            else {
                 return Err(SqlError::new("40001", "a subscribed table was renamed"));
             };
             self.authorize_subscriber(subscription, held, &ctx.catalog)?;
@@ -100,8 +100,11 @@ impl Session {
             }
             let role = ctx.weakened_by_domains(role, held);
             let mut copy = CopyPlan::clone(copy);
+            if columns.is_empty() {
+                read_no_columns(&mut copy);
+            }
             if subscription.options.is_mirror
-                && let planner::CopyDirection::From(from) = &mut copy.direction
+                && let CopyDirection::From(from) = &mut copy.direction
             {
                 // A row may be older than a NOT VALID check, or have passed at another time.
                 from.checks.clear();
@@ -185,6 +188,16 @@ impl Session {
             Some((log, txn)) => Record::Replicated.append_to(log, txn),
             None => Ok(()),
         }
+    }
+}
+
+/// COPY has no syntax for an empty list of columns. With the option DEFAULT, its plan has the defaults of all.
+fn read_no_columns(plan: &mut CopyPlan) {
+    plan.options.default = None;
+    let CopyDirection::From(from) = &mut plan.direction else { return };
+    for (ordinal, field) in from.columns.drain(..).zip(from.fields.drain(..)) {
+        let null = Expr::null(from.table.columns[ordinal].ty.clone());
+        from.project[ordinal] = field.default.unwrap_or(null);
     }
 }
 

@@ -95,7 +95,7 @@ impl Facts {
             vec![
                 Datum::Oid(route.publication.oid),
                 Datum::Oid(route.relation.oid),
-                columns,
+                route.columns().next().map_or(Datum::Null, |_| columns),
                 route.filter().into(),
             ]
         });

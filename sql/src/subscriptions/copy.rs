@@ -1,5 +1,8 @@
 //! Copies tables side by side, from the snapshot of one temporary slot. Each table is one transaction, which also stores the
 //! snapshot's position. After a failure the tables that are left get a new snapshot.
+//!
+//! PostgreSQL reads a table by its newest definition, whatever the snapshot is, and finds a rewritten one empty. So once COPY has
+//! locked a table, its layout at the snapshot is compared with the newest. If they differ, it too gets a new snapshot.
 
 use super::publisher::{PublishedTable, Publisher, name_list};
 use super::{done_already, lock_own, store};
@@ -24,12 +27,14 @@ struct Round {
     subscription: Subscription,
     position: Lsn,
     snapshot: String,
+    /// A connection outside the snapshot.
+    observer: tokio::sync::Mutex<Publisher>,
     queue: Mutex<Vec<(SubscribedTable, PublishedTable)>>,
     /// Of one table in the job's progress.
     share: f64,
 }
 
-/// Copies those of `tables` that have not been copied.
+/// Copies one or more of the `tables` that have not been copied.
 pub(super) async fn copy_tables(
     run: &Arc<Run>,
     subscription: Subscription,
@@ -40,7 +45,12 @@ pub(super) async fn copy_tables(
     let mut exporter = Publisher::connect(&run.server, &subscription, Mode::Replication).await?;
     // A slot that is created after the snapshot would begin too late.
     exporter.confirmed_position(&subscription).await?;
-    let published = exporter.tables(&subscription.publications).await?.into_iter();
+    let slot = format!("shanghai_{}_copy_{}", subscription.oid, run.server.kv.now().await?.0);
+    let (position, snapshot) =
+        exporter.create_slot(&slot, "TEMPORARY", "SNAPSHOT 'export'").await?;
+    // Only now: the slot has waited for open transactions, which may have added columns.
+    let mut observer = Publisher::connect(&run.server, &subscription, Mode::Sql).await?;
+    let published = observer.tables(&subscription.publications).await?.into_iter();
     let mut published: HashMap<_, _> =
         published.map(|own| ((own.schema.clone(), own.name.clone()), own)).collect();
     let (share, mut queue) = (1.0 / tables.len() as f64, Vec::new());
@@ -56,62 +66,103 @@ pub(super) async fn copy_tables(
         queue.push((table, source));
     }
     run.progress.lock().fraction = 1.0 - share * queue.len() as f64;
-    let slot = format!("shanghai_{}_copy_{}", subscription.oid, run.server.kv.now().await?.0);
-    let (position, snapshot) =
-        exporter.create_slot(&slot, "TEMPORARY", "SNAPSHOT 'export'").await?;
     let count = queue.len().min(WORKERS_MAX);
     let round = Arc::new(Round {
         run: run.clone(),
         subscription,
         position,
         snapshot,
+        observer: observer.into(),
         queue: Mutex::new(queue),
         share,
     });
     let mut workers: JoinSet<_> =
         (0..count).map(|_| core_domain::blocking::suspendable(round.clone().work())).collect();
+    let mut has_copied = false;
     while let Some(done) = workers.join_next().await {
-        done.map_err(|_| SqlError::internal("the copy of a table has crashed"))??;
+        has_copied |= done.map_err(|_| SqlError::internal("the copy of a table has crashed"))??;
     }
-    Ok(())
+    let changed = || {
+        SqlError::new(
+            "40001",
+            "the publisher has changed each remaining table before its copy began",
+        )
+    };
+    has_copied.then_some(()).ok_or_else(changed)
 }
 
 impl Round {
-    async fn work(self: Arc<Self>) -> SqlResult<()> {
-        let mut publisher =
-            Publisher::connect(&self.run.server, &self.subscription, Mode::Sql).await?;
-        publisher.client.query("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY").await?;
-        publisher
-            .client
-            .query(&format!("SET TRANSACTION SNAPSHOT {}", literal(&self.snapshot)))
-            .await?;
+    /// Returns whether it has copied a table.
+    async fn work(self: Arc<Self>) -> SqlResult<bool> {
+        let (mut publisher, mut has_copied) = (self.connect().await?, false);
         let mut session = Session::for_subscription(&self.run.server, &self.subscription).await?;
-        self.run.server.background_waiters.add_session(&session, &self.run.tracker);
         loop {
-            let Some((table, source)) = self.queue.lock().pop() else { return Ok(()) };
-            let copied = Box::pin(self.copy(table, &source, &mut publisher, &mut session)).await;
-            copied.map_err(|error| {
+            let Some((table, source)) = self.queue.lock().pop() else { return Ok(has_copied) };
+            let explain = |error: SqlError| {
                 error.add_context(format!("copying table \"{}.{}\"", source.schema, source.name))
-            })?;
+            };
+            let copied = Box::pin(self.copy(table, &source, &mut publisher, &mut session)).await;
+            if !copied.map_err(explain)? {
+                drop(publisher);
+                publisher = self.connect().await?;
+                continue;
+            }
+            // The table's lock could otherwise deadlock with the publisher's schema changes.
+            publisher.client.query("ROLLBACK TO unlocked").await?;
             self.run.progress.lock().fraction += self.share;
-            self.run.tracker.progress();
+            has_copied = true;
         }
     }
 
+    /// A connection in the snapshot.
+    async fn connect(&self) -> SqlResult<Publisher> {
+        let mut publisher =
+            Publisher::connect(&self.run.server, &self.subscription, Mode::Sql).await?;
+        let import = format!("SET TRANSACTION SNAPSHOT {}", literal(&self.snapshot));
+        for sql in [
+            "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY",
+            import.as_str(),
+            "SAVEPOINT unlocked",
+        ] {
+            publisher.client.query(sql).await?;
+        }
+        Ok(publisher)
+    }
+
+    /// Starts the table's COPY. False if the table has changed since the snapshot; the connection is then of no more use.
+    async fn start(&self, source: &PublishedTable, publisher: &mut Publisher) -> SqlResult<bool> {
+        let at_snapshot = publisher.layout(source).await?;
+        let started = publisher.client.start_copy(&source.copy_statement()).await;
+        let newest = self.observer.lock().await.layout(source).await?;
+        match started {
+            _ if newest != at_snapshot => Ok(false),
+            // Shanghai refuses the snapshot after other schema changes too.
+            Err(error)
+                if error.sqlstate == "0A000" && error.message.starts_with("AS OF SYSTEM TIME") =>
+            {
+                Ok(false)
+            }
+            started => Ok(started.map(|()| true)?),
+        }
+    }
+
+    /// Returns what [`start`](Self::start) does.
     async fn copy(
         &self,
         table: SubscribedTable,
         source: &PublishedTable,
         publisher: &mut Publisher,
         session: &mut Session,
-    ) -> SqlResult<()> {
+    ) -> SqlResult<bool> {
         let txn = session.begin_replicated().await?;
         let (plan, ctx) = session
             .hold_subscribed(&self.subscription, table.table, &name_list(source.columns.values()))
             .await?;
+        if !self.start(source, publisher).await? {
+            return session.commit_replicated().await.map(|()| false);
+        }
         let (mut copy, mut chunk) =
             (Box::new(crate::exec::copy::begin_in(&plan, ctx, false, false)?), BytesMut::new());
-        publisher.client.start_copy(&source.copy_statement()).await?;
         loop {
             let row = publisher.client.copy_data().await?;
             self.run.tracker.begin_step();
@@ -140,6 +191,6 @@ impl Round {
         )?;
         own.activity.error = None;
         store::save(&*txn, &own)?;
-        session.commit_replicated().await
+        session.commit_replicated().await.map(|()| true)
     }
 }

@@ -5,7 +5,7 @@ use crate::server::Server;
 use catalog::feeds::Subscription;
 use catalog::{Catalog, Relation, Rights, TableDescriptor};
 use datum::Lsn;
-use pgstream::{Client, ConnInfo, Mode, identifier, literal};
+use pgstream::{Client, ConnInfo, Mode, TextRow, identifier, literal};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
@@ -139,8 +139,9 @@ impl Publisher {
              FROM pg_publication_tables t
              JOIN pg_namespace n ON n.nspname = t.schemaname
              JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = t.tablename
-             JOIN pg_attribute a ON a.attrelid = c.oid AND a.attname = ANY (t.attnames)
-             WHERE t.pubname IN ({}) AND (a.attgenerated = '' OR current_setting('server_version_num')::int >= 180000)",
+             LEFT JOIN pg_attribute a ON a.attrelid = c.oid AND a.attname = ANY (t.attnames)
+                 AND (a.attgenerated = '' OR current_setting('server_version_num')::int >= 180000)
+             WHERE t.pubname IN ({})",
             Vec::from_iter(publications.iter().map(|name| literal(name))).join(", ")
         );
         let mut tables = BTreeMap::<u32, PublishedTable>::new();
@@ -149,7 +150,9 @@ impl Publisher {
             (table.schema, table.name, table.is_partitioned) =
                 (row.parse(1)?, row.parse(2)?, row.text(3) == "p");
             table.filters.insert(format!("({})", row.get(4).unwrap_or("true")));
-            table.columns.insert(row.parse(5)?, row.parse(6)?);
+            if let Some(name) = row.get(6) {
+                table.columns.insert(row.parse(5)?, name.to_owned());
+            }
         }
         let links = self.client.query("SELECT inhrelid, inhparent FROM pg_inherits JOIN pg_class c ON c.oid = inhrelid WHERE relispartition").await?;
         let parents: HashMap<u32, u32> =
@@ -165,6 +168,25 @@ impl Publisher {
             .filter(|(oid, _)| !comes_with_ancestor(oid))
             .map(|(_, table)| table.clone())
             .collect())
+    }
+
+    /// What the table's name means at this connection's snapshot: its columns, its partitions, and the storage of each.
+    pub async fn layout(&mut self, table: &PublishedTable) -> SqlResult<Vec<TextRow>> {
+        let sql = format!(
+            "WITH RECURSIVE root AS (
+                 SELECT c.oid FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE n.nspname = {} AND c.relname = {}
+             ), tree AS (
+                 SELECT oid FROM root
+                 UNION ALL SELECT inhrelid FROM pg_inherits JOIN tree ON inhparent = tree.oid WHERE {} AND NOT inhdetachpending
+             )
+             SELECT c.oid, 0, '', c.relfilenode FROM pg_class c JOIN tree ON c.oid = tree.oid
+             UNION ALL SELECT attrelid, attnum, attname::text, atttypid FROM pg_attribute JOIN root ON attrelid = root.oid WHERE attnum > 0
+             ORDER BY 1, 2",
+            literal(&table.schema),
+            literal(&table.name),
+            table.is_partitioned,
+        );
+        Ok(self.client.query(&sql).await?)
     }
 
     /// # Errors

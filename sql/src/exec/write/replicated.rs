@@ -283,7 +283,7 @@ impl Destination {
 
     fn sought(&self, change: &RowChange) -> SqlResult<Sought> {
         let fields = change.old.as_ref().unwrap_or(&change.new);
-        if self.identity.is_empty()
+        if self.identity.is_empty() && !(self.is_identity_full && fields.is_empty())
             || self.identity.iter().any(|at| fields.get(*at) == Some(&Field::Unchanged))
         {
             return Err(SqlError::new(
