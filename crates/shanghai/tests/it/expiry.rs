@@ -243,3 +243,28 @@ fn no_attribute_takes_the_place_of_a_dropped_one() {
     start_jobs(&server);
     await_answer(&server, IDS, "1");
 }
+
+#[test]
+fn rows_expire_in_the_copy_of_a_template_unless_its_owner_could_gain_privileges() {
+    let (_node, server) = node("CREATE USER ann; CREATE USER bob CREATEDB");
+    psql(&server, "CREATE DATABASE pattern IS_TEMPLATE true");
+    let (pattern, bob) =
+        (server.with_database("pattern"), Server { user: "bob".into(), ..server.clone() });
+    psql(
+        &pattern,
+        &format!(
+            "{TABLE}; INSERT INTO t VALUES (1, DEFAULT), (2, NULL); ALTER TABLE t OWNER TO ann"
+        ),
+    );
+    psql(&bob, "CREATE DATABASE plain TEMPLATE pattern");
+    psql(&pattern, "CREATE FUNCTION replaceable() RETURNS int RETURN 1");
+    psql(&server, "CREATE DATABASE trusted TEMPLATE pattern");
+    psql(&bob, "CREATE DATABASE untrusted TEMPLATE pattern");
+    start_jobs(&server);
+    for name in ["plain", "trusted"] {
+        await_answer(&server.with_database(name), IDS, "2");
+    }
+    let options = "SELECT reloptions FROM pg_class WHERE relname = 't'";
+    assert!(psql(&server.with_database("untrusted"), options).contains("ttl_pause=true"));
+    assert_eq!(psql(&pattern, IDS).trim(), "1 2");
+}

@@ -1,7 +1,10 @@
 //! Logical replication in both directions, with a real PostgreSQL at the other end.
 
 mod connections;
+mod expiry;
+mod first_copy;
 mod migrate;
+mod prepared;
 mod publisher;
 mod slots;
 mod subscriber;
@@ -102,6 +105,16 @@ fn converge(from: &Server, to: &Server) {
              SELECT count(*), md5(string_agg(t::text, '' ORDER BY t::text)) FROM {table} t"
         );
         until(to, &digest, &ask(from, &digest).unwrap());
+    }
+}
+
+/// A session that fails the test at its first error.
+fn session(server: &Server) -> impl FnMut(&str) + use<> {
+    let mut client =
+        testkit::simple_client::BlockingClient::connect(server, overtime::LIMIT).unwrap();
+    move |sql: &str| {
+        let answer = client.query(sql).unwrap();
+        assert!(answer.iter().all(|line| !line.starts_with("ERROR")), "{sql}: {answer:?}");
     }
 }
 

@@ -244,3 +244,118 @@ fn a_provisional_write_appears_once_it_is_merged() {
     until(&server, "select v from t where id = 3", "1");
     assert_eq!(kinds(&server, "'p'"), "BRDUICBDDIIC");
 }
+
+/// Runs `changes` on PostgreSQL and on Shanghai, and compares the streams of each of the `publications`.
+fn compare_streams(schema: &str, publications: &[&str], changes: impl Fn(&Server)) {
+    let (postgres, node) = (Postgres::start(), crate::node());
+    let servers = [postgres.server(), node.server()];
+    for server in &servers {
+        psql(server, schema);
+        psql(server, &create_slot("s"));
+        changes(server);
+    }
+    for name in publications {
+        let [expected, got] =
+            servers.each_ref().map(|server| transcript(server, &format!("'{name}'")).join("\n"));
+        assert!(!got.is_empty() && got == expected, "{name}:\n{got}\n\nPostgreSQL:\n{expected}");
+    }
+}
+
+#[test]
+fn a_key_that_changes_to_an_equal_value_is_sent_with_the_old_one() {
+    let schema = "create extension citext; create publication p for all tables;
+        create publication rooted for all tables with (publish_via_partition_root)";
+    compare_streams(schema, &["p", "rooted"], |server| {
+        let mut run = session(server);
+        for (ty, old, new) in [
+            ("citext", "ann", "Ann"),
+            ("numeric", "1.0", "1.00"),
+            ("float8", "0", "-0"),
+            ("interval", "1 day", "24 hours"),
+            ("bpchar", "a", "a "),
+            ("numeric[]", "{1.0}", "{1.00}"),
+        ] {
+            run(&format!(
+                "create table a (id int, k {ty} primary key);
+                 create table b (id int primary key, k {ty} not null unique); alter table b replica identity using index b_k_key;
+                 create table c (id int, k {ty} primary key) partition by list (k); create table d partition of c default"
+            ));
+            for table in ["a", "b", "c"] {
+                run(&format!("insert into {table} values (1, '{old}')"));
+                // A repeated statement may take the single-row path.
+                for value in [new, old, old, new] {
+                    run(&format!("update {table} set k = '{value}' where id = 1"));
+                }
+                run(&format!(
+                    "insert into {table} values (2, '{old}') on conflict (k) do update set k = excluded.k"
+                ));
+                run(&format!("delete from {table} where id = 1"));
+            }
+            run("drop table a, b, c");
+        }
+    });
+}
+
+#[test]
+fn a_change_follows_the_publications_of_its_own_time() {
+    let schema = "create schema s; create table s.t (id int primary key, v int); create table s.u (id int);
+        create table parted (id int) partition by list (id); create table part partition of parted default;
+        create publication everything for all tables; create publication p for table s.t";
+    compare_streams(schema, &["p", "everything"], |server| {
+        let (mut writer, mut owner) = (session(server), session(server));
+        for (n, change) in [
+            "alter publication p drop table s.t",
+            "alter publication p add table s.t where (id > 0)",
+            "alter publication p set table s.t where (id < 0)",
+            "alter publication p set table s.t (id)",
+            "alter publication p set tables in schema s, table parted",
+            "alter publication p set (publish_via_partition_root)",
+            "alter publication p set (publish = 'delete')",
+            "alter publication p set (publish = 'insert, update, truncate')",
+            "alter publication p rename to q; create publication p",
+            "drop publication p; alter publication q rename to p",
+            "alter publication p drop tables in schema s",
+            "drop publication p; create publication p for all tables",
+        ]
+        .into_iter()
+        .enumerate()
+        {
+            let write = |id: usize| {
+                format!(
+                    "savepoint undone; insert into s.t values (0, 0); rollback to undone; insert into s.t values ({id}, 0), (-{id}, 0);
+                     update s.t set v = 1 where id = {id}; delete from s.t where id = -{id}; insert into parted values ({id})"
+                )
+            };
+            writer(&format!("begin; {}; truncate s.u", write(2 * n + 1)));
+            owner(change);
+            writer(&format!("{}; commit", write(2 * n + 2)));
+        }
+        writer("begin; insert into s.t values (99, 0); prepare transaction 'a'");
+        owner("alter publication p set (publish = 'delete'); alter schema s rename to renamed");
+        writer("commit prepared 'a'");
+    });
+}
+
+#[test]
+fn unlogged_tables_are_in_no_publication_of_all_tables_or_of_a_schema() {
+    let schema = "create unlogged table u (id serial unique); create table t (id int); create table bare ();
+        create table parted (id int) partition by list (id); create unlogged table part partition of parted default;
+        create publication p for all tables; create publication q for tables in schema public";
+    compare_streams(schema, &["p", "q"], |server| {
+        let mut run = session(server);
+        run(
+            "insert into u values (1); update u set id = 2; delete from u; truncate u, t; insert into parted values (1)",
+        );
+        run(
+            "create unlogged table copied as select 1; select 1 into unlogged selected; alter table t set unlogged",
+        );
+        run("insert into t values (1); insert into bare default values");
+        let shown = "select string_agg(relname, ' ' order by relname), bool_or(pg_relation_is_publishable(oid)) from pg_class where relpersistence = 'u';
+            select tablename, attnames from pg_publication_tables where pubname = 'p'";
+        assert_eq!(
+            ask(server, shown).unwrap(),
+            "copied part selected t u u_id_key u_id_seq|f\nbare|"
+        );
+        run("alter table t set logged; insert into t values (2)");
+    });
+}

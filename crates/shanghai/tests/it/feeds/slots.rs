@@ -134,3 +134,59 @@ async fn slots_and_publications_need_privileges() {
     psql(&admin, "alter role ann replication");
     connect(&ann).await.unwrap().start_copy(START).await.unwrap();
 }
+
+#[tokio::test]
+async fn a_restored_cluster_loses_its_older_slots_and_a_restored_table_warns() {
+    let (original, node, folder) = (node_with(&[]), crate::node(), crate::backups::Folder::new());
+    folder.run(&original.server(), "BACKUP INTO $url");
+    let server = node.server();
+    psql(&server, &format!("{}; {}", create_slot("s"), create_slot("idle")));
+    let mut reader = connect(&server).await.unwrap();
+    reader.start_copy(START).await.unwrap();
+    folder.run(&server, "RESTORE CLUSTER FROM $url");
+    assert_eq!(ask(&server, "select wal_status from pg_replication_slots").unwrap(), "lost\nlost");
+    refused(&server, "select pg_replication_slot_advance('idle', pg_current_wal_lsn())", "55000");
+    let ended = loop {
+        if let Err(error) = reader.frame().await {
+            break error;
+        }
+    };
+    assert_eq!(ended.sqlstate, "55000");
+    until_health(&node, "slot_lost");
+    until(&server, "select pg_drop_replication_slot('s')", "");
+    psql(&server, &create_slot("s"));
+    psql(&server, "insert into t values (1)");
+    assert_eq!(kinds(&server, "'p'"), "BRIC");
+
+    psql(&server, "drop table t; create publication everything for all tables");
+    let (_, warnings) = folder.run_with_warnings(&server, "RESTORE TABLE t FROM $url");
+    assert!(warnings.contains("change feeds do not send the rows"), "{warnings}");
+}
+
+#[tokio::test]
+async fn an_exported_snapshot_lasts_until_the_next_command_of_its_connection() {
+    let node = node_with(&["gc_retention=1s"]);
+    let server = node.server();
+    psql(&server, "create table other as select 1 a");
+    let import = |id: &str| {
+        format!(
+            "begin isolation level repeatable read; set transaction snapshot '{id}'; table other"
+        )
+    };
+    let await_collection = |id: &str| {
+        overtime::blocking_until(|| ask(&server, &import(id)).is_err());
+        refused(&server, &import(id), "72000");
+    };
+    let earlier = ask(&server, "select pg_export_snapshot()").unwrap();
+    let mut exporter = connect(&server).await.unwrap();
+    let slot = exporter.row("CREATE_REPLICATION_SLOT s LOGICAL pgoutput").await.unwrap();
+    psql(&server, "update other set a = 2");
+    // Only the connection holds the snapshot from now on.
+    psql(&server, "select pg_drop_replication_slot('s')");
+    await_collection(&earlier);
+    // Two more rounds of the collector.
+    tokio::time::sleep(std::time::Duration::from_secs(4)).await;
+    assert_eq!(ask(&server, &import(slot.text(2))).unwrap(), "1");
+    exporter.query("IDENTIFY_SYSTEM").await.unwrap();
+    await_collection(slot.text(2));
+}

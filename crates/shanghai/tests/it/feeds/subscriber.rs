@@ -6,7 +6,7 @@ use testkit::{Major, Postgres, pki::Pki};
 
 const PASSWORD: &str = "hunter2";
 
-fn subscribe(to: &Server, from: &Server, options: &str) {
+pub(super) fn subscribe(to: &Server, from: &Server, options: &str) {
     psql(to, &format!("create subscription s connection '{}' publication p {options}", from.url()));
     until(to, "select status, tables_copied = tables from shanghai.subscriptions", "streaming|t");
 }

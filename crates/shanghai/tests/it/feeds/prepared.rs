@@ -1,0 +1,63 @@
+//! A slot does not decide which transactions can be prepared.
+
+use super::*;
+
+const TABLES: &str = "create table keyed (id int primary key, v text); create table whole (like keyed including all);
+    insert into keyed select n, repeat('x', 100000) from generate_series(1, 40) n;
+    insert into whole select n, repeat('x', 100000) from generate_series(1, 220) n;
+    alter table whole replica identity full; create publication p for all tables";
+
+fn prepare(sql: &str, name: &str) -> String {
+    format!("begin; {sql}; prepare transaction '{name}'")
+}
+
+#[test]
+fn the_change_log_does_not_count_toward_the_size_of_a_prepared_transaction() {
+    let mut node = crate::node();
+    let server = node.server();
+    psql(&server, TABLES);
+    psql(&server, &create_slot("s"));
+    let insert = |rows| {
+        format!(
+            "insert into keyed select -n, repeat('y', 100000) from generate_series(1, {rows}) n"
+        )
+    };
+    refused(&server, &prepare("update keyed set v = v || '!'", "large"), "54000");
+    // Its log alone is more than a transaction buffers before it spills.
+    psql(&server, &prepare("delete from whole", "undone"));
+    psql(&server, "rollback prepared 'undone'");
+    let transactions = [
+        ("delete from keyed".to_owned(), "D", 40),
+        (insert(9), "I", 9),
+        ("update whole set v = v || '!' where id > 200".to_owned(), "U", 20),
+        ("delete from whole where id <= 40".to_owned(), "D", 40),
+    ];
+    for (at, (sql, ..)) in transactions.iter().enumerate() {
+        psql(&server, &prepare(sql, &at.to_string()));
+    }
+    node.kill9();
+    node.start();
+    node.wait_ready();
+    let mut expected = String::new();
+    for (at, (_, kind, count)) in transactions.iter().enumerate() {
+        psql(&server, &format!("commit prepared '{at}'"));
+        expected += &format!("B{}C", kind.repeat(*count));
+    }
+    assert_eq!(kinds(&server, "'p'").replace('R', ""), expected);
+    assert_eq!(ask(&server, "select count(*) from whole").unwrap(), "180");
+}
+
+#[test]
+fn nothing_new_is_stored_while_older_nodes_may_run() {
+    let mut node = NodeProcess::new(binary(), Vec::new(), &[]);
+    node.start_with(&[], &["--act-as-previous-release"]);
+    node.wait_ready();
+    let server = node.server();
+    psql(&server, &TABLES.replace("220", "40"));
+    psql(&server, &create_slot("s"));
+    refused(&server, &prepare("delete from whole", "a"), "54000");
+    psql(&server, &prepare("delete from keyed", "a"));
+    psql(&server, "commit prepared 'a'");
+    psql(&server, "create unlogged table u as select 1");
+    assert_eq!(kinds(&server, "'p'"), format!("BR{}CBRIC", "D".repeat(40)));
+}
