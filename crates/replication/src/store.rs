@@ -9,6 +9,7 @@
 //!
 //! ```text
 //! service.rs   hands each incoming message to its replica
+//! room.rs      refuses what does not fit on the disk
 //! merge.rs     recovers from an interrupted merge
 //! rebuild.rs   rebuilds replicas after the disk lost writes
 //! checksum.rs  compares the replicas of a range
@@ -523,7 +524,7 @@ impl Store {
         batch.put(Cf::Raft, format::key(range, Tag::Tombstone), tombstone);
         self.engine().write(batch, true).map_err(storage_error)?;
         let arriving = self.arriving.lock().remove(&range);
-        if let Some(id) = arriving {
+        if let Some(room::Arrival { id, .. }) = arriving {
             snapshot::forget_staged(&**self.engine(), range, id)?;
         }
         self.forget_replica(range);
