@@ -2,11 +2,11 @@
 //!
 //! ```text
 //! nearly full   the node transfers the leadership, so the range goes on taking rows
-//! exhausted     its replica takes no more entries, which would end the process; it catches up when there is room
+//! exhausted     its replica takes no more entries; it catches up when there is room
 //! ```
 //!
 //! Without such a majority the node keeps its leadership and refuses new rows, and its replica takes the deletions that make room.
-//! A leader on another node refuses new rows too, or the full node would exit and take the majority with it.
+//! A leader on another node refuses new rows too, or the full node would stall and take the majority with it.
 
 use crate::node::LocalNode;
 use core_domain::NodeId;
