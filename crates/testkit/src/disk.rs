@@ -12,6 +12,7 @@
 
 use std::fs;
 use std::io::Read;
+use std::os::fd::AsRawFd;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -42,9 +43,22 @@ impl Disk {
         // The loop device keeps it when its name is gone.
         let image = NamedTempFile::new().expect("a temporary file");
         image.as_file().set_len(bytes).expect("a file with holes");
-        // The usual journal would be written out first.
-        run(Command::new("mkfs.ext4").args(["-q", "-F", "-J", "size=16"]).arg(image.path()));
+        // The usual journal would be written out first. Blocks kept for root would hide a full disk from a test.
+        run(Command::new("mkfs.ext4")
+            .args(["-q", "-F", "-J", "size=16", "-m", "0"])
+            .arg(image.path()));
         run(Command::new("mount").args(["-o", "loop"]).args([image.path(), directory]));
+        Self { at: directory.into(), keeper: None }
+    }
+
+    /// A faster one, which cannot hang.
+    ///
+    /// # Panics
+    /// Without root's rights.
+    pub fn mount_in_memory(directory: &Path, bytes: u64) -> Self {
+        fs::create_dir_all(directory).expect("a directory");
+        let options = format!("size={bytes},mode=700");
+        run(Command::new("mount").args(["-t", "tmpfs", "-o", &options, "tmpfs"]).arg(directory));
         Self { at: directory.into(), keeper: None }
     }
 
@@ -86,6 +100,27 @@ impl Drop for Disk {
         // Its node may still run.
         let _ = Command::new("umount").arg("--lazy").arg(&self.at).status();
     }
+}
+
+/// Takes every free byte of the small disk at `directory`, as another program would. Returns the file that holds them.
+///
+/// # Panics
+/// If the file cannot grow for another reason.
+pub fn fill(directory: &Path) -> PathBuf {
+    let path = directory.join("filler");
+    let file = fs::File::options().create(true).append(true).open(&path).expect("a file");
+    for bytes in [16 << 20, 256 << 10, 1 << 10] {
+        let grow = || {
+            let end = file.metadata().expect("it is open").len().cast_signed();
+            #[allow(unsafe_code)]
+            // SAFETY: the descriptor is open for as long as `file` lives.
+            unsafe {
+                libc::posix_fallocate(file.as_raw_fd(), end, bytes)
+            }
+        };
+        assert_eq!(std::iter::repeat_with(grow).find(|code| *code != 0), Some(libc::ENOSPC));
+    }
+    path
 }
 
 fn run(command: &mut Command) {

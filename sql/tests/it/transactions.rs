@@ -423,6 +423,37 @@ async fn rows_not_yet_fetched_survive_the_next_statement() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_nearly_full_disk_takes_deletions_despite_a_slot_and_a_vector_index() {
+    let db = Database::new();
+    let mut c = db.connect().await;
+    c.expect(&[
+        ("create extension vector", "CREATE EXTENSION"),
+        ("create table t (id int primary key, v vector(2))", "CREATE TABLE"),
+        ("create index on t using hnsw (v vector_l2_ops)", "CREATE INDEX"),
+        ("create table unpublished (id int)", "CREATE TABLE"),
+        ("create publication p for table t", "CREATE PUBLICATION"),
+        (
+            "select slot_name from pg_create_logical_replication_slot('s', 'pgoutput')",
+            "s\nSELECT 1",
+        ),
+        ("insert into t values (1, '[1,1]'), (2, '[2,2]')", "INSERT 0 2"),
+    ])
+    .await;
+    db.set_disk_nearly_full(true).await;
+    let refused = "ERROR 53100: could not extend the data directory: no space left on device";
+    c.expect(&[
+        ("insert into t values (3, '[3,3]')", refused),
+        ("delete from t where id = 1", "DELETE 1"),
+        ("select id from t order by v <-> '[0,0]' limit 1", "2\nSELECT 1"),
+        ("truncate unpublished", "TRUNCATE TABLE"),
+        ("drop table unpublished", "DROP TABLE"),
+        ("truncate t", "TRUNCATE TABLE"),
+        ("drop table t", "DROP TABLE"),
+    ])
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_nearly_full_disk_refuses_rows_and_takes_what_makes_room() {
     let db = Database::new();
     let mut c = db.connect().await;

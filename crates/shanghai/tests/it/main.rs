@@ -26,6 +26,7 @@ mod expiry;
 mod failed_writes;
 mod feeds;
 mod formats;
+mod full_disks;
 mod gaps;
 mod guards;
 mod handoff;

@@ -44,10 +44,7 @@ fn until_dead_nodes(node: &NodeProcess, count: u32) {
 
 /// Returns the file that takes the room.
 fn fill_disk(node: &NodeProcess) -> PathBuf {
-    let filler = node.data_dir().join("filler");
-    let available = node.metric("shanghai_disk_available_bytes") as u64;
-    let mut fill = Command::new("fallocate");
-    assert!(fill.args(["-l", &available.to_string()]).arg(&filler).status().unwrap().success());
+    let filler = testkit::disk::fill(&node.data_dir());
     node.wait_for_log("the disk is nearly full");
     filler
 }

@@ -257,10 +257,7 @@ impl<'a> Site<'a> {
             Action::Recover => self.recover(),
             Action::FillDisk => {
                 let node = &self.machines[at].node;
-                let available = node.metric("shanghai_disk_available_bytes") as u64;
-                let mut fill = Command::new("fallocate");
-                fill.args(["-l", &available.to_string()]).arg(node.data_dir().join("filler"));
-                output_of(&mut fill).unwrap();
+                testkit::disk::fill(&node.data_dir());
                 node.wait_for_log("the disk is nearly full");
             }
             Action::SkewClock => {
@@ -283,8 +280,6 @@ impl<'a> Site<'a> {
         if is_moved {
             machine.node.listen_elsewhere();
         }
-        // As the runbook says, a full disk gets room before its node starts.
-        drop(std::fs::remove_file(machine.node.data_dir().join("filler")));
         machine.start();
         machine.node.wait_ready();
         self.machines.insert(at, machine);
