@@ -8,6 +8,7 @@
 //! run.rs       the phases of a run, and its last checks
 //! schedule.rs  what a seed stands for: a cluster, faults and clients
 //! workloads/   what clients do, and what they must see
+//! rules/       checks the rules of the transaction core from inside
 //! faults/      what goes wrong
 //! session.rs   a client's connections
 //! inspect.rs   the true state of the cluster
@@ -27,6 +28,7 @@ mod dice;
 mod faults;
 mod hunt;
 mod inspect;
+mod rules;
 mod run;
 mod schedule;
 mod search;

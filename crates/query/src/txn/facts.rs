@@ -47,7 +47,7 @@ pub enum TxnFact<'a> {
     Committing(CommitRequest),
     /// The id under which it commits.
     Identified(TxnId),
-    Ended(&'a KvResult<CommitReceipt>),
+    Ended(TxnId, &'a KvResult<CommitReceipt>),
 }
 
 pub struct CommitRequest {
@@ -144,7 +144,7 @@ impl Transaction {
 
     #[inline(always)]
     pub(super) fn report_end(&self, result: KvResult<CommitReceipt>) -> KvResult<CommitReceipt> {
-        self.report(|| TxnFact::Ended(&result));
+        self.report(|| TxnFact::Ended(self.id(), &result));
         result
     }
 

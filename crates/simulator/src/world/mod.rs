@@ -93,6 +93,7 @@ impl World {
                 FORMAT
             });
         }
+        crate::rules::watch(world);
         world
     }
 
