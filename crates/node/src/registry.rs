@@ -379,13 +379,13 @@ pub async fn ask_to_join(
 /// Whether the cluster had no majority to answer with.
 pub fn is_unavailable(error: &anyhow::Error) -> bool {
     matches!(
-            error.downcast_ref::<KvError>(),
-            Some(KvError::Unavailable { .. }
+        error.downcast_ref::<KvError>(),
+        Some(KvError::Unavailable { .. } | KvError::OutcomeUnknown { .. })
+    )
+}
 
-    pub(crate) fn blocker_of(error: &anyhow::Error) -> Blocker {
-    error.downcast_ref::<core_domain::KvError>().map_or(Blocker::Error(None), ToBlocker::to_blocker)
-    } | KvError::OutcomeUnknown { .. })
-        )
+pub(crate) fn blocker_of(error: &anyhow::Error) -> Blocker {
+    error.downcast_ref::<KvError>().map_or(Blocker::Error(None), ToBlocker::to_blocker)
 }
 
 /// Runs `body` in a transaction, again as long as the cluster says that it may succeed.

@@ -196,6 +196,8 @@ impl RestoreTask {
             insert(&*txn, core_domain::PackedRows::default()).await?;
             self.commit(run, &*txn).await?;
         }
+        // Publishing the tables may scan them, for the last numbers of their sequences.
+        run.tracker.begin_long_step();
         Ok(())
     }
 }

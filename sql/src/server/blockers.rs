@@ -24,7 +24,7 @@ impl ToBlocker for SqlError {
     }
 }
 
-pub(crate) fn of_sqlstate(sqlstate: &str) -> Blocker {
+fn of_sqlstate(sqlstate: &str) -> Blocker {
     match sqlstate {
         "55P03" | "40P01" => Blocker::Lock,
         "53100" => Blocker::FullDisk,
@@ -48,7 +48,7 @@ enum Waiter {
 impl Waiters {
     /// `tracker` names the holders of the locks that `session` waits for.
     pub fn add_session(&self, session: &Session, tracker: &Tracker) {
-        self.0.lock().push((Waiter::Session(Arc::downgrade(&session.core)), tracker.clone()));
+        self.0.lock().push((Waiter::Session(Arc::downgrade(session.core())), tracker.clone()));
     }
 
     pub fn add_transaction(&self, txn: &Arc<dyn KvTransaction>, tracker: &Tracker) {

@@ -13,6 +13,7 @@
 //! login.rs          which clients get a session
 //! login_rules.rs    which method a client logs in with
 //! throttle.rs       slows down the guessing of passwords
+//! blockers.rs       finds what blocks background work
 //! audit.rs          audit events
 //! peers.rs          what servers ask each other about their sessions
 //! worker.rs         takes part in the distributed queries of other nodes
@@ -27,6 +28,7 @@
 
 mod alter_system;
 pub(crate) mod audit;
+pub(crate) mod blockers;
 pub(crate) mod catalog_cache;
 pub(crate) mod catalog_commit;
 pub(crate) mod catalog_copy;
@@ -79,6 +81,7 @@ use crate::settings::system::{NodeSettings, SystemSettings};
 use async_trait::async_trait;
 use bytes::Bytes;
 use catalog::virtual_tables::{NodeInfo, ProvisionalInfo, RangeCheckInfo, RangeInfo};
+use core_domain::services::Service;
 use core_domain::{
     ClusterId, EventBus, KvStore, KvTransaction, LocalEvents, NodeId, RangeId, SystemClock,
     Timestamp, TokenKey,
@@ -287,6 +290,8 @@ pub struct Server {
     pub(crate) settings: Arc<SettingsService>,
     pub(crate) background_tasks: Mutex<JoinSet<()>>,
     pub(crate) jobs: Jobs,
+    pub(crate) background_waiters: blockers::Waiters,
+    pub(crate) hint_writers: crate::handoff::Writers,
     pub(crate) feeds: Mutex<Vec<crate::FeedStatus>>,
     pub(crate) sequences: Sequences,
     pub(crate) temporary: Arc<temporary::TemporaryStorage>,
@@ -347,8 +352,10 @@ impl Server {
         column_upkeep::obey(&shared.columns, &settings.current());
         if tokio::runtime::Handle::try_current().is_ok() {
             tasks.spawn(column_upkeep::follow(shared.columns.clone(), settings.subscribe()));
-            tasks.spawn(column_upkeep::refresh(shared.columns.clone(), kv.clone()));
-            tasks.spawn(settings.clone().follow());
+            tasks.spawn(Service::ColumnCache.task(|tracker| {
+                column_upkeep::refresh(shared.columns.clone(), kv.clone(), tracker)
+            }));
+            tasks.spawn(Service::ClusterMetadata.task(|tracker| settings.clone().follow(tracker)));
         }
         let readers = Readers::new(kv.clone(), config.node);
         let server = Arc::new(Self {
@@ -359,6 +366,8 @@ impl Server {
             shared,
             background_tasks: Mutex::new(tasks),
             jobs: Jobs::default(),
+            background_waiters: blockers::Waiters::default(),
+            hint_writers: crate::handoff::Writers::default(),
             feeds: Mutex::default(),
             settings,
             statistics,
@@ -385,6 +394,7 @@ impl Server {
         });
         server.follow_events();
         server.maintain_table_locks();
+        server.find_lock_holders();
         server.maintain_vector_indexes();
         server.kv.decode_pushdowns_with(crate::exec::stored_filter::StoredFilter::decode);
         let told = Arc::downgrade(&server);

@@ -10,6 +10,7 @@ use crate::session::Session;
 use catalog::Oid;
 use catalog::feeds::{SubscribedTable, Subscription};
 use catalog::trigger::TriggerEvent;
+use core_domain::services::Tracker;
 use datum::Lsn;
 use pgstream::pgoutput::{Message, Relation};
 use planner::CopyDirection;
@@ -22,6 +23,7 @@ const PENDING_BYTES_MAX: usize = 2 << 20;
 /// Its maps are by the publisher's OIDs.
 pub(super) struct Applier {
     pub session: Session,
+    tracker: Tracker,
     pub subscription: Subscription,
     tables: Vec<SubscribedTable>,
     relations: HashMap<u32, Relation>,
@@ -36,10 +38,16 @@ pub(super) struct Applier {
 }
 
 impl Applier {
-    pub fn new(session: Session, subscription: Subscription, tables: Vec<SubscribedTable>) -> Self {
+    pub fn new(
+        session: Session,
+        tracker: Tracker,
+        subscription: Subscription,
+        tables: Vec<SubscribedTable>,
+    ) -> Self {
         let (relations, targets, destinations, pending) = Default::default();
         Self {
             session,
+            tracker,
             subscription,
             tables,
             relations,
@@ -114,7 +122,10 @@ impl Applier {
             pending.chunk_by(|a, b| (a.0, a.1.operation) == (b.0, b.1.operation)).collect();
         for run in runs {
             let changes: Vec<&RowChange> = run.iter().map(|(_, change)| change).collect();
-            let applied = self.session.lending(self.destinations[&run[0].0].apply(&changes)).await;
+            let applied = self
+                .session
+                .lending(self.destinations[&run[0].0].apply(&changes, &self.tracker))
+                .await;
             applied.inspect_err(|error| {
                 self.conflict = conflict_counter(error, changes[0].operation)
             })?;

@@ -62,7 +62,7 @@ pub(super) async fn follow(
             error: None,
             ..subscription.activity.clone()
         },
-        applier: Applier::new(session, subscription, tables),
+        applier: Applier::new(session, run.tracker.clone(), subscription, tables),
         commit: Lsn(0),
         is_in_transaction: false,
         batched: 0,

@@ -12,6 +12,7 @@ use crate::exec::table_code::TableCode;
 use catalog::rows::Lineage;
 use catalog::trigger::TriggerEvent;
 use core_domain::planted::{PlantedBug, is_planted};
+use core_domain::services::Tracker;
 use core_domain::{Key, LockMode, LockedValue};
 use datum::Datum;
 use futures::future::BoxFuture;
@@ -79,13 +80,18 @@ impl Destination {
     ///
     /// # Errors
     /// [`MISSING_ROW`], and those of any write.
-    pub fn apply<'a>(&'a self, changes: &'a [&'a RowChange]) -> BoxFuture<'a, SqlResult<()>> {
+    pub fn apply<'a>(
+        &'a self,
+        changes: &'a [&'a RowChange],
+        tracker: &'a Tracker,
+    ) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(async move {
             // The first of the rest may be an update of a row that has expired.
             let (mut rest, mut revives) = (changes, false);
             // Batches start small after such a row, or each of many would lock all the rest.
             let mut rows_max = usize::MAX;
             while let Some(first) = rest.first() {
+                tracker.begin_step();
                 self.ctx.check_cancel()?;
                 let operation = if revives { TriggerEvent::Insert } else { first.operation };
                 let (mut effects, operations) = (Effects::default(), [operation]);
