@@ -145,3 +145,11 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has replaced damaged replicas."
           runbook: docs/runbook.md#data-is-damaged
+      - alert: ShanghaiServiceStalled
+        expr: shanghai_service_stalled == 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The service {{ $labels.service }} makes no progress on {{ $labels.instance }}."
+          runbook: docs/runbook.md#background-work-is-stalled

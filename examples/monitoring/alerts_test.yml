@@ -40,6 +40,8 @@ tests:
       - { series: 'shanghai_provisional_writes_waiting{instance="well"}', values: 0x15 3x4 }
       - { series: 'shanghai_clock_offset_seconds{instance="sick"}', values: -3600x20 }
       - { series: 'shanghai_clock_offset_seconds{instance="well"}', values: 0.01x20 }
+      - { series: 'shanghai_service_stalled{instance="sick", service="expiry"}', values: 1x20 }
+      - { series: 'shanghai_service_stalled{instance="well", service="expiry"}', values: 0x18 1 }
       - { series: 'shanghai_backup_age_seconds{instance="sick"}', values: 100000x20 }
       - { series: 'shanghai_backup_age_seconds{instance="well"}', values: 60x20 }
       - { series: 'shanghai_feed_lag_seconds{instance="sick", name="a"}', values: 4000x20 }
@@ -52,7 +54,7 @@ tests:
       - expr: count by (instance) (ALERTS{alertstate="firing"})
         eval_time: 19m
         exp_samples:
-          - { labels: '{instance="sick"}', value: 18 }
+          - { labels: '{instance="sick"}', value: 19 }
     alert_rule_test:
       - alertname: ShanghaiPeerMissing
         eval_time: 3m

@@ -70,7 +70,7 @@ impl BundleService {
             "health.json" => {
                 let health = status.health().await;
                 let causes = keep(&health.causes, "kind status node ranges");
-                json!({ "status": health.status, "seen_by": health.seen_by, "causes": causes, "nodes": health.nodes })
+                json!({ "status": health.status, "seen_by": health.seen_by, "causes": causes, "nodes": health.nodes, "services": health.services })
             }
             "settings.json" => {
                 let settings = server.console_settings().into_iter().map(|setting| json!(setting));

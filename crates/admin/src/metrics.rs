@@ -3,6 +3,7 @@
 //! Components own their histograms and counters. Values that they keep for other purposes are read at each scrape.
 
 use crate::node::Node;
+use crate::status::Services;
 use core_domain::NodeState;
 use core_domain::placement::REPLICAS_DEFAULT;
 use prometheus::TextEncoder;
@@ -236,6 +237,7 @@ fn samples(node: &Node) -> Vec<Metric> {
         }
     }));
     metrics.extend(machine(node));
+    metrics.extend(services(&Services::of(node)));
     metrics.extend(feeds(&server.feed_statuses()));
     metrics.extend(statements.chain(waits).chain(waited));
     metrics.extend(conflicts.into_iter().map(|(strategy, count)| {
@@ -243,6 +245,28 @@ fn samples(node: &Node) -> Vec<Metric> {
         Metric::counter("shanghai_conflicts_total", help, count as f64).label("strategy", strategy)
     }));
     metrics
+}
+
+fn services(services: &Services) -> Vec<Metric> {
+    let ages = services.all().map(|own| {
+        let help = "Age of the oldest work that waits for a background service.";
+        Metric::gauge("shanghai_service_waiting_seconds", help, own.age_ms as f64 / 1000.0)
+            .label("service", own.service)
+    });
+    let stalls = services.all().map(|own| {
+        let help = "1 while a background service has made no progress for health_stall_max.";
+        Metric::gauge("shanghai_service_stalled", help, f64::from(own.is_stalled))
+            .label("service", own.service)
+    });
+    let blockers = services.all().filter_map(|own| {
+        let help = "1 for the kind of thing that a background service waits for.";
+        Some(
+            Metric::gauge("shanghai_service_blocked", help, 1.0)
+                .label("service", own.service)
+                .label("blocker", own.blocker_kind?),
+        )
+    });
+    ages.chain(stalls).chain(blockers).collect()
 }
 
 fn feeds(feeds: &[sql::FeedStatus]) -> Vec<Metric> {

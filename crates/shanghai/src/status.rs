@@ -1,6 +1,6 @@
 //! `shanghai status`: prints what a node's `/health/cluster` says.
 
-use admin::status::{Health, NodeHealth, Status};
+use admin::status::{Health, NodeHealth, ServiceHealth, Status};
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use clap::Args;
@@ -85,8 +85,17 @@ fn render(health: &Health) -> String {
         "LAG",
         "SESSIONS",
     ];
-    let rows: Vec<[String; 9]> =
-        [head.map(str::to_owned)].into_iter().chain(health.nodes.iter().map(row)).collect();
+    // Only then, because scripts read the lines of a healthy cluster as nodes.
+    if health.services.iter().any(|service| service.is_stalled) {
+        let head = ["SERVICE", "NODE", "WAITING", "STALLED", "BLOCKED BY"];
+        text += &table(head, health.services.iter().map(service_row));
+    }
+    text + table(head, health.nodes.iter().map(row)).as_str()
+}
+
+fn table<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
+    let rows: Vec<[String; N]> = [head.map(str::to_owned)].into_iter().chain(rows).collect();
+    let mut text = String::new();
     let width =
         |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
     for row in &rows {
@@ -96,6 +105,12 @@ fn render(health: &Health) -> String {
         text += cells.collect::<String>().trim_end();
     }
     text + "\n"
+}
+
+fn service_row(own: &ServiceHealth) -> [String; 5] {
+    let [age, stalled] = [own.age_ms, own.stalled_ms].map(|ms| format!("{} s", ms / 1000));
+    let blocker = own.blocker.as_deref().unwrap_or("-").to_owned();
+    [own.service.clone(), own.node.to_string(), age, stalled, blocker]
 }
 
 fn row(node: &NodeHealth) -> [String; 9] {

@@ -1,4 +1,4 @@
-// The jobs that run, the last ones that have ended, and the lag of slots and subscriptions.
+// The jobs that run, the last ones that have ended, the lag of slots and subscriptions, and what background work waits for.
 
 import { act, call } from "../api.js";
 import { badge, bar, card, empty, figure, h, heading, show, table } from "../dom.js";
@@ -10,7 +10,7 @@ const FEED_TONES = { reserved: "good", streaming: "good", starting: "blue", unre
 const millis = (micros) => (micros === null ? null : micros / 1000);
 
 export function jobs() {
-  const [figures, feeding, active, ended] = [h(".figures"), h(""), h(""), h("")];
+  const [figures, waiting, feeding, active, ended] = [h(".figures"), h(""), h(""), h(""), h("")];
 
   function draw({ jobs, feeds, backup_age_ms, backup_destination }) {
     // A row must not move away under a pointer that is about to click.
@@ -28,9 +28,10 @@ export function jobs() {
   }
 
   return {
-    element: h(".stack", heading("Jobs", "Backups, restores, index builds and change feeds of the whole cluster."), figures, feeding, active, ended),
+    element: h(".stack", heading("Jobs", "Backups, restores, index builds and change feeds of the whole cluster."), figures, feeding, active, waiting, ended),
     load: () => call("jobs"),
     draw,
+    drawHealth: ({ services }) => show(waiting, services.length > 0 && card("Background services", table(SERVICE_COLUMNS, services))),
   };
 }
 
@@ -38,6 +39,13 @@ export function backupFigure(ageMs) {
   return ageMs === null ? figure("Last backup", "None", "none was taken") : figure("Last backup", format.duration(ageMs), "ago");
 }
 
+const SERVICE_COLUMNS = [
+  { title: "Service", kind: "tight", cell: (own) => [own.service, own.subject && h("small.line", own.subject)] },
+  { title: "Node", kind: "number.minor", cell: (own) => own.node },
+  { title: "Status", kind: "tight", cell: (own) => (own.is_stalled ? badge("stalled", "bad") : badge(own.blocker ? "waiting" : "working", "blue")) },
+  { title: "Blocked by", kind: "wide", cell: (own) => own.blocker },
+  { title: "Oldest work", kind: "number", cell: (own) => format.duration(own.age_ms) },
+];
 const FEED_COLUMNS = [
   { title: "Name", kind: "wide", cell: (feed) => feed.name },
   { title: "Kind", kind: "tight.minor", cell: (feed) => feed.kind },

@@ -8,6 +8,7 @@
 
 use super::placement::Expectations;
 use super::protection;
+use super::services::{STALLED, ServiceHealth};
 use super::survey::{Survey, SurveyedNode, SurveyedRange};
 use core_domain::NodeState;
 use core_domain::placement::Rules;
@@ -46,6 +47,9 @@ pub struct Health {
     pub backup_age_ms: Option<u64>,
     #[serde(default)]
     pub warnings: Vec<Warning>,
+    /// The background services that have waiting work.
+    #[serde(default)]
+    pub services: Vec<ServiceHealth>,
 }
 
 /// A risky configuration. Unlike a [`Cause`] it leaves the status alone, because scripts wait for `healthy`.
@@ -146,6 +150,7 @@ impl Health {
             open_conflicts: None,
             backup_age_ms: None,
             warnings: Vec::new(),
+            services: Vec::new(),
         }
     }
 }
@@ -166,7 +171,7 @@ pub(super) fn judge(
     causes.extend(registry_causes(survey, limits));
     causes.extend(protection::causes(&members));
     let reports = members.iter().filter(|node| node.is_heard).flat_map(|node| &node.report);
-    for cause in reports.flat_map(|report| &report.supplement.causes) {
+    for cause in reports.clone().flat_map(|report| &report.supplement.causes) {
         if !causes.iter().any(|known| known.kind == cause.kind && known.message == cause.message) {
             causes.push(cause.clone());
         }
@@ -177,6 +182,10 @@ pub(super) fn judge(
         causes.push(Cause::new("open_conflicts", message, advice));
     }
     causes.extend(backup_causes(backups).chain(feed_causes(feeds)));
+    // Nearly every service waits then, and their causes would bury this one.
+    if causes.iter().any(|cause| cause.kind == "no_quorum") {
+        causes.retain(|cause| cause.kind != STALLED);
+    }
     causes.sort_by_key(|cause| Reverse(cause.status));
     Health {
         status: causes.first().map_or(Status::Healthy, |worst| worst.status),
@@ -188,6 +197,7 @@ pub(super) fn judge(
         open_conflicts,
         backup_age_ms: backups.age().map(|age| age.as_millis() as u64),
         warnings: protection::warnings(&members),
+        services: reports.flat_map(|report| report.supplement.services.clone()).collect(),
     }
 }
 

@@ -8,6 +8,7 @@
 //! health.rs   a survey ─▶ healthy, degraded or unavailable, and why (pure)
 //! placement.rs  whether a range meets its placement rule (pure)
 //! protection.rs  whether the nodes encrypt, and enforce privileges
+//! services.rs  what background work waits for
 //! history/    what each node has done in the last 30 days
 //! ```
 //!
@@ -20,12 +21,15 @@ mod placement;
 mod protection;
 mod report;
 mod roster;
+mod services;
 mod sources;
 mod survey;
 
 pub use health::{Cause, Disk, Health, NodeHealth, Status, Warning};
 pub(crate) use history::{MINUTE_MS, Series};
 pub(crate) use report::{RangeReport, ReplicaDetail, Report};
+pub use services::ServiceHealth;
+pub(crate) use services::Services;
 pub(crate) use survey::Survey;
 
 use crate::bundle::{self, BundleService};

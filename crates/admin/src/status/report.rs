@@ -3,6 +3,7 @@
 use super::health::{Cause, Disk};
 use super::history::Entry;
 use super::protection::Protection;
+use super::services::{ServiceHealth, Services};
 use crate::node::{Node, RoundTrip, now_ms};
 use core_domain::{RangeId, Span};
 use parking_lot::Mutex;
@@ -49,6 +50,8 @@ pub(crate) struct Supplement {
     pub round_trips: Option<Vec<RoundTrip>>,
     /// `None` from a node of format 8.
     pub protection: Option<Protection>,
+    /// Those with waiting work. Empty from a node of format 8.
+    pub services: Vec<ServiceHealth>,
     /// The samples that the asker lacks.
     pub(super) history: Vec<Entry>,
 }
@@ -108,6 +111,7 @@ impl Reporter {
 
     pub fn report(&self, node: &Node, wants_detail: bool) -> Report {
         let space = node.host.disk_space();
+        let services = Services::of(node);
         let ranges =
             node.store.groups().into_iter().map(|replica| self.range(&replica, wants_detail));
         Report {
@@ -127,7 +131,8 @@ impl Reporter {
             // A replica that waits for its first snapshot knows nothing of its range.
             ranges: ranges.filter(|range| !range.voters.is_empty()).collect(),
             supplement: Supplement {
-                causes: super::sources::causes(node),
+                causes: super::sources::causes(node).into_iter().chain(services.causes()).collect(),
+                services: services.waiting(),
                 round_trips: Some(node.round_trips()),
                 protection: Some(Protection::of(node)),
                 history: Vec::new(),
