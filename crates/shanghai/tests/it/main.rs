@@ -73,6 +73,7 @@ mod sessions;
 mod sizes;
 mod slow_links;
 mod splits;
+mod stalls;
 mod statistics;
 mod stored_definitions;
 mod suspended_queries;

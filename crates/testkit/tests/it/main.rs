@@ -2,4 +2,5 @@
 
 mod docs;
 mod lint;
+mod tasks;
 mod tidy;

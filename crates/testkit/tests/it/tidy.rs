@@ -39,7 +39,7 @@ fn crates() -> BTreeMap<String, (PathBuf, BTreeSet<String>)> {
         .collect()
 }
 
-fn rust_files(dir: &Path, out: &mut Vec<PathBuf>) {
+pub fn rust_files(dir: &Path, out: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(dir).unwrap().flatten() {
         let path = entry.path();
         if path.is_dir() && !path.ends_with("target") {
