@@ -69,17 +69,21 @@ impl CopyInState {
             return Ok(Some(default.eval(&[], &self.ctx.eval())?));
         }
         let text = self.records.field(i).map(datum::binary::text_of).transpose()?;
-        let parsed = text.map(|text| self.parse(&self.types[i], text));
+        let parsed = text.map(|text| match &self.types[i] {
+            ty if ty.ty.contains_reg() => self.look_up(ty, text.as_bytes()),
+            ty => datum::text::parse(ty, text, &self.ctx.types).map_err(|error| {
+                SqlError::from(if i == 0 { self.records.explain(error) } else { error })
+            }),
+        });
         let value = match parsed {
             None => Datum::Null,
             Some(Ok(value)) => value,
             Some(Err(error))
-                if self.skipped.on_error == OnError::Ignore && is_bad_input(error.sqlstate) =>
+                if self.skipped.on_error == OnError::Ignore && is_bad_input(&error.sqlstate) =>
             {
                 return Ok(None);
             }
-            Some(Err(error)) if i == 0 => return Err(self.records.explain(error).into()),
-            Some(Err(error)) => return Err(error.into()),
+            Some(Err(error)) => return Err(error),
         };
         let Some(check) = &field.domain_check else { return Ok(Some(value)) };
         let checked = check.eval(std::slice::from_ref(&value), &self.ctx.eval());
@@ -112,7 +116,7 @@ impl CopyInState {
         }
     }
 
-    fn in_field(&self, i: usize, error: SqlError) -> SqlError {
+    pub(super) fn in_field(&self, i: usize, error: SqlError) -> SqlError {
         let (line, column) = (self.context(), self.records.name(i));
         error.add_context(format!("{line}, column {column}: {}", self.shown(i)))
     }

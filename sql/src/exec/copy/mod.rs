@@ -236,12 +236,16 @@ impl CopyInState {
                 row.push(Datum::Null);
                 continue;
             };
+            if self.has_names && !self.binary && ty.ty.contains_reg() {
+                row.push(self.look_up(ty, bytes).map_err(|error| self.in_field(i, error))?);
+                continue;
+            }
             let value = match self.binary {
                 true => (self.records.encoding().decode_binary(&ty.ty, bytes))
                     .and_then(|bytes| datum::binary::decode(ty, &bytes)),
                 false => text
                     .map_or_else(|| datum::binary::text_of(bytes), Ok)
-                    .and_then(|text| self.parse(ty, text)),
+                    .and_then(|text| datum::text::parse(ty, text, &self.ctx.types)),
             };
             row.push(value.map_err(|error| {
                 let column = &self.records.name(i);
@@ -257,13 +261,9 @@ impl CopyInState {
         Ok(row)
     }
 
-    #[inline]
-    fn parse(&self, ty: &ColumnType, text: &str) -> datum::Result<Datum> {
-        if self.has_names && ty.ty.contains_reg() {
-            return expr::cast::parse_input(ty, text, &self.ctx.eval())
-                .map_err(|error| datum::DatumError::new(error.sqlstate, error.message.clone()));
-        }
-        datum::text::parse(ty, text, &self.ctx.types)
+    /// The value of a field that names objects, as `regclass` does.
+    fn look_up(&self, ty: &ColumnType, bytes: &[u8]) -> SqlResult<Datum> {
+        Ok(expr::cast::parse_input(ty, datum::binary::text_of(bytes)?, &self.ctx.eval())?)
     }
 
     async fn flush(&mut self) -> SqlResult<()> {
