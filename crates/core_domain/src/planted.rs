@@ -121,6 +121,10 @@ listed_enum! {
         ClonedRowsNeverExpire,
         /// A subscription stops at a row that has expired on its own side.
         ExpiryStopsSubscription,
+        /// The uncommitted versions of a large transaction whose node has died are never removed.
+        DeadWritersVersionsStay,
+        /// An idle READ COMMITTED transaction holds back garbage collection.
+        IdleTransactionHoldsGarbage,
         /// A list of changes misses a large transaction that wrote before its earlier timestamp, and committed after it.
         ChangesIgnoreLargeCommits,
 /// All writers of a row put the same key into the queue of a vector index.

@@ -33,6 +33,12 @@ pub enum Feature {
     RequiredEncryption,
     /// A stored `max_prepared_transactions`, which older nodes would ignore.
     PreparedLimit,
+    /// A mark on a large transaction's record that the range has none of its versions.
+    SweptRecords,
+    /// Transactions that write although the garbage collection threshold has passed their start.
+    IdleWriters,
+    /// A leader asks its followers how far they have applied the log.
+    ApplyPacing,
     /// Headings in change logs, and a prepared transaction's log entry in rows of its own.
     ExtendedChangeLogs,
     /// Provisional writes that are merged before earlier ones.
@@ -46,6 +52,9 @@ impl Feature {
             Self::DistributedQueries | Self::LateSql => FORMAT,
             Self::MergesAhead
             | Self::Grantors
+            | Self::SweptRecords
+            | Self::IdleWriters
+            | Self::ApplyPacing
             | Self::ExtendedChangeLogs
             | Self::RequiredEncryption
             | Self::PreparedLimit => 9,
@@ -56,6 +65,9 @@ impl Feature {
 impl fmt::Display for Feature {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
+            Self::SweptRecords => "sweeps of abandoned writes",
+            Self::IdleWriters => "writers that let garbage collection pass",
+            Self::ApplyPacing => "loads that wait for followers",
             Self::ExtendedChangeLogs => "extended change logs",
             Self::PreparedLimit => "limits on prepared transactions",
             Self::MergesAhead => "merges ahead of blocked provisional writes",

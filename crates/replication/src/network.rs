@@ -23,6 +23,7 @@ use crate::raft_types::{LogId, Place, SnapshotMeta, TypeConfig, Vote, VoteReques
 use crate::snapshot::{LiveSnapshot, SnapshotData};
 use bytes::{BufMut, Bytes, BytesMut};
 use cluster::{Peer, Transport, TransportError};
+use core_domain::version::Feature;
 use core_domain::{NodeId, RangeId, ReplicaId};
 use futures::{Stream, StreamExt};
 use message::{Envelope, Message, Reply};
@@ -87,6 +88,10 @@ impl Peers {
     pub fn new(transport: Arc<dyn Transport>, pacer: SnapshotPacer) -> Arc<Self> {
         let (addresses, outboxes, vanished, reversions) = Default::default();
         Arc::new(Self { transport, addresses, outboxes, vanished, reversions, pacer })
+    }
+
+    pub fn allows(&self, feature: Feature) -> bool {
+        self.transport.cluster_version().allows(feature)
     }
 
     pub fn reversions(&self) -> u64 {

@@ -37,6 +37,7 @@ use crate::observer::Observer;
 use crate::raft_types::{Metrics, MetricsWatch, Proposal, TypeConfig};
 use crate::tuning::Tuning;
 use core_domain::planted::{PlantedBug, is_planted};
+use core_domain::version::Feature;
 use core_domain::{LogSequenceNumber, NodeId, RangeId, ReplicaId};
 use futures::future::BoxFuture;
 use mirror::{Mirror, Watched};
@@ -151,6 +152,11 @@ impl Replica {
 
     pub fn node(&self) -> NodeId {
         self.around.node
+    }
+
+    /// Whether the cluster version allows `feature`.
+    pub fn allows(&self, feature: Feature) -> bool {
+        self.peers.allows(feature)
     }
 
     /// For how long it has been here, since the process began.

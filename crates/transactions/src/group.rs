@@ -2,6 +2,7 @@
 
 use crate::request::RangeError;
 use async_trait::async_trait;
+use core_domain::version::Feature;
 use core_domain::{LogSequenceNumber, RangeId, Timestamp};
 use replication::{
     Applied, Command, Guest, Leadership, RangeDescriptor, Replica, ReplicaPlace, Result,
@@ -52,6 +53,11 @@ pub trait Group: Send + Sync + 'static {
     /// It serves nothing, because it is being merged into its left neighbor.
     fn is_frozen(&self) -> bool {
         false
+    }
+
+    /// Whether the cluster version allows `feature`.
+    fn allows(&self, _feature: Feature) -> bool {
+        true
     }
 
     /// For good.
@@ -125,6 +131,10 @@ impl Group for Replica {
 
     fn is_frozen(&self) -> bool {
         Replica::is_frozen(self)
+    }
+
+    fn allows(&self, feature: Feature) -> bool {
+        Replica::allows(self, feature)
     }
 
     fn is_stopped(&self) -> bool {

@@ -80,3 +80,4 @@ pub use state::closed::Closing;
 pub use state::gate::Admission;
 pub use state::load::Load;
 pub use storage::Marks;
+pub use system::leftovers::Leftovers;

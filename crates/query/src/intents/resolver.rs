@@ -6,6 +6,7 @@ use crate::routing::sender::RangeSender;
 use crate::timestamp::oracle_client::OracleClient;
 use core_domain::probes::CodeProbe;
 use core_domain::services::Service;
+use core_domain::services::Service;
 use core_domain::{Key, KvError, KvResult, Span, Timestamp, TxnId, TxnStatus};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,6 +34,8 @@ impl IntentResolver {
         let resolver = Arc::new(Self { sender, oracle, registry });
         Service::AbandonedWrites
             .spawn(|tracker| super::orphans::watch(Arc::downgrade(&resolver), tracker));
+        Service::AbandonedWrites
+            .spawn(|tracker| super::sweeper::run(Arc::downgrade(&resolver), tracker));
         resolver
     }
 

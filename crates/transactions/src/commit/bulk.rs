@@ -28,7 +28,7 @@
 
 use super::Committer;
 use super::checks::recorded_commit;
-use crate::context::decision::{Decision, remove_versions};
+use crate::context::decision::Decision;
 use crate::context::proposal::{Evaluated, Frees, Obstacle};
 use crate::lock::acquire::Held;
 use crate::lock::large_writer::waiting_room;
@@ -470,9 +470,10 @@ impl Committer<'_> {
             Ok(Decision::Propose { at, ops, before, after })
         })
         .await?;
-        if outcome == Outcome::RolledBack && !spans.is_empty() {
-            let engine = self.node.engine.clone();
-            tokio::spawn(remove_versions(engine, self.group.clone(), txn, spans));
+        if let Some(generation) =
+            generation.filter(|_| outcome == Outcome::RolledBack && !spans.is_empty())
+        {
+            self.sweep_in_background(txn, spans, generation);
         }
         Ok(RangeResponse::Done)
     }

@@ -3,23 +3,16 @@
 
 use super::RangeContext;
 use super::proposal::{Decides, Evaluated, Frees, Obstacle};
-use crate::group::Group;
 use crate::propose::flight::Flight;
 use crate::request::{RangeError, RangeResponse, check_keys};
 use crate::state::gate::{Admission, GateState};
 use crate::state::hidden::Hidden;
-use core_domain::{Generation, Key, Span, Timestamp, TxnId};
-use replication::{Applied, Command, EngineOp};
-use std::sync::Arc;
-use storage::hidden::{decode_hidden, is_hidden};
-use storage::{Cf, Engine, IterOptions, keyspace};
-
-/// Versions looked at for one entry that removes some.
-const REMOVED_AT_ONCE: usize = 8192;
+use core_domain::{Generation, Key, Timestamp, TxnId};
+use replication::EngineOp;
 
 impl RangeContext<'_> {
     /// Rolls back what `txn` has written here, unless it has begun to commit.
-    pub(crate) async fn end_open(&self, txn: TxnId, span: Span) -> Result<(), RangeError> {
+    pub(crate) async fn end_open(&self, txn: TxnId) -> Result<(), RangeError> {
         let is_open = std::sync::atomic::AtomicBool::new(false);
         self.decision(txn, None, |state, start| {
             let is_still = matches!(state.hidden_of(txn), Some(Hidden::Open));
@@ -33,8 +26,8 @@ impl RangeContext<'_> {
         })
         .await?;
         if is_open.into_inner() {
-            let engine = self.node.engine.clone();
-            tokio::spawn(remove_versions(engine, self.group.clone(), txn, vec![span]));
+            let descriptor = self.group.descriptor();
+            self.sweep_in_background(txn, vec![descriptor.span.clone()], descriptor.generation);
         }
         Ok(())
     }
@@ -154,65 +147,4 @@ pub(crate) enum Decision {
         before: Hidden,
         after: Hidden,
     },
-}
-
-/// Takes away what a transaction that was rolled back has written: nobody sees it any more, but it
-/// takes room. What is left if this node stops leading stays unseen.
-pub(crate) async fn remove_versions(
-    engine: Arc<dyn Engine>,
-    group: Arc<dyn Group>,
-    txn: TxnId,
-    spans: Vec<Span>,
-) {
-    for span in spans {
-        let mut from = Some(span.start.clone());
-        while let Some(start) = from.take() {
-            let rest = Span::new(start, span.end.clone());
-            let (ops, next) = match versions_of(&*engine, txn, &rest) {
-                Ok(found) => found,
-                Err(error) => {
-                    tracing::warn!(%txn, %error, "failed to remove a rolled-back transaction's versions");
-                    return;
-                }
-            };
-            from = next;
-            if ops.is_empty() {
-                continue;
-            }
-            let generation = group.descriptor().generation;
-            // Bound to no term: it is true under every leader.
-            let command = Command::write(group.range(), generation, 0, ops);
-            match group.propose(command).await {
-                Ok(Applied::Ok) => {}
-                Ok(Applied::StaleGeneration { .. } | Applied::StaleTerm) | Err(_) => return,
-            }
-        }
-    }
-}
-
-/// The removal of some versions of `txn` in `span`, and where to go on.
-fn versions_of(
-    engine: &dyn Engine,
-    txn: TxnId,
-    span: &Span,
-) -> Result<(Vec<EngineOp>, Option<Key>), storage::StorageError> {
-    let (lower, upper) = keyspace::span_bounds(span);
-    let options = IterOptions { lower: Some(lower), upper, bulk: true, ..IterOptions::default() };
-    let mut cursor = engine.iter(Cf::Data, options);
-    let mut ops = Vec::new();
-    let mut visited = 0;
-    cursor.seek_to_first();
-    while cursor.valid() {
-        if visited >= REMOVED_AT_ONCE {
-            let (key, _) = keyspace::decode_version_key(cursor.key())?;
-            return Ok((ops, Some(key)));
-        }
-        visited += 1;
-        if is_hidden(cursor.value()) && decode_hidden(cursor.value())?.0.start == txn {
-            ops.push(EngineOp::delete(Cf::Data, cursor.key().to_vec()));
-        }
-        cursor.next();
-    }
-    cursor.status()?;
-    Ok((ops, None))
 }

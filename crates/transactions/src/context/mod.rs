@@ -5,6 +5,7 @@
 //! checks.rs      the checks that need no waiting: admission, latches, the lease
 //! proposal.rs    from an evaluation to an applied log entry
 //! decision.rs    changes the record of a large transaction
+//! sweep.rs       removes the versions of one that was rolled back
 //! timestamps.rs  timestamp allocation, and the schema epoch
 //! thresholds.rs  refuses what is older than garbage collection allows
 //! ```
@@ -15,6 +16,7 @@ pub(crate) mod checks;
 pub(crate) mod decision;
 mod leadership;
 pub(crate) mod proposal;
+pub(crate) mod sweep;
 mod thresholds;
 mod timestamps;
 

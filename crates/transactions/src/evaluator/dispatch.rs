@@ -12,6 +12,7 @@ use crate::read::Reader;
 use crate::read::try_read::{KeyUse, try_get};
 use crate::request::{RangeError, RangeRequest, RangeResponse};
 use crate::system::Maintainer;
+use core_domain::services::Tracker;
 use core_domain::{Generation, Key, KvError, LockMode, LockedValue, Timestamp, TxnId, WaitPolicy};
 use std::sync::Arc;
 use storage::mvcc::Version;
@@ -187,6 +188,23 @@ impl Evaluator {
         };
         self.report_answer(&**group, pending, &answer);
         answer
+    }
+
+    /// At `group`'s leader: rolls back the large transactions `orphans`, which no node runs, and removes their versions and those of
+    /// `rolled_back`. It reads the whole range. The cluster version must allow swept records.
+    ///
+    /// # Errors
+    /// As for a request. What is left is still among the range's [`Leftovers`](crate::Leftovers).
+    pub async fn clear_leftovers(
+        &self,
+        group: &Arc<dyn Group>,
+        orphans: Vec<TxnId>,
+        rolled_back: Vec<TxnId>,
+        tracker: &Tracker,
+    ) -> Result<(), RangeError> {
+        let gate = self.node.gates.get(group.range());
+        let range = RangeContext::new(&self.node, group, &gate);
+        Maintainer(&range).clear_leftovers(orphans, rolled_back, tracker).await
     }
 
     /// The version of `key` at `at`, without waiting. `None`: send an ordinary request.

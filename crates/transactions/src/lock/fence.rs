@@ -126,7 +126,7 @@ impl Locker<'_> {
         let found = found.map_err(|error| KvError::Internal(error.to_string()))??;
         for other in &found {
             tracing::info!(%txn, %other, "aborting a large transaction that blocks a schema change");
-            self.end_open(*other, span.clone()).await?;
+            self.end_open(*other).await?;
         }
         Ok(!found.is_empty())
     }

@@ -19,7 +19,7 @@ const ROOM_WAIT_MAX: Duration = Duration::from_secs(1);
 
 impl RangeContext<'_> {
     /// Whether this leader has not heard of the large transaction `txn` for so long that it has expired.
-    pub(super) fn is_abandoned(&self, state: &GateState, txn: TxnId) -> bool {
+    pub(crate) fn is_abandoned(&self, state: &GateState, txn: TxnId) -> bool {
         let now = self.now();
         now >= state.since + TXN_EXPIRY && !self.node.locks.lock().is_alive(txn, now)
     }
@@ -27,7 +27,7 @@ impl RangeContext<'_> {
     /// Does nothing if `txn` lives after all, and has begun to commit.
     pub(crate) async fn roll_back_abandoned(&self, txn: TxnId) -> Result<(), RangeError> {
         tracing::warn!(%txn, "rolling back an abandoned large transaction");
-        Box::pin(self.end_open(txn, self.group.descriptor().span.clone())).await
+        Box::pin(self.end_open(txn)).await
     }
 
     /// A write of `key` has `met` another transaction's version. If that transaction lives, the writer has lost a lock. If not,

@@ -47,6 +47,8 @@ pub(crate) struct Gate {
     pub transferring: Arc<tokio::sync::Mutex<()>>,
     /// One initialisation at a time.
     pub starting: tokio::sync::Mutex<()>,
+    /// One removal of rolled-back versions at a time.
+    pub sweeping: tokio::sync::Mutex<()>,
 }
 
 pub(crate) struct GateState {
@@ -140,6 +142,7 @@ impl Gate {
             sampler: Sampler::default(),
             transferring: Arc::default(),
             starting: tokio::sync::Mutex::new(()),
+            sweeping: tokio::sync::Mutex::new(()),
         })
     }
 

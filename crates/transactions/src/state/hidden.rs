@@ -16,6 +16,7 @@
 //! byte 1  3 open, 4 prepared, 5 committed, 6 rolled back
 //! prepared:  bytes 2..10 lowest commit timestamp, BE; then the primary key
 //! committed: bytes 2..10 commit timestamp, BE
+//! open, rolled back: from format 9, byte 2 is 1 if the range has none of its versions
 //! ```
 //!
 //! Records stay for ever at this stage, as status records do: versions refer to them. One is some
@@ -40,6 +41,8 @@ use storage::hidden::{Fate, Fates, Mark, is_record};
 use storage::{Cf, EngineReader, IterOptions, WriteBatch, keyspace};
 
 const FORMAT: u8 = 1;
+/// Any later write of the record, as by a part or a merge, drops this mark.
+const SWEPT: u8 = 1;
 
 #[derive(Clone, Debug)]
 pub(crate) enum Hidden {
@@ -79,13 +82,13 @@ impl Hidden {
     pub fn decode(stored: &[u8]) -> Option<Self> {
         let timestamp = |raw: &[u8]| raw.try_into().ok().map(u64::from_be_bytes).map(Timestamp);
         match stored {
-            [FORMAT, 3] => Some(Hidden::Open),
+            [FORMAT, 3] | [FORMAT, 3, SWEPT] => Some(Hidden::Open),
             [FORMAT, 4, rest @ ..] if rest.len() >= 8 => {
                 let (at, primary) = rest.split_at(8);
                 Some(Hidden::Prepared { min_commit: timestamp(at)?, primary: Key::from(primary) })
             }
             [FORMAT, 5, at @ ..] => timestamp(at).map(Hidden::Committed),
-            [FORMAT, 6] => Some(Hidden::RolledBack),
+            [FORMAT, 6] | [FORMAT, 6, SWEPT] => Some(Hidden::RolledBack),
             _ => None,
         }
     }
@@ -111,6 +114,14 @@ impl Hidden {
         let key = keyspace::txn_key(start.next().as_ref(), txn);
         EngineOp::put(Cf::Txn, key, self.encode())
     }
+
+    /// The same for an open or rolled-back transaction that has no version in the range.
+    pub fn swept_op(&self, start: &Key, txn: TxnId) -> EngineOp {
+        assert!(matches!(self, Hidden::Open | Hidden::RolledBack), "{txn} is swept as {self:?}");
+        let mut record = self.encode();
+        record.push(SWEPT);
+        EngineOp { value: Some(record.into()), ..self.op(start, txn) }
+    }
 }
 
 /// The highest timestamp at which any of `all` has committed, or may yet.
@@ -130,11 +141,24 @@ fn records(beside: Key) -> IterOptions {
 
 /// All records of the range that begins at `start`.
 pub(crate) fn load(reader: &dyn EngineReader, start: &Key) -> Result<HiddenMap, KvError> {
+    load_where(reader, start, is_record)
+}
+
+/// Those of the transactions that may have uncommitted versions there.
+pub(crate) fn unswept(reader: &dyn EngineReader, start: &Key) -> Result<HiddenMap, KvError> {
+    load_where(reader, start, |stored| matches!(stored, [FORMAT, 3 | 6] | [FORMAT, 4, ..]))
+}
+
+fn load_where(
+    reader: &dyn EngineReader,
+    start: &Key,
+    is_wanted: fn(&[u8]) -> bool,
+) -> Result<HiddenMap, KvError> {
     let mut map = HiddenMap::default();
     let mut cursor = reader.iter(Cf::Txn, records(start.next()));
     cursor.seek_to_first();
     while cursor.valid() {
-        if is_record(cursor.value()) {
+        if is_wanted(cursor.value()) {
             let (_, txn) = keyspace::decode_txn_key(cursor.key())?;
             let damaged = || KvError::Corruption(format!("unknown record of {txn}"));
             map.insert(txn, Hidden::decode(cursor.value()).ok_or_else(damaged)?);
@@ -423,6 +447,10 @@ mod tests {
             let again = Hidden::decode(&bytes).unwrap();
             assert_eq!(again.encode(), bytes);
             assert!(is_record(&bytes));
+        }
+        for (state, bytes) in [(Hidden::Open, [1, 3, 1]), (Hidden::RolledBack, [1, 6, 1])] {
+            assert_eq!(state.swept_op(&Key::MIN, TxnId(1)).value.unwrap()[..], bytes);
+            assert_eq!(Hidden::decode(&bytes).unwrap().encode(), state.encode());
         }
         assert!(Hidden::decode(&[1, 2, 0]).is_none());
         assert!(!is_record(&Outcome::RolledBack.encode()));

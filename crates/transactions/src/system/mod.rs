@@ -3,6 +3,7 @@
 //! ```text
 //! garbage.rs   Report, MoveMarks, FindIntents: garbage collection's thresholds (rule 16)
 //! erase.rs     Erase: drops all versions of a span
+//! leftovers.rs ends large transactions that have lost their coordinator
 //! deadlock.rs  ReportWaits, ListWaits: the deadlock detector (rule 23)
 //! boundary.rs  ChangeOwners: keeps a boundary, or lets it merge
 //! ```
@@ -11,6 +12,7 @@ mod boundary;
 mod deadlock;
 mod erase;
 pub(crate) mod garbage;
+pub(crate) mod leftovers;
 
 use crate::context::RangeContext;
 use std::ops::Deref;
