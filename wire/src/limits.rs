@@ -105,6 +105,7 @@ pub async fn idle(
             false => Ok(since),
         },
         () = at(session.transaction_deadline()) => Err(transaction_over()),
+        never = session.release_idle_snapshots() => match never {},
     }
 }
 

@@ -179,6 +179,8 @@ pub enum RangeRequest {
     WithTimestamp(Box<RangeRequest>),
     /// → `Changes`.
     Changes(ChangesRequest),
+    /// As `Report`, and a transaction that began at `writer` may still write. From format 9.
+    ReportWithWriter { node: NodeId, oldest: Timestamp, writer: Timestamp },
 }
 
 /// Asks where versions above `after` and up to `at` may be.
@@ -290,6 +292,7 @@ impl RangeRequest {
             Self::ReportWaits { .. } | Self::ListWaits => "detect deadlocks",
             Self::Erase { .. }
             | Self::Report { .. }
+            | Self::ReportWithWriter { .. }
             | Self::MoveMarks { .. }
             | Self::FindIntents { .. } => "collect garbage",
             Self::InGeneration { search, .. } => search.name(),

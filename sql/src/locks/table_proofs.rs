@@ -194,6 +194,14 @@ pub(crate) struct TableCheck {
 }
 
 impl TableCheck {
+    /// The check for locks that are already proved up to `proved`.
+    pub fn after(mut self, proved: Timestamp) -> Self {
+        for (_, since) in &mut self.locks {
+            *since = proved.max(*since);
+        }
+        self
+    }
+
     /// Whether a lock was relied on before `at`.
     pub fn began_before(&self, at: Timestamp) -> bool {
         self.locks.iter().any(|(_, since)| *since < at)

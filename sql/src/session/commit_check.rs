@@ -19,7 +19,7 @@
 use super::Session;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
-use crate::locks::table_proofs::Requester;
+use crate::locks::table_proofs::{Requester, TableCheck};
 use crate::session::prepared::VersionedPlan;
 use catalog::Catalog;
 use core_domain::planted::{PlantedBug, is_planted};
@@ -69,7 +69,7 @@ impl Session {
     /// one of their locks, the transaction must not see both schemas, even if it never writes.
     async fn prove_tables(&mut self, txn: &dyn KvTransaction, changed: Timestamp) -> SqlResult<()> {
         if self.has_unproved_locks(changed)
-            && let Some(check) = self.txn.guards.as_ref().and_then(|guards| guards.check(txn.id()))
+            && let Some(check) = self.table_check(txn)
         {
             check.verify(changed).await?;
             self.txn.tables_proved_at = changed;
@@ -96,6 +96,11 @@ impl Session {
         if let Some(lost) = proved.err().filter(|lost| lost.sqlstate == "40001") {
             *error = lost;
         }
+    }
+
+    /// What remains to be proved of the weak locks, if there are any.
+    pub(super) fn table_check(&self, txn: &dyn KvTransaction) -> Option<TableCheck> {
+        Some(self.txn.guards.as_ref()?.check(txn.id())?.after(self.txn.idle.released_at()))
     }
 
     fn has_unproved_locks(&self, at: Timestamp) -> bool {
@@ -171,7 +176,7 @@ impl Session {
             return Ok(());
         }
         let Some(guards) = &self.txn.guards else { return Ok(()) };
-        let Some(check) = guards.check(kv.id()) else { return Ok(()) };
+        let Some(check) = self.table_check(kv) else { return Ok(()) };
         if kv.summary().has_writes || self.txn.has_locked_tables || guards.holds_more_than_reads() {
             kv.check_at_commit(Arc::new(check));
             return Ok(());

@@ -184,7 +184,7 @@ impl Session {
         }
         let StatementState { snapshot, guarantee, .. } = txn.statement();
         let snapshot = snapshot.filter(|_| guarantee.served == ConsistencyLevel::Strong);
-        if snapshot.is_none() && self.txn.schema_at == Timestamp::ZERO {
+        if snapshot.is_none() && self.txn.schema_at <= self.txn.idle.released_at() {
             self.reload_catalog().await?;
         }
         loop {

@@ -16,6 +16,7 @@
 //! routines/       functions, procedures, triggers and DO
 //! lost_race.rs    40001: begin again, or say why not
 //! unavailable.rs  58030: what is out of reach
+//! idle.rs         lets garbage collection pass an idle READ COMMITTED transaction
 //! past.rs         AS OF SYSTEM TIME
 //! control.rs      BEGIN, COMMIT, SAVEPOINT, ...
 //! two_phase.rs    PREPARE TRANSACTION, COMMIT PREPARED, ROLLBACK PREPARED
@@ -68,6 +69,7 @@ pub(crate) mod facts;
 mod found;
 mod host;
 pub(crate) mod identity;
+mod idle;
 mod internal;
 mod interrupt;
 pub(crate) mod jobs;

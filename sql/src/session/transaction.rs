@@ -10,6 +10,7 @@
 //! In `None` every statement is its own transaction and may be executed again from its start when
 //! it loses a race. The key-value transaction is begun by the first statement that needs one.
 
+use super::idle::Idle;
 use super::own_catalog::OwnCatalog;
 use super::temporary::TemporaryObjects;
 use crate::exec::ddl::AtCommit;
@@ -91,6 +92,7 @@ pub(crate) struct Transaction {
     pub schema_at: Timestamp,
     /// Up to where its table locks are known to have held.
     pub tables_proved_at: Timestamp,
+    pub idle: Idle,
     /// The catalog as of the first snapshot. Once there is one, SET TRANSACTION comes too late.
     pub snapshot_catalog: Option<Arc<Catalog>>,
 }

@@ -33,6 +33,10 @@ pub trait KvStatements: Send + Sync {
 
     /// Continues an earlier statement.
     fn resume_statement(&self, state: StatementState);
+
+    /// Between two statements of READ COMMITTED: no snapshot so far will be read again, so garbage collection may advance to `now`,
+    /// a new timestamp. The transaction keeps its locks and writes, and can still commit.
+    fn release_snapshots(&self, now: Timestamp);
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -142,7 +142,11 @@ impl GarbageCollector {
         }
         let oldest = self.snapshots.oldest().min(self.kept_for_readers());
         let node = self.node.id();
-        let marks = self.marks(RangeRequest::Report { node, oldest }).await?;
+        let report = match self.snapshots.oldest_writer() {
+            Some(writer) => RangeRequest::ReportWithWriter { node, oldest, writer },
+            None => RangeRequest::Report { node, oldest },
+        };
+        let marks = self.marks(report).await?;
         self.node.evaluator.raise_marks(marks).await?;
         Ok(marks)
     }
@@ -200,7 +204,7 @@ impl GarbageCollector {
         if !with_records || moved.records >= moved.threshold {
             return Ok(());
         }
-        // Transactions that are alive began at or after it: their nodes hold it back.
+        // The leader keeps the records of older transactions that are alive, as their nodes report them.
         self.finish_before(moved.threshold).await?;
         let wanted = Marks { threshold, records: moved.threshold };
         self.marks(RangeRequest::MoveMarks { wanted, silence_max }).await?;

@@ -9,8 +9,11 @@
 //! A transaction holds the epoch that it began in until it ends: its identity and all its snapshots
 //! are above the epoch's start; if it reads the past or near replicas, it holds one that starts there. The epoch changes with every report, so nobody is registered one by one.
 //! The present epoch always counts: what begins while the answer is on its way is above it.
+//!
+//! Between its statements, READ COMMITTED exchanges its epoch for a later one. If it has an id, it then holds that as a writer, which
+//! keeps status records and no versions.
 
-use core_domain::Timestamp;
+use core_domain::{Timestamp, TxnId};
 use parking_lot::Mutex;
 use std::sync::{Arc, Weak};
 
@@ -23,6 +26,8 @@ pub struct Snapshots {
     present: Mutex<Arc<Epoch>>,
     /// Before the present one, and those of transactions that read the past.
     others: Mutex<Vec<Weak<Epoch>>>,
+    /// Each starts at the id of a transaction whose snapshots are held from a later time.
+    writers: Mutex<Vec<Weak<Epoch>>>,
 }
 
 impl Epoch {
@@ -36,7 +41,7 @@ impl Default for Snapshots {
     /// Until a first timestamp is known, everything is kept.
     fn default() -> Self {
         let epoch = Arc::new(Epoch { start: Timestamp::ZERO });
-        Self { present: Mutex::new(epoch), others: Mutex::default() }
+        Self { present: Mutex::new(epoch), others: Mutex::default(), writers: Mutex::default() }
     }
 }
 
@@ -51,6 +56,20 @@ impl Snapshots {
         let epoch = Arc::new(Epoch { start: at });
         self.others.lock().push(Arc::downgrade(&epoch));
         epoch
+    }
+
+    /// To be held while `txn` may write. Take it before dropping the epoch that has covered that id.
+    pub fn hold_writer(&self, txn: TxnId) -> Arc<Epoch> {
+        let epoch = Arc::new(Epoch { start: Timestamp(txn.0) });
+        self.writers.lock().push(Arc::downgrade(&epoch));
+        epoch
+    }
+
+    /// Call it after [`oldest`](Self::oldest), so that one of the two covers every id.
+    pub fn oldest_writer(&self) -> Option<Timestamp> {
+        let mut writers = self.writers.lock();
+        writers.retain(|epoch| epoch.strong_count() > 0);
+        writers.iter().filter_map(Weak::upgrade).map(|epoch| epoch.start).min()
     }
 
     /// `now` was drawn from the oracle: what begins after this has snapshots above it.

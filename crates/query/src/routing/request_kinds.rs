@@ -85,6 +85,7 @@ pub(crate) fn first_version(request: &RangeRequest) -> u32 {
         | R::WithLateLocks { .. }
         | R::WithTimestamp(..)
         | R::Changes(..) => 8,
+        R::ReportWithWriter { .. } => 9,
     };
     of(request).max(of(request.innermost()))
 }
@@ -194,6 +195,7 @@ pub(crate) fn has_effects(request: &RangeRequest) -> bool {
         | RangeRequest::WeakenKeys { .. }
         | RangeRequest::Heartbeat { .. }
         | RangeRequest::Report { .. }
+        | RangeRequest::ReportWithWriter { .. }
         | RangeRequest::MoveMarks { .. }
         | RangeRequest::FindIntents { .. }
         | RangeRequest::Export(_)

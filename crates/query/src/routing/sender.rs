@@ -600,6 +600,7 @@ impl RangeSender {
             | RangeRequest::WeakenKeys { .. }
             | RangeRequest::Heartbeat { .. }
             | RangeRequest::Report { .. }
+            | RangeRequest::ReportWithWriter { .. }
             | RangeRequest::IfNewest(_)
             | RangeRequest::Changes(_)
             | RangeRequest::Lease { .. }

@@ -129,6 +129,10 @@ impl KvStatements for Transaction {
     fn resume_statement(&self, state: StatementState) {
         self.state.lock().resume_statement(state);
     }
+
+    fn release_snapshots(&self, now: Timestamp) {
+        self.advance_hold(now);
+    }
 }
 
 #[async_trait]

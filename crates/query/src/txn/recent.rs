@@ -69,7 +69,8 @@ impl Transaction {
         }
         self.start_at(snapshot, false, false);
         let mut state = self.state.lock();
-        let oldest = self.id.get().map_or(snapshot, |id| snapshot.min(Timestamp(id.0)));
+        let unheld_id = self.id.get().filter(|_| state.held_id.is_none());
+        let oldest = unheld_id.map_or(snapshot, |id| snapshot.min(Timestamp(id.0)));
         if state.held.as_ref().is_none_or(|held| oldest < held.start()) {
             state.held = Some(self.context.snapshots.hold_past(oldest));
         }

@@ -61,8 +61,10 @@ pub(crate) struct TxnState {
     /// What the commit validates at any isolation level.
     pub unchanged: Vec<ReadSpan>,
     pub checks: Checks,
-    /// Keeps what its snapshots see from being dropped, until the end.
+    /// Keeps what its snapshots see from being dropped.
     pub held: Option<Arc<Epoch>>,
+    /// Lets it write once `held` has moved past its id.
+    pub held_id: Option<Arc<Epoch>>,
     /// No more statements.
     pub ended: bool,
     /// When the leaders last confirmed the advisory locks; `None`: there are none.
@@ -109,6 +111,7 @@ impl TxnState {
             unchanged: Vec::new(),
             checks: Checks::default(),
             held: Some(held),
+            held_id: None,
             ended: false,
             confirmed: None,
             level: ConsistencyLevel::Strong,

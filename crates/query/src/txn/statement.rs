@@ -9,6 +9,7 @@
 use crate::txn::state::TxnState;
 use crate::txn::transaction::Transaction;
 use core_domain::time::cluster_micros;
+use core_domain::version::Feature;
 use core_domain::{
     ConsistencyLevel, Guarantee, IsolationLevel, KvError, KvResult, KvTransaction, ReadAt,
     ReadWish, Span, StatementState, Timestamp, TxnId, WriteBuffer,
@@ -202,6 +203,29 @@ impl Transaction {
             ..Guarantee::default()
         };
         snapshot
+    }
+
+    /// See [`core_domain::KvStatements::release_snapshots`].
+    pub(super) fn advance_hold(&self, now: Timestamp) {
+        if self.kept_snapshot().is_some() || self.is_provisional() {
+            return;
+        }
+        let (snapshots, mut state) = (&self.context.snapshots, self.state.lock());
+        if state.ended {
+            return;
+        }
+        if let Some(id) = self.id.get() {
+            if !self.context.sender.transport.cluster_version().allows(Feature::IdleWriters) {
+                return;
+            }
+            state.held_id.get_or_insert_with(|| snapshots.hold_writer(*id));
+        }
+        state.held = Some(snapshots.hold_past(now));
+        // The session's token must still cover it.
+        let snapshot = state.snapshot.take().unwrap_or_default();
+        state.newest_met = state.newest_met.max(snapshot);
+        (state.pinned, state.near, state.recent) = (None, None, None);
+        state.confirmations.spans.clear();
     }
 
     /// The snapshot that the next statement keeps.

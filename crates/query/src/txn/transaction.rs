@@ -167,7 +167,7 @@ impl Transaction {
         state.ended = true;
         state.buffer.clear();
         state.lock_steps.clear();
-        state.held = None;
+        (state.held, state.held_id) = (None, None);
         Leftover {
             touched: std::mem::take(&mut state.touched).into_values().collect(),
             locked: std::mem::take(&mut state.locked).into_keys().collect(),

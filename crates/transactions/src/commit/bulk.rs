@@ -277,8 +277,7 @@ impl Committer<'_> {
             if part.absent && newest.as_ref().is_some_and(|version| version.value.is_some()) {
                 return Ok(Step::Answer(RangeResponse::Present { key }));
             }
-            let has_changed =
-                |seen| self.has_changed(txn, seen, LockMode::Exclusive, newest.as_ref());
+            let has_changed = |seen| self.has_changed(seen, LockMode::Exclusive, newest.as_ref());
             let changed = !part.absent && write.seen.is_some_and(has_changed);
             let (commit, start) = newest.map_or_else(Default::default, |v| (v.commit, v.start));
             if changed {
@@ -303,6 +302,7 @@ impl Committer<'_> {
         at: Timestamp,
         flight: &Arc<Flight>,
     ) -> Step {
+        let at = at.max(self.collected_since(part.txn).next());
         self.gate.state.lock().raise_to_version(at, part.floor);
         let mark = Mark { start: part.txn, sequence: part.sequence, mode: part.mode };
         let versions = Some(Box::new(HiddenPart { mark, at, writes }));

@@ -180,15 +180,14 @@ impl Committer<'_> {
                 Some(_) | None => {}
             }
             let newest = concluded.newer(key, Timestamp::MAX, newest.as_ref()).or(newest);
-            let changed =
-                seen.is_some_and(|seen| self.has_changed(txn, seen, mode, newest.as_ref()));
+            let changed = seen.is_some_and(|seen| self.has_changed(seen, mode, newest.as_ref()));
             let (commit, start) = newest.map_or_else(Default::default, |v| (v.commit, v.start));
             if changed && !is_planted(PlantedBug::CommitTrustsLocks) {
                 return Err(KvError::Conflict { key: key.clone(), other: start }.into());
             }
             newest_of_all = newest_of_all.max(commit);
         }
-        Ok(newest_of_all)
+        Ok(newest_of_all.max(self.collected_since(txn)))
     }
 
     /// Returns a key whose lock is lost.
@@ -240,10 +239,9 @@ impl Committer<'_> {
         })
     }
 
-    /// Rule 3: whether a key that `txn` locked in `mode`, at the version `seen`, has changed in a way that the lock forbids.
+    /// Rule 3: whether a key that was locked in `mode`, at the version `seen`, has changed in a way that the lock forbids.
     pub(super) fn has_changed(
         &self,
-        txn: TxnId,
         seen: Timestamp,
         mode: LockMode,
         newest: Option<&Version>,
@@ -261,7 +259,7 @@ impl Committer<'_> {
                 has_changed && !is_planted(PlantedBug::LateLocksCheckNothing)
             }
             Some(version) => version.commit != seen,
-            None => seen != Timestamp::ZERO && !self.was_collected(txn, seen),
+            None => seen != Timestamp::ZERO && !self.was_collected(seen),
         }
     }
 

@@ -3,6 +3,7 @@
 use super::RangeContext;
 use super::checks::check_threshold;
 use crate::request::RangeError;
+use core_domain::version::Feature;
 use core_domain::{KvError, Timestamp, TxnId};
 
 impl RangeContext<'_> {
@@ -11,22 +12,32 @@ impl RangeContext<'_> {
         check_threshold(self.engine(), at)
     }
 
-    /// Refuses writes of a transaction that nobody protects any more. Its status record may have
-    /// expired; and as every commit is above its transaction's beginning, none is ever below the
-    /// threshold, where tombstones that it would have to be above are gone. To be asked after the
-    /// record was looked for.
-    pub(crate) fn refuse_forgotten(&self, txn: TxnId) -> Result<(), KvError> {
-        let began = Timestamp(txn.0);
-        match began >= self.engine().garbage().threshold() {
-            true => Ok(()),
-            false => Err(KvError::SnapshotTooOld { at: began }),
-        }
+    /// Transactions that began before this can no longer write.
+    pub(crate) fn oldest_writer(&self) -> Timestamp {
+        let marks = self.engine().garbage().marks();
+        // The previous release drops fences by the threshold.
+        if self.group.allows(Feature::IdleWriters) { marks.records } else { marks.threshold }
     }
 
-    /// Whether a key that was at `seen` when `txn` locked it, and has no version now, lost only its
-    /// tombstone since. Whatever else was written after `txn` began is above the threshold.
-    pub(crate) fn was_collected(&self, txn: TxnId, seen: Timestamp) -> bool {
+    /// Refuses writes of a transaction whose status record may have expired. Call it after looking for that record.
+    pub(crate) fn refuse_forgotten(&self, txn: TxnId) -> Result<(), KvError> {
+        let began = Timestamp(txn.0);
+        if began < self.engine().garbage().threshold() && began < self.oldest_writer() {
+            return Err(KvError::SnapshotTooOld { at: began });
+        }
+        Ok(())
+    }
+
+    /// A timestamp that the versions of `txn` must lie above, or zero if its start ensures that. Tombstones up to the threshold
+    /// may be gone here, and still be on other replicas. Call it after reading the keys.
+    pub(crate) fn collected_since(&self, txn: TxnId) -> Timestamp {
         let threshold = self.engine().garbage().threshold();
-        seen <= threshold && Timestamp(txn.0) >= threshold
+        if Timestamp(txn.0) < threshold { threshold } else { Timestamp::ZERO }
+    }
+
+    /// Whether a key that was locked at the version `seen`, and has no version now, may have lost only its tombstone. The lock,
+    /// which the caller checks too, proves that it was not written meanwhile (rule 3).
+    pub(crate) fn was_collected(&self, seen: Timestamp) -> bool {
+        seen <= self.engine().garbage().threshold()
     }
 }

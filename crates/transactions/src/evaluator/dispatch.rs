@@ -133,7 +133,10 @@ impl Evaluator {
                 Box::pin(maintainer.erase(span, threshold)).await
             }
             RangeRequest::Report { node, oldest } => {
-                Box::pin(maintainer.report(&self.reports, node, oldest)).await
+                Box::pin(maintainer.report(&self.reports, node, oldest, oldest)).await
+            }
+            RangeRequest::ReportWithWriter { node, oldest, writer } => {
+                Box::pin(maintainer.report(&self.reports, node, oldest, writer)).await
             }
             RangeRequest::MoveMarks { wanted, silence_max } => {
                 Box::pin(maintainer.move_marks(&self.reports, wanted, silence_max)).await

@@ -20,7 +20,7 @@ pub(super) fn check_lockable<'k>(
     on_fence: impl FnOnce(),
 ) -> Result<(), Obstacle> {
     state.check_admission(admission)?;
-    // If the lock is lost, a later write of the key commits above the start of `txn`. `was_collected` relies on that.
+    // If the lock is lost, a later write of the key commits above the start of `txn`. Validation relies on that.
     state.raise(Timestamp(txn.0));
     state.fences.admit(txn, keys.clone()).inspect_err(|_| on_fence())?;
     state.check_latches(admission, keys.clone().filter(|key| !concluded.covers(key)))?;

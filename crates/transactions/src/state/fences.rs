@@ -9,8 +9,8 @@
 //! bytes 2.. postcard of `Fence`; for a cutoff, then postcard of `exempt` and `abandoned`
 //! ```
 //!
-//! The record is deleted when its transaction rolls back. After a commit, the range's next fence deletes it once the garbage
-//! collection threshold refuses the same transactions.
+//! The record is deleted when its transaction rolls back. After a commit, the range's next fence deletes it once garbage
+//! collection refuses the same transactions.
 
 use crate::request::{ForeignIntent, RangeError};
 use core_domain::planted::{PlantedBug, is_planted};
@@ -249,8 +249,9 @@ impl Fences {
     }
 
     /// Takes out those that no transaction is refused by any more that would not be refused anyway.
-    pub fn forget(&mut self, threshold: Timestamp) -> Vec<TxnId> {
-        let void = |_: &TxnId, fence: &mut Fence| fence.changed.is_some_and(|at| at <= threshold);
+    pub fn forget(&mut self, oldest_writer: Timestamp) -> Vec<TxnId> {
+        let void =
+            |_: &TxnId, fence: &mut Fence| fence.changed.is_some_and(|at| at <= oldest_writer);
         self.0.extract_if(.., void).map(|(txn, _)| txn).collect()
     }
 

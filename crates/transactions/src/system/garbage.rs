@@ -38,20 +38,22 @@ pub(crate) struct Reports {
 
 struct Report {
     oldest: Timestamp,
+    /// Status records do not expire from here on.
+    writer: Timestamp,
     /// In monotonic time.
     at: Duration,
 }
 
 impl Reports {
-    fn note(&mut self, term: u64, node: NodeId, oldest: Timestamp, at: Duration) {
+    fn note(&mut self, term: u64, node: NodeId, report: Report) {
         if self.term != term {
             *self = Self { term, by_node: HashMap::new() };
         }
-        self.by_node.insert(node, Report { oldest, at });
+        self.by_node.insert(node, report);
     }
 
-    /// The oldest snapshot of all nodes that were heard of since `since`; `None` if none was.
-    fn oldest(&mut self, term: u64, since: Duration) -> Option<Timestamp> {
+    /// The oldest snapshot and the oldest writer of all nodes that were heard of since `since`; `None` if none was.
+    fn oldest(&mut self, term: u64, since: Duration) -> Option<(Timestamp, Timestamp)> {
         if self.term != term {
             return None;
         }
@@ -62,7 +64,8 @@ impl Reports {
             }
             heard
         });
-        self.by_node.values().map(|report| report.oldest).min()
+        let oldest = self.by_node.values().map(|report| report.oldest).min();
+        oldest.zip(self.by_node.values().map(|report| report.writer).min())
     }
 }
 
@@ -81,11 +84,12 @@ impl Maintainer<'_> {
         reports: &Mutex<Reports>,
         node: NodeId,
         oldest: Timestamp,
+        writer: Timestamp,
     ) -> Result<RangeResponse, RangeError> {
         loop {
             let admission = self.admit().await?;
             let now = self.now();
-            reports.lock().note(admission.term, node, oldest, now);
+            reports.lock().note(admission.term, node, Report { oldest, writer, at: now });
             let marks = self.applied_marks()?;
             if self.still(&admission).await? {
                 return Ok(RangeResponse::Marks(marks));
@@ -108,11 +112,12 @@ impl Maintainer<'_> {
             return Ok(RangeResponse::Marks(current));
         }
         let since = self.now() - silence_max;
-        let Some(oldest) = reports.lock().oldest(admission.term, since) else {
+        let Some((oldest, writer)) = reports.lock().oldest(admission.term, since) else {
             return Ok(RangeResponse::Marks(current));
         };
         let threshold = wanted.threshold.min(oldest);
-        let moved = current.max(Marks { threshold, records: wanted.records.min(threshold) });
+        let moved =
+            current.max(Marks { threshold, records: wanted.records.min(threshold).min(writer) });
         assert!(
             (current.threshold..=oldest.max(current.threshold)).contains(&moved.threshold),
             "rule 16: {current:?} would move to {moved:?}, and a node reads at {oldest}"

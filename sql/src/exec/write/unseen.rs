@@ -121,6 +121,10 @@ impl KvStatements for Unseen {
     fn resume_statement(&self, state: StatementState) {
         self.inner.resume_statement(state);
     }
+
+    fn release_snapshots(&self, now: Timestamp) {
+        self.inner.release_snapshots(now);
+    }
 }
 
 #[async_trait]
