@@ -7,6 +7,7 @@
 //! split.rs       proposes a split, without the lease meanwhile
 //! merge.rs       the steps of a merge, at the node that leads both ranges
 //! rest.rs        quiescence
+//! pacing.rs      keeps a load from running ahead of what followers have applied
 //! pause.rs       refuses entries while the disk has no room
 //! standing.rs    what a replica may do while it is rebuilt
 //! survey.rs      what such a replica may have promised
@@ -16,6 +17,7 @@
 pub mod membership;
 mod merge;
 mod mirror;
+mod pacing;
 mod pause;
 mod rest;
 mod size;
@@ -45,6 +47,7 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, Fatal, ForwardReason, ForwardToLeader, RaftError};
 use openraft::type_config::TypeConfigExt;
 use openraft::{LogIdOptionExt, ReadPolicy};
+use pacing::Pacing;
 use parking_lot::{Mutex, RwLock};
 use pause::Pause;
 use rest::Rest;
@@ -120,6 +123,7 @@ pub struct Replica {
     has_diverged: AtomicBool,
     /// It takes neither entries nor snapshots, because the disk has no room for them.
     pub(crate) pause: Pause,
+    pacing: Pacing,
     /// Whether it remembers all that it has promised.
     pub(crate) standing: RwLock<Standing>,
 }
@@ -569,6 +573,7 @@ impl Replica {
             stopping: AtomicBool::new(false),
             has_diverged: AtomicBool::new(false),
             pause: Pause::default(),
+            pacing: Pacing::default(),
             standing: RwLock::new(standing),
         });
         replica.begin(is_new).await?;

@@ -18,6 +18,7 @@ use std::ops::Bound;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 type Family = BTreeMap<Bytes, Bytes>;
 
@@ -60,6 +61,7 @@ pub struct CrashEngine {
     state: RwLock<State>,
     nearly_full: AtomicBool,
     damaged: AtomicBool,
+    ingest_delay: RwLock<Duration>,
     garbage: Arc<Garbage>,
 }
 
@@ -101,6 +103,11 @@ impl CrashEngine {
     /// From now on it says that it has a damaged file.
     pub fn set_damaged(&self) {
         self.damaged.store(true, Ordering::SeqCst);
+    }
+
+    /// From now on each ingested file blocks its thread for so long.
+    pub fn set_ingest_delay(&self, delay: Duration) {
+        *self.ingest_delay.write() = delay;
     }
 
     /// Batches that a crash could lose.
@@ -147,6 +154,10 @@ impl Engine for CrashEngine {
     }
 
     fn ingest(&self, versions: &HiddenPart) -> StorageResult<()> {
+        let delay = *self.ingest_delay.read();
+        if !delay.is_zero() {
+            std::thread::sleep(delay);
+        }
         self.write(versions.to_batch(), versions.fills_a_gap(self))
     }
 

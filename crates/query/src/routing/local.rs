@@ -66,6 +66,12 @@ impl RangeSender {
         request: &RangeRequest,
         is_remote: bool,
     ) -> KvResult<()> {
+        if let RangeRequest::BulkWrite(part) = request
+            && let Some(replica) = self.store.group(range)
+        {
+            Box::pin(replica.pace(part.writes.bytes().len())).await;
+            self.note_load();
+        }
         if let Some(priority) = priority(request, is_remote) {
             admission::controller().admit(priority).await;
         }

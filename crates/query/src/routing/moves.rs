@@ -83,6 +83,10 @@ impl RangeSender {
         if heir.replica == replica.id() {
             return Ok(true);
         }
+        if replica.is_behind_load(node).await {
+            let reason = format!("{node} has not applied the range's log yet");
+            return Err(RangeError::NoQuorum { range, reason });
+        }
         let group: Arc<dyn Group> = replica.clone();
         let held = self.evaluator.hand_over(&group).await?;
         let handing = async {

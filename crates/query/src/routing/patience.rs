@@ -4,6 +4,7 @@
 //! a call is unanswered      while its node answers heartbeats, the call stays open
 //! the range has no leader   `unavailable_timeout`, counted from the last sign of a leader and without this node's own stalls
 //! ... on starved machines   up to `ELECTION_WAIT_MAX`, while a majority of its voters answers heartbeats
+//! ... during a load         the same: its parts delay votes, and what a new leader must apply
 //! ```
 //!
 //! A leader that is alive but has no majority says so itself, with `NoQuorum` or `OutcomeUnknown`. After `unavailable_timeout`, a
@@ -49,10 +50,20 @@ impl RangeSender {
     pub(crate) fn is_unavailable(&self, descriptor: &RangeDescriptor, started: Instant) -> bool {
         let awaits_election = || {
             started.elapsed() < ELECTION_WAIT_MAX
-                && self.is_starved()
+                && (self.is_starved() || self.was_loading_at(started))
                 && self.hears_majority(descriptor)
         };
         self.time_left(started).is_zero() && !awaits_election()
+    }
+
+    /// This node sends or takes a part of a large transaction.
+    pub(crate) fn note_load(&self) {
+        *self.loaded_at.lock() = Some(Instant::now());
+    }
+
+    /// The load itself stands still from then on, if it waits for the same leader.
+    fn was_loading_at(&self, leader_lost: Instant) -> bool {
+        self.loaded_at.lock().is_some_and(|at| at + STARVATION_MEMORY >= leader_lost)
     }
 
     /// Whether a majority of the voters is on nodes that have answered within `unavailable_timeout`.

@@ -71,6 +71,8 @@ pub(crate) struct RangeSender {
     /// Ranges that are being transferred because their replica here is unsound.
     pub(crate) evacuating: Mutex<HashSet<RangeId>>,
     pub(crate) epoch_leases: EpochLeases,
+    /// When this node last sent or took a part of a large transaction.
+    pub(crate) loaded_at: Mutex<Option<Instant>>,
 }
 
 core_domain::thread_safe!(RangeSender);
@@ -100,6 +102,7 @@ impl RangeSender {
         let sender = Arc::new_cyclic(|this| Self {
             this: this.clone(),
             evacuating: Mutex::default(),
+            loaded_at: Mutex::default(),
             epoch_leases: EpochLeases::default(),
             store: node.store.clone(),
             evaluator: node.evaluator.clone(),
@@ -272,6 +275,9 @@ impl RangeSender {
                                 .await
                         }
                     };
+                    if matches!(request, RangeRequest::BulkWrite(_)) {
+                        self.note_load();
+                    }
                     let is_answered = matches!(answer, Ok(Ok(_)));
                     let is_replicated = is_answered && descriptor.voters().nth(1).is_some();
                     count_round_trips(trips, &request, node != self.node(), is_replicated);

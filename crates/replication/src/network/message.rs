@@ -81,6 +81,10 @@ pub enum Message {
     MergeOutcome(Box<MergeQuestion>),
     /// From a leader, from format 8: the range commits nothing without your paused replica.
     Needed,
+    /// From a leader, from format 9: answer `Done` once you have applied this entry.
+    AwaitApplied {
+        index: u64,
+    },
 }
 
 #[derive(Serialize, Deserialize)]

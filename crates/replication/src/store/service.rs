@@ -172,6 +172,13 @@ pub(crate) async fn answer(store: &Arc<Store>, envelope: Envelope) -> Reply {
             }
             Reply::Done
         }
+        Message::AwaitApplied { index } => {
+            if replica.await_applied(index).await {
+                Reply::Done
+            } else {
+                Reply::Absent
+            }
+        }
         Message::Needed => {
             replica.pause.resume(tokio::time::Instant::now());
             Reply::Done
