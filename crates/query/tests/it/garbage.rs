@@ -1,7 +1,7 @@
 //! Garbage collection through the whole stack below SQL: who is protected, who is refused, and that
 //! a queue stays fast.
 
-use crate::support::{Cluster, DATA_RANGE, WAIT, begin, get, key, put, value};
+use crate::support::{Cluster, DATA_RANGE, WAIT, begin, execute, get, key, put, value};
 use core_domain::{
     IsolationLevel, Key, KvError, KvStore, KvTransaction, LockMode, ReadAt, ScanOptions, Span,
     StatementMode, Timestamp, TimestampOracle, TxnOptions, TxnStatus, Unlock, WaitPolicy,
@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::{Cf, Engine, IterOptions, keyspace};
+use transactions::{Marks, RangeRequest, RangeResponse, Write};
 use virtual_time::{apply, simulated};
 
 const SILENCE_MAX: Duration = Duration::from_millis(300);
@@ -195,6 +196,56 @@ async fn a_silent_node_is_refused_rather_than_answered_wrongly() {
     assert!(matches!(refused, Err(KvError::SnapshotTooOld { .. })), "{refused:?}");
     assert_eq!(get(&silent, "a").await.as_deref(), Some("new"));
     assert_eq!(get(&silent, "b").await, None);
+}
+
+#[apply(simulated!)]
+async fn an_idle_writer_holds_only_status_records_and_commits() {
+    let cluster = Cluster::start(&[1]).await;
+    let (kv, engine) = (cluster.kv(1), cluster.engines[&1].clone());
+    write_jobs(&kv, 0..1, false).await;
+    let writer = begin(&kv).await;
+    writer.lock(&[job(0)], LockMode::Exclusive, WAIT).await.unwrap();
+    writer.put(job(0), value("again")).unwrap();
+    for text in ["1", "2", "3"] {
+        put(&kv, &[("a", text)]).await.unwrap();
+    }
+    tokio::time::sleep(SILENCE_MAX).await;
+    let now = kv.now().await.unwrap();
+    writer.release_snapshots(now);
+    let marks = kv.placement().gc.collect_garbage_once(&at_once()).await.unwrap();
+    assert_eq!((marks.threshold, marks.records), (now, Timestamp(writer.id().0)));
+    compact(&*engine);
+    cluster.nodes[&1].evaluator.collect_garbage().await.unwrap();
+    assert_eq!([key("a"), job(0)].map(|key| count(&*engine, Cf::Data, &key)), [1, 0]);
+    let committed = writer.commit().await.unwrap().timestamp;
+    assert_eq!(kv.txn_status(writer.id()).await, Ok(TxnStatus::Committed(committed)));
+    assert_eq!(first_row(&kv).await, Some(job(0)));
+    let marks = kv.placement().gc.collect_garbage_once(&at_once()).await.unwrap();
+    assert!(marks.records > now, "{marks:?}");
+}
+
+/// Another replica may still have the tombstone, which would hide the row there.
+#[apply(simulated!)]
+async fn a_delayed_commit_lands_above_a_collected_tombstone() {
+    let cluster = Cluster::start(&[1]).await;
+    let (kv, engine) = (cluster.kv(1), cluster.engines[&1].clone());
+    let floor = kv.now().await.unwrap();
+    write_jobs(&kv, 0..1, false).await;
+    let (evaluator, threshold) = (&cluster.nodes[&1].evaluator, kv.now().await.unwrap());
+    evaluator.raise_marks(Marks { threshold, records: floor }).await.unwrap();
+    compact(&*engine);
+    evaluator.collect_garbage().await.unwrap();
+    assert_eq!(count(&*engine, Cf::Data, &job(0)), 0);
+    let writes = vec![Write { key: job(0), value: Some(value("late")), seen: None }];
+    let commit = RangeRequest::Commit {
+        txn: reader_id(floor),
+        primary: job(0),
+        floor,
+        writes,
+        locked: Vec::new(),
+    };
+    let answer = execute(&cluster, &job(0), commit).await;
+    assert!(matches!(answer, Ok(RangeResponse::Committed(at)) if at > threshold), "{answer:?}");
 }
 
 /// A session may hold one for days.

@@ -35,6 +35,7 @@ mod heavy_sql;
 mod helm_chart;
 mod histories;
 mod hostile;
+mod idle_transactions;
 mod isolation;
 mod large_cursors;
 mod login_rules;
