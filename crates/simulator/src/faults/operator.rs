@@ -155,6 +155,7 @@ impl Operator {
         let mut down = kill_all(world);
         let third_down = down.pop();
         let disks = [0, 1].map(|nth| machines[nth].disk.replace(Disk::empty()));
+        crate::rules::found_cluster(&[machines[0].index, machines[1].index]);
         drop(down);
         for machine in &machines[..2] {
             eventually("second cluster", async || inspect::is_serving(machine).map(drop)).await;
@@ -174,6 +175,7 @@ impl Operator {
         }
         let _down = [0, 1].map(|nth| kill(world, machines[nth]));
         machines.iter().zip(disks).for_each(|(machine, disk)| drop(machine.disk.replace(disk)));
+        crate::rules::return_to_first_cluster();
         world.admits_clients.set(true);
     }
 }
