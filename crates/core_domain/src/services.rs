@@ -20,6 +20,7 @@ use crate::id::TxnId;
 use crate::listed::listed_enum;
 use crate::scope::NodeScope;
 use std::fmt;
+use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
@@ -93,16 +94,15 @@ impl Service {
     }
 
     /// The same for a caller that spawns the task itself. If it panics, the service is stalled until the node restarts.
-    pub fn task<F, R>(self, run: R) -> impl Future<Output = ()> + use<F, R>
+    pub fn task<F>(self, run: impl FnOnce(Tracker) -> F) -> Pin<Box<dyn Future<Output = ()> + Send>>
     where
-        F: Future<Output = ()>,
-        R: FnOnce(Tracker) -> F,
+        F: Future<Output = ()> + Send + 'static,
     {
-        let running = Box::pin(run(self.tracker()));
-        async move {
+        let running: Pin<Box<dyn Future<Output = ()> + Send>> = Box::pin(run(self.tracker()));
+        Box::pin(async move {
             let _guard = PanicGuard(self);
             running.await;
-        }
+        })
     }
 
     /// For work that goes on or stalls apart from the service's other work.

@@ -42,6 +42,7 @@ impl Run {
             tracker: seen.task.service().tracker().about(Subject::Job(id)),
             pacer: Pacer::default(),
         };
+        run.tracker.begin_step();
         if run.claim(&seen).await != Ok(true) {
             return tokio::time::sleep(RETRY_PAUSE).await;
         }
@@ -49,6 +50,7 @@ impl Run {
         let (run, mut working) = (Arc::new(run), tokio::task::JoinSet::new());
         working.spawn(suspendable(run.clone().work()));
         let outcome = working.join_next().await.and_then(Result::ok);
+        run.tracker.begin_step();
         if let Err(error) =
             outcome.unwrap_or_else(|| Err(SqlError::internal("the job has crashed")))
             && let Err(error) = persistently(|| run.fail(&error)).await

@@ -9,7 +9,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::server::Server;
 use crate::server::console::Viewer;
 use catalog::virtual_tables::JobInfo;
-use core_domain::services::{Service, Subject, Tracker};
+use core_domain::services::{Blocker, Service, Subject, Tracker};
 use core_domain::{NodeId, TxnId};
 use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
@@ -42,7 +42,7 @@ struct Runner {
     running: HashMap<u64, AbortHandle>,
     /// For each job that could run: its claim and heartbeats, and since when they have been the same.
     silences: HashMap<u64, ((u64, u64), Instant)>,
-    /// For each job that this node has tried to claim: its count of heartbeats then. The report ends with the next one.
+    /// For each job that this node has tried to claim: its count of heartbeats then. A second try before the next one is a failure.
     claims: HashMap<u64, (u64, Tracker)>,
     expiry: crate::expiry::Backlog,
 }
@@ -137,11 +137,12 @@ impl Runner {
             active.iter().any(|job| job.id == *id && job.heartbeats == *heartbeats)
         });
         for job in self.claimable(&active, server.config.node, Instant::now()) {
-            self.claims.entry(job.id).or_insert_with(|| {
+            if let Some((_, tracker)) = self.claims.get(&job.id) {
+                tracker.end_attempt(Some(Blocker::Error(None)));
+            } else {
                 let tracker = Service::Jobs.tracker().about(Subject::Job(job.id));
-                tracker.begin_step();
-                (job.heartbeats, tracker)
-            });
+                self.claims.insert(job.id, (job.heartbeats, tracker));
+            }
             self.running.insert(job.id, self.tasks.spawn(Run::take(server.clone(), job.clone())));
         }
         let next_backup = schedule::follow(server, &*txn, &active).await?;

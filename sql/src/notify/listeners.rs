@@ -137,8 +137,9 @@ impl Listeners {
     }
 
     /// After a start: the listeners of this node's earlier processes are gone, and nothing need be kept for them.
-    pub async fn forget_earlier_processes(self: Arc<Self>) {
-        while let Err(error) = self.queue.readers.forget_earlier_processes().await {
+    pub async fn forget_earlier_processes(self: Arc<Self>, tracker: Tracker) {
+        while let Err(error) = tracker.attempt(self.queue.readers.forget_earlier_processes()).await
+        {
             tracing::debug!(%error, "failed to delete earlier readers of the notification queue");
             tokio::time::sleep(LOOK_INTERVAL).await;
         }

@@ -16,6 +16,7 @@ use crate::notify::Notification;
 use crate::notify::events::message;
 use crate::notify::pending::Pending;
 use crate::server::Server;
+use core_domain::services::Service;
 use core_domain::{DomainEvent, KvTransaction, ReplicationMode, SeenEvent, TxnOptions};
 use planner::Plan;
 use std::collections::BTreeSet;
@@ -217,7 +218,10 @@ impl Session {
 impl Server {
     /// Call it once after the start: the queue then keeps nothing for the listeners that this node had before.
     pub fn forget_earlier_listeners(&self) {
-        self.background_tasks.lock().spawn(self.listeners.clone().forget_earlier_processes());
+        self.background_tasks.lock().spawn(
+            Service::Notifications
+                .task(|tracker| self.listeners.clone().forget_earlier_processes(tracker)),
+        );
     }
 
     /// Keeps no more notifications for `node`, which has been replaced.
