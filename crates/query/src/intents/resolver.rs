@@ -6,7 +6,6 @@ use crate::routing::sender::RangeSender;
 use crate::timestamp::oracle_client::OracleClient;
 use core_domain::probes::CodeProbe;
 use core_domain::services::Service;
-use core_domain::services::Service;
 use core_domain::{Key, KvError, KvResult, Span, Timestamp, TxnId, TxnStatus};
 use std::collections::BTreeMap;
 use std::sync::Arc;
