@@ -58,7 +58,7 @@ const NAMED: &[(&str, &str, bool)] = &[
     ("CREATE VIEW v AS SELECT note(query) FROM pg_stat_activity", "PERFORM * FROM v", false),
     ("CREATE VIEW v WITH (security_invoker) AS SELECT note(word) FROM secret", "PERFORM * FROM v", false),
     ("CREATE FUNCTION f(n int8 = setval('private', 7)) RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN 1; END'", "PERFORM f()", false),
-    ("CREATE OPERATOR ### (leftarg = regclass, rightarg = int8, function = setval)", "PERFORM 'private'::regclass ### 7", false),
+    ("RESET ROLE; CREATE FUNCTION f(int) RETURNS bool RETURN promote(); SET ROLE visitor; CREATE OPERATOR ### (rightarg = int, function = f)", "PERFORM ### 7", false),
     ("CREATE DOMAIN d int CHECK (promote())", "DECLARE v d := 1; BEGIN END", false),
     ("CREATE DOMAIN d int CHECK (promote()); CREATE VIEW v AS SELECT pg_input_is_valid('1', 'd')", "PERFORM * FROM v", false),
 ];
