@@ -3,13 +3,17 @@
 use crate::binary;
 use crate::consistency::has_three_replicas;
 use crate::health::until_status;
-use testkit::{NodeProcess, Server, output_of, overtime, psql};
+use testkit::{NodeProcess, Server, output_of, overtime};
 
 fn start(count: usize) -> Vec<NodeProcess> {
     let flags = ["--set", "health_disk_free_min=0", "--set", "health_stall_max=2s"];
     let mut nodes = NodeProcess::cluster(binary(), count, &flags);
     nodes.iter_mut().for_each(NodeProcess::wait_ready);
     nodes
+}
+
+fn psql(server: &Server, sql: &str) -> String {
+    testkit::psql(server, sql).trim_end().to_owned()
 }
 
 #[track_caller]
@@ -57,6 +61,7 @@ fn a_locked_row_stalls_only_the_provisional_writes_that_depend_on_it() {
         CREATE TABLE child (id int PRIMARY KEY REFERENCES parent) WITH (conflict_resolution = last_write_wins);
         INSERT INTO t SELECT generate_series(1, 5), 0");
     for server in [&second, &third] {
+        // The node may not have heard of the table yet.
         until(server, "SELECT count(*) FROM t", "5");
         overtime::blocking_until(|| {
             let seen = eventually(server, &["SELECT count(*) FROM t", "SHOW last_guarantee"]);
