@@ -26,9 +26,12 @@ use std::sync::{Arc, LazyLock};
 /// A mark that a superuser stores among the settings of a role. Sessions have no such setting, and earlier releases ignore it.
 pub const TRUSTED_OWNER: &str = "trusted_owner";
 
-/// PostgreSQL 18's, without those that only implement a type, an operator or an aggregate.
-static ABSENT_FUNCTIONS: LazyLock<HashSet<&str>> =
-    LazyLock::new(|| include_str!("absent_functions.txt").split_whitespace().collect());
+/// PostgreSQL 18's that SQL can call, each with a number of arguments.
+static ABSENT_FUNCTIONS: LazyLock<HashSet<(&str, usize)>> = LazyLock::new(|| {
+    let entries = include_str!("absent_functions.txt").split_whitespace();
+    let pairs = entries.filter_map(|entry| entry.split_once('/'));
+    pairs.filter_map(|(name, count)| Some((name, count.parse().ok()?))).collect()
+});
 
 const ABSENT_TYPES: [&str; 7] =
     ["aclitem", "cid", "gtsvector", "pg_node_tree", "pg_snapshot", "regcollation", "txid_snapshot"];
@@ -82,12 +85,28 @@ impl NameScope<'_> {
     ///
     /// # Errors
     /// 42725.
-    pub fn admit_stand_in(self, routine: &RoutineDescriptor) -> Result<()> {
-        if ABSENT_FUNCTIONS.contains(&*routine.name)
+    pub fn admit_stand_in(self, routine: &RoutineDescriptor, arguments: usize) -> Result<()> {
+        if ABSENT_FUNCTIONS.contains(&(&*routine.name, arguments))
             && self.precedes(SystemSchema::PgCatalog.oid(), routine.schema)
             && !self.trusts(routine.owner)
         {
             self.admit_routine(routine, &format!("{}(...) of PostgreSQL", routine.name))?;
+        }
+        Ok(())
+    }
+
+    /// The same for a table or a view.
+    ///
+    /// # Errors
+    /// 42725.
+    pub fn admit_relation(self, oid: Oid, name: &str) -> Result<()> {
+        if is_absent_relation(name)
+            && let Some(place) = self.catalog.type_place(self.database, oid)
+            && self.precedes(SystemSchema::PgCatalog.oid(), place.schema)
+            && !self.trusts(place.owner)
+        {
+            let object = format!("relation {}", qualified(self.catalog, place.schema, name));
+            self.admit(&object, place.schema, place.owner, &format!("{name} of PostgreSQL"))?;
         }
         Ok(())
     }
@@ -156,10 +175,16 @@ impl NameScope<'_> {
     }
 }
 
+fn is_absent_relation(name: &str) -> bool {
+    name.starts_with("pg_") && include_str!("absent_relations.txt").lines().any(|own| own == name)
+}
+
 /// The row types of system tables are absent too.
 fn is_absent_type(name: &str) -> bool {
     let element = name.strip_prefix('_').unwrap_or(name);
-    ABSENT_TYPES.contains(&element) || virtual_tables::lookup("pg_catalog", element).is_some()
+    ABSENT_TYPES.contains(&element)
+        || is_absent_relation(element)
+        || virtual_tables::lookup("pg_catalog", element).is_some()
 }
 
 /// The stored form of a value for [`TRUSTED_OWNER`].

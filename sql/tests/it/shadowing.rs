@@ -210,7 +210,15 @@ async fn only_a_trusted_owner_stands_in_for_an_absent_built_in() {
     let c = &mut superuser().await;
     as_other(c, &function("pg_ls_waldir()")).await;
     as_other(c, "create domain aclitem text; create domain pg_class text").await;
-    let uses = ["select pg_ls_waldir()", "select 'theirs'::aclitem", "select 'theirs'::pg_class"];
+    as_other(c, "create view pg_hba_file_rules as select 'theirs'").await;
+    as_other(c, &function("xpath()")).await;
+    assert_value(c, "select xpath()", "theirs").await;
+    let uses = [
+        "table pg_hba_file_rules",
+        "select pg_ls_waldir()",
+        "select 'theirs'::aclitem",
+        "select 'theirs'::pg_class",
+    ];
     for sql in uses {
         assert_error(c, sql, "42725").await;
     }

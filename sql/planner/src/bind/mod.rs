@@ -445,6 +445,11 @@ impl<'a> Binder<'a> {
             name.schema(),
             name.name(),
         );
+        if let (Some(own), None) = (&found, name.schema())
+            && !self.binds_stored_text()
+        {
+            self.name_scope().admit_relation(own.oid(), name.name())?;
+        }
         self.note(|notes| {
             notes.relations.extend(found.as_ref().map(|own| (name.pos(), own.oid())))
         });

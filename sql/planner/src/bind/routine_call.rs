@@ -181,7 +181,7 @@ impl<'a> Binder<'a> {
         };
         let routine = routines[placement.overload];
         if call.name.schema().is_none() {
-            self.name_scope().admit_stand_in(routine)?;
+            self.name_scope().admit_stand_in(routine, args.len())?;
         }
         if routine.is_procedure() {
             let message = format!("{} is a procedure", spelled(call, args));
