@@ -78,6 +78,10 @@ pub(crate) enum Place {
 }
 
 impl TableDescriptor {
+    pub fn all_definitions(&self) -> impl Iterator<Item = Definition<'_>> {
+        self.definitions().into_iter().map(|(_, definition)| definition)
+    }
+
     pub(crate) fn definitions(&self) -> Vec<(Place, Definition<'_>)> {
         let row = |sql| Definition { sql, context: Context::Row(Some(self)) };
         let mut all = Vec::new();

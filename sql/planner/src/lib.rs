@@ -31,7 +31,8 @@ mod variables;
 
 pub use bind::deparse::{
     Borrower, bind_trigger_condition, check_definition, check_expiration, domain_check,
-    may_have_effects, objects_used, print_definition, respell_definition, row_filter, view_shape,
+    may_have_effects, objects_used, objects_within, print_definition, respell_definition,
+    row_filter, view_shape,
 };
 pub use bind::{
     bind, body_statements, bound_routine, column_type, constant, conversion, hides_built_in,

@@ -87,7 +87,11 @@ impl ExecContext {
         let may_run_arguments = !trigger.arguments.is_empty()
             && self.host.effective().identity.is_confined()
             && function.is_some_and(|own| {
-                !own.security_definer && own.body.to_ascii_lowercase().contains("execute")
+                !own.security_definer
+                    && own
+                        .body
+                        .split(|c: char| !c.is_alphanumeric() && c != '_')
+                        .any(|word| word.eq_ignore_ascii_case("execute"))
             });
         self.for_trigger_code(table, trigger, may_run_arguments)
     }

@@ -54,6 +54,15 @@ const NAMED: &[(&str, &str, bool)] = &[
     ("CREATE TABLE log (b bool DEFAULT promote()); CREATE VIEW v AS TABLE log", "INSERT INTO v DEFAULT VALUES", false),
     ("CREATE TABLE log (n int DEFAULT nextval('private'))", "WITH w AS (INSERT INTO log DEFAULT VALUES) DELETE FROM child", false),
     ("CREATE TABLE log (n int) PARTITION BY LIST (n); CREATE TABLE leaf PARTITION OF log (CHECK (promote())) DEFAULT", "INSERT INTO log VALUES (1)", false),
+    ("CREATE TABLE log (b bool DEFAULT promote())", "DELETE FROM log", true),
+    ("RESET ROLE; CREATE FUNCTION tenant() RETURNS text STABLE LANGUAGE sql AS $$SELECT current_setting('application_name')$$; SET ROLE visitor;
+      CREATE TABLE log (t text DEFAULT tenant())", "INSERT INTO log DEFAULT VALUES", true),
+    ("RESET ROLE; CREATE TABLE admins (a int); GRANT SELECT ON admins TO visitor; SET ROLE visitor;
+      CREATE VIEW log WITH (security_invoker) AS TABLE admins", "INSERT INTO log VALUES (1)", false),
+    ("RESET ROLE; CREATE VIEW act AS SELECT promote(); GRANT SELECT ON act TO visitor; SET ROLE visitor; CREATE VIEW v AS TABLE act", "PERFORM * FROM v", false),
+    ("RESET ROLE; CREATE DOMAIN id int8 DEFAULT nextval('private'); SET ROLE visitor; CREATE TABLE log (n id)", "INSERT INTO log DEFAULT VALUES", false),
+    ("CREATE DOMAIN d int; RESET ROLE; CREATE TABLE c (id int REFERENCES t ON DELETE SET NULL CHECK (id::d > 0)); INSERT INTO c VALUES (1);
+      SET ROLE visitor; ALTER DOMAIN d ADD CHECK (promote()) NOT VALID", "NULL", false),
     ("CREATE VIEW v AS SELECT promote()", "PERFORM * FROM v", false),
     ("CREATE VIEW v AS SELECT note(query) FROM pg_stat_activity", "PERFORM * FROM v", false),
     ("CREATE VIEW v WITH (security_invoker) AS SELECT note(word) FROM secret", "PERFORM * FROM v", false),

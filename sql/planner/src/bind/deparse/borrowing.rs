@@ -1,11 +1,14 @@
 //! Finds what a definition could do with the privileges of the role that runs it, and not with those of its author.
 
-use super::{Notes, with_bound};
+use super::{Binder, Notes, with_binder, with_bound};
+use crate::ast::Stmt;
 use crate::error::Result;
 use catalog::definitions::{Context, Definition};
-use catalog::routine::{FunctionRef, RoutineDescriptor, Volatility};
+use catalog::routine::{FunctionRef, Language, RoutineDescriptor, Volatility};
 use catalog::{Catalog, FIRST_NORMAL_OID, Oid, Privileges, Rights, Securable};
 use datum::{Datum, TypeContext};
+use std::cell::RefCell;
+use std::collections::HashSet;
 
 /// The volatile built-ins whose names start like this do the same for every role. All others count as using privileges.
 const UNPRIVILEGED: [&str; 9] = [
@@ -20,6 +23,24 @@ const UNPRIVILEGED: [&str; 9] = [
     "uuid",
 ];
 
+/// The routines and types whose own definitions become part of `definition`.
+///
+/// # Errors
+/// Those of binding its text.
+pub fn objects_within(
+    catalog: &Catalog,
+    database: Oid,
+    definition: Definition<'_>,
+) -> Result<Vec<Oid>> {
+    let types = TypeContext::default();
+    Ok(with_bound(catalog, database, definition, &types, |binder, _, _| Ok(objects_bound(binder)))?
+        .concat())
+}
+
+fn objects_bound(binder: &Binder<'_>) -> Vec<Oid> {
+    binder.all_routines.iter().chain(&*binder.types.borrow()).copied().collect()
+}
+
 /// The author of definitions that an internal session would run as another role.
 pub struct Borrower<'a> {
     pub catalog: &'a Catalog,
@@ -29,6 +50,8 @@ pub struct Borrower<'a> {
     pub trusts: &'a dyn Fn(Oid) -> bool,
     /// The running role.
     pub lender: &'a Rights,
+    /// The objects that have been searched. Empty at first.
+    pub visited: RefCell<HashSet<Oid>>,
 }
 
 impl Borrower<'_> {
@@ -40,10 +63,57 @@ impl Borrower<'_> {
         let reads_as_author = matches!(definition.context, Context::Query(view)
             if self.catalog.view(view).is_some_and(|view| !view.options.security_invoker));
         let types = TypeContext::default();
-        let found = with_bound(self.catalog, self.database, definition, &types, |_, _, notes| {
-            Ok(self.in_calls(notes).or_else(|| self.in_reads(notes, reads_as_author)))
-        })?;
+        let found =
+            with_bound(self.catalog, self.database, definition, &types, |binder, _, notes| {
+                if let Some(found) =
+                    self.in_calls(notes).or_else(|| self.in_reads(notes, reads_as_author))
+                {
+                    return Ok(Some(found));
+                }
+                let views = notes
+                    .relations
+                    .values()
+                    .copied()
+                    .filter(|oid| self.catalog.view(*oid).is_some());
+                self.in_objects(views.chain(objects_bound(binder)).collect())
+            })?;
         Ok(found.into_iter().flatten().next())
+    }
+
+    /// The same for views, domains and routines' defaults that the author has chosen to use, whichever role owns them.
+    ///
+    /// # Errors
+    /// Those of binding their texts.
+    pub fn in_objects(&self, mut objects: Vec<Oid>) -> Result<Option<String>> {
+        objects.retain(|oid| {
+            self.catalog.table(*oid).is_none() && self.visited.borrow_mut().insert(*oid)
+        });
+        let all = objects.into_iter().filter_map(|oid| self.catalog.definitions_in_statement(oid));
+        all.flat_map(|(_, definitions)| definitions)
+            .find_map(|own| crate::stack::with_stack(|| self.in_definition(own)).transpose())
+            .transpose()
+    }
+
+    /// Whether its body is one query that only computes, with built-ins that need no privileges.
+    fn only_computes(&self, routine: &RoutineDescriptor) -> bool {
+        // A name in a quoted body may find its owner's overload when it runs.
+        let has_known_names = routine.standard_body.is_some() || (self.trusts)(routine.owner);
+        if routine.language != Language::Sql || !has_known_names {
+            return false;
+        }
+        let statements = crate::body_statements(routine).unwrap_or_default();
+        let [statement] = &statements[..] else { return false };
+        let Stmt::Query(query) = &*statement.ast else { return false };
+        let inspect = |binder: &mut Binder<'_>| {
+            let (_, notes) =
+                binder.with_parameters(routine, |b| b.noting(|b| b.top_query(query)))?;
+            Ok(notes.relations.is_empty()
+                && objects_bound(binder).is_empty()
+                && self.in_calls(&notes).is_none())
+        };
+        let types = TypeContext::default();
+        with_binder(self.catalog, self.database, None, &statement.text, &types, inspect)
+            .unwrap_or(false)
     }
 
     /// The same for the functions behind an aggregate, an operator or a cast.
@@ -93,7 +163,7 @@ impl Borrower<'_> {
         if routine.aggregate().is_some() || routine.is_syntax() {
             return self.in_parts(routine);
         }
-        let gains_nothing = if routine.security_definer {
+        let gains_nothing = if routine.security_definer || self.only_computes(routine) {
             true
         } else if (self.trusts)(routine.owner) {
             routine.volatility == Volatility::Immutable
@@ -113,10 +183,6 @@ impl Borrower<'_> {
                 Securable::Relation(*sequence),
                 self.catalog,
             ),
-            // Every role may read an application's own settings.
-            ("current_setting", _) => {
-                first.and_then(Datum::as_str).is_some_and(|own| own.contains('.'))
-            }
             // These run the query that they are given.
             _ if name.starts_with("crosstab") || name == "connectby" => false,
             _ => {

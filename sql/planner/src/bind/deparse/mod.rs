@@ -37,7 +37,7 @@ mod sql_json;
 mod write;
 mod xml;
 
-pub use borrowing::Borrower;
+pub use borrowing::{Borrower, objects_within};
 pub use expiration::check_expiration;
 pub(super) use notes::Notes;
 
