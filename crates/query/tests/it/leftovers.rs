@@ -49,7 +49,7 @@ async fn await_sweeps(cluster: &Cluster) {
 
 async fn load(cluster: &Cluster, node: u64, prefix: &str) -> Arc<dyn KvTransaction> {
     let txn = begin(&cluster.kv(node)).await;
-    txn.configure(TxnSettings { memory_bytes_max: Some(1), ..TxnSettings::default() });
+    txn.configure(TxnSettings { memory_bytes_max: Some(300), ..TxnSettings::default() });
     let new = rows(prefix).into_iter().map(|key| (key, value("new"))).collect();
     for rows in [new, PackedRows::default()] {
         assert_eq!(txn.insert(rows, WAIT).await, Ok(None));
