@@ -1,7 +1,8 @@
-//! Bursts of random key-value transactions on a dozen keys in a few ranges. The model judges them, so they need no promise of their own.
+//! Waves of random key-value transactions on a dozen keys in a few ranges. The model judges them, so they need no promise of their own.
 //!
 //! They mix what SQL workloads keep apart: every isolation level, lock mode and commit path meets every other on the same keys, while
-//! ranges split and leaders move.
+//! ranges split and leaders move. The transactions of a wave begin together. In most waves each writes its own rows and reads those of the
+//! others, because transactions that queue for a lock do not race.
 
 use crate::dice::Dice;
 use crate::faults::Injection;
@@ -25,20 +26,22 @@ use std::time::Duration;
 const TABLE: TableId = TableId { group: 1 << 30, number: 1 };
 const ROWS: u8 = 12;
 const FIRST_SPLITS: [u8; 2] = [4, 8];
+const WAVES: u64 = 8;
 const LOCK_WAIT: WaitPolicy = WaitPolicy::Wait(Some(Duration::from_millis(150)));
 const ACTION_TIMEOUT: Duration = Duration::from_secs(4);
 /// One locked write is more than this.
 const LARGE_MEMORY_BYTES: u64 = 300;
 
+/// Recovery, lost locks and pushes of asynchronous commits need these. Each is in every other seed.
+const COMMON_HAZARDS: &[(FailPoint, Option<&str>)] = &[
+    (FailPoint::WriterPresumedDead, None),
+    (FailPoint::HoldersPresumedDead, None),
+    (FailPoint::RequestDelayed, Some("prewrite")),
+];
+
 /// Each widens one window of a commit. A seed takes a few, because all together would leave little progress.
 const HAZARDS: &[(FailPoint, Option<&str>)] = &[
-    (FailPoint::WriterPresumedDead, None),
-    (FailPoint::WriterPresumedDead, None),
-    (FailPoint::WriterPresumedDead, None),
-    (FailPoint::HoldersPresumedDead, None),
-    (FailPoint::HoldersPresumedDead, None),
     (FailPoint::ProposalDelayed, None),
-    (FailPoint::RequestDelayed, Some("prewrite")),
     (FailPoint::RequestDelayed, Some("commit primary")),
     (FailPoint::RequestDelayed, Some("one-phase commit")),
     (FailPoint::RequestDelayed, Some("resolve intents")),
@@ -53,17 +56,18 @@ const HAZARDS: &[(FailPoint, Option<&str>)] = &[
 #[derive(Serialize, Deserialize)]
 pub struct Contention {
     hazards: Vec<Injection>,
+    wave_gap_ms: u64,
     large_percent: u64,
     deferred_percent: u64,
     #[serde(skip)]
     is_split: Cell<bool>,
 }
 
-/// Actions that one machine runs in turn, beside the other lanes of the burst.
 #[derive(Serialize, Deserialize)]
-pub struct Lane {
+pub struct TimedAction {
+    after_ms: u64,
     machine: usize,
-    actions: Vec<Action>,
+    action: Action,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -74,7 +78,8 @@ enum Action {
         is_large: bool,
         steps: Vec<Step>,
     },
-    FollowerRead,
+    /// Of all rows.
+    Read(ConsistencyLevel),
     Split(u8),
     Unsplit,
     /// Moves the leader of that row's range to this node.
@@ -102,91 +107,132 @@ enum Step {
 
 impl Workload for Contention {
     const NAME: &'static str = "contention";
-    type Operation = Vec<Lane>;
+    type Operation = Vec<TimedAction>;
 
-    fn choose(dice: &mut Dice, _: &ClusterPlan) -> Option<Self> {
-        let hazards = (0..dice.within(1..=4)).map(|_| {
+    fn choose(dice: &mut Dice, cluster: &ClusterPlan) -> Option<Self> {
+        let round_ms = 2 * cluster.latency_ms + cluster.sync_ms;
+        let mut hazards = Vec::new();
+        for &(point, request) in COMMON_HAZARDS {
+            let (request, per_mille) = (request.map(str::to_owned), dice.pick(&[200, 400]));
+            hazards.extend(dice.chance(50).then_some(Injection {
+                point,
+                request,
+                per_mille,
+                delay_ms_max: 20 + 6 * round_ms,
+            }));
+        }
+        for _ in 0..dice.within(0..=3) {
             let (point, request) = dice.pick(HAZARDS);
-            Injection::choose(dice, point, request)
-        });
+            hazards.push(Injection::choose(dice, point, request));
+        }
         Some(Self {
-            hazards: hazards.collect(),
+            hazards,
+            wave_gap_ms: 100 + 6 * round_ms,
             large_percent: dice.pick(&[0, 10, 40]),
             deferred_percent: dice.pick(&[0, 20, 60]),
             is_split: Cell::new(false),
         })
     }
 
-    fn operation(&self, dice: &mut Dice, _: u64) -> Vec<Lane> {
-        let lane = |dice: &mut Dice| Lane {
-            machine: dice.index(60),
-            actions: (0..4).map(|_| self.action(dice)).collect(),
-        };
-        (0..dice.within(3..=6)).map(|_| lane(dice)).collect()
+    fn operation(&self, dice: &mut Dice, _: u64) -> Vec<TimedAction> {
+        (0..WAVES).flat_map(|wave| self.wave(dice, wave * self.wave_gap_ms)).collect()
     }
 
     fn injections(&self) -> Vec<Injection> {
         self.hazards.clone()
     }
 
-    async fn run(&self, session: &mut Session, lanes: Vec<Lane>) -> Result<()> {
+    async fn run(&self, session: &mut Session, actions: Vec<TimedAction>) -> Result<()> {
         let world = session.world;
         if !self.is_split.replace(true) {
-            Lane { machine: 0, actions: FIRST_SPLITS.map(Action::Split).into() }.run(world).await?;
+            for action in FIRST_SPLITS.map(Action::Split) {
+                TimedAction { after_ms: 0, machine: 0, action }.run(world).await?;
+            }
         }
-        join_all(lanes.into_iter().map(|lane| lane.run(world))).await.into_iter().collect()
+        join_all(actions.into_iter().map(|action| action.run(world))).await.into_iter().collect()
     }
 }
 
 impl Contention {
-    fn action(&self, dice: &mut Dice) -> Action {
+    fn wave(&self, dice: &mut Dice, start_ms: u64) -> Vec<TimedAction> {
+        // Neighbors are often in one range, and commit in one phase.
+        let (first, (count, stride)) =
+            (2 * dice.index(usize::from(ROWS / 2)) as u8, dice.pick(&[(4, 1), (6, 2), (6, 2)]));
+        let rows: Vec<u8> = (0..count).map(|nth| (first + nth * stride) % ROWS).collect();
+        let (writers, shares_rows) = (2 + dice.index(3), dice.chance(35));
+        let mut actions = Vec::new();
+        for nth in 0..writers {
+            let own: Vec<u8> = rows.iter().copied().skip(nth).step_by(writers).collect();
+            actions.push(self.transaction(
+                dice,
+                &rows,
+                if shares_rows { &rows[..3] } else { &own },
+            ));
+        }
+        let spread_ms = self.wave_gap_ms / dice.pick(&[3, 20, 100]);
+        let mut timed: Vec<_> = actions.into_iter().map(|action| (spread_ms, action)).collect();
+        // A reader that meets the intents may begin their recovery.
+        timed.push((
+            self.wave_gap_ms / 3,
+            match dice.index(40) {
+                0 => Action::Unsplit,
+                1 => Action::Split(first),
+                2..=5 => Action::Lead(first),
+                6..=13 => Action::Read(ConsistencyLevel::Eventual),
+                _ => Action::Read(ConsistencyLevel::Strong),
+            },
+        ));
+        let place = |(spread_ms, action)| TimedAction {
+            after_ms: start_ms + dice.within(0..=spread_ms),
+            machine: dice.index(60),
+            action,
+        };
+        timed.into_iter().map(place).collect()
+    }
+
+    fn transaction(&self, dice: &mut Dice, read: &[u8], written: &[u8]) -> Action {
         use IsolationLevel::{ReadCommitted, RepeatableRead, Serializable};
-        let row = dice.index(ROWS.into()) as u8;
-        match dice.index(200) {
-            0 => Action::Unsplit,
-            1..=3 => Action::Split(row - row % 2),
-            4..=9 => Action::Lead(row),
-            10..=19 => Action::FollowerRead,
-            _ => {
-                // Neighbors are mostly in one range, and commit in one phase.
-                let spread = dice.pick(&[2, ROWS, ROWS]).into();
-                let step =
-                    |dice: &mut Dice| Step::choose((row + dice.index(spread) as u8) % ROWS, dice);
-                Action::Transaction {
-                    isolation: dice.pick(&[
-                        ReadCommitted,
-                        RepeatableRead,
-                        Serializable,
-                        Serializable,
-                    ]),
-                    defers_locks: dice.chance(self.deferred_percent),
-                    is_large: dice.chance(self.large_percent),
-                    steps: (0..dice.within(2..=4)).map(|_| step(dice)).collect(),
-                }
-            }
+        let mut steps: Vec<Step> =
+            (0..dice.within(1..=2)).map(|_| Step::read(dice.pick(read), dice)).collect();
+        let rows =
+            written.iter().cycle().skip(dice.index(written.len())).take(dice.pick(&[1, 2, 2, 3]));
+        steps.extend(rows.map(|row| Step::write(*row, dice)));
+        if dice.chance(15) {
+            steps.push(Step::Pause { ms: dice.scaled(1..=300) });
+        }
+        if dice.chance(15) {
+            steps.reverse();
+        }
+        Action::Transaction {
+            isolation: dice.pick(&[
+                ReadCommitted,
+                RepeatableRead,
+                Serializable,
+                Serializable,
+                Serializable,
+            ]),
+            defers_locks: dice.chance(self.deferred_percent),
+            is_large: dice.chance(self.large_percent),
+            steps,
         }
     }
 }
 
-impl Lane {
-    /// Conflicts and faults may fail any action, but not with an internal error.
+impl TimedAction {
+    /// Conflicts and faults may fail it, but not with an internal error.
     async fn run(self, world: &World) -> Result<()> {
-        for action in self.actions {
-            let process =
-                world.machine(self.machine).process().filter(|_| world.admits_clients.get());
-            let Some((process, serving)) = process.and_then(|it| Some((it, it.serving()?))) else {
-                break;
-            };
-            let work = async move {
-                tokio::time::timeout(ACTION_TIMEOUT, action.run(&serving.components)).await
-            };
-            match process.run(work).await {
-                Some(Ok(Err(KvError::Internal(message)))) => return Err(Error::Violation(message)),
-                Some(Ok(_)) => {}
-                Some(Err(_)) | None => break,
-            }
+        sleep_ms(self.after_ms).await;
+        let process = world.machine(self.machine).process().filter(|_| world.admits_clients.get());
+        let Some((process, serving)) = process.and_then(|it| Some((it, it.serving()?))) else {
+            return Ok(());
+        };
+        let work = async move {
+            tokio::time::timeout(ACTION_TIMEOUT, self.action.run(&serving.components)).await
+        };
+        match process.run(work).await {
+            Some(Ok(Err(KvError::Internal(message)))) => Err(Error::Violation(message)),
+            _ => Ok(()),
         }
-        Ok(())
     }
 }
 
@@ -209,9 +255,9 @@ impl Action {
                 }
                 txn.commit().await?;
             }
-            Self::FollowerRead => {
+            Self::Read(level) => {
                 let txn = kv.begin(TxnOptions::default()).await?;
-                let wish = ReadWish { level: ConsistencyLevel::Eventual, ..ReadWish::default() };
+                let wish = ReadWish { level, ..ReadWish::default() };
                 txn.begin_statement(StatementMode::Read(&wish, &[table])).await?;
                 txn.multi_get(&Vec::from_iter((0..ROWS).map(key)), ReadAt::Snapshot).await?;
             }
@@ -229,23 +275,21 @@ impl Action {
 }
 
 impl Step {
-    fn choose(row: u8, dice: &mut Dice) -> Self {
-        match dice.index(20) {
-            0..=3 => Self::Get(row),
-            4..=6 => Self::Scan {
-                first: row,
-                count: dice.pick(&[1, 2, 5]),
-                reverse: dice.chance(30),
-                rows_max: dice.pick(&[2, 1000, 1000]),
-            },
-            7..=8 => Self::Lock(
+    fn read(row: u8, dice: &mut Dice) -> Self {
+        let (count, reverse, rows_max) =
+            (dice.pick(&[1, 3, 6]), dice.chance(30), dice.pick(&[2, 1000, 1000]));
+        dice.pick(&[Self::Get(row), Self::Scan { first: row, count, reverse, rows_max }])
+    }
+
+    fn write(row: u8, dice: &mut Dice) -> Self {
+        match dice.index(12) {
+            0..=1 => Self::Lock(
                 row,
                 dice.pick(&[LockMode::KeyShare, LockMode::Share, LockMode::ForUpdate]),
             ),
-            9..=14 => Self::Update(row),
-            15..=16 => Self::Delete(row),
-            17..=18 => Self::Append(row),
-            _ => Self::Pause { ms: dice.scaled(1..=200) },
+            2..=3 => Self::Delete(row),
+            4..=5 => Self::Append(row),
+            _ => Self::Update(row),
         }
     }
 
