@@ -100,7 +100,7 @@ pub fn has_only_its_three_founders(world: &World) -> bool {
     addresses.len() == 3 && nodes(world).is_ok_and(|nodes| nodes.iter().all(is_founder))
 }
 
-/// No lock, intent or unmerged provisional write is left, and nothing holds garbage collection at or below `ended`.
+/// No lock, intent, uncommitted version or unmerged provisional write is left, and nothing holds garbage collection at or below `ended`.
 pub fn nothing_is_held(world: &World, ended: Timestamp) -> Finding {
     let nodes: Vec<_> = world.machines().into_iter().zip(nodes(world)?).collect();
     for (machine, node) in &nodes {
@@ -120,6 +120,9 @@ pub fn nothing_is_held(world: &World, ended: Timestamp) -> Finding {
             return Err(format!(
                 "m{index} has collected garbage up to {threshold}, not past {ended}"
             ));
+        }
+        if let count @ 1.. = machine.disk().uncommitted_versions() {
+            return Err(format!("m{index} has uncommitted versions: {count}"));
         }
     }
     Ok(())

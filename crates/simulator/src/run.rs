@@ -1,15 +1,17 @@
 //! One run of a schedule.
 //!
 //! ```text
-//! the cluster forms ─▶ settings and tables ─▶ clients and faults ─▶ the faults end ─▶ the cluster must settle ─▶ checks
+//! the cluster forms ─▶ settings and tables ─▶ clients and faults ─▶ the faults end ─▶ drills ─▶ the cluster must settle ─▶ checks
 //! ```
 
+use crate::faults::causes::Cause;
 use crate::faults::{self, Fault, Intervention};
 use crate::inspect::{self, Finding, eventually};
 use crate::schedule::{Client, Schedule};
 use crate::session::{self, Error, Session, require};
 use crate::timeline::{self, Failure, Log, now_ms};
-use crate::workloads::{self, AnyWorkload, Table};
+use crate::workloads::drills::{self, Drill};
+use crate::workloads::{self, AnyWorkload, Table, restore};
 use crate::world::{World, sleep_ms};
 use core_domain::Timestamp;
 use core_domain::probes::CodeProbe;
@@ -30,6 +32,7 @@ const LATENESS_MS_MAX: u64 = 200;
 /// For settings and new tables to reach every node, before the first fault.
 const SETUP_NEWS_MS: u64 = 1000;
 const COMPACTION_INTERVAL_MS: u64 = 3000;
+const MEASURE_INTERVAL_MS: u64 = 20;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Report {
@@ -88,6 +91,7 @@ impl Run {
     async fn perform(self: Rc<Self>) {
         let world = self.world;
         tokio::task::spawn_local(compact_in_turns(world));
+        tokio::task::spawn_local(watch_disks(world));
         eventually("formation", async || inspect::replicas_are_complete(world)).await;
         self.set_up().await;
         sleep_ms(SETUP_NEWS_MS).await;
@@ -97,7 +101,14 @@ impl Run {
             self.count(&format!("fault {name}"), has_happened);
         }
         tracing::info!("the load and the faults have ended");
+        self.recover().await;
+        self.wind_down().await;
         self.settle().await;
+        for drill in &self.schedule.drills {
+            if let Drill::RestoreCluster { nodes, crashes } = *drill {
+                self.restore_cluster(nodes, crashes).await;
+            }
+        }
     }
 
     async fn set_up(&self) {
@@ -109,6 +120,10 @@ impl Run {
         let mut session = self.new_session(0, false);
         for statement in script {
             self.insist("set-up", &mut session, async |session| session.run(&statement).await)
+                .await;
+        }
+        for workload in self.workloads.values() {
+            self.insist("set-up", &mut session, async |session| workload.start(session).await)
                 .await;
         }
         if self.schedule.cluster.moves_oracle {
@@ -133,6 +148,8 @@ impl Run {
     async fn be(&self, client: &Client, number: usize, began_ms: u64) {
         let (name, mut session) = (&client.workload, self.new_session(number, client.prepares));
         let workload = &self.workloads[name];
+        session.uses_two_phases =
+            workload.tables().iter().any(|table| table.layout.features.prepared);
         for step in &client.steps {
             let Some(wait_ms) = (began_ms + step.at_ms + LATENESS_MS_MAX).checked_sub(now_ms())
             else {
@@ -147,7 +164,7 @@ impl Run {
             self.count(name, outcome.is_ok());
             self.report.borrow_mut().load_operations += 1;
             if let Err(error) = outcome
-                && !self.has_cause(&error)
+                && !error.is_transient()
                 && !workload.expects(&error)
             {
                 fail_with(name, &error);
@@ -161,33 +178,73 @@ impl Run {
         (*succeeded, *all) = (*succeeded + u64::from(has_succeeded), *all + 1);
     }
 
-    /// Whether concurrency or this run's faults can explain an error in any statement.
-    fn has_cause(&self, error: &Error) -> bool {
-        let fills_disk = || self.schedule.has_fault(|fault| matches!(fault, Fault::FullDisk(_)));
-        error.is_transient() && (!error.is_one_of(&["53100"]) || fills_disk())
+    /// Counts the drill, if the schedule has it.
+    fn begins(&self, drill: Drill) -> bool {
+        let is_due = self.schedule.drills.contains(&drill);
+        if is_due {
+            tracing::info!("DRILL {drill:?}");
+            self.count(&format!("drill {drill:?}"), true);
+        }
+        is_due
     }
 
-    async fn settle(&self) {
+    async fn recover(&self) {
+        let _aftermath = Cause::Fault.was_present_since(now_ms()).then(|| Cause::Fault.begin());
         let (world, session) = (self.world, &mut self.new_session(0, false));
         eventually("recovery", async || inspect::replicas_are_complete(world)).await;
         for nth in 0..world.machines().len() {
             self.insist("availability", session, async |session| write_at(session, nth).await)
                 .await;
         }
-        for (name, workload) in &self.workloads {
+    }
+
+    /// The checkers of features wind down last, so that their slots and subscriptions go through the drills.
+    async fn wind_down(&self) {
+        let session = &mut self.new_session(0, false);
+        let mut all = Vec::from_iter(&self.workloads);
+        all.sort_by_key(|(name, _)| workloads::rank(name));
+        let (others, checkers) =
+            all.split_at(all.partition_point(|(name, _)| workloads::rank(name).is_none()));
+        self.insist("prepared transactions", session, Session::roll_back_prepared).await;
+        for (name, workload) in others {
             self.insist(name, session, async |session| workload.wind_down(session).await).await;
+        }
+        if self.begins(Drill::AbandonCopy) {
+            self.insist("an abandoned copy", session, drills::abandon_copy).await;
+        }
+        if self.begins(Drill::Stall) {
+            for (name, workload) in &all {
+                self.insist(name, session, async |session| workload.stall(session).await).await;
+            }
+        }
+        if self.begins(Drill::FillDisks) {
+            self.insist("full disks", session, drills::fill_disks).await;
+        }
+        for (name, workload) in checkers {
+            self.insist(name, session, async |session| workload.wind_down(session).await).await;
+        }
+        let end_expiry =
+            async |session: &mut Session| session.run("ALTER SYSTEM SET ttl_interval = 0").await;
+        self.insist("availability", session, end_expiry).await;
+    }
+
+    async fn settle(&self) {
+        let (world, session) = (self.world, &mut self.new_session(0, false));
+        let mut idler = self.begins(Drill::IdleTransaction).then(|| self.new_session(0, false));
+        if let Some(idler) = &mut idler {
+            check("an idle transaction", begin_and_read(idler).await);
         }
         // Otherwise most of the run would be spent waiting for garbage collection.
         let hurry =
             async |session: &mut Session| session.run("ALTER SYSTEM SET gc_retention = 0").await;
         self.insist("availability", session, hurry).await;
         let ended = self.insist("availability", session, read_timestamp).await;
-        eventually("jobs", async || match patiently(session, unfinished_jobs).await {
-            Ok(jobs) if jobs.is_empty() => Ok(()),
-            found => Err(format!("{found:?}")),
-        })
-        .await;
+        await_jobs(session).await;
         eventually("leftovers", async || inspect::nothing_is_held(world, ended)).await;
+        if let Some(idler) = &mut idler {
+            check("an idle transaction", idler.run("INSERT INTO visits VALUES (0); COMMIT").await);
+            idler.end_block().await;
+        }
         for (name, workload) in &self.workloads {
             self.insist(name, session, async |session| workload.verify(session).await).await;
         }
@@ -208,6 +265,22 @@ impl Run {
         .await;
         eventually("health", async || is_healthy(world).await).await;
         self.refuse_needless_repairs();
+    }
+
+    async fn restore_cluster(&self, nodes: usize, crashes: bool) {
+        let (world, session, kind) =
+            (self.world, &mut self.new_session(0, false), "RESTORE CLUSTER");
+        tracing::info!("DRILL {kind}");
+        self.count("drill RestoreCluster", true);
+        let dumps = self.insist(kind, session, restore::back_up).await;
+        restore::replace_cluster(world, nodes);
+        eventually("formation", async || is_healthy(world).await).await;
+        self.insist(kind, session, async |session| restore::start(session, crashes).await).await;
+        await_jobs(session).await;
+        self.insist(kind, session, async |session| restore::verify_tables(session, &dumps).await)
+            .await;
+        self.insist(kind, session, restore::verify_slot).await;
+        eventually("health", async || is_healthy(world).await).await;
     }
 
     /// A periodic check rebuilds a replica that differs from the others, and would so hide it from the last comparison.
@@ -250,11 +323,19 @@ async fn patiently<T>(
     session: &mut Session,
     work: impl AsyncFn(&mut Session) -> session::Result<T>,
 ) -> session::Result<T> {
-    session.use_machine(0).await?;
-    session.run("SET statement_timeout = '30s'; SET lock_timeout = 0").await?;
+    session.use_patiently(0).await?;
     let outcome = work(session).await;
     session.end_block().await;
     outcome
+}
+
+/// Fails the run for an error that is not transient.
+fn check<T>(kind: &str, outcome: session::Result<T>) {
+    if let Err(error) = outcome
+        && !error.is_transient()
+    {
+        fail_with(kind, &error);
+    }
 }
 
 fn fail_with(kind: &str, error: &Error) {
@@ -272,6 +353,32 @@ async fn compact_in_turns(world: &'static World) {
             machine.disk().compact();
         }
     }
+}
+
+async fn watch_disks(world: &'static World) {
+    loop {
+        let disks = Vec::from_iter(world.machines().iter().map(|machine| machine.disk()));
+        disks.iter().for_each(|disk| disk.measure());
+        // A fault can delay the news that a disk has room again.
+        let may_seem_full =
+            [Cause::FullDisk, Cause::Fault].iter().all(|it| it.was_present_since(now_ms()));
+        let is_full = may_seem_full || disks.iter().any(|disk| disk.is_nearly_full());
+        let _present = is_full.then(|| Cause::FullDisk.begin());
+        sleep_ms(MEASURE_INTERVAL_MS).await;
+    }
+}
+
+async fn begin_and_read(session: &mut Session) -> session::Result<()> {
+    session.use_patiently(session.world.draw() as usize).await?;
+    session.run("BEGIN; TABLE visits").await.map(drop)
+}
+
+async fn await_jobs(session: &mut Session) {
+    eventually("jobs", async || match patiently(session, unfinished_jobs).await {
+        Ok(jobs) if jobs.is_empty() => Ok(()),
+        found => Err(format!("{found:?}")),
+    })
+    .await;
 }
 
 async fn move_oracle(session: &mut Session) -> session::Result<()> {

@@ -6,6 +6,7 @@
 use crate::dice::Dice;
 use crate::faults::{self, Fault};
 use crate::workloads::Mix;
+use crate::workloads::drills::Drill;
 use core_domain::limits::Limit;
 use core_domain::probes::CodeProbe;
 use serde::{Deserialize, Serialize};
@@ -19,6 +20,8 @@ pub struct Schedule {
     pub workloads: BTreeMap<String, Value>,
     pub faults: Vec<TimedFault>,
     pub clients: Vec<Client>,
+    #[serde(default)]
+    pub drills: Vec<Drill>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -119,13 +122,20 @@ impl Schedule {
         let mut cluster = ClusterPlan::choose(&mut dice.fork("cluster"));
         let mix = Mix::choose(&dice.fork("workloads"), &mut cluster, duration_ms);
         let faults = faults::choose(&mut dice.fork("faults"), &cluster, &mix.wishes, duration_ms);
-        Self { cluster, workloads: mix.configs, faults, clients: mix.clients }
+        let drills = Drill::choose(&mut dice.fork("drills"), &cluster);
+        Self { cluster, workloads: mix.configs, faults, clients: mix.clients, drills }
     }
 
     /// Three nodes without faults, and so many clients that never pause. It measures the simulator's speed.
     pub fn busy(clients: usize) -> Self {
         let (cluster, mix) = (ClusterPlan::default(), Mix::busy(clients));
-        Self { cluster, workloads: mix.configs, faults: Vec::new(), clients: mix.clients }
+        Self {
+            cluster,
+            workloads: mix.configs,
+            faults: Vec::new(),
+            clients: mix.clients,
+            drills: Vec::new(),
+        }
     }
 
     pub fn has_fault(&self, is_it: impl Fn(&Fault) -> bool) -> bool {
@@ -218,6 +228,13 @@ impl ClusterPlan {
                 .collect(),
             settings,
         }
+    }
+
+    /// `None` unless the seed gives that setting a time.
+    pub fn duration_ms(&self, setting: &str) -> Option<u64> {
+        let value = self.settings.get(setting)?.strip_suffix('s')?;
+        let (number, unit_ms) = value.strip_suffix('m').map_or((value, 1000), |number| (number, 1));
+        Some(number.parse::<u64>().ok()? * unit_ms)
     }
 
     pub fn locality_of(&self, machine: usize) -> String {

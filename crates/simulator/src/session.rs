@@ -1,5 +1,8 @@
 //! A client: it speaks PostgreSQL's protocol to the node of its choice, and knows only what it is told.
 
+mod two_phase;
+
+use crate::faults::causes::{Attempt, is_for_room};
 use crate::inspect::eventually;
 use crate::timeline::{self, now_ms};
 use crate::workloads::Table;
@@ -14,6 +17,9 @@ use tokio::io::DuplexStream;
 
 /// Longer than any `statement_timeout` plus the wait for an unknown outcome.
 const HANG_SECONDS: u64 = 60;
+/// For background work in a cluster without faults.
+const BACKGROUND_MS_MAX: u64 = 120_000;
+const POLL_INTERVAL_MS: u64 = 500;
 /// Locks and leases lapse within it.
 const LONG_HOLD_MS: u64 = 3500;
 
@@ -23,11 +29,11 @@ const UNWOUND: &str = "internal error: the session panicked";
 /// The database of the workloads' tables.
 pub const DATABASE: &str = "shanghai";
 
-/// What faults and concurrency may cause in any statement (docs/transactions.md).
-const TRANSIENT: &[&str] = &[
-    "40001", "40003", "40P01", "53100", "55P03", "57014", "57P01", "57P02", "57P03", "58030",
-    "72000",
-];
+/// What faults and concurrency may cause in any statement (docs/transactions.md). Each must have its [cause](crate::faults::causes).
+const TRANSIENT: &[&str] =
+    &["40001", "40003", "40P01", "55P03", "57014", "57P01", "57P02", "57P03", "58030", "72000"];
+
+const WRITE_TAGS: [&str; 4] = ["INSERT", "UPDATE", "DELETE", "COPY"];
 
 pub type Result<T> = std::result::Result<T, Error>;
 
@@ -42,7 +48,9 @@ pub enum Error {
 
 impl Error {
     pub fn is_transient(&self) -> bool {
-        matches!(self, Self::Lost) || self.is_one_of(TRANSIENT)
+        matches!(self, Self::Lost)
+            || self.is_one_of(TRANSIENT)
+            || matches!(self, Self::Sql(report) if is_for_room(report))
     }
 
     /// `sqlstates` may be prefixes, such as a class.
@@ -117,6 +125,8 @@ pub struct Session {
     pub client: usize,
     /// Of all workloads.
     pub tables: Rc<[Table]>,
+    /// Half of its writing transactions commit through PREPARE TRANSACTION.
+    pub uses_two_phases: bool,
     prepares: bool,
     database: String,
     machine: usize,
@@ -127,7 +137,8 @@ pub struct Session {
 struct Connection {
     protocol: protocol::Connection<DuplexStream>,
     process: &'static Process,
-    is_in_block: bool,
+    /// `None` outside a transaction block.
+    block: Option<Block>,
     /// The names of the prepared statements, by their texts.
     prepared: BTreeMap<String, String>,
     parses: usize,
@@ -136,10 +147,25 @@ struct Connection {
     notifications: Vec<String>,
 }
 
+#[derive(Clone, Copy)]
+struct Block {
+    began_ms: u64,
+    has_written: bool,
+}
+
 impl Session {
     pub fn new(world: &'static World, client: usize, tables: Rc<[Table]>, prepares: bool) -> Self {
         let (database, connections) = (DATABASE.to_owned(), BTreeMap::new());
-        Self { world, client, tables, prepares, database, machine: 0, connections }
+        Self {
+            world,
+            client,
+            tables,
+            uses_two_phases: false,
+            prepares,
+            database,
+            machine: 0,
+            connections,
+        }
     }
 
     /// Another session of the same client, without connections so far.
@@ -163,9 +189,37 @@ impl Session {
         self.set_consistency(ConsistencyLevel::Strong).await
     }
 
+    /// The same, without the seed's short timeouts.
+    pub async fn use_patiently(&mut self, nth: usize) -> Result<()> {
+        self.use_machine(nth).await?;
+        self.run("SET statement_timeout = '30s'; SET lock_timeout = 0").await.map(drop)
+    }
+
+    /// Creates an object unless it exists.
+    pub async fn create(&mut self, sql: &str) -> Result<()> {
+        match self.run(sql).await {
+            Err(error) if error.is_one_of(&["42P04", "42P07", "42710"]) => Ok(()),
+            created => created.map(drop),
+        }
+    }
+
+    /// Waits until background work has removed what `find` describes. It is a violation if that stays.
+    pub async fn wait_out(
+        &mut self,
+        mut find: impl AsyncFnMut(&mut Self) -> Result<Option<String>>,
+    ) -> Result<()> {
+        let began_ms = now_ms();
+        while let Some(amiss) = find(self).await? {
+            let waited_ms = now_ms() - began_ms;
+            require!(waited_ms < BACKGROUND_MS_MAX, "{amiss}");
+            sleep_ms(POLL_INTERVAL_MS.max(waited_ms / 8)).await;
+        }
+        Ok(())
+    }
+
     /// Rolls back a block that an error has left open.
     pub async fn end_block(&mut self) {
-        if self.connection().is_ok_and(|connection| connection.is_in_block)
+        if self.connection().is_ok_and(|connection| connection.block.is_some())
             && self.run("ROLLBACK").await.is_err()
         {
             self.disconnect();
@@ -255,6 +309,14 @@ impl Session {
             self.end_block().await;
             return (Outcome::Aborted, done);
         }
+        let has_written =
+            self.connection().is_ok_and(|it| it.block.is_some_and(|block| block.has_written));
+        let may_prepare =
+            self.uses_two_phases && has_written && isolation != IsolationLevel::Serializable;
+        if may_prepare && self.world.draw().is_multiple_of(2) {
+            let (outcome, committed) = self.commit_in_two_phases().await;
+            return (outcome, committed.and(done));
+        }
         let committed = self.query("COMMIT", &[]).await;
         (outcome_of(&committed), committed.and(done))
     }
@@ -295,6 +357,12 @@ impl Session {
         tracing::debug!("c{client} > m{machine}: {request}");
         let host = self.world.machine_by_index(machine);
         let connection = self.connection()?;
+        let attempt = Attempt {
+            sql: request,
+            sent_ms: now_ms(),
+            block_began_ms: connection.block.map(|block| block.began_ms),
+            is_eventual: connection.consistency == ConsistencyLevel::Eventual,
+        };
         let ended = &connection.process.ended;
         let received = tokio::select! {
             biased;
@@ -309,6 +377,14 @@ impl Session {
         match &received {
             Ok(answer) => tracing::debug!("c{client} < {} {:?}", answer.tag, answer.rows),
             Err(error) => tracing::debug!("c{client} < {error}"),
+        }
+        if let Err(Error::Sql(report)) = &received
+            && let Some(cause) = attempt.missing_cause(report, &self.world.plan)
+        {
+            timeline::fail(
+                &format!("{} without {cause}", report.sqlstate),
+                format!("{request}: {report} {}", report.detail),
+            );
         }
         if matches!(&received, Err(Error::Lost))
             || matches!(&received, Err(Error::Sql(it)) if it.severity == "FATAL")
@@ -335,7 +411,7 @@ impl Connection {
         Some(Self {
             protocol,
             process,
-            is_in_block: false,
+            block: None,
             prepared,
             parses: 0,
             consistency,
@@ -346,6 +422,7 @@ impl Connection {
 
     async fn receive(&mut self) -> Result<Answer> {
         let (mut answer, mut rows, mut error) = (Answer::default(), Vec::new(), None);
+        let began_ms = now_ms();
         while let Ok(reply) = self.protocol.reply().await {
             timeline::record(&reply);
             match reply {
@@ -358,7 +435,9 @@ impl Connection {
                 Reply::Notification { payload, .. } => self.notifications.push(payload),
                 Reply::Parameter { name, value } if name == "causal_token" => self.token = value,
                 Reply::Ready(status) => {
-                    self.is_in_block = status != b'I';
+                    let mut block = self.block.unwrap_or(Block { began_ms, has_written: false });
+                    block.has_written |= WRITE_TAGS.iter().any(|verb| answer.tag.starts_with(verb));
+                    self.block = (status != b'I').then_some(block);
                     return error.map_or(Ok(answer), |report| Err(Error::Sql(report)));
                 }
                 Reply::Parameter { .. } | Reply::ProcessId(_) | Reply::Other(_) => {}

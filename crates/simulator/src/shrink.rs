@@ -27,6 +27,7 @@ impl Shrinker {
         self.cut_short()?;
         loop {
             let before = self.size();
+            self.reduce(|it| it.drills.len(), |it, part| drop(it.drills.drain(part)))?;
             self.reduce(|it| it.clients.len(), remove_clients)?;
             self.reduce(|it| it.faults.len(), |it, part| drop(it.faults.drain(part)))?;
             self.reduce(

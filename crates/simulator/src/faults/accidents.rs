@@ -72,6 +72,18 @@ pub(super) async fn happen(world: &'static World, fault: &Fault, lasts_ms: u64) 
             disk.0.lock().fillings += 1;
             vec![Undo::by(move || disk.0.lock().fillings -= 1)]
         }
+        Fault::SmallDisk { target, room_bytes } => {
+            let shrink = |machine: &Machine| {
+                let disk = machine.disk();
+                disk.leave_room(Some(room_bytes));
+                Undo::by(move || disk.leave_room(None))
+            };
+            target
+                .map_or_else(|| world.machines(), |it| vec![it.find(world)])
+                .into_iter()
+                .map(shrink)
+                .collect()
+        }
         Fault::ClockJump { target, by_ms } => {
             let offset = &target.find(world).wall_offset_ms;
             offset.update(|ms| ms + by_ms);

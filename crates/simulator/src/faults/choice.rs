@@ -48,6 +48,10 @@ const KINDS: &[Kind] = &[
     }),
     (20, |dice| Fault::SlowDisk { target: target(dice), delay_ms: dice.scaled(10..=2000) }),
     (10, |dice| Fault::FullDisk(target(dice))),
+    (20, |dice| Fault::SmallDisk {
+        target: dice.chance(30).then(|| target(dice)),
+        room_bytes: dice.scaled(100..=10_000),
+    }),
     (15, |dice| {
         let by_ms = dice.scaled(100..=3_600_000).cast_signed() * dice.pick(&[-1, 1]);
         Fault::ClockJump { target: target(dice), by_ms }
@@ -159,7 +163,8 @@ fn episodes(
         } else {
             let (_, make) = due.swap_remove(dice.index(due.len()));
             let fault = make(dice);
-            let is_long = matches!(fault, Fault::Blackout { .. }) || dice.chance(50);
+            let is_long = matches!(fault, Fault::Blackout { .. } | Fault::SmallDisk { .. })
+                || dice.chance(50);
             TimedFault { at_ms, cue: None, lasts_ms: duration(dice, is_long), fault }
         });
         at_ms += dice.within(0..=gap_ms_max);

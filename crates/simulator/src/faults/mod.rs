@@ -3,11 +3,13 @@
 //! ```text
 //! choice.rs     which faults a seed gives
 //! accidents.rs  faults that end by themselves, and may overlap
+//! causes.rs     which errors they explain, and for how long
 //! injection.rs  when the nodes hit their fail points
 //! operator.rs   losses of data and changes of the cluster: one at a time, each until the cluster has recovered
 //! ```
 
 mod accidents;
+pub mod causes;
 mod choice;
 mod injection;
 mod operator;
@@ -18,6 +20,7 @@ pub use injection::Injection;
 use crate::schedule::{Cue, Noise, TimedFault};
 use crate::timeline::now_ms;
 use crate::world::{Machine, World, sleep_ms};
+use causes::Cause;
 use core_domain::probes::CodeProbe;
 use futures::future::join_all;
 use operator::Operator;
@@ -70,7 +73,13 @@ pub enum Fault {
         target: Target,
         delay_ms: u64,
     },
+    /// Another program takes all the space.
     FullDisk(Target),
+    /// One disk, or each, has room for so many more bytes. The nodes fill it, and free it, by themselves.
+    SmallDisk {
+        target: Option<Target>,
+        room_bytes: u64,
+    },
     ClockJump {
         target: Target,
         by_ms: i64,
@@ -172,6 +181,12 @@ pub async fn inject(world: &'static World, faults: Vec<TimedFault>) -> Vec<(Stri
             None => lasts_ms,
         };
         tracing::info!("FAULT for {lasts_ms} ms: {fault:?}");
+        let causes: &[Cause] = match fault {
+            Fault::FailPoint(_) => &[Cause::FailPoint],
+            Fault::FullDisk(_) => &[Cause::Fault, Cause::FullDisk],
+            _ => &[Cause::Fault],
+        };
+        let _present = Vec::from_iter(causes.iter().map(|cause| cause.begin()));
         let has_happened = match fault {
             Fault::Operator(intervention) => operator.intervene(intervention, lasts_ms).await,
             ref accident => {

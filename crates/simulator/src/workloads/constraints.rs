@@ -154,7 +154,7 @@ impl Workload for Constraints {
     type Operation = Operation;
 
     fn choose(dice: &mut Dice, cluster: &ClusterPlan) -> Option<Self> {
-        let layout = Layout::choose(dice);
+        let layout = Layout::choose(dice).untagged();
         let mut rules = vec![Rule::Check, Rule::Trigger];
         if layout.shape != Shape::Partitioned {
             rules.push(dice.pick(&[Rule::Unique, Rule::DeferredUnique]));
@@ -178,7 +178,11 @@ impl Workload for Constraints {
             rules,
             change_percent,
             own_change_percent: if is_broad { dice.pick(&[0, 30, 70, 70]) } else { 0 },
-            layout: if is_broad { layout } else { Layout { ranges: 0, ..layout.plain() } },
+            layout: if is_broad {
+                layout
+            } else {
+                Layout { has_index: layout.has_index, ..Layout::default() }
+            },
             holds: if is_broad { holds } else { Holds { long_per_mille: 0, ..holds } },
         })
     }
@@ -247,7 +251,7 @@ impl Workload for Constraints {
         );
         let rooms = Table::new("rooms", "floor int", ROOMS, self.layout)
             .with_rows(format!("SELECT generate_series(1, {ROOMS}), 0"));
-        vec![bookings.irreplaceable(), rooms.irreplaceable()]
+        [bookings, rooms].map(|table| table.irreplaceable().ignoring_strays()).into()
     }
 
     fn setup(&self) -> Vec<String> {

@@ -35,7 +35,7 @@ impl Workload for Expiry {
 
     fn choose(dice: &mut Dice, _: &ClusterPlan) -> Option<Self> {
         Some(Self {
-            layout: Layout::choose(dice),
+            layout: Layout::choose(dice).unexpiring(),
             holds: Holds::choose(dice),
             extended: RefCell::default(),
         })
@@ -99,7 +99,7 @@ impl Workload for Expiry {
             );
             sleep_ms(1000).await;
         }
-        session.run("ALTER SYSTEM SET ttl_interval = 0").await.map(drop)
+        Ok(())
     }
 
     async fn verify(&self, session: &mut Session) -> Result<()> {

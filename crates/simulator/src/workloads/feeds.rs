@@ -1,6 +1,7 @@
 //! Writers change a published table, and note what they have changed. Readers collect its stream from any node. At some point
 //! another database of the cluster subscribes.
 
+use super::features::published::{confirm, drop_slot, peek};
 use super::table::Layout;
 use super::{Holds, ISOLATION_LEVELS, Table, Workload};
 use crate::dice::Dice;
@@ -70,7 +71,7 @@ impl Workload for Feeds {
     fn choose(dice: &mut Dice, _: &ClusterPlan) -> Option<Self> {
         let (is_subscribed, has_converged, has_read_all, history, stream) = Default::default();
         Some(Self {
-            layout: Layout::choose(dice),
+            layout: Layout::choose(dice).untagged(),
             holds: Holds::choose(dice),
             has_reader: dice.chance(70),
             subscribes_at_ms: dice.within(0..=15_000),
@@ -124,14 +125,13 @@ impl Workload for Feeds {
     }
 
     async fn wind_down(&self, session: &mut Session) -> Result<()> {
-        self.converge(session).await.map_err(retry_if_expected)?;
+        self.converge(session).await?;
         if self.has_reader && !self.has_read_all.get() {
-            self.read(session, 0, false).await.map_err(retry_if_expected)?;
+            self.read(session, 0, false).await?;
             self.has_read_all.set(true);
         }
         // A slot holds garbage collection back.
-        let end = "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = 'reader'";
-        session.run(end).await.map(drop).map_err(retry_if_expected)
+        drop_slot(session, "reader").await
     }
 
     async fn verify(&self, session: &mut Session) -> Result<()> {
@@ -205,15 +205,9 @@ impl Feeds {
 
     /// Zero `messages` are all.
     async fn read(&self, session: &mut Session, messages: u64, confirms: bool) -> Result<()> {
-        let peek = format!(
-            "SELECT lsn - '0/0', data FROM pg_logical_slot_peek_binary_changes('reader', NULL, {messages}, 'proto_version', '1', 'publication_names', 'fed')"
-        );
         let (mut changes, mut last) = (Vec::new(), 0);
-        for row in session.run(&peek).await?.rows {
-            let at: u64 = row[0].parse().expect("a position");
-            let change = match Message::decode(hex::decode(&row[1][2..]).expect("a bytea").into())
-                .expect("a message")
-            {
+        for (at, message) in peek(session, "reader", "fed", messages).await? {
+            let change = match message {
                 Message::Insert { new, .. } => change('I', &new),
                 Message::Update { new, .. } => change('U', &new),
                 Message::Delete { old, .. } => change('D', &old.fields),
@@ -238,24 +232,16 @@ impl Feeds {
         if !confirms || last == 0 {
             return Ok(());
         }
-        match session
-            .run(&format!(
-                "SELECT pg_replication_slot_advance('reader', pg_lsn({last}::numeric + 1))"
-            ))
-            .await
-        {
-            // Another reader is further.
-            Err(error) if error.is_one_of(&["55000"]) => Ok(()),
-            advanced => advanced.map(drop),
-        }
+        confirm(session, "reader", last).await
     }
 
     /// A session in the subscriber's database. Each step may be done already.
     async fn mirror(&self, session: &mut Session) -> Result<Session> {
         let mut mirror = session.in_database("mirror");
         if !self.is_subscribed.get() {
-            once(session, "CREATE DATABASE mirror").await?;
-            once(session, "SELECT pg_create_logical_replication_slot('mirror', 'pgoutput')")
+            session.create("CREATE DATABASE mirror").await?;
+            session
+                .create("SELECT pg_create_logical_replication_slot('mirror', 'pgoutput')")
                 .await?;
             // An attempt that another client has begun may yet fail.
             if session
@@ -271,12 +257,11 @@ impl Feeds {
         }
         mirror.use_machine(session.world.draw() as usize % 60).await?;
         if !self.is_subscribed.get() {
-            once(
-                &mut mirror,
+            mirror.create(
                 "CREATE TABLE fed (id bigint PRIMARY KEY, count bigint, spare bigint, extra int)",
             )
             .await?;
-            once(&mut mirror, &format!("CREATE SUBSCRIPTION mirror CONNECTION 'dbname={DATABASE}' PUBLICATION fed WITH (create_slot = false)")).await?;
+            mirror.create(&format!("CREATE SUBSCRIPTION mirror CONNECTION 'dbname={DATABASE}' PUBLICATION fed WITH (create_slot = false)")).await?;
             self.is_subscribed.set(true);
         }
         Ok(mirror)
@@ -319,16 +304,4 @@ fn change(kind: char, row: &Tuple) -> Change {
         _ => 0,
     };
     (kind, number(&row[0]), number(&row[1]))
-}
-
-/// Creates an object unless it exists.
-async fn once(session: &mut Session, sql: &str) -> Result<()> {
-    match session.run(sql).await {
-        Err(error) if error.is_one_of(&["42P04", "42P07", "42710"]) => Ok(()),
-        created => created.map(drop),
-    }
-}
-
-fn retry_if_expected(error: Error) -> Error {
-    if error.is_one_of(Feeds::EXPECTED) { Error::Lost } else { error }
 }

@@ -15,9 +15,6 @@ const GENERATION_MS: u64 = 2000;
 /// The id of a list is its slot times this, plus its generation.
 const SLOT_IDS: i64 = 100;
 
-const APPEND: &str = "INSERT INTO lists VALUES ($1, 1, ARRAY[$2::bigint])
-    ON CONFLICT (id) DO UPDATE SET size = lists.size + 1, list = lists.list || excluded.list";
-
 #[derive(Serialize, Deserialize)]
 pub struct Lists {
     isolation: IsolationLevel,
@@ -92,7 +89,10 @@ impl Workload for Lists {
     }
 
     fn tables(&self) -> Vec<Table> {
-        vec![Table::new("lists", "size int, list bigint[]", self.slots * SLOT_IDS, self.layout)]
+        vec![
+            Table::new("lists", "size int, list bigint[]", self.slots * SLOT_IDS, self.layout)
+                .ignoring_strays(),
+        ]
     }
 
     async fn run(&self, session: &mut Session, operation: Operation) -> Result<()> {
@@ -131,6 +131,14 @@ impl Workload for Lists {
 }
 
 impl Lists {
+    fn append(&self) -> String {
+        format!(
+            "INSERT INTO lists VALUES ($1, 1, ARRAY[$2::bigint])
+             ON CONFLICT ({}) DO UPDATE SET size = lists.size + 1, list = lists.list || excluded.list",
+            self.layout.key.columns()
+        )
+    }
+
     async fn act(
         &self,
         session: &mut Session,
@@ -162,12 +170,12 @@ impl Lists {
             Action::Append(id) => {
                 let element = self.recorder.element();
                 running.append(id.cast_unsigned(), element);
-                session.query(APPEND, &[id, element.cast_signed()]).await?;
+                session.query(&self.append(), &[id, element.cast_signed()]).await?;
             }
             // The history lacks this element, so a list that has it is found out.
             Action::Retract(id) => {
                 session.run("SAVEPOINT s").await?;
-                session.query(APPEND, &[id, self.recorder.element().cast_signed()]).await?;
+                session.query(&self.append(), &[id, self.recorder.element().cast_signed()]).await?;
                 session.run("ROLLBACK TO s").await?;
             }
             Action::Wait(ms) => session.hold(ms).await,

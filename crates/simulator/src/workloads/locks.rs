@@ -53,12 +53,10 @@ impl Workload for Locks {
         let kinds = [(); _].map(|()| {
             dice.pick(&[Kind::Row, Kind::Row, Kind::Table, Kind::Advisory, Kind::SessionAdvisory])
         });
-        let locks = Self {
-            kinds,
-            layout: Layout::choose(dice),
-            holds: Holds::choose(dice),
-            attempts: Cell::new(0),
-        };
+        let mut layout = Layout::choose(dice);
+        // A prepared transaction can outlive its session's lock.
+        layout.features.prepared &= !kinds.contains(&Kind::SessionAdvisory);
+        let locks = Self { kinds, layout, holds: Holds::choose(dice), attempts: Cell::new(0) };
         Some(locks)
     }
 
@@ -76,7 +74,10 @@ impl Workload for Locks {
     fn tables(&self) -> Vec<Table> {
         let rows = format!("SELECT generate_series(0, {}), 0", MUTEXES - 1);
         let mutexes = Table::new("mutexes", "unused int", MUTEXES, self.layout).with_rows(rows);
-        vec![mutexes, Table::new("turns", "number bigint", MUTEXES * PART * PART, self.layout)]
+        vec![
+            mutexes.ignoring_strays(),
+            Table::new("turns", "number bigint", MUTEXES * PART * PART, self.layout),
+        ]
     }
 
     fn setup(&self) -> Vec<String> {
@@ -107,7 +108,7 @@ impl Workload for Locks {
 
     async fn verify(&self, session: &mut Session) -> Result<()> {
         let query = format!(
-            "SELECT id / {}, number FROM turns GROUP BY 1, 2 HAVING count(*) > 1",
+            "SELECT id::bigint / {}, number FROM turns GROUP BY 1, 2 HAVING count(*) > 1",
             PART * PART
         );
         let twice = session.run(&query).await?.rows;

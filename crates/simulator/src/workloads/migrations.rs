@@ -143,7 +143,7 @@ impl Operation {
                 "LOCK {name}; CREATE TABLE {leaf}_copy AS TABLE {leaf}; TRUNCATE {leaf};
                  INSERT INTO {leaf} TABLE {leaf}_copy; DROP TABLE {leaf}_copy"
             ),
-            (Change::Swap, _) if is_replaceable && shape == Shape::Plain => format!(
+            (Change::Swap, _) if is_replaceable && shape == Shape::Plain && table.layout.features.survive_like() => format!(
                 "LOCK {name}; CREATE TABLE {name}_new (LIKE {name} INCLUDING ALL); INSERT INTO {name}_new TABLE {name};
                  DROP TABLE {name}; ALTER TABLE {name}_new RENAME TO {name}"
             ),

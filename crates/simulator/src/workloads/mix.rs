@@ -1,7 +1,8 @@
 //! Which workloads a seed runs, and each client's steps.
 
 use super::{
-    AnyWorkload, CROSSERS, Erased, Kind, OWNERS, Workload, bank::Bank, migrations::Migrations,
+    AnyWorkload, CROSSERS, Erased, Kind, OWNERS, Table, Workload, bank::Bank, features::CHECKERS,
+    migrations::Migrations,
 };
 use crate::dice::Dice;
 use crate::faults::Wishes;
@@ -17,6 +18,7 @@ pub struct Mix {
     pub configs: BTreeMap<String, Value>,
     pub clients: Vec<Client>,
     pub wishes: Wishes,
+    tables: Vec<Table>,
 }
 
 /// How many clients a workload has, and when they act.
@@ -47,6 +49,16 @@ impl Mix {
                 mix.add(*kind, dice, cluster, Pace { clients, gap_ms_max, duration_ms });
             }
         }
+        for (has, kind) in CHECKERS {
+            if mix.tables.iter().any(has) {
+                mix.add(
+                    *kind,
+                    dice,
+                    cluster,
+                    Pace { clients: 1, gap_ms_max: kind.gap_ms_max, duration_ms },
+                );
+            }
+        }
         mix.wishes.has_backups = mix.configs.contains_key("backups");
         mix
     }
@@ -68,6 +80,7 @@ impl Mix {
             self.wishes.is_calm = true;
         }
         workload.tune(dice, cluster);
+        self.tables.extend(workload.tables());
         self.wishes.fail_points.extend(kind.fail_points);
         self.wishes.injections.extend(workload.injections());
         self.add_clients(kind.name, &*workload, dice, pace);

@@ -30,6 +30,8 @@
 //! | `migrations.rs` | Schema changes keep the rows, and indexes equal their tables. |
 //! | `snapshots.rs` | A kept snapshot shows the same rows twice, also through the column cache, or fails. |
 //! | `backups.rs` | A restore gives the rows of its moment. |
+//!
+//! Any table may also have [`features`], each with a checker. [`drills`] follow the load.
 
 mod backups;
 mod bank;
@@ -37,9 +39,12 @@ mod batches;
 mod causal;
 mod cloning;
 mod constraints;
+pub mod drills;
 mod expiry;
+mod features;
 mod feeds;
 mod inheritance;
+mod keys;
 mod lists;
 mod locks;
 mod migrations;
@@ -52,6 +57,7 @@ mod prepared;
 mod provisional;
 mod ranges;
 mod registers;
+pub mod restore;
 mod sequences;
 mod snapshots;
 mod table;
@@ -67,7 +73,7 @@ use crate::session::{Error, Result, Session};
 use anyhow::Context;
 use core_domain::fail_points::FailPoint;
 use core_domain::{ConsistencyLevel, IsolationLevel};
-use futures::future::LocalBoxFuture;
+use futures::future::{LocalBoxFuture, TryFutureExt};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -76,12 +82,14 @@ use std::fmt::Display;
 type FailPoints = &'static [(FailPoint, Option<&'static str>)];
 
 /// The serialized fields of a workload are its configuration. What it records while it runs is `#[serde(skip)]`.
-trait Workload: Serialize + DeserializeOwned + 'static {
+pub trait Workload: Serialize + DeserializeOwned + 'static {
     const NAME: &'static str;
     /// The SQLSTATEs, or their classes, that its operations may get besides the transient ones. Any other fails the run.
     const EXPECTED: &'static [&'static str] = &[];
     /// Those that threaten its promise most, each for one kind of request or for all. Seeds with this workload favor them.
     const FAIL_POINTS: FailPoints = &[];
+    /// The longest pause of its client, if it is the checker of a feature.
+    const GAP_MS_MAX: u64 = 1500;
     /// One transaction, or a few statements that belong together. It must make sense whatever operations came before.
     type Operation: Serialize + DeserializeOwned;
 
@@ -112,9 +120,19 @@ trait Workload: Serialize + DeserializeOwned + 'static {
         Vec::new()
     }
 
+    /// After the set-up of all workloads. It is repeated after a transient error.
+    async fn start(&self, _session: &mut Session) -> Result<()> {
+        Ok(())
+    }
+
     async fn run(&self, session: &mut Session, operation: Self::Operation) -> Result<()>;
 
-    /// Ends what its clients have left behind, and what would keep the cluster from settling. It is repeated after a transient error.
+    /// Blocks its background service until health reports that. It is repeated after a transient or expected error.
+    async fn stall(&self, _session: &mut Session) -> Result<()> {
+        Ok(())
+    }
+
+    /// Ends what its clients have left behind, and what would keep the cluster from settling. It is repeated like `stall`.
     async fn wind_down(&self, _session: &mut Session) -> Result<()> {
         Ok(())
     }
@@ -158,6 +176,7 @@ const CROSSERS: &[(u64, Kind)] = &[
     (60, Kind::of::<migrations::Migrations>()),
     (60, Kind::of::<snapshots::Snapshots>()),
     (15, Kind::of::<backups::Backups>()),
+    (40, Kind::of::<crate::rules::Contention>()),
 ];
 
 /// A [`Workload`] whose operations are JSON.
@@ -175,6 +194,8 @@ pub trait AnyWorkload {
         session: &'a mut Session,
         operation: &Value,
     ) -> LocalBoxFuture<'a, Result<()>>;
+    fn start<'a>(&'a self, session: &'a mut Session) -> LocalBoxFuture<'a, Result<()>>;
+    fn stall<'a>(&'a self, session: &'a mut Session) -> LocalBoxFuture<'a, Result<()>>;
     fn wind_down<'a>(&'a self, session: &'a mut Session) -> LocalBoxFuture<'a, Result<()>>;
     fn verify<'a>(&'a self, session: &'a mut Session) -> LocalBoxFuture<'a, Result<()>>;
 }
@@ -224,7 +245,15 @@ impl<W: Workload> AnyWorkload for Erased<W> {
     }
 
     fn wind_down<'a>(&'a self, session: &'a mut Session) -> LocalBoxFuture<'a, Result<()>> {
-        Box::pin(self.0.wind_down(session))
+        Box::pin(self.0.wind_down(session).map_err(retry_if_expected::<W>))
+    }
+
+    fn start<'a>(&'a self, session: &'a mut Session) -> LocalBoxFuture<'a, Result<()>> {
+        Box::pin(self.0.start(session))
+    }
+
+    fn stall<'a>(&'a self, session: &'a mut Session) -> LocalBoxFuture<'a, Result<()>> {
+        Box::pin(self.0.stall(session).map_err(retry_if_expected::<W>))
     }
 
     fn verify<'a>(&'a self, session: &'a mut Session) -> LocalBoxFuture<'a, Result<()>> {
@@ -232,10 +261,15 @@ impl<W: Workload> AnyWorkload for Erased<W> {
     }
 }
 
+fn retry_if_expected<W: Workload>(error: Error) -> Error {
+    if error.is_one_of(W::EXPECTED) { Error::Lost } else { error }
+}
+
 #[derive(Clone, Copy)]
 struct Kind {
     name: &'static str,
     fail_points: FailPoints,
+    gap_ms_max: u64,
     choose: fn(&mut Dice, &ClusterPlan) -> Option<Box<dyn AnyWorkload>>,
     load: fn(&Value) -> serde_json::Result<Box<dyn AnyWorkload>>,
 }
@@ -245,15 +279,22 @@ impl Kind {
         Self {
             name: W::NAME,
             fail_points: W::FAIL_POINTS,
+            gap_ms_max: W::GAP_MS_MAX,
             choose: |dice, cluster| Some(Box::new(Erased(W::choose(dice, cluster)?))),
             load: |config| Ok(Box::new(Erased(W::deserialize(config)?))),
         }
     }
 }
 
+/// Orders workloads so that the checkers of features come last.
+pub fn rank(name: &str) -> Option<usize> {
+    features::CHECKERS.iter().position(|(_, kind)| kind.name == name)
+}
+
 pub fn load(name: &str, config: &Value) -> anyhow::Result<Box<dyn AnyWorkload>> {
-    let kind =
-        OWNERS.iter().chain(CROSSERS.iter().map(|(_, kind)| kind)).find(|kind| kind.name == name);
+    let crossers = CROSSERS.iter().map(|(_, kind)| kind);
+    let checkers = features::CHECKERS.iter().map(|(_, kind)| kind);
+    let kind = OWNERS.iter().chain(crossers).chain(checkers).find(|kind| kind.name == name);
     Ok((kind.with_context(|| format!("there is no workload {name}"))?.load)(config)?)
 }
 

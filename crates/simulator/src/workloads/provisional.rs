@@ -1,11 +1,13 @@
 //! Eventual sessions that insert an event and add one to a total. In the end each acknowledged event is there once, and the totals
 //! count the events. Writes to a few shared notes cause conflicts, which must all be resolvable.
 
-use super::table::{Layout, Table};
+use super::drills::await_stall;
+use super::table::{Layout, STRAY_IDS, Table};
 use super::{Holds, Workload, none_of};
 use crate::dice::Dice;
 use crate::schedule::ClusterPlan;
-use crate::session::{Answer, Result, Session, require};
+use crate::session::{Answer, DATABASE, Result, Session, require};
+use crate::timeline::now_ms;
 use core_domain::{ConsistencyLevel, IsolationLevel};
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
@@ -59,7 +61,10 @@ impl Workload for Provisional {
     type Operation = Operation;
 
     fn choose(dice: &mut Dice, _: &ClusterPlan) -> Option<Self> {
-        let (strategy, layout) = (dice.pick(&STRATEGIES).to_owned(), Layout::choose(dice).plain());
+        let (strategy, layout) = (
+            dice.pick(&STRATEGIES).to_owned(),
+            Layout::choose(dice).plain().untagged().unexpiring(),
+        );
         Some(Self { strategy, layout, holds: Holds::choose(dice), events: RefCell::default() })
     }
 
@@ -146,6 +151,32 @@ impl Workload for Provisional {
         }
     }
 
+    /// A prepared transaction locks the row of one provisional write. That of another session and table must still be merged.
+    async fn stall(&self, session: &mut Session) -> Result<()> {
+        // A single node has no provisional writes.
+        if session.world.machines().len() < 3 {
+            return Ok(());
+        }
+        let id = STRAY_IDS + now_ms().cast_signed();
+        let insert = |table: &str| format!("INSERT INTO {table} VALUES ({id}, 0)");
+        session.roll_back_prepared().await?;
+        session.leave_prepared(&insert("events")).await?;
+        for table in ["events", "totals"] {
+            let mut writer = session.in_database(DATABASE);
+            writer.use_patiently(0).await?;
+            writer.set_consistency(ConsistencyLevel::Eventual).await?;
+            writer.run(&insert(table)).await?;
+        }
+        await_stall(session, "provisional_merges").await?;
+        await_merge(session, "totals", id).await?;
+        session.roll_back_prepared().await?;
+        await_merge(session, "events", id).await?;
+        for table in self.tables() {
+            session.run(&table.stray_removal()).await?;
+        }
+        Ok(())
+    }
+
     async fn verify(&self, session: &mut Session) -> Result<()> {
         let stored: Vec<u64> = session
             .run("SELECT id FROM events")
@@ -216,6 +247,16 @@ impl Provisional {
         });
         committed.map(|_| copies.is_some())
     }
+}
+
+async fn await_merge(session: &mut Session, table: &str, id: i64) -> Result<()> {
+    let missing = async |session: &mut Session| {
+        let rows = session.run(&format!("SELECT FROM {table} WHERE id = {id}")).await?.rows;
+        Ok(rows
+            .is_empty()
+            .then(|| format!("a write to {table} is not merged, although its row is free")))
+    };
+    session.wait_out(missing).await
 }
 
 fn copies_of(commit: &Answer) -> Option<usize> {

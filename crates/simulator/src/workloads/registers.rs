@@ -61,7 +61,11 @@ impl Workload for Registers {
 
     fn tables(&self) -> Vec<Table> {
         let rows = format!("SELECT generate_series(0, {}), 0", self.count - 1);
-        vec![Table::new("registers", "value bigint", self.count, self.layout).with_rows(rows)]
+        vec![
+            Table::new("registers", "value bigint", self.count, self.layout)
+                .with_rows(rows)
+                .ignoring_strays(),
+        ]
     }
 
     fn setup(&self) -> Vec<String> {

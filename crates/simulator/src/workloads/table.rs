@@ -1,14 +1,23 @@
 //! A workload's table, described so that other workloads can split, change and restore it.
 
+use super::features::Features;
+use super::keys::{Key, Tag};
 use crate::dice::Dice;
 use crate::session::{Result, Session, require};
 use core_domain::{ConsistencyLevel, IsolationLevel};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 pub const PARTITIONS: i64 = 3;
 const FOCUS_MS: u64 = 3000;
+/// From this id on, rows are *stray rows*: a checker has added them to another workload's table, with nothing but their keys.
+pub const STRAY_IDS: i64 = 1 << 50;
+/// From this id on, the rows of an expiring table have expired.
+pub const EXPIRED_IDS: i64 = 2 * STRAY_IDS;
 
-/// Besides `columns` it has the primary key `id`, and `spare`, which only schema changes use.
+pub type Dump = BTreeSet<Vec<String>>;
+
+/// Besides `columns` it has its [`Key`], and `spare`, which only schema changes use.
 #[derive(Clone, Debug)]
 pub struct Table {
     pub name: &'static str,
@@ -23,14 +32,19 @@ pub struct Table {
     /// It has no object that a copy would lack, and its rows may be written anew.
     pub is_replaceable: bool,
     pub takes_provisional_writes: bool,
+    /// Its workload does not see stray rows, so it may have some during the load.
+    pub ignores_strays: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Layout {
     pub shape: Shape,
     /// It starts in so many ranges of its own. Zero: it shares one with other tables.
     pub ranges: i64,
     pub has_index: bool,
+    pub key: Key,
+    pub features: Features,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,7 +59,21 @@ pub enum Shape {
 impl Layout {
     pub fn choose(dice: &mut Dice) -> Self {
         let shape = dice.pick(&[Shape::Plain, Shape::Plain, Shape::Partitioned, Shape::Referenced]);
-        Self { shape, ranges: dice.pick(&[0, 1, 2, 3]), has_index: dice.chance(30) }
+        // Most tables have none, and keep the shortest write paths. Others have many, so that the features meet.
+        let percent = dice.pick(&[0, 0, 0, 20, 60]);
+        let key = if dice.chance(percent) { Key::choose(dice) } else { Key::Bigint };
+        let features = Features::choose(dice, percent);
+        Self { shape, ranges: dice.pick(&[0, 1, 2, 3]), has_index: dice.chance(30), key, features }
+    }
+
+    /// For a workload that needs `id` alone as the key, or that accounts for every update.
+    pub fn untagged(self) -> Self {
+        if matches!(self.key, Key::Tagged(_)) { Self { key: Key::Numeric, ..self } } else { self }
+    }
+
+    /// For a table with an expiry of its own, or with a conflict strategy.
+    pub fn unexpiring(self) -> Self {
+        Self { features: Features { expiring: false, ..self.features }, ..self }
     }
 
     /// For a table that is truncated.
@@ -70,6 +98,7 @@ impl Table {
             rows: None,
             is_replaceable: true,
             takes_provisional_writes: false,
+            ignores_strays: false,
         }
     }
 
@@ -81,11 +110,20 @@ impl Table {
         Self { is_replaceable: false, ..self }
     }
 
-    /// Each statement is a transaction of its own.
-    pub fn creation(&self) -> Vec<String> {
-        let Self { name, columns, indexed, .. } = self;
-        let mut block =
-            format!("CREATE TABLE {name} (id bigint PRIMARY KEY, {columns}, spare int DEFAULT 0)");
+    pub fn ignoring_strays(self) -> Self {
+        Self { ignores_strays: true, ..self }
+    }
+
+    /// Creates it without rows, and with `more_columns` after its workload's.
+    pub fn definition(&self, more_columns: &str) -> String {
+        let (Self { name, columns, indexed, .. }, Layout { key, features, .. }) =
+            (self, self.layout);
+        let mut block = String::new();
+        if key == Key::Tagged(Tag::Citext) {
+            block += "CREATE EXTENSION IF NOT EXISTS citext; ";
+        }
+        let columns = key.around(&format!("{columns}, {more_columns}"));
+        block += &format!("CREATE TABLE {name} ({columns}, PRIMARY KEY ({}))", key.columns());
         match self.layout.shape {
             Shape::Plain => {}
             Shape::Partitioned => {
@@ -98,13 +136,64 @@ impl Table {
                     );
                 }
             }
-            Shape::Referenced => {
-                block += &format!("; CREATE TABLE {name}_notes (about bigint REFERENCES {name})")
-            }
+            Shape::Referenced => block += &format!("; {}", self.referrer(&format!("{name}_notes"))),
         }
         if self.layout.has_index {
             block += &format!("; CREATE INDEX ON {name} ({indexed})");
         }
+        if features.vector_indexed {
+            block += "; CREATE EXTENSION IF NOT EXISTS vector";
+            block +=
+                &format!("; CREATE INDEX ON {name} USING hnsw (({}) vector_l2_ops)", self.vector());
+        }
+        if features.expiring {
+            let time = format!("CASE WHEN id >= {EXPIRED_IDS} THEN to_timestamp(0) END");
+            block += &format!("; ALTER TABLE {name} SET (ttl_expiration_expression = '{time}')");
+        }
+        block
+    }
+
+    /// Creates a table with a foreign key to this one.
+    pub fn referrer(&self, name: &str) -> String {
+        let key = self.layout.key;
+        let reference = format!("FOREIGN KEY ({}) REFERENCES {}", key.columns(), self.name);
+        format!("CREATE TABLE {name} ({})", key.around(&reference))
+    }
+
+    /// The expression of its vector index.
+    pub fn vector(&self) -> String {
+        format!("ARRAY[coalesce({}::int4, 0), 0]::vector(2)", self.indexed)
+    }
+
+    /// Inserts a stray row, unless it is there.
+    pub fn stray(&self, id: i64) -> String {
+        format!(
+            "INSERT INTO {} (id) VALUES ({id}) ON CONFLICT ({}) DO NOTHING",
+            self.name,
+            self.layout.key.columns()
+        )
+    }
+
+    /// Deletes the stray rows that do not expire.
+    pub fn stray_removal(&self) -> String {
+        format!("DELETE FROM {} WHERE id >= {STRAY_IDS} AND id < {EXPIRED_IDS}", self.name)
+    }
+
+    /// The key and the workload's columns of all rows.
+    pub async fn dump(&self, session: &mut Session) -> Result<Dump> {
+        let names = Vec::from_iter(self.columns.split(", ").filter_map(|it| it.split(' ').next()));
+        let query = format!(
+            "SELECT {}, {} FROM {}",
+            self.layout.key.columns(),
+            names.join(", "),
+            self.name
+        );
+        Ok(session.run(&query).await?.rows.into_iter().collect())
+    }
+
+    /// Each statement is a transaction of its own.
+    pub fn creation(&self) -> Vec<String> {
+        let (name, mut block) = (self.name, self.definition("spare int DEFAULT 0"));
         if let Some(rows) = &self.rows {
             block += &format!("; INSERT INTO {name} {rows}");
         }
@@ -126,6 +215,10 @@ impl Table {
             Shape::Partitioned => format!("{}_{nth}", self.name),
             Shape::Plain | Shape::Referenced => self.name.to_owned(),
         }
+    }
+
+    pub fn leaves(&self) -> BTreeSet<String> {
+        (0..PARTITIONS).map(|nth| self.leaf(nth)).collect()
     }
 
     pub fn bounds(&self, nth: i64) -> String {
@@ -211,7 +304,8 @@ impl Table {
             "SELECT coalesce(a.id, b.id), coalesce(b.{indexed}, -1) \
              FROM {name} a FULL JOIN {name} b ON a.id = b.id AND a.{indexed} <= b.{indexed}"
         );
-        let mut rows = session.run(&joined).await?.numbers();
+        let mut rows = session.run(&joined).await?.numbers::<2>();
+        rows.retain(|[id, _]| *id < STRAY_IDS);
         rows.sort_unstable();
         Ok(rows)
     }

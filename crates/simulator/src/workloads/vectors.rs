@@ -48,7 +48,7 @@ impl Workload for Vectors {
     type Operation = Operation;
 
     fn choose(dice: &mut Dice, _: &ClusterPlan) -> Option<Self> {
-        Some(Self { layout: Layout::choose(dice), holds: Holds::choose(dice) })
+        Some(Self { layout: Layout::choose(dice).untagged(), holds: Holds::choose(dice) })
     }
 
     fn operation(&self, dice: &mut Dice, _: u64) -> Operation {
@@ -71,7 +71,7 @@ impl Workload for Vectors {
 
     fn tables(&self) -> Vec<Table> {
         let rows = format!("SELECT n, n * 23 FROM generate_series(0, {IDS}) n");
-        vec![Table::new("points", "x bigint", IDS, self.layout).with_rows(rows)]
+        vec![Table::new("points", "x bigint", IDS, self.layout).with_rows(rows).ignoring_strays()]
     }
 
     fn setup(&self) -> Vec<String> {

@@ -7,9 +7,11 @@
 //! | Damaged log | The next crash also loses synced batches, but no ingested file, and the next start is told so. |
 //! | Damaged file | Reads of some stored versions fail, until the node drops the file. |
 //! | Slow, full | Syncs take longer; the engine reports that it has no room. |
+//! | Small | Stored versions count against a capacity. Beyond it the engine reports that it has no room, and they use up a reserve. |
 
 use crate::timeline;
 use bytes::Bytes;
+use core_domain::Timestamp;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::version::PREVIOUS;
 use parking_lot::Mutex;
@@ -17,13 +19,18 @@ use replication::rebuild;
 use std::path::Path;
 use std::sync::Arc;
 use storage::{
-    BatchOp, Cf, CrashEngine, DamagedFile, Engine, EngineIterator, EngineMetric, EngineReader,
-    Garbage, IterOptions, LogLoss, LossKind, StorageError, StorageResult, WriteBatch,
+    BatchOp, Cf, Claim, CrashEngine, DamagedFile, Engine, EngineIterator, EngineMetric,
+    EngineReader, Garbage, IterOptions, LogLoss, LossKind, Space, StorageError, StorageResult,
+    WriteBatch,
 };
 use tokio_util::sync::CancellationToken;
 
 /// Stored versions in a damaged file.
 const DAMAGED_VERSIONS: usize = 20;
+
+const LARGE_DISK_BYTES: u64 = 100 << 30;
+/// What a small disk has beyond its capacity, as a real engine keeps it free. Its ballast has the same size.
+const RESERVE_BYTES: u64 = 8 << 20;
 
 pub struct Disk(pub Mutex<DiskState>);
 
@@ -33,6 +40,10 @@ pub struct DiskState {
     pub format: u32,
     /// Faults under way that fill it.
     pub fillings: u32,
+    /// Bytes of versions from which it is nearly full. `None`: more than a run writes.
+    capacity: Option<u64>,
+    /// As last measured, while it has a capacity.
+    used: u64,
     pub added_delay_ms: u64,
     /// One of the next writes fails: the first after so many.
     pub writes_until_failure: Option<u64>,
@@ -61,6 +72,8 @@ impl Disk {
             contents: Arc::default(),
             format: PREVIOUS,
             fillings: 0,
+            capacity: None,
+            used: 0,
             added_delay_ms: 0,
             writes_until_failure: None,
             log_damage: None,
@@ -112,6 +125,50 @@ impl Disk {
         }
     }
 
+    /// Sets its capacity to so many bytes more than it holds. `None` makes it large again.
+    pub fn leave_room(&self, bytes: Option<u64>) {
+        let mut state = self.0.lock();
+        state.used = state.stored_bytes();
+        state.capacity = bytes.map(|bytes| state.used + bytes);
+    }
+
+    /// Fails the run if the reserve and the ballast are used up, where a real node would exit.
+    pub fn measure(&self) {
+        let mut state = self.0.lock();
+        let Some(capacity) = state.capacity else { return };
+        state.used = state.stored_bytes();
+        if state.used > capacity + 2 * RESERVE_BYTES {
+            timeline::fail("a full disk", "a node has used up its reserve");
+        }
+    }
+
+    pub fn is_nearly_full(&self) -> bool {
+        self.space().is_nearly_full(0)
+    }
+
+    pub fn space(&self) -> Space {
+        let state = self.0.lock();
+        let (total, used) = match state.capacity {
+            _ if state.fillings > 0 => (LARGE_DISK_BYTES, LARGE_DISK_BYTES - (1 << 20)),
+            Some(capacity) => (capacity + RESERVE_BYTES, state.used),
+            None => (LARGE_DISK_BYTES, LARGE_DISK_BYTES / 2),
+        };
+        Space { total, used, available: total.saturating_sub(used) }
+    }
+
+    /// The versions of large transactions that have not committed, as far as the running node knows.
+    pub fn uncommitted_versions(&self) -> usize {
+        let contents = self.0.lock().contents.clone();
+        let (mut cursor, mut count) = (contents.iter(Cf::Data, IterOptions::default()), 0);
+        cursor.seek_to_first();
+        while cursor.valid() {
+            count +=
+                usize::from(contents.garbage().seen_from(Timestamp(0), cursor.value()).is_none());
+            cursor.next();
+        }
+        count
+    }
+
     pub fn keys(&self, cf: Cf) -> Vec<Vec<u8>> {
         keys_of(&*self.0.lock().contents, cf)
     }
@@ -134,6 +191,11 @@ impl Disk {
 }
 
 impl DiskState {
+    fn stored_bytes(&self) -> u64 {
+        let end = storage::keyspace::end_of_family();
+        self.contents.approximate_bytes(Cf::Data, &[], &end).expect("it is in memory")
+    }
+
     fn restart_from(&mut self, survivor: CrashEngine) {
         let LogDamage { readable, reported } =
             self.log_damage.take().unwrap_or(LogDamage { readable: survivor, reported: None });
@@ -246,7 +308,19 @@ impl Engine for DiskEngine {
     }
 
     fn is_nearly_full(&self) -> bool {
-        self.disk.0.lock().fillings > 0
+        self.disk.is_nearly_full()
+    }
+
+    fn has_room(&self, claim: Claim, bytes: u64) -> bool {
+        let space = self.disk.space();
+        space.admits(claim, bytes, space.reserve())
+    }
+
+    fn reclaim(&self) -> StorageResult<()> {
+        if self.is_nearly_full() && !self.ended.is_cancelled() {
+            self.disk.compact();
+        }
+        Ok(())
     }
 
     fn garbage(&self) -> &Garbage {

@@ -32,7 +32,6 @@ use wire::{Drain, Stage, WireConfig};
 
 /// What a client's socket buffers in each direction.
 const SOCKET_BYTES: usize = 64 << 10;
-const DISK_BYTES: u64 = 100 << 30;
 /// For each step of a clean stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -201,8 +200,7 @@ struct SimulatedHost {
 
 impl Host for SimulatedHost {
     fn disk_space(&self) -> Option<Space> {
-        let available = if self.disk.0.lock().fillings > 0 { 1 << 20 } else { DISK_BYTES / 2 };
-        Some(Space { total: DISK_BYTES, used: DISK_BYTES - available, available })
+        Some(self.disk.space())
     }
 
     fn prepare_spill_space(&self) -> Option<sql::SpillSpace> {

@@ -1,0 +1,127 @@
+//! Decides whether an error has a cause at the time of its statement. One without a cause fails the run.
+//!
+//! | Error | Cause |
+//! |---|---|
+//! | 53100, and 53200 for the disk | A disk is nearly full, and the statement does more than delete. |
+//! | 72000 | The statement reads the past, or its transaction has met a fault. |
+//! | 57P01, 57P03 | A fault |
+//! | 40003, 57P02, 58030 | A fault or a fail point; for 58030 also an `unavailable_timeout` below an election's time |
+//! | 55P03 | NOWAIT, or `lock_timeout` has passed. |
+//! | 57014 | `statement_timeout` has passed. |
+//!
+//! Other transactions are always there, so 40001 and 40P01 always have a cause.
+
+use crate::schedule::ClusterPlan;
+use crate::timeline::now_ms;
+use std::cell::Cell;
+use testkit::protocol::Report;
+
+/// For restarts, elections and late packets after the end of a fault.
+const FAULT_AFTERMATH_MS: u64 = 10_000;
+/// For all nodes to hear that a disk has room again.
+const DISK_NEWS_MS: u64 = 4000;
+const ELECTION_MS: u64 = 1000;
+
+#[derive(Clone, Copy)]
+pub enum Cause {
+    Fault,
+    FailPoint,
+    FullDisk,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Presence {
+    count: u32,
+    /// The end of the last aftermath.
+    until_ms: u64,
+}
+
+thread_local! {
+    static PRESENCES: [Cell<Presence>; 3] = Default::default();
+}
+
+/// Its cause is present until it is dropped.
+pub struct Present(Cause);
+
+impl Cause {
+    pub fn begin(self) -> Present {
+        PRESENCES
+            .with(|all| all[self as usize].update(|it| Presence { count: it.count + 1, ..it }));
+        Present(self)
+    }
+
+    pub fn was_present_since(self, since_ms: u64) -> bool {
+        let presence = PRESENCES.with(|all| all[self as usize].get());
+        presence.count > 0 || presence.until_ms > since_ms
+    }
+}
+
+impl Drop for Present {
+    fn drop(&mut self) {
+        let until_ms = now_ms()
+            + match self.0 {
+                Cause::Fault | Cause::FailPoint => FAULT_AFTERMATH_MS,
+                Cause::FullDisk => DISK_NEWS_MS,
+            };
+        PRESENCES.with(|all| {
+            all[self.0 as usize].update(|it| Presence { count: it.count - 1, until_ms })
+        });
+    }
+}
+
+/// A statement that has just failed.
+pub struct Attempt<'a> {
+    pub sql: &'a str,
+    pub sent_ms: u64,
+    /// When its transaction block began, if it is in one.
+    pub block_began_ms: Option<u64>,
+    /// Its writes may be provisional, which a full node always refuses.
+    pub is_eventual: bool,
+}
+
+impl Attempt<'_> {
+    /// What would have to be true for the error to be right, unless it is.
+    pub fn missing_cause(&self, error: &Report, plan: &ClusterPlan) -> Option<&'static str> {
+        let met =
+            |cause: Cause| cause.was_present_since(self.block_began_ms.unwrap_or(self.sent_ms));
+        // A node's clock may be a tenth fast.
+        let waited_ms = (now_ms() - self.sent_ms) * 9 / 8;
+        let has_passed = |timeout| plan.duration_ms(timeout).is_some_and(|ms| waited_ms >= ms);
+        let (is_present, cause) = match error.sqlstate.as_str() {
+            _ if is_for_room(error) && self.only_frees_space() => {
+                (false, "a write that needs room")
+            }
+            _ if is_for_room(error) => (met(Cause::FullDisk), "a full disk"),
+            "72000" => {
+                (self.sql.contains("AS OF SYSTEM TIME") || met(Cause::Fault), "an old snapshot")
+            }
+            "57P01" | "57P03" => (met(Cause::Fault), "a node that stops or starts"),
+            "58030"
+                if plan.duration_ms("unavailable_timeout").is_some_and(|ms| ms < ELECTION_MS) =>
+            {
+                return None;
+            }
+            "40003" | "57P02" | "58030" => (met(Cause::Fault) || met(Cause::FailPoint), "a fault"),
+            "55P03" => {
+                (self.sql.contains("NOWAIT") || has_passed("lock_timeout"), "NOWAIT or a timeout")
+            }
+            "57014" => (has_passed("statement_timeout"), "a timeout"),
+            _ => return None,
+        };
+        (!is_present).then_some(cause)
+    }
+
+    fn only_frees_space(&self) -> bool {
+        let frees = |statement: &str| {
+            ["DELETE ", "TRUNCATE ", "DROP TABLE "]
+                .iter()
+                .any(|verb| statement.trim_start().starts_with(verb))
+        };
+        self.block_began_ms.is_none() && !self.is_eventual && self.sql.split(';').all(frees)
+    }
+}
+
+/// Whether a write was refused for lack of disk space.
+pub fn is_for_room(error: &Report) -> bool {
+    error.sqlstate == "53100" || (error.sqlstate == "53200" && error.message.contains("the disk"))
+}
