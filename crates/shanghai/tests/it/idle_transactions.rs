@@ -5,7 +5,7 @@ use crate::consistency::has_three_replicas;
 use testkit::simple_client::BlockingClient;
 use testkit::{NodeProcess, overtime, psql};
 
-const FLAGS: [&str; 2] = ["--gc-retention", "1s"];
+const FLAGS: [&str; 4] = ["--gc-retention", "1s", "--unavailable-timeout", "30s"];
 const TABLES: &str = "
     CREATE TABLE t (id int PRIMARY KEY, n int); CREATE INDEX ON t (n);
     INSERT INTO t SELECT g, 0 FROM generate_series(1, 9) g;
