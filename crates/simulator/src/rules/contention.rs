@@ -13,14 +13,16 @@ use crate::world::{World, sleep_ms};
 use core_domain::fail_points::FailPoint;
 use core_domain::{
     ConsistencyLevel, IsolationLevel, Key, KvError, KvResult, KvStore, KvTransaction, LockMode,
-    RangeAdmin, ReadAt, ReadWish, ScanOptions, Span, StatementMode, TableId, TxnOptions,
+    RangeAdmin, ReadAt, ReadWish, ScanOptions, Span, StatementMode, TableId, TxnId, TxnOptions,
     TxnSettings, Value, WaitPolicy,
 };
 use futures::future::join_all;
 use node::Components;
 use serde::{Deserialize, Serialize};
 use std::cell::Cell;
+use std::sync::Arc;
 use std::time::Duration;
+use transactions::{Group, RangeRequest};
 
 /// No catalog comes to this id.
 const TABLE: TableId = TableId { group: 1 << 30, number: 1 };
@@ -76,6 +78,8 @@ enum Action {
         isolation: IsolationLevel,
         defers_locks: bool,
         is_large: bool,
+        /// From its start until the leaders on its own node take it for dead.
+        expires_after_ms: Option<u64>,
         steps: Vec<Step>,
     },
     /// Of all rows.
@@ -197,7 +201,7 @@ impl Contention {
         let rows =
             written.iter().cycle().skip(dice.index(written.len())).take(dice.pick(&[1, 2, 2, 3]));
         steps.extend(rows.map(|row| Step::write(*row, dice)));
-        if dice.chance(15) {
+        if dice.chance(25) {
             steps.push(Step::Pause { ms: dice.scaled(1..=300) });
         }
         if dice.chance(15) {
@@ -213,6 +217,7 @@ impl Contention {
             ]),
             defers_locks: dice.chance(self.deferred_percent),
             is_large: dice.chance(self.large_percent),
+            expires_after_ms: dice.chance(25).then(|| dice.scaled(1..=self.wave_gap_ms / 2)),
             steps,
         }
     }
@@ -237,10 +242,10 @@ impl TimedAction {
 }
 
 impl Action {
-    async fn run(self, node: &Components) -> KvResult<()> {
+    async fn run(self, node: &'static Components) -> KvResult<()> {
         let (kv, table) = (&node.coordinator, Span::prefix(Key::table_prefix(TABLE)));
         match self {
-            Self::Transaction { isolation, defers_locks, is_large, steps } => {
+            Self::Transaction { isolation, defers_locks, is_large, expires_after_ms, steps } => {
                 let txn = kv.begin(TxnOptions { isolation, ..TxnOptions::default() }).await?;
                 let memory_bytes_max = is_large.then_some(LARGE_MEMORY_BYTES);
                 txn.configure(TxnSettings {
@@ -249,6 +254,9 @@ impl Action {
                     ..TxnSettings::default()
                 });
                 txn.begin_statement(StatementMode::Write).await?;
+                if let Some(after_ms) = expires_after_ms {
+                    tokio::spawn(expire_locks(node, txn.id(), after_ms));
+                }
                 for (number, step) in steps.into_iter().enumerate() {
                     step.run(&*txn, format!("{}.{number}", txn.id()).into()).await?;
                     txn.spill().await?;
@@ -282,7 +290,7 @@ impl Step {
     }
 
     fn write(row: u8, dice: &mut Dice) -> Self {
-        match dice.index(12) {
+        match dice.index(10) {
             0..=1 => Self::Lock(
                 row,
                 dice.pick(&[LockMode::KeyShare, LockMode::Share, LockMode::ForUpdate]),
@@ -320,6 +328,18 @@ impl Step {
                 Ok(())
             }
         }
+    }
+}
+
+async fn expire_locks(node: &Components, txn: TxnId, after_ms: u64) {
+    sleep_ms(after_ms).await;
+    for replica in node.store.groups_over(&Span::prefix(Key::table_prefix(TABLE))).0 {
+        // A follower refuses.
+        drop(
+            node.evaluator
+                .execute(&(replica as Arc<dyn Group>), RangeRequest::Release { txn })
+                .await,
+        );
     }
 }
 

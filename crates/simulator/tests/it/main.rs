@@ -1,5 +1,7 @@
 //! Runs the simulator as `make sim` does, on an unoptimized build.
 
+mod rules;
+
 use std::process::Command;
 
 /// Whether it has passed, and what it has printed.
