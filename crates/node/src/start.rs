@@ -257,7 +257,10 @@ impl Startup {
         );
         placement.leaders.place_leaders(Attraction::default(), probes);
         placement.place_replicas(knobs.placement.clone());
-        tokio::spawn(crate::placement::full_disk::watch(kv.coordinator.clone(), host.clone()));
+        tokio::spawn(crate::placement::full_disk::watch(
+            kv.coordinator.clone(),
+            self.parts.engine.clone(),
+        ));
         Ok(())
     }
 

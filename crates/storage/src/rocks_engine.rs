@@ -479,7 +479,7 @@ impl Engine for RocksEngine {
     }
 
     fn is_nearly_full(&self) -> bool {
-        !self.admits(Claim::Rows, 0)
+        self.lacks_room_for_rows()
     }
 
     fn has_room(&self, claim: Claim, bytes: u64) -> bool {

@@ -25,7 +25,7 @@ pub enum Claim {
     Garbage,
     /// New rows, and other data that stays, such as a backup.
     Rows,
-    /// The temporary file of a statement.
+    /// The temporary file of a statement, or the entries of a replica that its range can do without.
     Spill,
     /// The tombstones of a DELETE, or a Raft snapshot that replaces a replica's data.
     Deletion,
@@ -49,27 +49,23 @@ pub struct Space {
 impl Space {
     /// Whether `claim` may take `bytes` more. `ballast` is the present size of the ballast file.
     pub fn admits(self, claim: Claim, bytes: u64, ballast: u64) -> bool {
-        let (reserve, with_ballast) = (self.reserve(), self.available + ballast);
-        let (room, floor) = match claim {
-            Claim::Garbage => (self.available, 4 * reserve),
-            Claim::Rows => (self.available, reserve),
-            Claim::Spill => (self.available, reserve / 2),
-            Claim::Deletion => (with_ballast, reserve / 4 * 3),
-            Claim::Cleanup => (with_ballast, reserve / 2),
-            Claim::Compaction => (with_ballast, reserve / 8),
-            Claim::LogEntry => (with_ballast, reserve / 16),
+        let reserve = self.reserve();
+        let floor = match claim {
+            Claim::Garbage => 5 * reserve,
+            Claim::Rows => 2 * reserve,
+            Claim::Spill => reserve / 2 * 3,
+            Claim::Deletion => reserve / 4 * 3,
+            Claim::Cleanup => reserve / 2,
+            Claim::Compaction => reserve / 8,
+            Claim::LogEntry => reserve / 16,
         };
-        room >= floor + bytes
+        // The sum, so that what the ballast has given to a compaction is not open to rows afterwards.
+        self.available + ballast >= floor + bytes
     }
 
     /// Whether no more may be taken: `unwritten` bytes have yet to find room.
     pub fn is_nearly_full(self, unwritten: u64) -> bool {
-        !self.admits(Claim::Rows, unwritten, 0)
-    }
-
-    /// Whether half of the reserve is gone too.
-    pub fn is_exhausted(self) -> bool {
-        self.available < self.reserve() / 2
+        !self.admits(Claim::Rows, unwritten, self.reserve())
     }
 
     /// What new rows leave free. It is also the full size of the ballast.
@@ -101,6 +97,14 @@ pub fn space_of(dir: &Path) -> Option<Space> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn space_that_the_ballast_has_given_back_is_only_for_writes_that_make_room() {
+        let space = Space { total: 1 << 40, used: 0, available: RESERVE_BYTES_MAX };
+        let claims = [Claim::Rows, Claim::Spill, Claim::Deletion, Claim::Compaction];
+        assert_eq!(claims.map(|claim| space.admits(claim, 0, RESERVE_BYTES_MAX)), [true; 4]);
+        assert_eq!(claims.map(|claim| space.admits(claim, 0, 0)), [false, false, true, true]);
+    }
 
     #[test]
     fn a_directory_that_exists_has_room_and_another_has_none() {

@@ -1,21 +1,21 @@
 //! Watches the data directory's file system, so that the replicas here do not write its last bytes.
 //! It also watches for other nodes with full disks.
 
-use crate::config::Host;
 use query::TxnCoordinator;
 use std::sync::Arc;
 use std::time::Duration;
+use storage::{Claim, Engine};
 
 const INTERVAL: Duration = Duration::from_millis(250);
 
 /// Runs for as long as the node does.
-pub async fn watch(coordinator: Arc<TxnCoordinator>, host: Arc<dyn Host>) {
+pub async fn watch(coordinator: Arc<TxnCoordinator>, engine: Arc<dyn Engine>) {
     coordinator.placement().purge_logs_for_space();
     let mut was_exhausted = false;
     loop {
         tokio::time::sleep(INTERVAL).await;
         coordinator.placement().watch_full_peers();
-        let is_exhausted = host.disk_space().is_some_and(|space| space.is_exhausted());
+        let is_exhausted = !engine.has_room(Claim::Spill, 0);
         if is_exhausted || was_exhausted {
             coordinator.placement().spare_disk(is_exhausted);
         }

@@ -20,7 +20,7 @@ const PURGED_BYTES_MIN: u64 = 256 << 10;
 #[derive(Clone, Copy)]
 struct Seen {
     applied: LogSequenceNumber,
-    /// The range's largest size since a full node's replica has fallen behind.
+    /// The range's largest size while another node is full, since the last purge for that node.
     peak_bytes: u64,
     /// The last entry that the full nodes had.
     on_full_nodes: Option<LogSequenceNumber>,
@@ -84,11 +84,12 @@ impl Disks {
         before: Seen,
         now: &mut Seen,
     ) -> Option<LogSequenceNumber> {
-        let stuck_at = now.on_full_nodes.filter(|last| Some(*last) == before.on_full_nodes)?;
-        if stuck_at >= before.applied || replica.range() == SYSTEM_RANGE {
+        if self.full.is_empty() || replica.range() == SYSTEM_RANGE {
             return None;
         }
-        if now.peak_bytes >= before.peak_bytes / 2 {
+        let is_stuck = now.on_full_nodes == before.on_full_nodes
+            && now.on_full_nodes.is_some_and(|last| last < before.applied);
+        if !is_stuck || now.peak_bytes >= before.peak_bytes / 2 {
             now.peak_bytes = now.peak_bytes.max(before.peak_bytes);
             return None;
         }

@@ -11,6 +11,8 @@ use tokio::time::Instant;
 
 /// A snapshot does not announce its size, so each attempt takes room until it is refused.
 const SNAPSHOT_RETRY_INTERVAL: Duration = Duration::from_secs(10);
+/// Such a snapshot is no larger than an entry, and may be that of a range whose tables were dropped.
+const SMALL_BYTES_MAX: u64 = 2 << 20;
 
 /// A snapshot of which chunks come.
 pub(super) struct Arrival {
@@ -44,7 +46,9 @@ impl Store {
             return false;
         }
         let staged: u64 = arriving.values().map(|arrival| arrival.staged_bytes).sum();
-        if self.engine().has_room(Claim::Deletion, staged + 2 * bytes) {
+        let claim =
+            if staged + bytes <= SMALL_BYTES_MAX { Claim::LogEntry } else { Claim::Deletion };
+        if self.engine().has_room(claim, staged + 2 * bytes) {
             return true;
         }
         let refusal = Arrival { id, staged_bytes: 0, refused: Some(Instant::now()) };

@@ -32,6 +32,8 @@ const PASS_ORDER: [Cf; 5] = [Cf::Raft, Cf::Local, Cf::Lock, Cf::Txn, Cf::Data];
 pub(super) struct LowSpace {
     /// Whether the last check found no room for garbage.
     is_low: AtomicBool,
+    /// Whether the last check found none for rows.
+    is_full: AtomicBool,
     are_compactions_paused: AtomicBool,
     deletions: Mutex<Deletions>,
     passes: Mutex<Passes>,
@@ -105,6 +107,15 @@ impl RocksEngine {
             | Claim::Compaction => 0,
         };
         gate.has_room(claim, bytes + unwritten)
+    }
+
+    /// A full disk stays so until it has some room to spare, or each flush would move leaderships back and forth.
+    pub(super) fn lacks_room_for_rows(&self) -> bool {
+        let was_full = self.low_space.is_full.load(Ordering::Relaxed);
+        let margin = if was_full { self.opener.limits.reserve_bytes / 4 } else { 0 };
+        let is_full = !self.admits(Claim::Rows, margin);
+        self.low_space.is_full.store(is_full, Ordering::Relaxed);
+        is_full
     }
 
     /// A compaction writes its output before its input goes. The largest is that of level 0, which cannot be divided.

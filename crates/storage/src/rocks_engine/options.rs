@@ -39,6 +39,8 @@ pub(super) fn database_options(options: &RocksOptions) -> Options {
     db.set_db_write_buffer_size(options.memtable_bytes_max);
     db.set_max_open_files(options.open_files_max);
     db.set_max_background_jobs(options.background_jobs);
+    // It may still grow to six times its live records. The default lets it take 1 GB of any disk.
+    db.set_max_manifest_file_size(1 << 20);
     db.set_manifest_preallocation_size(options.scaled(MANIFEST_PREALLOCATION_BYTES) as usize);
     db.set_bytes_per_sync(1 << 20);
     db.set_log_level(LogLevel::Warn);

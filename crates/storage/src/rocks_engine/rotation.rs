@@ -15,9 +15,9 @@ use std::ffi::CStr;
 /// With these options, the next change of the set of files begins a new manifest.
 const NEW_MANIFEST: [(&CStr, &CStr); 2] =
     [(c"max_manifest_file_size", c"1"), (c"max_manifest_space_amp_pct", c"0")];
-/// RocksDB's defaults.
+/// As the database was opened.
 const SAME_MANIFEST: [(&CStr, &CStr); 2] =
-    [(c"max_manifest_file_size", c"1073741824"), (c"max_manifest_space_amp_pct", c"500")];
+    [(c"max_manifest_file_size", c"1048576"), (c"max_manifest_space_amp_pct", c"500")];
 
 /// One step of a rotation.
 #[derive(Debug)]
