@@ -43,8 +43,7 @@ fn check(nodes: usize, load: fn(&mut Site)) {
 
 fn random_keys(site: &mut Site) {
     site.run(TABLE);
-    let taken = site
-        .fill("INSERT INTO t (body) SELECT gen_random_bytes(1000) FROM generate_series(1, 1000)");
+    let taken = site.fill("INSERT INTO t (body) SELECT noise(1) FROM generate_series(1, 1000)");
     assert!(u64::from(taken) * 1_000_000 > small_bytes() / 3, "only {taken} MB fit");
     assert_eq!(site.run("DELETE FROM t"), format!("DELETE {}", taken * 1000));
 }

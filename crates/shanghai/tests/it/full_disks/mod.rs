@@ -10,7 +10,7 @@ use storage::{Cf, Engine, EngineReader, RocksEngine, RocksOptions, WriteBatch};
 
 #[test]
 fn a_node_starts_again_and_again_on_a_disk_without_a_free_byte() {
-    let mut site = Site::start(&[small_bytes()]);
+    let mut site = Site::start(&[1 << 30]);
     site.run(TABLE);
     site.run(INSERT);
     for left in (97..100).rev() {
@@ -67,34 +67,31 @@ fn a_write_waits_for_space_when_the_ballast_is_gone_too() {
 
 #[test]
 fn spills_and_backups_leave_the_reserve_alone() {
-    let mut site = Site::start(&[small_bytes()]);
+    let mut site = Site::start(&[1 << 30]);
     let (dir, elsewhere) = (site.nodes[0].data_dir(), crate::backups::Folder::new());
     let filler = std::fs::File::options().write(true).open(site.occupy()).unwrap();
     let reserve = storage::space_of(&dir).unwrap().reserve();
-    filler.set_len(filler.metadata().unwrap().len() - reserve / 4 * 3).unwrap();
+    filler.set_len(filler.metadata().unwrap().len() - reserve / 2 - (4 << 20)).unwrap();
 
     let refusal = site.ask(&format!("BACKUP INTO 'file://{}/backups'", dir.display())).unwrap_err();
     assert!(refusal.contains("no space left on device"), "{refusal}");
     site.run(&format!("BACKUP INTO '{}'", elsewhere.url));
     site.run("ALTER SYSTEM SET query_memory = '16MB'");
-    let sort = format!(
-        "SELECT length(b) FROM (SELECT gen_random_bytes(1000) AS b FROM generate_series(1, {0}) ORDER BY 1 OFFSET {0}) s",
-        small_bytes() / 6000
-    );
-    let refusal = site.ask(&sort).unwrap_err();
+    let sort = "SELECT length(b) FROM (SELECT noise(1) AS b FROM generate_series(1, 24000) ORDER BY 1 OFFSET 23999) s";
+    let refusal = site.ask(sort).unwrap_err();
     assert!(refusal.starts_with("ERROR 53100"), "{refusal}");
 
     site.restart();
     filler.set_len(0).unwrap();
     site.assert_recovers();
-    site.run(&sort);
+    assert_eq!(site.run(sort), "1000");
 }
 
 #[test]
 fn a_paused_replica_gets_its_space_back_after_a_drop() {
     let mut site = Site::start(&[4 << 30, 4 << 30, small_bytes()]);
     site.run(TABLE);
-    for _ in 0..small_bytes() / 800_000 {
+    for _ in 0..small_bytes() / 700_000 {
         site.run(INSERT);
     }
     site.nodes[2].wait_for_log("pausing the replicas");
@@ -107,7 +104,7 @@ fn a_delete_that_does_not_fit_is_refused_and_smaller_ones_work() {
     let mut site = Site::start(&[small_bytes()]);
     // A tombstone is as large as such a row.
     site.run("CREATE TABLE t (id bytea PRIMARY KEY)");
-    site.fill("INSERT INTO t SELECT noise(2) FROM generate_series(1, 400)");
+    site.fill("INSERT INTO t SELECT gen_random_bytes(8) || noise(2) FROM generate_series(1, 400)");
     let refusal = site.ask("DELETE FROM t").unwrap_err();
     assert!(refusal.contains("delete fewer rows at a time"), "{refusal}");
     let some = "DELETE FROM t WHERE id < '\\x04'";

@@ -11,16 +11,16 @@ use testkit::{NodeProcess, overtime};
 
 const TIMEOUT: Duration = Duration::from_secs(180);
 /// Refusals in a row after which a disk counts as full. After fewer, a compaction often makes room again.
-const REFUSALS: u32 = 8;
+const REFUSALS: u32 = 6;
 const PAUSE: Duration = Duration::from_millis(500);
-/// `noise(n)` is `n` kB that do not compress.
+/// In a statement, `noise(n)` is up to 200 kB that hardly compress. An unoptimized node is slow to make new random bytes.
+const NOISE: &str = "substr((SELECT bytes FROM pool), 1 + (random() * 100000)::int, 1000 * ";
 const SETUP: &str = "CREATE EXTENSION pgcrypto; CREATE EXTENSION vector;
-    CREATE FUNCTION noise(n int) RETURNS bytea VOLATILE LANGUAGE sql
-        AS $$ SELECT string_agg(gen_random_bytes(1000), '') FROM generate_series(1, n) $$;
+    CREATE TABLE pool AS SELECT string_agg(gen_random_bytes(1000), '') AS bytes FROM generate_series(1, 300);
     CREATE TABLE kept AS SELECT generate_series(1, 100) AS n";
 
 pub fn small_bytes() -> u64 {
-    if soak() { 400 << 20 } else { 160 << 20 }
+    if soak() { 400 << 20 } else { 128 << 20 }
 }
 
 pub struct Site {
@@ -33,8 +33,10 @@ impl Site {
     pub fn start(disk_bytes: &[u64]) -> Self {
         let mount = if disk_bytes.len() == 1 { Disk::mount } else { Disk::mount_in_memory };
         let (mut nodes, mut disks) = (Vec::new(), Vec::new());
+        // On a busy machine, it would hold back the load.
+        let flags = [&STEADY[..], &["-c", "admission_control=off"]].concat();
         for bytes in disk_bytes {
-            let node = NodeProcess::new(binary(), Vec::new(), &STEADY);
+            let node = NodeProcess::new(binary(), Vec::new(), &flags);
             disks.push(mount(&node.data_dir(), *bytes));
             nodes.push(node);
         }
@@ -58,6 +60,7 @@ impl Site {
     /// The first line of the answer, or the error. A full node transfers its leaderships, so this repeats after 40001, as any
     /// client must.
     pub fn ask(&self, sql: &str) -> Result<String, String> {
+        let sql = &sql.replace("noise(", NOISE);
         loop {
             let lines = self.connect().query(sql).unwrap_or_else(|error| panic!("{sql}: {error}"));
             match lines.iter().find(|line| line.starts_with("ERROR") || line.starts_with("FATAL")) {
