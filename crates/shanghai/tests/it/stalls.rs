@@ -61,7 +61,6 @@ fn a_locked_row_stalls_only_the_provisional_writes_that_depend_on_it() {
         CREATE TABLE child (id int PRIMARY KEY REFERENCES parent) WITH (conflict_resolution = last_write_wins);
         INSERT INTO t SELECT generate_series(1, 5), 0");
     for server in [&second, &third] {
-        // The node may not have heard of the table yet.
         until(server, "SELECT count(*) FROM t", "5");
         overtime::blocking_until(|| {
             let seen = eventually(server, &["SELECT count(*) FROM t", "SHOW last_guarantee"]);
