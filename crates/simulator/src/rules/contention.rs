@@ -13,8 +13,8 @@ use crate::world::{World, sleep_ms};
 use core_domain::fail_points::FailPoint;
 use core_domain::{
     ConsistencyLevel, IsolationLevel, Key, KvError, KvResult, KvStore, KvTransaction, LockMode,
-    RangeAdmin, ReadAt, ReadWish, ScanOptions, Span, StatementMode, TableId, TxnId, TxnOptions,
-    TxnSettings, Value, WaitPolicy,
+    RangeAdmin, ReadAt, ReadSpan, ReadWish, ScanOptions, Span, StatementMode, TableId, TxnId,
+    TxnOptions, TxnSettings, Value, WaitPolicy,
 };
 use futures::future::join_all;
 use node::Components;
@@ -29,16 +29,18 @@ const TABLE: TableId = TableId { group: 1 << 30, number: 1 };
 const ROWS: u8 = 12;
 const FIRST_SPLITS: [u8; 2] = [4, 8];
 const WAVES: u64 = 8;
+const WAVE_GAP_MS_MIN: u64 = 100;
 const LOCK_WAIT: WaitPolicy = WaitPolicy::Wait(Some(Duration::from_millis(150)));
 const ACTION_TIMEOUT: Duration = Duration::from_secs(4);
 /// One locked write is more than this.
 const LARGE_MEMORY_BYTES: u64 = 300;
 
-/// Recovery, lost locks and pushes of asynchronous commits need these. Each is in every other seed.
+/// Recovery, lost locks and pushes need these. Each is in every other seed.
 const COMMON_HAZARDS: &[(FailPoint, Option<&str>)] = &[
     (FailPoint::WriterPresumedDead, None),
     (FailPoint::HoldersPresumedDead, None),
     (FailPoint::RequestDelayed, Some("prewrite")),
+    (FailPoint::RequestDelayed, Some("commit primary")),
 ];
 
 /// Each widens one window of a commit. A seed takes a few, because all together would leave little progress.
@@ -84,6 +86,8 @@ enum Action {
     },
     /// Of all rows.
     Read(ConsistencyLevel),
+    /// Validates two rows that it has not read, and so pushes their writers instead of waiting for them.
+    Validate(u8),
     Split(u8),
     Unsplit,
     /// Moves the leader of that row's range to this node.
@@ -131,7 +135,7 @@ impl Workload for Contention {
         }
         Some(Self {
             hazards,
-            wave_gap_ms: 100 + 6 * round_ms,
+            wave_gap_ms: WAVE_GAP_MS_MIN + 6 * round_ms,
             large_percent: dice.pick(&[0, 10, 40]),
             deferred_percent: dice.pick(&[0, 20, 60]),
             is_split: Cell::new(false),
@@ -175,6 +179,10 @@ impl Contention {
         }
         let spread_ms = self.wave_gap_ms / dice.pick(&[3, 20, 100]);
         let mut timed: Vec<_> = actions.into_iter().map(|action| (spread_ms, action)).collect();
+        let commit_ms = spread_ms + self.wave_gap_ms.saturating_sub(WAVE_GAP_MS_MIN);
+        timed.extend(
+            (0..dice.pick(&[0, 6])).map(|_| (commit_ms, Action::Validate(dice.pick(&rows)))),
+        );
         // A reader that meets the intents may begin their recovery.
         timed.push((
             self.wave_gap_ms / 3,
@@ -268,6 +276,12 @@ impl Action {
                 let wish = ReadWish { level, ..ReadWish::default() };
                 txn.begin_statement(StatementMode::Read(&wish, &[table])).await?;
                 txn.multi_get(&Vec::from_iter((0..ROWS).map(key)), ReadAt::Snapshot).await?;
+            }
+            Self::Validate(row) => {
+                let txn = kv.begin(TxnOptions::default()).await?;
+                let since = txn.begin_statement(StatementMode::Write).await?;
+                txn.require_unchanged(ReadSpan { span: Span::new(key(row), key(row + 2)), since });
+                txn.commit().await?;
             }
             // These are refused while the range changes otherwise.
             Self::Split(row) => drop(kv.split_at(&key(row)).await),

@@ -32,7 +32,7 @@ fn a_planted_bug_is_reported_with_its_rule() {
         ("ReadsRaiseNothing", 1),
         ("RollbackLeavesNoMarker", 4),
         ("ValidationRaisesNothing", 5),
-        ("TwoPhaseCommitIgnoresPushes", 5),
+        ("ClosesOverFlights", 18),
     ] {
         let (has_passed, printed) = simulator(&format!("{search} --plant {bug}"));
         assert!(!has_passed && printed.contains(&format!("in rule {rule}:")), "{bug}: {printed}");
