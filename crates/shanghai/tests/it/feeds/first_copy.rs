@@ -38,6 +38,7 @@ fn a_table_that_changes_before_its_turn_gets_a_new_snapshot() {
         let to = node.server().with_database(name);
         psql(&from, &format!("create schema parts; {TABLES}; {ROWS}"));
         psql(&to, &format!("create schema parts; {TABLES}; alter table widened add c text"));
+        psql(&to, "alter table renamed drop a, add a text");
         psql(
             &from,
             "create publication p for tables in schema public with (publish_via_partition_root)",
@@ -75,8 +76,9 @@ fn tables_without_sent_columns_go_both_ways() {
         psql(&to, &format!("{SCHEMA}; create table narrow (id serial, note text)"));
         subscribe(&to, &from, "");
         let mut last = to.clone();
-        // PostgreSQL 15 cannot subscribe to a table without columns.
+        // PostgreSQL 15 cannot subscribe to a table without columns, nor 18 to one with only generated columns.
         if matches!(major, Major::V18) {
+            psql(&to, "drop publication p; create publication p for table bare, narrow");
             psql(&from, "create database onward");
             last = from.with_database("onward");
             psql(&last, &format!("{SCHEMA}; create table narrow (id int, note text)"));
@@ -85,10 +87,10 @@ fn tables_without_sent_columns_go_both_ways() {
                 &format!("create subscription onward connection '{}' publication p", to.url()),
             );
         }
-        let rows =
-            "select count(*) from bare; select sum(a) from computed; table narrow order by 1";
-        until(&last, rows, "2\n1\n1|");
+        let rows = "select count(*) from bare; table narrow order by 1";
+        until(&last, rows, "2\n1|");
         psql(&from, &format!("{INSERTS}; delete from bare where ctid = '(0,1)'"));
-        until(&last, rows, "3\n2\n1|\n2|");
+        until(&last, rows, "3\n1|\n2|");
+        until(&to, "table computed", "1\n1");
     }
 }

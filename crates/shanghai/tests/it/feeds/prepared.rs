@@ -17,20 +17,16 @@ fn the_change_log_does_not_count_toward_the_size_of_a_prepared_transaction() {
     let server = node.server();
     psql(&server, TABLES);
     psql(&server, &create_slot("s"));
-    let insert = |rows| {
-        format!(
-            "insert into keyed select -n, repeat('y', 100000) from generate_series(1, {rows}) n"
-        )
-    };
+    let insert = "insert into keyed select -n, repeat('y', 100000) from generate_series(1, 20) n";
     refused(&server, &prepare("update keyed set v = v || '!'", "large"), "54000");
     // Its log alone is more than a transaction buffers before it spills.
     psql(&server, &prepare("delete from whole", "undone"));
     psql(&server, "rollback prepared 'undone'");
     let transactions = [
-        ("delete from keyed".to_owned(), "D", 40),
-        (insert(9), "I", 9),
-        ("update whole set v = v || '!' where id > 200".to_owned(), "U", 20),
-        ("delete from whole where id <= 40".to_owned(), "D", 40),
+        ("delete from keyed", "D", 40),
+        (insert, "I", 20),
+        ("update whole set v = v || '!' where id > 200", "U", 20),
+        ("delete from whole where id <= 40", "D", 40),
     ];
     for (at, (sql, ..)) in transactions.iter().enumerate() {
         psql(&server, &prepare(sql, &at.to_string()));
