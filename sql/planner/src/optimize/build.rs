@@ -52,6 +52,20 @@ impl Builder<'_> {
                 let rows = self.system_rows(scan, Some(key), &[]);
                 self.filter(rows, conjuncts.clone(), 1.0)
             }
+            Logical::Filter { input, conjuncts }
+                if self.loops > 0
+                    && let Some(scan) = SystemScan::of(node)
+                    && let (fixed @ [_, ..], rest @ [_, ..]) =
+                        conjuncts.split_at(scan.fixed_conjuncts()) =>
+            {
+                let [first, second] = [fixed, rest]
+                    .map(|part| self.estimator.selectivity(part, &|col| input.own.contains(&col)));
+                let kept = self.once(|own| {
+                    let rows = own.system_rows(scan, None, &[]);
+                    Ok(own.filter(rows, fixed.to_vec(), first))
+                })?;
+                self.filter(kept, rest.to_vec(), second)
+            }
             Logical::Virtual { table, ordinals, cols } => self.system_rows(
                 SystemScan { table: *table, ordinals, cols, conjuncts: &[] },
                 None,

@@ -51,6 +51,13 @@ impl<'t> SystemScan<'t> {
         self.key(equalities).filter(|_| can_be_joined).map(|_| estimate(KEY_ROWS))
     }
 
+    /// How many of its first conditions compare one of its columns with a constant. A subquery tests those only once: pg_dump
+    /// searches `pg_cast` so for each function.
+    pub fn fixed_conjuncts(&self) -> usize {
+        let is_fixed = |own: &&Expr| matches!(own.as_comparison(), Some((_, Expr::Column { index, .. }, Expr::Const(..))) if self.cols.contains(index));
+        self.conjuncts.iter().take_while(is_fixed).count()
+    }
+
     fn values_of(&self, col: Col, condition: &Expr) -> Option<Vec<Expr>> {
         let is_key = |expr: &Expr| key_column(expr) == Some(col);
         let values = match (condition, condition.as_comparison()) {
