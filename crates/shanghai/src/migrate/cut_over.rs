@@ -1,29 +1,23 @@
 //! The switch. All that can be done beforehand is, so that writes pause only for the last changes and the sequences.
 
-use super::source::{Stage, USER_RELATIONS, detach, drop_slot, publish_all};
-use super::{Move, parse_url, say};
-use anyhow::{Result, ensure};
+use super::source::Stage;
+use super::tables::{Table, USER_RELATIONS, tables_where};
+use super::{Move, say};
+use anyhow::{Result, bail, ensure};
 use pgstream::literal;
-use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
-/// The source then takes writes again.
-const PAUSE_MAX: Duration = Duration::from_secs(20);
+/// Of each wait within the pause. The source then takes writes again.
+pub(super) const PAUSE_MAX: Duration = Duration::from_secs(20);
 
 impl Move<'_> {
     pub(super) async fn cut_over(&mut self) -> Result<()> {
-        if self.state().await?.map(|state| state.schema_digest) != Some(self.schema_digest().await?)
-        {
-            say(
-                "The source's schema has changed since the move began. Shanghai has only the changes that you made there too.",
-            );
-        }
         self.refresh_views().await?;
-        self.remove_way_back().await?;
+        self.refuse_other_writers().await?;
+        self.compare_changes().await?;
         if self.options.stream_back {
             self.prepare_way_back().await?;
         }
-        self.check_coverage().await?;
         self.catch_up().await?;
         let began = Instant::now();
         if let Err(error) = self.pause().await {
@@ -42,104 +36,52 @@ impl Move<'_> {
 
     pub(super) async fn finish_cut_over(&mut self) -> Result<()> {
         say("Point the application at Shanghai now. The source is read-only.");
-        if self.has_way_back().await? {
-            self.source.query(&format!("ALTER SUBSCRIPTION {}_back ENABLE", self.name)).await?;
-            say(format!(
-                "The source follows Shanghai through its subscription {}_back.",
-                self.name
-            ));
-        }
+        // First, or the rows of the way back would come round again.
+        self.unsubscribe().await?;
+        self.start_way_back().await?;
         self.unpublish().await
-    }
-
-    pub(super) async fn has_way_back(&mut self) -> Result<bool> {
-        Ok(!self
-            .source
-            .query(&format!("SELECT FROM pg_subscription WHERE subname = '{}_back'", self.name))
-            .await?
-            .is_empty())
-    }
-
-    /// That of a cut-over which did not get to its end.
-    pub(super) async fn remove_way_back(&mut self) -> Result<()> {
-        let back = format!("{}_back", self.name);
-        if self.has_way_back().await? {
-            detach(&mut self.source, &back).await?;
-        }
-        drop_slot(&mut self.target, &back).await?;
-        self.target.query(&format!("DROP PUBLICATION IF EXISTS {back}")).await?;
-        Ok(())
-    }
-
-    async fn prepare_way_back(&mut self) -> Result<()> {
-        let back = format!("{}_back", self.name);
-        publish_all(&mut self.target, &back).await?;
-        let url = self.options.to_for_source.as_ref().unwrap_or(&self.options.to);
-        let connection = literal(&parse_url(url)?.to_secret_string());
-        self.source.query(&format!("CREATE SUBSCRIPTION {back} CONNECTION {connection} PUBLICATION {back} WITH (copy_data = false, enabled = false)")).await?;
-        Ok(())
     }
 
     async fn pause(&mut self) -> Result<()> {
         self.set_stage(Stage::Paused).await?;
         self.fence_tables().await?;
-        self.check_coverage().await?;
+        self.refuse_other_writers().await?;
+        let prepared = "SELECT FROM pg_prepared_xacts WHERE database = current_database()";
+        ensure!(
+            self.source.query(prepared).await?.is_empty(),
+            "the source has a prepared transaction: end it"
+        );
         let position = self.source_position().await?;
+        if let Some(table) = self.unfollowed_table().await? {
+            bail!("{table} has changed on the source during the cut-over: run this command again");
+        }
+        ensure!(
+            self.is_source_as_compared().await?,
+            "the source's schema, roles or large objects have changed during the cut-over: run this command again"
+        );
+        self.await_position(&position, Some(PAUSE_MAX)).await?;
+        self.compare_in_pause().await?;
+        // After the last change, which may be a TRUNCATE that restarts a sequence.
         self.set_sequences().await?;
-        self.await_position(&position, PAUSE_MAX).await?;
-        self.alter_subscription("DISABLE").await?;
         if self.options.stream_back {
-            // The source has what was written so far.
-            self.target
-                .query(&format!(
-                    "SELECT pg_replication_slot_advance('{}_back', pg_current_wal_lsn())",
-                    self.name
-                ))
-                .await?;
+            self.position_way_back().await?;
         }
         Ok(())
     }
 
-    /// Whether the subscription gets all that is written on the source.
-    async fn check_coverage(&mut self) -> Result<()> {
+    async fn refuse_other_writers(&mut self) -> Result<()> {
         let others = "SELECT FROM pg_subscription JOIN pg_database d ON d.oid = subdbid WHERE subenabled AND datname = current_database()";
         ensure!(
             self.source.query(others).await?.is_empty(),
             "the source has a subscription that would go on writing: disable it"
         );
-        let subscribed = format!(
-            "SELECT srrelid::regclass FROM pg_subscription_rel JOIN pg_subscription s ON s.oid = srsubid WHERE subname = '{}'",
-            self.name
-        );
-        let subscribed: HashSet<_> =
-            self.target.query(&subscribed).await?.into_iter().map(|row| row.0).collect();
-        for table in self
-            .source
-            .query(&format!(
-                "SELECT relid::regclass FROM pg_get_publication_tables('{}')",
-                self.name
-            ))
-            .await?
-        {
-            ensure!(
-                subscribed.contains(&table.0),
-                "{} is new: create it on Shanghai too, and run this command again",
-                table.text(0)
-            );
-        }
         Ok(())
     }
+
     async fn set_sequences(&mut self) -> Result<()> {
-        let names = self
-            .source
-            .query(&format!("SELECT c.oid::regclass FROM {USER_RELATIONS} AND relkind = 'S'"))
-            .await?;
-        let reads = names.iter().map(|name| {
-            format!(
-                "SELECT {}, last_value, is_called FROM {};",
-                literal(name.text(0)),
-                name.text(0)
-            )
+        let sequences = tables_where(&mut self.source, "relkind = 'S'").await?;
+        let reads = sequences.iter().map(|own| {
+            format!("SELECT {}, last_value, is_called FROM {};", literal(&own.sql()), own.sql())
         });
         let states = self.source.query(&reads.collect::<String>()).await?;
         let writes = states.iter().map(|state| {
@@ -152,18 +94,15 @@ impl Move<'_> {
 
     /// The rows of materialized views are not published. The dump has created each after those that it reads.
     async fn refresh_views(&mut self) -> Result<()> {
-        let views = format!("SELECT c.oid::regclass FROM {USER_RELATIONS} AND relkind = 'm'");
-        let populated = self.source.query(&format!("{views} AND relispopulated")).await?;
-        for view in self
-            .target
-            .query(&format!("{views} ORDER BY c.oid"))
-            .await?
-            .iter()
-            .filter(|view| populated.contains(view))
-        {
+        let populated = tables_where(&mut self.source, "relkind = 'm' AND relispopulated").await?;
+        let views = format!(
+            "SELECT nspname, relname FROM {USER_RELATIONS} AND relkind = 'm' ORDER BY c.oid"
+        );
+        let views = self.target.query(&views).await?;
+        for view in views.iter().map(Table::of).filter(|view| populated.contains(view)) {
             let settings = "SET LOCAL search_path = public; SET LOCAL row_security = on";
             self.target
-                .query(&format!("{settings}; REFRESH MATERIALIZED VIEW {}", view.text(0)))
+                .query(&format!("{settings}; REFRESH MATERIALIZED VIEW {}", view.sql()))
                 .await?;
         }
         Ok(())

@@ -1,20 +1,101 @@
-//! The source's roles and schema as statements, from PostgreSQL's own tools.
+//! Roles and schemas as statements, from PostgreSQL's own tools.
 
+use super::publication::GUARD;
+use super::source::FENCE;
+use super::tables::Table;
 use super::{Options, parse_url};
 use anyhow::{Context, Result, ensure};
+use pgstream::ConnInfo;
 use planner::{Tok, Token};
 use std::collections::HashSet;
 
-/// Those that create the roles which are not among the `existing` ones, and all memberships.
-pub(super) async fn roles(options: &Options, existing: &HashSet<String>) -> Result<Vec<String>> {
-    let database =
-        format!("--database={}", parse_url(&options.from)?.get("dbname").unwrap_or("postgres"));
-    let script = match run(options, "pg_dumpall", &["--roles-only", &database]).await {
+/// What pg_dump reports when a schema change or a restart gets in its way. It gives no SQLSTATE.
+const PASSING_FAILURES: [&str; 7] = [
+    "LOCK TABLE",
+    "cache lookup failed",
+    "could not open relation",
+    "server closed the connection",
+    "terminating connection",
+    "Connection refused",
+    "the database system is",
+];
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Statement {
+    /// Up to the database's name, if the statement has that.
+    start: String,
+    after_database: Option<String>,
+    pub kind: Kind,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Kind {
+    /// Of the session that loads the dump.
+    Setting,
+    CreateDatabase,
+    ReplicaIdentity(Table),
+    Definition,
+}
+
+impl Statement {
+    /// For the quoted `database`.
+    pub fn sql(&self, database: &str) -> String {
+        match &self.after_database {
+            Some(rest) => format!("{} {database} {rest}", self.start),
+            None => self.start.clone(),
+        }
+    }
+
+    /// Its text up to the first literal, which may be a password.
+    pub fn public_text(&self) -> String {
+        self.sql("...").split('\'').next().unwrap_or_default().to_owned()
+    }
+
+    /// When a table or a column is renamed, the generated name of its NOT NULL stays in PostgreSQL, and follows in Shanghai.
+    pub fn without_not_null_names(&self) -> Self {
+        let (mut plain, tokens) =
+            (self.clone(), planner::tokenize(&self.start).unwrap_or_default());
+        let is_generated =
+            |name: &str| name.trim_end_matches(char::is_numeric).ends_with("_not_null");
+        for own in tokens.windows(3).rev() {
+            if is_word(own, 0, "constraint")
+                && name_at(own, 1).is_some_and(is_generated)
+                && is_word(own, 2, "not")
+            {
+                plain.start.replace_range(own[0].start..own[2].start, "");
+            }
+        }
+        plain
+    }
+
+    fn new(script: &str, tokens: &[Token]) -> Self {
+        let words = Vec::from_iter((0..8).map(|at| name_at(tokens, at).unwrap_or_default()));
+        let kind = match words[..] {
+            ["set" | "select", ..] => Kind::Setting,
+            ["create", "database", ..] => Kind::CreateDatabase,
+            ["alter", "table", "only", schema, _, name, "replica", "identity"] => {
+                Kind::ReplicaIdentity(Table { schema: schema.to_owned(), name: name.to_owned() })
+            }
+            _ => Kind::Definition,
+        };
+        let at = database_name_at(tokens);
+        Self {
+            start: text(script, &tokens[..at.unwrap_or(tokens.len())]).to_owned(),
+            after_database: at.map(|at| text(script, &tokens[at + 1..]).to_owned()),
+            kind,
+        }
+    }
+}
+
+/// Those that create the source's roles which are not among the `existing` ones, and all memberships.
+pub(super) async fn roles(options: &Options, existing: &HashSet<String>) -> Result<Vec<Statement>> {
+    let info = parse_url(&options.from)?;
+    let database = format!("--database={}", info.get("dbname").unwrap_or("postgres"));
+    let arguments = ["--roles-only", &database, "--no-role-passwords"];
+    let script = match run(options, &info, "pg_dumpall", &arguments[..2]).await {
         Ok(script) => script,
         Err(_) => {
-            let script =
-                run(options, "pg_dumpall", &["--roles-only", &database, "--no-role-passwords"])
-                    .await?;
+            let script = run(options, &info, "pg_dumpall", &arguments).await?;
             super::say(
                 "The source does not show its roles' passwords. Set them on Shanghai before the cut-over.",
             );
@@ -25,11 +106,21 @@ pub(super) async fn roles(options: &Options, existing: &HashSet<String>) -> Resu
     let wanted = statements(&tokens).filter(|own| {
         !(is_word(own, 1, "role") && name_at(own, 2).is_some_and(|name| existing.contains(name)))
     });
-    Ok(wanted.map(|own| text(&script, own).to_owned()).collect())
+    Ok(wanted.map(|own| Statement::new(&script, own)).collect())
 }
 
-/// Those about the database itself, such as its settings and privileges, name the quoted `database` instead.
-pub(super) async fn schema(options: &Options, database: &str) -> Result<Vec<String>> {
+pub(super) async fn source_schema(options: &Options) -> Result<Vec<Statement>> {
+    let info = super::connection::paused_source(options)?;
+    // pg_dump locks one table after the other. It gives up before a deadlock would end the application's transaction.
+    schema(options, &info, &["--lock-wait-timeout=700"]).await
+}
+
+/// With the database's own settings and privileges, and without what the move has created.
+pub(super) async fn schema(
+    options: &Options,
+    info: &ConnInfo,
+    more: &[&str],
+) -> Result<Vec<Statement>> {
     let arguments = [
         "--schema-only",
         "--create",
@@ -37,17 +128,11 @@ pub(super) async fn schema(options: &Options, database: &str) -> Result<Vec<Stri
         "--no-subscriptions",
         "--no-tablespaces",
     ];
-    let script = run(options, "pg_dump", &arguments).await?;
+    let script = run(options, info, "pg_dump", &[&arguments[..], more].concat()).await?;
     let tokens = planner::tokenize(&script)?;
-    let wanted = statements(&tokens)
-        .filter(|own| !(is_word(own, 0, "create") && is_word(own, 1, "database")));
-    let renamed = wanted.map(|own| match database_name_at(own) {
-        Some(at) => {
-            format!("{} {database} {}", text(&script, &own[..at]), text(&script, &own[at + 1..]))
-        }
-        None => text(&script, own).to_owned(),
-    });
-    Ok(renamed.collect())
+    let is_of_move = |token: &Token| matches!(&token.tok, Tok::Word(word) if word == FENCE || word.starts_with(GUARD));
+    let wanted = statements(&tokens).filter(|own| !own.iter().any(is_of_move));
+    Ok(wanted.map(|own| Statement::new(&script, own)).collect())
 }
 
 fn service_file(key_password: &str) -> Result<tempfile::NamedTempFile> {
@@ -57,10 +142,16 @@ fn service_file(key_password: &str) -> Result<tempfile::NamedTempFile> {
     Ok(file)
 }
 
-async fn run(options: &Options, program: &str, arguments: &[&str]) -> Result<String> {
-    let info = parse_url(&options.from)?;
+async fn run(
+    options: &Options,
+    info: &ConnInfo,
+    program: &str,
+    arguments: &[&str],
+) -> Result<String> {
+    let (url, info) = (info.to_secret_string(), info.clone());
     let mut command =
         tokio::process::Command::new(options.pg_bin.clone().unwrap_or_default().join(program));
+    command.kill_on_drop(true).env("LC_ALL", "C");
     // Other users can read a command's arguments.
     command.envs(info.get("password").map(|password| ("PGPASSWORD", password)));
     command.args(arguments).args(["--encoding=UTF8", "--no-password", "--dbname"]);
@@ -75,14 +166,13 @@ async fn run(options: &Options, program: &str, arguments: &[&str]) -> Result<Str
         format!("cannot run {program}: install PostgreSQL's client, or give --pg-bin")
     })?;
     if !output.status.success() {
-        // If the source is away, this error makes the command try again.
-        super::connect(&options.from, pgstream::Mode::Sql).await?;
+        // If the server is away, this error makes the command try again.
+        super::connect(&url, pgstream::Mode::Sql).await?;
+        let report = super::printable(String::from_utf8_lossy(&output.stderr).trim());
+        let may_pass = PASSING_FAILURES.iter().any(|own| report.contains(own));
+        ensure!(may_pass && !report.contains("permission denied"), "{report}");
+        return Err(super::start_over(report));
     }
-    ensure!(
-        output.status.success(),
-        "{}",
-        super::printable(String::from_utf8_lossy(&output.stderr).trim())
-    );
     let is_for_psql = |line: &&str| {
         ["\\connect ", "\\encoding ", "\\restrict ", "\\unrestrict "]
             .iter()
@@ -112,7 +202,7 @@ fn statements(tokens: &[Token]) -> impl Iterator<Item = &[Token]> {
 fn database_name_at(statement: &[Token]) -> Option<usize> {
     let keyword = match name_at(statement, 0)? {
         "alter" if is_word(statement, 1, "role") => 4,
-        "alter" => 1,
+        "alter" | "create" => 1,
         "grant" | "revoke" | "comment" => {
             (0..statement.len()).find(|at| is_word(statement, *at, "on"))? + 1
         }

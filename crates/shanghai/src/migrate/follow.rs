@@ -1,6 +1,7 @@
 //! Starts the subscription, and shows its progress.
 
-use super::{Move, OUTAGE_MAX, printable, say, show_progress};
+use super::compare::STOP_TIMEOUT;
+use super::{Move, OUTAGE_MAX, printable, say, show_progress, start_over};
 use anyhow::{Result, ensure};
 use pgstream::literal;
 use std::io::IsTerminal;
@@ -17,11 +18,22 @@ impl Move<'_> {
         let found =
             self.subscription("tables, tables_copied < tables AND status = 'starting'").await?;
         // Any change of the subscription would begin the running copies again.
-        if found.text(1) != "t" {
-            self.alter_subscription(&format!("CONNECTION {}", self.connection_for_nodes()?))
-                .await?;
-            self.alter_subscription("REFRESH PUBLICATION").await?;
-            self.alter_subscription("SET (stop_lsn = NONE)").await?;
+        if found.text(1) != "t" || self.unfollowed_table().await?.is_some() {
+            let options = format!(
+                "ALTER SUBSCRIPTION {} SET (mirror = true, stop_timeout = {}, stop_lsn = NONE)",
+                self.name,
+                STOP_TIMEOUT.as_secs()
+            );
+            match self.target.query(&options).await {
+                Ok(_) => {}
+                Err(error) if error.is_transient() => return Err(error.into()),
+                // The cluster is older than these options.
+                Err(error) => {
+                    say(format!("Shanghai will evaluate the checks of all rows: {error}"));
+                    self.alter_subscription("SET (stop_lsn = NONE)").await?;
+                }
+            }
+            self.refresh_subscription().await?;
             self.alter_subscription("ENABLE").await?;
         }
         self.catch_up().await?;
@@ -32,10 +44,33 @@ impl Move<'_> {
         Ok(())
     }
 
+    pub(super) async fn refresh_subscription(&mut self) -> Result<()> {
+        self.alter_subscription(&format!("CONNECTION {}", self.connection_for_nodes()?)).await?;
+        self.alter_subscription("REFRESH PUBLICATION").await
+    }
+
+    pub(super) async fn start_over_unless_followed(&mut self) -> Result<()> {
+        match self.unfollowed_table().await? {
+            Some(table) => Err(start_over(format!("{table} has changed on the source"))),
+            None => Ok(()),
+        }
+    }
+
+    /// Fails if waiting cannot cure the subscription's `error`.
+    async fn diagnose(&mut self, error: &str) -> Result<()> {
+        ensure!(
+            !error.starts_with("a row is too large"),
+            "the move has stopped: {}",
+            printable(error)
+        );
+        self.start_over_unless_followed().await?;
+        self.compare_definitions().await.map(drop)
+    }
+
     pub(super) async fn catch_up(&mut self) -> Result<()> {
         loop {
             let (began, position) = (Instant::now(), self.source_position().await?);
-            self.await_position(&position, Duration::MAX).await?;
+            self.await_position(&position, None).await?;
             if began.elapsed() <= LAG_MAX {
                 return Ok(());
             }
@@ -48,18 +83,18 @@ impl Move<'_> {
         Ok(self.source.row(marker).await?.parse(0)?)
     }
 
-    /// Until all tables are copied, and have the transactions below `position`.
+    /// Until all tables are copied, and have the transactions below `position`. `pause_max` is given while writes pause.
     pub(super) async fn await_position(
         &mut self,
         position: &str,
-        wait_max: Duration,
+        pause_max: Option<Duration>,
     ) -> Result<()> {
         let columns = format!(
             "tables_copied, tables, applied_lsn >= {0}, pg_size_pretty({0} - applied_lsn), error, job_id,
              (SELECT pg_size_pretty(bytes) FROM shanghai.jobs j WHERE j.job_id = subscriptions.job_id)",
             literal(position)
         );
-        let began = Instant::now();
+        let (began, wait_max) = (Instant::now(), pause_max.unwrap_or(Duration::MAX));
         let (mut worked, mut printed, mut last_error) = (began, began, String::new());
         loop {
             let row = self.subscription(&columns).await?;
@@ -79,6 +114,9 @@ impl Move<'_> {
                 worked = Instant::now();
             } else if error != last_error {
                 say(format!("The subscription keeps trying: {error}"));
+                if pause_max.is_none() {
+                    self.diagnose(error).await?;
+                }
             }
             error.clone_into(&mut last_error);
             let progress = if copied == tables {

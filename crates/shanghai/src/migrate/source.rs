@@ -1,23 +1,32 @@
 //! What the move changes on the source. The comment on its publication records that, in the transactions that do it.
 
-use super::{Move, dump, say};
+use super::tables::USER_RELATIONS;
+use super::{Move, say};
 use anyhow::{Context, Result, ensure};
 use pgstream::{Client, literal};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// FROM and the start of WHERE.
-pub(super) const USER_RELATIONS: &str = "pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE nspname !~ '^pg_' AND nspname <> 'information_schema'";
 /// The schema of the function that refuses writes.
-const FENCE: &str = "shanghai_migrate_fence";
+pub(super) const FENCE: &str = "shanghai_migrate_fence";
 const SESSION_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+/// Every role of the source can read it.
 #[derive(Serialize, Deserialize)]
 pub(super) struct State {
     pub stage: Stage,
     /// The tables that were given REPLICA IDENTITY FULL, each with whether it had NOTHING.
-    widened: Vec<(u32, bool)>,
-    pub schema_digest: String,
+    pub widened: Vec<(u32, bool)>,
+    /// The differences between the two sides that the move began with.
+    #[serde(default)]
+    pub accepted: BTreeSet<String>,
+    /// It began with --skip-unsupported, and needed that.
+    #[serde(default)]
+    pub has_skipped: bool,
+    /// The salts of the passwords that were copied.
+    #[serde(default)]
+    pub salts: BTreeSet<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,36 +48,19 @@ impl Move<'_> {
         Ok(self.source.row(&sql).await?.get(0).map(serde_json::from_str).transpose()?)
     }
 
-    pub(super) async fn publish(&mut self) -> Result<()> {
-        let name = self.name.clone();
-        if self.state().await?.is_none() {
-            let schema_digest = self.schema_digest().await?;
-            // Writers queue behind a statement that waits for their table. It is shorter than `deadlock_timeout`, so none of them fails.
-            self.source.query("BEGIN; SET LOCAL lock_timeout = '500ms'").await?;
-            let widened = publish_all(&mut self.source, &name).await?;
-            if !widened.is_empty() {
-                say(format!(
-                    "Tables without a key have REPLICA IDENTITY FULL during the move: {}.",
-                    widened.len()
-                ));
-            }
-            self.commit_state(&State { stage: Stage::Following, widened, schema_digest }).await?;
-        }
-        if !has_slot(&mut self.source, &name).await? {
-            ensure!(
-                self.subscription("tables").await?.text(0) == "0",
-                "the source has lost the slot {name}: run --abandon, and start again with an empty database"
-            );
-            self.source
-                .query(&format!("SELECT pg_create_logical_replication_slot('{name}', 'pgoutput')"))
-                .await?;
-        }
-        Ok(())
+    pub(super) async fn current_state(&mut self) -> Result<State> {
+        self.state().await?.context(
+            "the source has no publication for this move: run --abandon, and start again with an empty database",
+        )
+    }
+
+    pub(super) async fn is_fenced(&mut self) -> Result<bool> {
+        Ok(self.source.row(&format!("SELECT to_regnamespace('{FENCE}')")).await?.get(0).is_some())
     }
 
     /// The source takes writes only in `Stage::Following`.
     pub(super) async fn set_stage(&mut self, stage: Stage) -> Result<()> {
-        let state = self.state().await?.context("the publication of the move was dropped")?;
+        let state = self.current_state().await?;
         let database = self.source.row("BEGIN; SELECT quote_ident(current_database())").await?;
         let value = if stage == Stage::Following { "DEFAULT" } else { "on" };
         self.source
@@ -112,59 +104,23 @@ impl Move<'_> {
             fenced => Ok(fenced.map(drop)?),
         }
     }
-    /// Of the source's schema, without what the move changes.
-    pub(super) async fn schema_digest(&mut self) -> Result<String> {
-        let mut statements = dump::schema(self.options, "").await?;
-        statements.retain(|own| !own.contains(" REPLICA IDENTITY "));
-        Ok(self
-            .source
-            .row(&format!("SELECT sha256(convert_to({}, 'UTF8'))", literal(&statements.concat())))
-            .await?
-            .parse(0)?)
-    }
 
     pub(super) async fn abandon(&mut self) -> Result<()> {
         if self.state().await?.is_some_and(|state| state.stage == Stage::Paused) {
             self.set_stage(Stage::Following).await?;
         }
-        let fence = self.source.row(&format!("SELECT to_regnamespace('{FENCE}')")).await?;
-        ensure!(fence.get(0).is_none(), "the move has cut over, and cannot be abandoned");
+        ensure!(!self.is_fenced().await?, "the move has cut over, and cannot be abandoned");
         self.remove_way_back().await?;
+        self.unsubscribe().await?;
         self.unpublish().await?;
+        self.drop_scratch().await?;
         say(
             "The move is abandoned. The source is as it was, and the target keeps what it has got.",
         );
         Ok(())
     }
 
-    pub(super) async fn unpublish(&mut self) -> Result<()> {
-        let name = self.name.clone();
-        if self.subscription("name").await?.get(0).is_some() {
-            detach(&mut self.target, &name).await?;
-        }
-        drop_slot(&mut self.source, &name).await?;
-        let Some(state) = self.state().await? else { return Ok(()) };
-        let is_followed = self.has_way_back().await?;
-        self.source
-            .query(&format!("BEGIN; SET LOCAL lock_timeout = '500ms'; DROP PUBLICATION {name}"))
-            .await?;
-        for (oid, had_nothing) in state.widened.into_iter().filter(|_| !is_followed) {
-            for table in self
-                .source
-                .query(&format!("SELECT oid::regclass FROM pg_class WHERE oid = {oid}"))
-                .await?
-            {
-                let identity = if had_nothing { "NOTHING" } else { "DEFAULT" };
-                self.source
-                    .query(&format!("ALTER TABLE {} REPLICA IDENTITY {identity}", table.text(0)))
-                    .await?;
-            }
-        }
-        self.source.query("COMMIT").await?;
-        Ok(())
-    }
-
-    async fn commit_state(&mut self, state: &State) -> Result<()> {
+    pub(super) async fn commit_state(&mut self, state: &State) -> Result<()> {
         let text = literal(&serde_json::to_string(state)?);
         self.source
             .query(&format!(
@@ -192,24 +148,6 @@ impl Move<'_> {
     }
 }
 
-/// A published table without a replica identity refuses updates, so those get FULL. Returns them as [`State`] lists them.
-pub(super) async fn publish_all(
-    server: &mut Client,
-    publication: &str,
-) -> Result<Vec<(u32, bool)>> {
-    let keyless = format!(
-        "SELECT c.oid, c.oid::regclass, relreplident FROM {USER_RELATIONS} AND relkind = 'r' AND relpersistence = 'p' AND relreplident <> 'f'
-         AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indimmediate AND indisvalid AND (indisreplident OR indisprimary AND relreplident = 'd'))"
-    );
-    let mut widened = Vec::new();
-    for table in server.query(&keyless).await? {
-        server.query(&format!("ALTER TABLE {} REPLICA IDENTITY FULL", table.text(1))).await?;
-        widened.push((table.parse(0)?, table.text(2) == "n"));
-    }
-    server.query(&format!("CREATE PUBLICATION {publication} FOR ALL TABLES")).await?;
-    Ok(widened)
-}
-
 /// Drops a subscription without a connection to its publisher.
 pub(super) async fn detach(subscriber: &mut Client, name: &str) -> Result<()> {
     subscriber.query(&format!("ALTER SUBSCRIPTION {name} DISABLE")).await?;
@@ -221,7 +159,7 @@ pub(super) async fn detach(subscriber: &mut Client, name: &str) -> Result<()> {
     Ok(())
 }
 
-async fn has_slot(server: &mut Client, name: &str) -> Result<bool> {
+pub(super) async fn has_slot(server: &mut Client, name: &str) -> Result<bool> {
     Ok(!server
         .query(&format!("SELECT FROM pg_replication_slots WHERE slot_name = '{name}'"))
         .await?

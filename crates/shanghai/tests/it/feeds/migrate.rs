@@ -1,7 +1,11 @@
 //! `shanghai migrate`.
 
+mod random_schema;
+mod seeded;
+
 use super::*;
 use std::process::{Command, Stdio};
+use testkit::simple_client::BlockingClient;
 use testkit::{Major, Postgres, pgbench};
 
 fn migrate(from: &Server, to: &[NodeProcess], flags: &[&str]) -> Command {
@@ -14,6 +18,319 @@ fn failure(mut command: Command) -> String {
     let output = command.output().unwrap();
     assert!(!output.status.success());
     String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+}
+
+#[track_caller]
+fn success(mut command: Command) -> String {
+    let output = command.output().unwrap();
+    let report = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(output.status.success(), "{report}");
+    report
+}
+
+#[track_caller]
+fn assert_names(report: &str, causes: &[&str]) {
+    for cause in causes {
+        assert!(report.contains(cause), "no {cause:?} in:\n{report}");
+    }
+}
+
+fn end_with(signal: &str, child: &mut std::process::Child) {
+    output_of(Command::new("sh").args(["-c", &format!("kill -{signal} {}", child.id())])).unwrap();
+    child.wait().unwrap();
+}
+
+fn session(server: &Server) -> BlockingClient {
+    BlockingClient::connect(server, overtime::LIMIT).unwrap()
+}
+
+#[test]
+fn a_change_on_either_side_prevents_the_cut_over() {
+    let (postgres, nodes) = (Postgres::start(), [crate::node()]);
+    let (from, to) = (postgres.server(), nodes[0].server());
+    psql(&from, "create table p (id int primary key) partition by range (id); create table old partition of p for values from (0) to (9);
+        insert into p values (1); create user boss superuser; create user app password 'a'; create role staff; grant staff to app");
+    success(migrate(&from, &nodes, &[]));
+    psql(&from, "drop table old; select lo_create(7); drop role boss; create role newcomer; revoke staff from app;
+        alter role app password 'b' createdb; grant select on p to app; alter database shanghai set lock_timeout = '1min'");
+    psql(&to, "create index extra on p (id)");
+    for side in [&from, &to] {
+        psql(
+            side,
+            "alter role app set statement_timeout = '1min'; create table alike (v varchar(5) check (v in ('a', 'b')))",
+        );
+    }
+    let mut application = session(&from);
+    let report = failure(migrate(&from, &nodes, &["--cut-over"]));
+    assert_names(
+        &report,
+        &[
+            "only on Shanghai: CREATE TABLE public.old",
+            "large objects",
+            "only on Shanghai: the role boss",
+            "only on the source: the role newcomer",
+            "membership in staff",
+            "another password",
+            "CREATEDB",
+            "only on the source: GRANT SELECT",
+            "lock_timeout",
+            "only on Shanghai: CREATE INDEX extra",
+        ],
+    );
+    assert!(
+        ["are equal", "statement_timeout", "alike"].iter().all(|own| !report.contains(own)),
+        "{report}"
+    );
+    assert_eq!(application.query("insert into alike values ('a')").unwrap(), ["INSERT 0 1"]);
+    assert_eq!(
+        ask(&to, "select count(*) from pg_database where datname ~ 'scratch'").unwrap(),
+        "0"
+    );
+    assert_names(
+        &success(migrate(&from, &nodes, &["--cut-over", "--allow-differences"])),
+        &["the role boss", "Writes paused"],
+    );
+}
+
+#[test]
+fn a_change_after_the_comparison_or_an_interrupt_undoes_the_pause() {
+    let (postgres, nodes) = (Postgres::start(), [crate::node()]);
+    let (from, to) = (postgres.server(), nodes[0].server());
+    psql(&from, "create table t (id int primary key, n int); insert into t values (1, 1)");
+    success(migrate(&from, &nodes, &[]));
+    let mut blocker = session(&from.with_database("postgres"));
+    let is_waiting = "select count(*) from pg_stat_activity where wait_event_type = 'Lock' and query ~ '^ALTER DATABASE'";
+    // This lock takes no transaction id, which the comparison's slot would wait for. It holds back the pause.
+    let mut hold_pause = |change: &str| {
+        blocker.query("begin; lock pg_db_role_setting in share mode").unwrap();
+        let mut command = migrate(&from, &nodes, &["--cut-over", "--stream-back"]);
+        let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        until(&from, is_waiting, "1");
+        psql(&from, change);
+        blocker.query("commit").unwrap();
+        child
+    };
+    let error_of = |child: std::process::Child| {
+        String::from_utf8(child.wait_with_output().unwrap().stderr).unwrap()
+    };
+
+    assert_names(&error_of(hold_pause("select lo_create(7)")), &["changed during the cut-over"]);
+    psql(&from, "select lo_unlink(7)");
+
+    let mut fencing = hold_pause("begin; update t set n = 1; prepare transaction 'p'");
+    overtime::blocking_until(|| ask(&from, "show transaction_read_only").as_deref() == Ok("on"));
+    end_with("INT", &mut fencing);
+    psql(&from, "rollback prepared 'p'");
+    psql(&from, "update t set n = 1");
+
+    assert_names(
+        &error_of(hold_pause("alter table t alter n type int using n + 1")),
+        &["public.t differs"],
+    );
+    psql(&from, "insert into t values (2, 2)");
+    until(&to, "select count(*) from t; select count(*) from pg_replication_slots", "2\n0");
+}
+
+#[test]
+fn no_statement_on_the_source_fails_because_of_the_publication() {
+    let (postgres, nodes) = (Postgres::start(), [crate::node()]);
+    let (from, to) = (postgres.server(), nodes[0].server());
+    psql(&from, "create user app; grant create on schema public to app; set role app; create domain code as int;
+        create table a (id int primary key, n int); create table b (id code primary key, n int); create table c (id int primary key, n int);
+        create table d (id int not null, n int); create unique index d_id on d (id); alter table d replica identity using index d_id;
+        create table e (id int, n int); create table f (id int primary key, n int); create table \"G g\" (id int primary key, n int);
+        create table h (id int primary key, n int) partition by list (id); create table h1 partition of h default; create table refers (id int references c)");
+    let changes = [
+        ("a", "alter table a drop constraint a_pkey", true),
+        ("b", "drop domain code cascade", true),
+        ("c", "alter table c replica identity nothing", true),
+        ("d", "drop index d_id", true),
+        (
+            "e",
+            "alter table e add g int generated always as (n) stored; update e set n = n; alter table e drop g",
+            false,
+        ),
+        ("f", "alter table f set unlogged; update f set n = n; alter table f set logged", false),
+        (
+            "\"G g\"",
+            "do $$ begin execute 'alter table \"G g\" set un' || 'logged'; end $$; alter table \"G g\" set logged",
+            false,
+        ),
+        ("h", "alter table h drop constraint h_pkey", true),
+        ("later", "create table later as select 1 n union select 2", true),
+    ];
+    for (table, ..) in &changes[..8] {
+        psql(&from, &format!("insert into {table} values (1, 1), (2, 2)"));
+    }
+    success(migrate(&from, &nodes, &[]));
+    for (table, change, lasts) in changes {
+        let change = format!("set role app; {change}");
+        psql(
+            &from,
+            &format!("{change}; delete from {table} where n = 1; update {table} set n = 3"),
+        );
+        if lasts {
+            psql(&to, &change);
+        }
+    }
+    psql(&from, "create table passing as select 1 n; delete from passing; drop table passing");
+    success(migrate(&from, &nodes, &["--cut-over"]));
+    for (table, ..) in changes {
+        assert_eq!(ask(&to, &format!("select n from {table}")).unwrap(), "3", "{table}");
+    }
+    let left = "table pg_event_trigger; select relname, relreplident from pg_class where relkind = 'r' and oid > 16384 and relreplident <> 'd'";
+    assert_eq!(ask(&from, left).unwrap(), "c|n");
+}
+
+#[test]
+fn the_subscription_goes_on_when_the_command_ends_during_the_comparison() {
+    let (postgres, nodes) = (Postgres::start(), [crate::node()]);
+    let (from, to) = (postgres.server(), nodes[0].server());
+    psql(&from, "create table t (a text)");
+    success(migrate(&from, &nodes, &[]));
+    // The comparison's slot waits for this transaction.
+    let mut running = session(&from);
+    running.query("begin; insert into t values ('open')").unwrap();
+    let slots = "select count(*) from pg_replication_slots";
+    for signal in ["INT", "KILL"] {
+        let mut comparing = migrate(&from, &nodes, &[]).stdout(Stdio::null()).spawn().unwrap();
+        until(&from, slots, "2");
+        end_with(signal, &mut comparing);
+        psql(&from, &format!("insert into t values ('{signal}')"));
+        until(&to, "select max(a) from t", signal);
+        until(&from, slots, "1");
+    }
+}
+
+#[test]
+fn check_names_what_would_stop_the_move() {
+    let (postgres, nodes) = (Postgres::start(), [crate::node()]);
+    let from = postgres.server();
+    psql(&from, "create table shifting (id int primary key deferrable);
+        create table long as select repeat('x', 1600000) a, repeat('y', 1600000) b; create table huge as select repeat('x', 30000000);
+        create table fitting as select repeat('x', 2000000)::bytea;
+        create schema lib; create function lib.base(int) returns int immutable return 1; create table indexed (a int);
+        create function keyed(int) returns int immutable language plpgsql as 'begin return base($1); end'; create index on indexed (keyed(a))");
+    let report = failure(migrate(&from, &nodes, &["--check"]));
+    assert_names(
+        &report,
+        &[
+            "public.shifting has a deferrable primary key",
+            "public.long has a row over",
+            "public.huge has a row over",
+            "public.keyed(integer) uses base",
+        ],
+    );
+    assert!(!report.contains("fitting"), "{report}");
+    assert_eq!(ask(&from, "table pg_publication; table pg_event_trigger").unwrap(), "");
+}
+
+#[test]
+fn awkward_rows_move_there_and_back() {
+    let (postgres, nodes) = (Postgres::start(), [crate::node()]);
+    let (from, to) = (postgres.server(), nodes[0].server());
+    run_file(&from, "awkward");
+    let report = failure(migrate(&from, &nodes, &["--cut-over", "--stream-back"]));
+    assert_names(
+        &report,
+        &["both sides are equal", "could not follow", "public.is_fine(integer) uses doubled"],
+    );
+    psql(&from, "update checked set n = 7; insert into naming table naming");
+    for side in [&from, &to] {
+        psql(side, "alter function is_fine set search_path = public");
+    }
+    success(migrate(&from, &nodes, &["--cut-over", "--stream-back"]));
+    let values = "select n, d from checked; select distinct class = 'public.json'::regclass, role, pair from naming; table counted; select nextval('json_array')";
+    assert_eq!(ask(&to, values).unwrap(), "7|-1\nt|\"Ann Lee\"|(checked,{amount})\n2\n6");
+    refused(&to, "insert into checked values (1, 1)", "23514");
+
+    psql(&to, "delete from json where n = 1; update json set n = 3; delete from naming");
+    assert_names(&success(migrate(&from, &nodes, &[])), &["has caught up"]);
+    assert_eq!(
+        ask(&from, "select n from public.json; select count(*) from naming").unwrap(),
+        "3\n0"
+    );
+    psql(&to, "create table later as select 1 a; delete from later");
+    assert_names(&failure(migrate(&from, &nodes, &[])), &["does not follow", "public.later"]);
+    psql(&to, "alter table json add more int; update json set more = 1");
+    assert_names(&failure(migrate(&from, &nodes, &[])), &["the way back has stopped"]);
+
+    drop_way_back(&from);
+    psql(&to, "create table last as select 1 a; delete from last");
+    success(migrate(&from, &nodes, &[]));
+    assert_eq!(ask(&to, "table pg_publication").unwrap(), "");
+}
+
+fn drop_way_back(source: &Server) {
+    let name = ask(source, "select subname from pg_subscription").unwrap();
+    let mut admin = session(source);
+    admin.query("set default_transaction_read_only = off").unwrap();
+    assert_eq!(
+        admin.query(&format!("drop subscription {name}")).unwrap().last().unwrap(),
+        "DROP SUBSCRIPTION"
+    );
+}
+
+#[test]
+fn the_environment_completes_the_urls_as_in_libpq() {
+    let (postgres, node) = (Postgres::start(), crate::node());
+    let services = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&services, "[other]\nsslmode=disable\n[strict]\nsslmode=require\n").unwrap();
+    // The source's host, port, user and database come from the environment. --abandon runs no program that uses libpq.
+    let abandon = |from: &str, variable: &str, value: &str| {
+        let mut command = postgres.server().command(binary().to_str().unwrap());
+        let to = format!("{} sslmode=prefer", node.server().url());
+        command.args(["migrate", "--abandon", "--from", from, "--to", &to]);
+        command.env("PGSERVICEFILE", services.path()).env(variable, value);
+        command
+    };
+    for (variable, value, cause) in [
+        ("PGSSLMODE", "require", "does not offer TLS"),
+        ("PGREQUIRESSL", "1", "does not offer TLS"),
+        ("PGSERVICE", "strict", "does not offer TLS"),
+        ("PGSSLMODE", "requier", "sslmode must be one of"),
+        ("PGTARGETSESSIONATTRS", "standby", "does not meet"),
+    ] {
+        assert_names(&failure(abandon("keepalives=1", variable, value)), &["--from", cause]);
+    }
+    success(abandon("sslmode=disable", "PGSSLMODE", "require"));
+}
+
+#[test]
+fn only_a_superuser_may_have_a_subscription_skip_checks() {
+    let node = crate::node();
+    let admin = node.server();
+    psql(
+        &admin,
+        "create user ann in role pg_create_subscription; grant create on database shanghai to ann",
+    );
+    psql(&admin, "alter system set privileges = 'enforced'");
+    let ann = Server { user: "ann".into(), ..admin.clone() };
+    psql(
+        &ann,
+        &format!(
+            "create subscription s connection '{} password=a' publication p with (connect = false)",
+            admin.url()
+        ),
+    );
+    refused(&ann, "alter subscription s set (mirror)", "42501");
+    refused(&ann, "alter subscription s set (stop_timeout = 'soon')", "22023");
+    psql(&admin, "alter subscription s set (mirror)");
+    refused(&ann, "alter subscription s set publication q with (refresh = false)", "42501");
+}
+
+#[test]
+fn copy_and_records_name_objects_as_in_postgresql() {
+    let (postgres, node) = (Postgres::start(), crate::node());
+    let [theirs, ours] = [postgres.server(), node.server()].map(|server| {
+        psql_file(
+            &server,
+            &file("tests/feeds/object_names.sql"),
+            &["-At", "-v", "VERBOSITY=sqlstate"],
+        )
+    });
+    assert_eq!(theirs.1.matches("ERROR").count(), 2, "{}", theirs.1);
+    assert_eq!(ours, theirs);
 }
 
 #[test]
@@ -45,7 +362,7 @@ fn it_lists_all_that_is_missing_finds_a_difference_and_can_be_abandoned() {
     assert!(failure(migrate(&from, &nodes, &["--cut-over"])).contains("public.typed differs"));
 
     output_of(&mut migrate(&from, &nodes, &["--abandon"])).unwrap();
-    let left = "table pg_publication; table pg_replication_slots; select relname from pg_class where relreplident = 'f'";
+    let left = "table pg_publication; table pg_event_trigger; table pg_replication_slots; select relname from pg_class where relreplident = 'f'";
     until(&from, left, "keyless");
 }
 

@@ -1,0 +1,124 @@
+//! What would stop a move or its way back, although the schema loads. Each function returns sentences for the user.
+
+use super::tables::{COLUMNS, IS_MOVED, Table, USER_RELATIONS, has_generated_identity};
+use super::{show_progress, texts};
+use anyhow::Result;
+use pgstream::{Client, literal};
+
+/// A row with less text fits Shanghai's limit, and one with more does not. Shanghai is asked about those in between.
+const ROW_TEXT_BYTES: std::ops::Range<u64> = (256 << 10)..(24 << 20);
+/// The longest text need not be the largest stored row.
+const ROWS_TRIED: usize = 5;
+
+pub(super) async fn source_flaws(source: &mut Client) -> Result<Vec<String>> {
+    let flaws = format!(
+        "SELECT flaw FROM (VALUES
+            (current_setting('server_version_num')::int < 150000, 'it must be PostgreSQL 15 or later'),
+            (current_setting('wal_level') <> 'logical', 'it needs wal_level = logical, and a restart'),
+            (pg_is_in_recovery(), 'it is a standby'),
+            (current_setting('event_triggers', true) = 'off', 'it needs event_triggers = on'),
+            (current_setting('max_replication_slots')::int < (SELECT count(*) + 2 FROM pg_replication_slots), 'it needs two free replication slots')
+         ) AS checks (applies, flaw) WHERE applies
+         UNION ALL SELECT concat(c.oid::regclass, ' needs a replica identity without generated columns') FROM {USER_RELATIONS} AND {IS_MOVED} AND {}",
+        has_generated_identity()
+    );
+    texts(source, &flaws).await
+}
+
+/// It reads only the catalog.
+pub(super) async fn unsupported(source: &mut Client) -> Result<Vec<String>> {
+    let all = format!(
+        "SELECT concat('PostgreSQL does not publish the rows of the unlogged table ', c.oid::regclass)
+         FROM {USER_RELATIONS} AND relkind = 'r' AND relpersistence = 'u'
+         UNION ALL SELECT concat(c.oid::regclass, ' has a deferrable primary key, which Shanghai checks row by row: SET id = id + 1 would stop the move')
+         FROM {USER_RELATIONS} AND {IS_MOVED} AND c.oid IN (SELECT indrelid FROM pg_index WHERE indisprimary AND NOT indimmediate)
+         UNION ALL SELECT 'large objects are not supported' WHERE EXISTS (SELECT FROM pg_largeobject_metadata) ORDER BY 1"
+    );
+    let mut all = texts(source, &all).await?;
+    all.extend(path_dependent_functions(source, false).await?);
+    Ok(all)
+}
+
+pub(super) async fn warnings(source: &mut Client, target: &mut Client) -> Result<Vec<String>> {
+    let triggers = "SELECT format('the trigger %I on %s fires again when Shanghai applies a row', tgname, tgrelid::regclass)
+        FROM pg_trigger WHERE tgenabled IN ('A', 'R')";
+    let mut all = texts(source, triggers).await?;
+    let order =
+        "SELECT string_agg(word, ' ' ORDER BY word) FROM unnest(ARRAY['a', 'B', 'z', 'ä']) word";
+    if source.row(order).await? != target.row(order).await? {
+        all.push(
+            "the two databases sort text differently: create the target with the source's locale"
+                .to_owned(),
+        );
+    }
+    Ok(all)
+}
+
+pub(super) async fn to_way_back(source: &mut Client) -> Result<Vec<String>> {
+    let all = format!(
+        "SELECT 'the source needs max_logical_replication_workers above 0' WHERE current_setting('max_logical_replication_workers') = '0'
+         UNION ALL SELECT concat('PostgreSQL applies no rows to ', c.oid::regclass, ' under FORCE ROW LEVEL SECURITY')
+         FROM {USER_RELATIONS} AND {IS_MOVED} AND relrowsecurity AND relforcerowsecurity AND current_setting('server_version_num')::int >= 160000
+         AND relowner IN (SELECT oid FROM pg_roles WHERE NOT rolsuper AND NOT rolbypassrls)"
+    );
+    let mut all = texts(source, &all).await?;
+    all.extend(path_dependent_functions(source, true).await?);
+    Ok(all)
+}
+
+/// Scans the tables that have values stored out of line.
+pub(super) async fn large_rows(source: &mut Client, target: &mut Client) -> Result<Vec<String>> {
+    // Users' types may run users' code, so text stands in for them.
+    let tables = format!(
+        "SELECT nspname, relname, string_agg(quote_ident(attname), ', ' ORDER BY attnum),
+                string_agg(format('c%s %s', attnum, CASE WHEN base < 10000 AND base::text !~ '^(reg|aclitem)' THEN format_type(base, -1) ELSE 'text' END), ', ' ORDER BY attnum),
+                string_agg(format(CASE WHEN base IN ('text', 'varchar', 'bytea') THEN 'coalesce(octet_length(%I), 0)::int8' ELSE 'octet_length(concat(%I))::int8' END, attname), ' + ')
+         FROM (SELECT c.oid, nspname, relname FROM {USER_RELATIONS} AND {IS_MOVED} AND pg_relation_size(reltoastrelid) > 0) c,
+         LATERAL (SELECT attname, attnum, (SELECT coalesce(nullif(typbasetype, 0), t.oid)::regtype FROM pg_type t WHERE t.oid = atttypid) AS base
+                  FROM {COLUMNS} AND attgenerated <> 'v') a
+         GROUP BY 1, 2"
+    );
+    let mut found = Vec::new();
+    for row in source.query(&tables).await? {
+        let (table, [names, columns, size]) = (Table::of(&row), [2, 3, 4].map(|at| row.text(at)));
+        show_progress(&format!("Looking for large rows in {table}"));
+        let largest = format!(
+            "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT ctid, {size} FROM ONLY {} WHERE {size} >= {} ORDER BY 2 DESC LIMIT {ROWS_TRIED}",
+            table.sql(),
+            ROW_TEXT_BYTES.start
+        );
+        for large in source.query(&largest).await? {
+            let (place, bytes) = (literal(large.text(0)), large.parse::<u64>(1)?);
+            let read = format!("SELECT {names} FROM ONLY {} WHERE ctid = {place}", table.sql());
+            if bytes >= ROW_TEXT_BYTES.end
+                || !fits(target, columns, &source.row(&read).await?.0).await?
+            {
+                found.push(format!(
+                    "{table} has a row over the size limit of 3 MB: about {bytes} bytes, at ctid {place}"
+                ));
+                break;
+            }
+        }
+        source.query("COMMIT").await?;
+    }
+    Ok(found)
+}
+
+async fn fits(target: &mut Client, columns: &str, row: &[Option<String>]) -> Result<bool> {
+    let values = row.iter().map(|value| value.as_deref().map_or("NULL".to_owned(), literal));
+    let values = Vec::from_iter(values).join(", ");
+    let trial =
+        format!("CREATE TEMP TABLE trial ({columns}); INSERT INTO pg_temp.trial VALUES ({values})");
+    target.query("BEGIN").await?;
+    let tried = target.query(&trial).await;
+    target.query("ROLLBACK").await?;
+    match tried {
+        Err(error) if error.is_transient() => Err(error.into()),
+        tried => Ok(!tried.is_err_and(|error| error.sqlstate == "54000")),
+    }
+}
+
+async fn path_dependent_functions(source: &mut Client, is_way_back: bool) -> Result<Vec<String>> {
+    let sql = include_str!("unqualified.sql").replace("{is_way_back}", &is_way_back.to_string());
+    texts(source, &sql).await
+}
