@@ -51,6 +51,8 @@ const HAZARDS: &[(FailPoint, Option<&str>)] = &[
     (FailPoint::RequestDelayed, Some("resolve intents")),
     (FailPoint::RequestOvertaken, None),
     (FailPoint::RequestOvertaken, Some("prewrite")),
+    (FailPoint::RequestOvertaken, Some("one-phase commit")),
+    (FailPoint::RequestOvertaken, Some("bulk write")),
     (FailPoint::AnswerDelayed, Some("prewrite")),
     (FailPoint::AnswerLost, Some("prewrite")),
     (FailPoint::AnswerLost, Some("commit primary")),
