@@ -75,44 +75,6 @@ pub struct LeftHint {
     pub nodes: usize,
 }
 
-/// A set of counters, as the first and last of each run. The runs ascend, and do not touch.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Counters(Vec<(u64, u64)>);
-
-impl Counters {
-    pub fn runs(&self) -> &[(u64, u64)] {
-        &self.0
-    }
-
-    pub fn contains(&self, counter: u64) -> bool {
-        let at = self.0.partition_point(|(_, last)| *last < counter);
-        self.0.get(at).is_some_and(|(first, _)| *first <= counter)
-    }
-
-    pub fn insert(&mut self, counter: u64) {
-        let start = self.0.partition_point(|(_, last)| last + 1 < counter);
-        let end = self.0.partition_point(|(first, _)| *first <= counter + 1);
-        let join = |all: (u64, u64), run: (u64, u64)| (all.0.min(run.0), all.1.max(run.1));
-        let joined = self.0.drain(start..end).fold((counter, counter), join);
-        self.0.insert(start, joined);
-    }
-
-    /// Removes the run that directly follows `counter`, and returns its last.
-    pub fn take_after(&mut self, counter: u64) -> Option<u64> {
-        self.0.first().is_some_and(|(first, _)| *first == counter + 1).then(|| self.0.remove(0).1)
-    }
-}
-
-/// All merged hints of one incarnation of a node, while some of them are ahead of a blocked one.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MergedAhead {
-    /// This hint and all before it are merged.
-    pub upto: Dot,
-    pub ahead: Counters,
-    /// Snapshots from here on have them.
-    pub at: Timestamp,
-}
-
 /// A node's hand-off log, as whoever drains it sees it.
 #[async_trait]
 pub trait HandOff: Send + Sync {
@@ -129,9 +91,6 @@ pub trait HandOff: Send + Sync {
     /// Copies that other nodes turned out to lack, and were given, since the start of this node.
     fn repaired(&self) -> u64;
 
-    /// Needs [`Feature::MergesAhead`](crate::Feature::MergesAhead).
-    async fn merged_ahead(&self, merged: Vec<MergedAhead>);
-
-    /// The tables have these since then, and all earlier hints of their incarnations.
+    /// The tables have these since then.
     async fn drained(&self, drained: &[(Dot, Timestamp)]);
 }

@@ -47,8 +47,6 @@ listed_enum! {
         DrainedWithoutProgress,
         /// A hint that cannot be drained is not waited for (rule 19).
         GapsAreSkipped,
-        /// No provisional write is merged ahead of a blocked one.
-        BlockedMergeStopsAll,
         /// Health leaves out stalled services.
         StallsAreNotReported,
         /// A transaction with an old schema may write while another transaction changes that schema (rule 22).

@@ -41,8 +41,6 @@ pub enum Feature {
     ApplyPacing,
     /// Headings in change logs, and a prepared transaction's log entry in rows of its own.
     ExtendedChangeLogs,
-    /// Provisional writes that are merged before earlier ones.
-    MergesAhead,
 }
 
 impl Feature {
@@ -50,8 +48,7 @@ impl Feature {
     pub fn since(self) -> u32 {
         match self {
             Self::DistributedQueries | Self::LateSql => FORMAT,
-            Self::MergesAhead
-            | Self::Grantors
+            Self::Grantors
             | Self::SweptRecords
             | Self::IdleWriters
             | Self::ApplyPacing
@@ -70,7 +67,6 @@ impl fmt::Display for Feature {
             Self::ApplyPacing => "loads that wait for followers",
             Self::ExtendedChangeLogs => "extended change logs",
             Self::PreparedLimit => "limits on prepared transactions",
-            Self::MergesAhead => "merges ahead of blocked provisional writes",
             Self::Grantors => "memberships with several grantors",
             Self::RequiredEncryption => "clusters that require encryption",
             Self::DistributedQueries => "distributed queries",

@@ -1,12 +1,12 @@
 //! Provisional writes come into their tables: in the order of their dots, each once, with whatever they
-//! meet on record (protocol.md, rule 19). `ahead.rs` makes the one exception to that order.
+//! meet on record (protocol.md, rule 19).
 //!
 //! ```text
-//! read the progress of the hints' nodes ─▶ drained already? done       something before it? not yet
+//! lock the progress of the hints' nodes ─▶ drained already? done       something before it? not yet
 //! lock a hint's rows ─▶ each as its writer saw it? ─yes─▶ as written
 //!                                 └─no──▶ resolved as the table says, and a record of both sides
 //! write them all ─▶ a constraint refuses ─▶ nothing of this hint, but a record of each row
-//! lock the progress; it and the records are written by the same transaction, some hints at a time
+//! progress and records are written by the same transaction, some hints at a time
 //! ```
 //!
 //! All that it reads is locked until its commit, or never goes back: it is serializable, whatever its session's level.
@@ -21,7 +21,6 @@ use crate::exec::outcome::Row;
 use crate::exec::table_code::TableCode;
 use crate::exec::write::provisional::refuse_unmergeable;
 use crate::exec::write::{Effects, Rules, Writer};
-use crate::handoff::ahead::Blocked;
 use crate::handoff::failures::{Attempt, Failures};
 use crate::handoff::record::{ConflictId, ConflictRecord, Sides};
 use crate::handoff::{Mark, Progress, forget_old, is_row};
@@ -32,15 +31,14 @@ use catalog::Resolution;
 use catalog::bootstrap::SHANGHAI_DATABASE;
 use catalog::conflict::{Conflict, Verdict};
 use core_domain::blocking::suspendable;
-use core_domain::handoff::MergedAhead;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::probes::CodeProbe;
 use core_domain::services::{Blocker, Service, ToBlocker, Tracker};
 use core_domain::time::cluster_micros;
 use core_domain::token::Dot;
 use core_domain::{
-    DomainEvent, Feature, HandOff, Hint, HintChange, Key, KvLocks, KvReads, KvTransaction,
-    LockMode, LockedValue, NodeId, ReadAt, Timeline, Timestamp, Value, WaitPolicy,
+    DomainEvent, HandOff, Hint, HintChange, Key, KvLocks, KvReads, KvTransaction, LockMode,
+    LockedValue, NodeId, ReadAt, Timeline, Timestamp, Value, WaitPolicy,
 };
 use expr::{Expr, Volatility};
 use std::collections::btree_map::Entry;
@@ -49,11 +47,9 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 
-pub(super) const INTERVAL: Duration = Duration::from_millis(200);
+const INTERVAL: Duration = Duration::from_millis(200);
 /// Whoever holds a row for longer is waited for in the next round: others' hints come first.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
-/// A merge ahead gives up sooner, because many hints may be blocked.
-const LOCK_TIMEOUT_AHEAD: Duration = Duration::from_millis(100);
 /// How long the user code of one hint may run, and how much longer for each of its rows.
 const CODE_TIMEOUT: Duration = Duration::from_secs(5);
 const CODE_TIMEOUT_PER_ROW: Duration = Duration::from_millis(10);
@@ -61,54 +57,25 @@ const TIDY_INTERVAL: Duration = Duration::from_secs(3600);
 /// How often the schema is looked at where nobody asks, if this node does not hear of changes.
 const SCHEMA_INTERVAL: Duration = Duration::from_secs(2);
 /// Hints in one transaction.
-pub(super) const BATCH_HINTS_MAX: usize = 64;
+const BATCH_HINTS_MAX: usize = 64;
 /// The same in bytes, unless one is larger.
 const BATCH_BYTES_MAX: u64 = 1 << 20;
-
-/// Whether hints wait for all that come before them.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Order {
-    InTurn,
-    /// The caller has checked that they depend on no unmerged hint.
-    Ahead,
-}
-
-impl Order {
-    fn lock_timeout(self) -> Duration {
-        match self {
-            Self::InTurn => LOCK_TIMEOUT,
-            Self::Ahead => LOCK_TIMEOUT_AHEAD,
-        }
-    }
-}
 
 impl Server {
     /// Brings provisional writes into their tables until the server is dropped.
     pub fn drain_hand_off(self: &Arc<Self>) {
-        let (service, blocked) = (Service::ProvisionalMerges, Blocked::default());
-        service.spawn(|tracker| suspendable(run(Arc::downgrade(self), blocked.clone(), tracker)));
-        service.spawn(|tracker| {
-            suspendable(super::ahead::run(Arc::downgrade(self), blocked, tracker))
-        });
+        Service::ProvisionalMerges.spawn(|tracker| suspendable(run(Arc::downgrade(self), tracker)));
     }
 
     /// A session of the server's own, in the database whose tables are in `group`. It has no role, and so no privilege
     /// that user code could borrow.
     pub(crate) async fn inner_session(self: &Arc<Self>, group: Option<u32>) -> SqlResult<Session> {
-        self.merging_session(group, Order::InTurn).await
-    }
-
-    async fn merging_session(
-        self: &Arc<Self>,
-        group: Option<u32>,
-        order: Order,
-    ) -> SqlResult<Session> {
         // After a cut it may be long out of date.
         let catalog = self.catalog.refresh().await?;
         let database = catalog.databases().find(|database| Some(database.group) == group);
         // Without its database, a hint has only its record to come to.
         let database = database.or_else(|| catalog.database(SHANGHAI_DATABASE));
-        let timeout = order.lock_timeout().as_millis().to_string();
+        let timeout = LOCK_TIMEOUT.as_millis().to_string();
         let internal = InternalSession {
             role: InternalRole::Unprivileged,
             database: database
@@ -120,18 +87,16 @@ impl Server {
         self.open_internal(internal, &catalog).await
     }
 
-    /// Returns the progress of the hints' nodes afterwards; another node may have drained them.
-    pub(super) async fn drain(
+    /// Those of `hints` that are in their tables, and since when; another node may have drained them.
+    async fn drain(
         self: &Arc<Self>,
         hints: &[&Arc<Hint>],
-        order: Order,
         failures: &mut Failures,
         tracker: &Tracker,
-    ) -> SqlResult<Vec<MergedAhead>> {
-        let mut session =
-            self.merging_session(hints.first().and_then(|hint| group(hint)), order).await?;
+    ) -> SqlResult<Vec<(Dot, Timestamp)>> {
+        let mut session = self.inner_session(hints.first().and_then(|hint| group(hint))).await?;
         self.background_waiters.add_session(&session, tracker);
-        let drained = session.drain(hints, order, failures).await;
+        let drained = session.drain(hints, failures).await;
         if drained.is_err() {
             session.abort().await;
         }
@@ -144,47 +109,35 @@ impl Server {
         log: &dyn HandOff,
         mut due: &[Arc<Hint>],
         failures: &mut Failures,
-        blocked: &Blocked,
         tracker: &Tracker,
     ) {
         failures.retain(|dot| due.iter().any(|hint| hint.dot == dot));
         let mut stuck = HashSet::new();
-        // A batch would hold the rows of other hints while it waits.
-        let mut hints_max = if blocked.among(due).is_some() { 1 } else { BATCH_HINTS_MAX };
+        let mut hints_max = BATCH_HINTS_MAX;
         while !due.is_empty() && !self.is_shutting_down() {
             let (now, later) = due.split_at(batch_len(due, hints_max));
             let batch: Vec<_> = now.iter().filter(|hint| !stuck.contains(&origin(hint))).collect();
-            let Some(first) = batch.first() else {
-                due = later;
-                continue;
-            };
             // The report is about the oldest hint that waits.
             let is_oldest = stuck.is_empty();
             if is_oldest {
-                tracker.set_age(age(first));
+                tracker.set_age(age(&now[0]));
                 tracker.begin_step();
             }
-            match self.drain(&batch, Order::InTurn, failures, tracker).await {
-                Ok(merged) => {
-                    let mut drained = Vec::new();
-                    for hint in batch {
-                        let has_it = |own: &&MergedAhead| {
-                            (own.upto.node, own.upto.incarnation) == origin(hint)
-                                && hint.dot <= own.upto
-                        };
-                        if let Some(own) = merged.iter().find(has_it) {
-                            drained.push((hint.dot, own.at));
-                        } else {
-                            stuck.insert(origin(hint));
-                        }
-                    }
+            let drained = match batch.is_empty() {
+                true => Ok(Vec::new()),
+                false => self.drain(&batch, failures, tracker).await,
+            };
+            match drained {
+                Ok(drained) => {
+                    let waits = |hint: &&&Arc<Hint>| !drained.iter().any(|(d, _)| *d == hint.dot);
+                    stuck.extend(batch.iter().filter(waits).map(|hint| origin(hint)));
                     if is_oldest {
                         tracker.end_attempt((!stuck.is_empty()).then_some(Blocker::EarlierWrite));
                     }
                     if !drained.is_empty() {
                         log.drained(&drained).await;
-                        hints_max = (2 * hints_max).min(BATCH_HINTS_MAX);
                     }
+                    hints_max = (2 * hints_max).min(BATCH_HINTS_MAX);
                 }
                 // The others need not wait for what one of them meets.
                 Err(_) if batch.len() > 1 => {
@@ -193,9 +146,6 @@ impl Server {
                 }
                 Err(error) => {
                     CodeProbe::ProvisionalWriteWaited.reach();
-                    if error.sqlstate == "55P03" {
-                        blocked.set(batch[0].dot);
-                    }
                     if is_oldest {
                         tracker.end_attempt(Some(error.to_blocker()));
                     }
@@ -210,7 +160,7 @@ impl Server {
     }
 }
 
-async fn run(server: Weak<Server>, blocked: Blocked, tracker: Tracker) {
+async fn run(server: Weak<Server>, tracker: Tracker) {
     let mut oldest = None;
     let (mut tidied, mut looked) = (Instant::now(), Instant::now());
     let mut tidying: Option<JoinHandle<()>> = None;
@@ -228,7 +178,7 @@ async fn run(server: Weak<Server>, blocked: Blocked, tracker: Tracker) {
         if std::mem::replace(&mut oldest, first) != first {
             tracker.finish();
         }
-        server.drain_all(&*log, &due, &mut failures, &blocked, &tracker).await;
+        server.drain_all(&*log, &due, &mut failures, &tracker).await;
         if tidied.elapsed() >= TIDY_INTERVAL && tidying.as_ref().is_none_or(JoinHandle::is_finished)
         {
             tidied = Instant::now();
@@ -242,9 +192,9 @@ async fn run(server: Weak<Server>, blocked: Blocked, tracker: Tracker) {
     }
 }
 
-pub(super) type Origin = (NodeId, u64);
+type Origin = (NodeId, u64);
 
-pub(super) fn origin(hint: &Hint) -> Origin {
+fn origin(hint: &Hint) -> Origin {
     (hint.dot.node, hint.dot.incarnation)
 }
 
@@ -258,7 +208,7 @@ fn group(hint: &Hint) -> Option<u32> {
 }
 
 /// How many of `due`, one at least, go into one transaction.
-pub(super) fn batch_len(due: &[Arc<Hint>], hints_max: usize) -> usize {
+fn batch_len(due: &[Arc<Hint>], hints_max: usize) -> usize {
     let mut bytes = 0;
     let fits = |hint: &&Arc<Hint>| {
         let fits = bytes < BATCH_BYTES_MAX && group(hint) == group(&due[0]);
@@ -302,18 +252,21 @@ impl Session {
     async fn drain(
         &mut self,
         hints: &[&Arc<Hint>],
-        order: Order,
         failures: &mut Failures,
-    ) -> SqlResult<Vec<MergedAhead>> {
+    ) -> SqlResult<Vec<(Dot, Timestamp)>> {
         let kv = self.begin_internal().await?;
         // In one order, since other nodes may drain the same.
         let origins: BTreeMap<Origin, Dot> =
             hints.iter().map(|hint| (origin(hint), hint.dot)).collect();
-        // Nodes of format 8 lock the progress before the rows. Later ones lock it last, so that a blocked merge does not hold it.
-        if !self.server.config.cluster_view.cluster_version().allows(Feature::MergesAhead) {
-            for dot in origins.values() {
-                lock(&*kv, &Progress::key(*dot)).await?;
-            }
+        let mut progress = BTreeMap::new();
+        let mut drained = Vec::new();
+        for (origin, dot) in origins {
+            let (stored, at) = lock(&*kv, &Progress::key(dot)).await?;
+            let done = Progress::decode(stored.as_deref())?;
+            let own = hints.iter().filter(|hint| self::origin(hint) == origin);
+            let before = own.filter(|hint| hint.dot.counter <= done.counter);
+            drained.extend(before.map(|hint| (hint.dot, at)));
+            progress.insert(origin, done);
         }
         let ctx = self.hold_written(hints).await?;
         let mut ahead = Ahead::default();
@@ -326,49 +279,46 @@ impl Session {
             let marks = rows.iter().map(Mark::key).collect();
             // All together: what is held already is in others' way.
             let locking = async {
-                ahead.lock(&*kv, rows.into_iter().collect(), order).await?;
-                ahead.lock(&*kv, marks, order).await
+                ahead.lock(&*kv, rows.into_iter().collect()).await?;
+                ahead.lock(&*kv, marks).await
             };
             let locked = tokio::time::timeout(LOCK_TIMEOUT, locking).await;
             locked.map_err(|_| SqlError::new("55P03", "others hold the rows"))??;
         }
         let mut written = HashMap::new();
         let mut records = Vec::new();
-        let (mut new, mut progress) = (Vec::new(), BTreeMap::new());
+        let mut new = Vec::new();
         let timeline = self.server.timeline();
         for hint in hints {
-            if !is_next(&*kv, hint, order, &mut progress).await? {
+            if !is_next(&*kv, hint, &mut progress).await? {
                 continue;
             }
             let (mut met, decisions) =
                 decide_all(&*kv, ctx.as_ref(), hint, &mut ahead, &written, &timeline).await?;
             if let Some(ctx) = &ctx {
                 let runs_user_code = runs_user_code(&decisions, ctx);
-                let attempt =
-                    Attempt { dot: hint.dot, order, runs_user_code, is_alone: hints.len() == 1 };
+                let attempt = Attempt { dot: hint.dot, runs_user_code, is_alone: hints.len() == 1 };
                 met.extend(self.bring_in(ctx, decisions, attempt, &mut written, failures).await?);
             }
             for ((record, sides), number) in met.into_iter().zip(0..) {
                 record.save(&*kv, ConflictId { dot: hint.dot, number }, sides)?;
                 records.push(record);
             }
-            advance(progress.entry(origin(hint)).or_default(), hint.dot);
+            let done = Progress { counter: hint.dot.counter };
+            progress.insert(origin(hint), done);
+            if !is_planted(PlantedBug::DrainedWithoutProgress) {
+                kv.put(Progress::key(hint.dot), done.encode())?;
+            }
             new.push(hint.dot);
-        }
-        let mut merged = Vec::new();
-        for dot in origins.into_values() {
-            merged.push(record_progress(&*kv, dot, &new).await?);
         }
         if new.is_empty() {
             self.abort().await;
-        } else {
-            self.commit().await?;
-            self.tell_conflicts(&records);
+            return Ok(drained);
         }
-        Ok(merged
-            .iter()
-            .map(|(dot, done, at)| done.report(*dot, at.unwrap_or(self.seen)))
-            .collect())
+        self.commit().await?;
+        self.tell_conflicts(&records);
+        drained.extend(new.into_iter().map(|dot| (dot, self.seen)));
+        Ok(drained)
     }
 
     /// Writes the rows of one hint, or none of them, and returns its conflicts. `written` has what earlier hints wrote
@@ -439,8 +389,8 @@ impl Session {
 struct Ahead(HashMap<Key, (Option<Value>, Timestamp)>);
 
 impl Ahead {
-    async fn lock(&mut self, kv: &dyn KvLocks, keys: Vec<Key>, order: Order) -> SqlResult<()> {
-        let wait = WaitPolicy::Wait(Some(order.lock_timeout()));
+    async fn lock(&mut self, kv: &dyn KvLocks, keys: Vec<Key>) -> SqlResult<()> {
+        let wait = WaitPolicy::Wait(Some(LOCK_TIMEOUT));
         let locked = kv.lock(&keys, LockMode::Exclusive, wait).await?;
         for (key, locked) in keys.into_iter().zip(locked) {
             self.0.insert(key, there(locked)?);
@@ -460,71 +410,29 @@ impl Ahead {
     }
 }
 
-/// Whether the hint is unmerged, and may be merged now. `progress` has what is known of that.
+/// Whether everything that comes before the hint is in its tables. `progress` has what is known of that.
 async fn is_next(
     kv: &dyn KvReads,
     hint: &Hint,
-    order: Order,
     progress: &mut BTreeMap<Origin, Progress>,
 ) -> SqlResult<bool> {
-    read_progress(kv, hint, ReadAt::Latest, progress).await?;
-    let may_skip = order == Order::Ahead || is_planted(PlantedBug::GapsAreSkipped);
-    Ok(!progress[&origin(hint)].contains(hint.dot.counter)
-        && (may_skip || has_predecessors(hint, progress)))
-}
-
-/// Adds the progress of the hint's node, and of the nodes whose hints come before it.
-pub(super) async fn read_progress(
-    kv: &dyn KvReads,
-    hint: &Hint,
-    at: ReadAt,
-    progress: &mut BTreeMap<Origin, Progress>,
-) -> SqlResult<()> {
-    for dot in [&hint.after[..], &[hint.dot]].concat() {
-        if let Entry::Vacant(unknown) = progress.entry((dot.node, dot.incarnation)) {
-            let stored = kv.get(&Progress::key(dot), at).await?;
-            unknown.insert(Progress::decode(stored.as_deref())?);
+    let done = progress.get(&origin(hint)).copied().unwrap_or_default();
+    if done.counter + 1 != hint.dot.counter {
+        return Ok(is_planted(PlantedBug::GapsAreSkipped) && done.counter < hint.dot.counter);
+    }
+    for before in &hint.after {
+        let done = match progress.entry((before.node, before.incarnation)) {
+            Entry::Occupied(known) => *known.get(),
+            Entry::Vacant(unknown) => {
+                let stored = kv.get(&Progress::key(*before), ReadAt::Latest).await?;
+                *unknown.insert(Progress::decode(stored.as_deref())?)
+            }
+        };
+        if done.counter < before.counter {
+            return Ok(false);
         }
     }
-    Ok(())
-}
-
-/// Whether `progress` has every hint that comes before `hint`.
-pub(super) fn has_predecessors(hint: &Hint, progress: &BTreeMap<Origin, Progress>) -> bool {
-    let done = |dot: &Dot| progress.get(&(dot.node, dot.incarnation)).map_or(0, |own| own.counter);
-    done(&hint.dot) + 1 >= hint.dot.counter && hint.after.iter().all(|dot| done(dot) >= dot.counter)
-}
-
-/// Locks the progress of the node and incarnation of `of`, and adds its dots among `new`. Returns `of` and the result, with its
-/// commit timestamp if it is unchanged.
-///
-/// # Errors
-/// 40001 if another transaction has merged one of them. This check is what merges each hint once.
-async fn record_progress(
-    kv: &dyn KvTransaction,
-    of: Dot,
-    new: &[Dot],
-) -> SqlResult<(Dot, Progress, Option<Timestamp>)> {
-    let (stored, at) = lock(kv, &Progress::key(of)).await?;
-    let (mut done, mut at) = (Progress::decode(stored.as_deref())?, Some(at));
-    for dot in new.iter().filter(|dot| (dot.node, dot.incarnation) == (of.node, of.incarnation)) {
-        if done.contains(dot.counter) {
-            return Err(SqlError::new("40001", "another transaction has merged the same writes"));
-        }
-        advance(&mut done, *dot);
-        at = None;
-    }
-    if at.is_none() && !is_planted(PlantedBug::DrainedWithoutProgress) {
-        kv.put(Progress::key(of), done.encode())?;
-    }
-    Ok((of, done, at))
-}
-
-fn advance(progress: &mut Progress, dot: Dot) {
-    if is_planted(PlantedBug::GapsAreSkipped) {
-        progress.counter = dot.counter;
-    }
-    progress.insert(dot.counter);
+    Ok(true)
 }
 
 /// Locks the hint's rows and decides about each. The rows of tables that are gone only go on record.

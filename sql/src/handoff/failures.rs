@@ -3,7 +3,6 @@
 //! The later writes of its node wait for it. So it may wait without limit for locks and for other nodes, but not for
 //! anything that the owner of its table controls.
 
-use super::drain::Order;
 use crate::error::SqlError;
 use core_domain::token::Dot;
 use std::collections::BTreeMap;
@@ -20,7 +19,6 @@ pub(super) struct Failures(BTreeMap<Dot, Instant>);
 #[derive(Clone, Copy)]
 pub(super) struct Attempt {
     pub dot: Dot,
-    pub order: Order,
     /// The write's tables have expressions whose results do not follow from the rows.
     pub runs_user_code: bool,
     /// No other write in the transaction can be the cause.
@@ -29,10 +27,6 @@ pub(super) struct Attempt {
 
 impl Failures {
     pub fn may_retry(&mut self, attempt: Attempt, error: &SqlError) -> bool {
-        // An earlier write may bring what it lacks, such as the row that a foreign key refers to.
-        if attempt.order == Order::Ahead {
-            return true;
-        }
         if error.is_raised() {
             return false;
         }

@@ -1,7 +1,7 @@
 //! What is stored of provisional writes once they come into their tables.
 //!
 //! ```text
-//! /system/handoff/progress/<node>/<incarnation>             the dots that are in their tables
+//! /system/handoff/progress/<node>/<incarnation>             the last dot that is in its tables
 //! /system/handoff/written/<row key>                         who wrote the row that was drained there, and when
 //! /system/handoff/conflict/<node>/<incarnation>/<counter>/<n>          what one row met: record.rs
 //! /system/handoff/side/<node>/<incarnation>/<counter>/<n>/<side>       its rows, until it is resolved
@@ -13,22 +13,18 @@
 //! `drain.rs` applies provisional writes and `resolve.rs` resolves open conflicts, each in an internal
 //! session: they may import `session`, `server` and `exec`.
 
-mod ahead;
 mod drain;
 mod failures;
 pub(crate) mod record;
 mod resolve;
 
-pub(crate) use ahead::Writers;
-
 use crate::error::{SqlError, SqlResult};
 use catalog::table::ROWS_INDEX;
-use core_domain::handoff::{Counters, MergedAhead};
 use core_domain::time::cluster_micros;
 use core_domain::token::Dot;
 use core_domain::{
-    IsolationLevel, Key, KvStore, LockMode, ScanOptions, Span, StatementMode, Timestamp,
-    TxnOptions, Value, WaitPolicy,
+    IsolationLevel, Key, KvStore, LockMode, ScanOptions, Span, StatementMode, TxnOptions, Value,
+    WaitPolicy,
 };
 use record::{CONFLICTS, ConflictRecord};
 use serde::{Deserialize, Serialize};
@@ -37,12 +33,9 @@ use std::time::Duration;
 const FORMAT: u8 = 1;
 
 /// How many of a node's hints are in their tables.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Progress {
-    /// This hint and all before it are merged.
     pub counter: u64,
-    /// Later ones that are merged too (`ahead.rs`). Stored only if there are any, so format 8 reads all other records.
-    ahead: Counters,
 }
 
 impl Progress {
@@ -50,30 +43,13 @@ impl Progress {
         Key::system(&format!("handoff/progress/{:020}/{:020}", dot.node.0, dot.incarnation))
     }
 
-    fn contains(&self, counter: u64) -> bool {
-        counter <= self.counter || self.ahead.contains(counter)
-    }
-
-    fn insert(&mut self, counter: u64) {
-        if counter > self.counter {
-            self.ahead.insert(counter);
-            self.counter = self.ahead.take_after(self.counter).unwrap_or(self.counter);
-        }
-    }
-
-    /// `of` is any dot of its node and incarnation.
-    fn report(&self, of: Dot, at: Timestamp) -> MergedAhead {
-        MergedAhead { upto: Dot { counter: self.counter, ..of }, ahead: self.ahead.clone(), at }
-    }
-
-    pub fn encode(&self) -> Value {
-        if self.ahead.runs().is_empty() { encode(&self.counter) } else { encode(self) }
+    pub fn encode(self) -> Value {
+        encode(&self)
     }
 
     /// Nothing stored: nothing is drained.
     pub fn decode(stored: Option<&[u8]>) -> SqlResult<Self> {
-        let Some(stored) = stored else { return Ok(Self::default()) };
-        decode(stored).or_else(|_| Ok(Self { counter: decode(stored)?, ..Self::default() }))
+        stored.map_or(Ok(Self::default()), decode)
     }
 }
 

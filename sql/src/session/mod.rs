@@ -182,8 +182,6 @@ pub struct Session {
     /// The causal token's timestamp: everything this session has seen.
     pub(crate) seen: Timestamp,
     dots: Vec<core_domain::token::Dot>,
-    /// It has taken a token with dots, so its provisional writes follow those of other sessions.
-    has_taken_dots: bool,
     /// How long the statement that is about to begin has waited for these.
     dots_awaited: Duration,
     /// How long the statement that is about to begin has waited for admission.
@@ -259,7 +257,6 @@ impl Session {
             last_guarantee: Receipt::default(),
             seen: Timestamp::ZERO,
             dots: Vec::new(),
-            has_taken_dots: false,
             dots_awaited: Duration::ZERO,
             token_published: Timestamp::ZERO,
             queued: Duration::ZERO,

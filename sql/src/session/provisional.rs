@@ -79,9 +79,6 @@ impl Session {
             "They are merged into their tables once the ranges have leaders. Conflicts appear in shanghai.conflicts.",
         ));
         self.note_dot(dot);
-        if !self.has_taken_dots {
-            self.server.hint_writers.note(dot, self.core.pid);
-        }
     }
 
     /// The statement shows provisional writes, its own or others'.

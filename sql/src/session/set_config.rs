@@ -128,7 +128,6 @@ impl Session {
 
     fn merge_token(&mut self, token: CausalToken) {
         self.seen = self.seen.max(token.timestamp);
-        self.has_taken_dots |= !token.dots.is_empty();
         token.dots.into_iter().for_each(|dot| self.note_dot(dot));
         self.publish_token();
     }

@@ -9,7 +9,6 @@
 //! What it does not do: talk to the disk or to other nodes (log.rs).
 
 use crate::registry::UNKNOWN;
-use core_domain::handoff::MergedAhead;
 use core_domain::token::Dot;
 use core_domain::{
     Hint, HintChange, Key, KvError, KvResult, NodeId, Span, TableId, Timestamp, WriteBuffer,
@@ -57,17 +56,13 @@ pub(crate) struct HeldHints {
     pub clock_ms: u64,
     /// What was forgotten is in its tables since then: snapshots of these must not be older.
     pub forgotten: HashMap<TableId, Timestamp>,
-    /// The last counter of each life that is known to be drained, and since when. So are all before it.
+    /// The last counter of each life that is known to be drained, and since when: they are drained in order.
     last_drained: HashMap<(NodeId, u64), (u64, Timestamp)>,
-    /// The newest report of the hints that were merged beyond that counter.
-    ahead: BTreeMap<(NodeId, u64), MergedAhead>,
 }
 
 pub(crate) struct Kept {
     pub hint: Arc<Hint>,
     pub drained: Option<Timestamp>,
-    /// It was merged before an earlier hint, so `drained` says nothing about those.
-    is_ahead: bool,
     pub since: Instant,
     /// Found on the disk at the start: it may be in its tables already.
     is_old: bool,
@@ -81,24 +76,6 @@ pub(crate) struct Kept {
 }
 
 impl Kept {
-    /// The first call takes it out of the quotas.
-    fn set_drained(
-        &mut self,
-        at: Timestamp,
-        counts: &mut HashMap<TableId, usize>,
-        waiting_bytes: &mut u64,
-    ) {
-        if self.drained.replace(at).is_some() {
-            return;
-        }
-        *waiting_bytes -= self.hint.bytes();
-        for table in self.hint.tables() {
-            if let Some(count) = counts.get_mut(&table) {
-                *count -= 1;
-            }
-        }
-    }
-
     /// By now its writer has sent it to the others, and whoever drained it has said so.
     fn is_overdue(&self) -> bool {
         let patience = match self.is_old {
@@ -128,22 +105,12 @@ impl HeldHints {
             hint.tables().for_each(|table| *self.counts.entry(table).or_default() += 1);
             self.waiting_bytes += hint.bytes();
             let (dot, since, on) = (hint.dot, Instant::now(), HashSet::new());
-            let kept = Kept {
-                hint,
-                drained: None,
-                is_ahead: false,
-                since,
-                is_old,
-                settled: false,
-                is_disowned: false,
-                on,
-            };
+            let kept =
+                Kept { hint, drained: None, since, is_old, settled: false, is_disowned: false, on };
             self.kept.insert(dot, kept);
             // It may have come into its table while it was written to the disk here.
             if let Some(at) = self.drained_since(&dot) {
                 self.note_drained(dot, at);
-            } else if let Some(merged) = self.report_with(&dot).cloned() {
-                self.note_ahead(merged);
             }
         }
     }
@@ -156,40 +123,7 @@ impl HeldHints {
 
     /// Whether a copy of it would be of no use here.
     pub fn has_had(&self, dot: &Dot) -> bool {
-        self.kept.contains_key(dot)
-            || self.drained_since(dot).is_some()
-            || self.report_with(dot).is_some()
-    }
-
-    fn report_with(&self, dot: &Dot) -> Option<&MergedAhead> {
-        self.ahead
-            .get(&(dot.node, dot.incarnation))
-            .filter(|merged| merged.ahead.contains(dot.counter))
-    }
-
-    /// The reports by which some of `dots` were merged ahead.
-    pub fn ahead_among(&self, dots: &[Dot]) -> Vec<MergedAhead> {
-        let reports = dots.iter().filter_map(|dot| self.report_with(dot));
-        let distinct: BTreeMap<Dot, _> = reports.map(|merged| (merged.upto, merged)).collect();
-        distinct.into_values().cloned().collect()
-    }
-
-    pub fn note_ahead(&mut self, merged: MergedAhead) {
-        let MergedAhead { upto, at, .. } = merged;
-        self.note_drained(upto, at);
-        let dot = |counter| Dot { counter, ..upto };
-        for (first, last) in merged.ahead.runs() {
-            for (_, kept) in self.kept.range_mut(dot(*first)..=dot(*last)) {
-                if kept.drained.is_none_or(|known| at < known) {
-                    (self.overlay, self.lacked, kept.is_ahead) = (None, None, true);
-                    kept.set_drained(at, &mut self.counts, &mut self.waiting_bytes);
-                }
-            }
-        }
-        let origin = (upto.node, upto.incarnation);
-        if self.ahead.get(&origin).is_none_or(|known| known.at < at) {
-            self.ahead.insert(origin, merged);
-        }
+        self.kept.contains_key(dot) || self.drained_since(dot).is_some()
     }
 
     pub fn note_drained(&mut self, dot: Dot, at: Timestamp) {
@@ -201,13 +135,18 @@ impl HeldHints {
         let first = Dot { counter: 0, ..dot };
         for (_, kept) in self.kept.range_mut(first..=dot).rev() {
             if kept.drained.is_some_and(|known| known <= at) {
-                if kept.is_ahead {
-                    continue;
-                }
                 break;
             }
             (self.overlay, self.lacked) = (None, None);
-            kept.set_drained(at, &mut self.counts, &mut self.waiting_bytes);
+            if kept.drained.replace(at).is_some() {
+                continue;
+            }
+            self.waiting_bytes -= kept.hint.bytes();
+            for table in kept.hint.tables() {
+                if let Some(count) = self.counts.get_mut(&table) {
+                    *count -= 1;
+                }
+            }
         }
     }
 
@@ -331,8 +270,8 @@ impl HeldHints {
         let mut known = Known::default();
         for dot in dots {
             let drained = match self.kept.get(dot) {
-                Some(kept) if !kept.is_ahead => kept.drained,
-                Some(_) | None => self.drained_since(dot),
+                Some(kept) => kept.drained,
+                None => self.drained_since(dot),
             };
             if let Some(at) = drained {
                 known.drained.push((*dot, at));
@@ -512,25 +451,6 @@ mod tests {
         log.note_drained(dot(1), Timestamp(10));
         assert_eq!(log.kept[&dot(1)].drained, Some(Timestamp(10)), "what is known better");
         assert_eq!(log.counts.get(&TABLE), Some(&0));
-    }
-
-    #[test]
-    fn a_hint_that_is_merged_ahead_does_not_stand_for_earlier_ones() {
-        let waiting =
-            |log: &HeldHints| Vec::from_iter(log.waiting().map(|kept| kept.hint.dot.counter));
-        let (mut told, mut untold) = (log_of(1..=3, ["a"; 3]), log_of(1..=3, ["a"; 3]));
-        let mut ahead = core_domain::handoff::Counters::default();
-        ahead.insert(2);
-        told.note_ahead(MergedAhead { upto: dot(0), ahead, at: Timestamp(10) });
-        let dots = [dot(1), dot(2), dot(3)];
-        assert_eq!(told.known(&dots), Known::default());
-        told.forget(&[dot(2)]);
-        assert_eq!(told.known(&dots), Known::default());
-        untold.note_ahead(told.ahead_among(&dots).remove(0));
-        assert_eq!([waiting(&told), waiting(&untold)], [[1, 3]; 2]);
-        untold.note_drained(dot(3), Timestamp(20));
-        assert_eq!((waiting(&untold).len(), untold.waiting_bytes), (0, 0));
-        assert_eq!(untold.known(&[dot(2)]).drained, [(dot(2), Timestamp(20))]);
     }
 
     /// Node 1 has all, node 2 the third and word of the first, node 3 wrote them.

@@ -26,8 +26,7 @@
 //!
 //! - Dots are compared one by one, since copies may have holes. Once these are filled, any node can drain for
 //!   a dead one: nobody drains beyond a gap.
-//! - The hints of a node's life are drained in their order, except those in a [`MergedAhead`].
-//!   So a copy that comes after the word that it, or a
+//! - The hints of a node's life are drained in their order. So a copy that comes after the word that it, or a
 //!   later one, is drained is refused. A restart forgets such words; then a hint may be shown once
 //!   more until a node that knows is asked. It is never drained twice: progress is in the tables' store.
 //! - A writer that does not know its own hint may have lost it. A node that has a copy then drains it.
@@ -41,9 +40,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::Handler;
 use core_domain::blocking::spawn_blocking;
-use core_domain::handoff::MergedAhead;
 use core_domain::planted::{PlantedBug, is_planted};
-use core_domain::services::{Service, Tracker};
 use core_domain::token::Dot;
 use core_domain::{
     HandOff, Hint, HintChange, Key, KvError, KvResult, LeftHint, NodeId, NodeState, Span, TableId,
@@ -70,8 +67,6 @@ enum Message {
     Drained(Vec<(Dot, Timestamp)>),
     /// These wait here: what do you know of them?
     Compare(Vec<Dot>),
-    /// From cluster version 9 on.
-    MergedAhead(Vec<MergedAhead>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -79,15 +74,6 @@ enum Answer {
     Done,
     /// Of the hints that were sent or asked about.
     Known(Known),
-    /// The same, if some of them were merged ahead, which needs cluster version 9.
-    KnownAhead(Known, Vec<MergedAhead>),
-}
-
-impl Answer {
-    fn about(dots: &[Dot], state: &HeldHints) -> Self {
-        let (known, ahead) = (state.known(dots), state.ahead_among(dots));
-        if ahead.is_empty() { Self::Known(known) } else { Self::KnownAhead(known, ahead) }
-    }
 }
 
 /// Empty until the node takes provisional writes.
@@ -131,7 +117,7 @@ impl HandOffLog {
         });
         let service = Arc::new(HandOffService(Arc::downgrade(&log)));
         log.sender.transport.register(HANDOFF_SERVICE, service);
-        Service::ProvisionalMerges.spawn(|tracker| keep_up(Arc::downgrade(&log), tracker));
+        tokio::spawn(keep_up(Arc::downgrade(&log)));
         Ok(log)
     }
 
@@ -218,14 +204,7 @@ impl HandOffLog {
 
     /// Learns what `node` answers of `dots`; false: nothing.
     async fn exchange(&self, node: NodeId, address: &str, dots: &[Dot], message: &Message) -> bool {
-        let known = match self.ask(address, message).await {
-            Some(Answer::Known(known)) => known,
-            Some(Answer::KnownAhead(known, ahead)) => {
-                self.note_ahead(ahead);
-                known
-            }
-            Some(Answer::Done) | None => return false,
-        };
+        let Some(Answer::Known(known)) = self.ask(address, message).await else { return false };
         self.state.lock().learn(node, dots, &known);
         true
     }
@@ -282,20 +261,6 @@ impl HandOffLog {
     fn note_drained(&self, drained: &[(Dot, Timestamp)]) {
         let mut state = self.state.lock();
         drained.iter().for_each(|(dot, at)| state.note_drained(*dot, *at));
-    }
-
-    fn note_ahead(&self, merged: Vec<MergedAhead>) {
-        let mut state = self.state.lock();
-        for report in merged {
-            state.note_ahead(report);
-        }
-    }
-
-    /// A node that does not hear it asks later.
-    async fn tell_all(&self, message: &Message) {
-        let others = self.sender.liveness.reachable();
-        let told = others.iter().map(|(_, address)| self.ask(address, message));
-        futures::future::join_all(told).await;
     }
 
     // ---- readers ----
@@ -375,7 +340,7 @@ impl HandOffLog {
     }
 }
 
-async fn keep_up(log: Weak<HandOffLog>, tracker: Tracker) {
+async fn keep_up(log: Weak<HandOffLog>) {
     loop {
         tokio::time::sleep(COMPARE_INTERVAL).await;
         let Some(log) = log.upgrade() else { return };
@@ -383,7 +348,7 @@ async fn keep_up(log: Weak<HandOffLog>, tracker: Tracker) {
             continue;
         }
         log.compare().await;
-        if let Err(error) = tracker.attempt(log.forget_settled()).await {
+        if let Err(error) = log.forget_settled().await {
             tracing::error!(%error, "failed to delete merged provisional writes from the disk");
         }
     }
@@ -423,12 +388,11 @@ impl HandOff for HandOffLog {
 
     async fn drained(&self, drained: &[(Dot, Timestamp)]) {
         self.note_drained(drained);
-        self.tell_all(&Message::Drained(drained.to_vec())).await;
-    }
-
-    async fn merged_ahead(&self, merged: Vec<MergedAhead>) {
-        self.note_ahead(merged.clone());
-        self.tell_all(&Message::MergedAhead(merged)).await;
+        let message = Message::Drained(drained.to_vec());
+        // Who does not hear it asks later.
+        let others = self.sender.liveness.reachable();
+        let told = others.iter().map(|(_, address)| self.ask(address, &message));
+        futures::future::join_all(told).await;
     }
 }
 
@@ -445,17 +409,13 @@ impl Handler for HandOffService {
             Message::Keep(hints) => {
                 let dots: Vec<Dot> = hints.iter().map(|hint| hint.dot).collect();
                 log.keep_foreign(hints).await.map_err(|error| error.to_string())?;
-                Answer::about(&dots, &log.state.lock())
+                Answer::Known(log.state.lock().known(&dots))
             }
             Message::Drained(drained) => {
                 log.note_drained(&drained);
                 Answer::Done
             }
-            Message::Compare(dots) => Answer::about(&dots, &log.state.lock()),
-            Message::MergedAhead(merged) => {
-                log.note_ahead(merged);
-                Answer::Done
-            }
+            Message::Compare(dots) => Answer::Known(log.state.lock().known(&dots)),
         };
         Ok(encode(&answer))
     }

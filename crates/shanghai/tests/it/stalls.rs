@@ -52,13 +52,11 @@ fn eventually(server: &Server, statements: &[&str]) -> String {
 }
 
 #[test]
-fn a_locked_row_stalls_only_the_provisional_writes_that_depend_on_it() {
+fn a_locked_row_stalls_the_provisional_writes_of_its_node() {
     let mut nodes = start(3);
     let [first, second, third] = [0, 1, 2].map(|at| nodes[at].server());
     has_three_replicas(&first);
     psql(&first, "CREATE TABLE t (id int PRIMARY KEY, n int) WITH (conflict_resolution = merge_columns, merge.n = sum);
-        CREATE TABLE parent (id int PRIMARY KEY) WITH (conflict_resolution = last_write_wins);
-        CREATE TABLE child (id int PRIMARY KEY REFERENCES parent) WITH (conflict_resolution = last_write_wins);
         INSERT INTO t SELECT generate_series(1, 5), 0");
     for server in [&second, &third] {
         until(server, "SELECT count(*) FROM t", "5");
@@ -69,15 +67,11 @@ fn a_locked_row_stalls_only_the_provisional_writes_that_depend_on_it() {
     }
     let holder = prepare(&first, "UPDATE t SET n = n + 10 WHERE id IN (1, 5)");
     let add = |id: u32| format!("UPDATE t SET n = n + 1 WHERE id = {id}");
-    eventually(&third, &[&add(1), &add(2), "INSERT INTO parent VALUES (1)"]);
-    for statement in [add(2).as_str(), &add(5), "INSERT INTO child VALUES (1)", &add(3), &add(3)] {
-        eventually(&third, &[statement]);
-    }
-    eventually(&second, &[&add(3), &add(4)]);
-    let values = "SELECT array_agg(n ORDER BY id), (SELECT count(*) FROM child) FROM t";
-    until(&first, values, "{0,0,3,1,0}|0");
+    eventually(&third, &[&add(1), &add(2)]);
+    eventually(&third, &[&add(3)]);
+    let values = "SELECT array_agg(n ORDER BY id) FROM t";
     let pending = "SELECT count(*) FROM shanghai.provisional_writes";
-    until(&first, pending, "6");
+    until(&first, pending, "3");
     until_stalled(&nodes[0], "provisional_merges", &holder);
     until_status(&nodes[0], 1, &format!("blocked by {holder}. Find it in pg_prepared_xacts"));
     assert_eq!(nodes[2].metric("shanghai_service_stalled{service=\"provisional_merges\"}"), 1.0);
@@ -85,7 +79,7 @@ fn a_locked_row_stalls_only_the_provisional_writes_that_depend_on_it() {
         nodes[2].metric("shanghai_service_waiting_seconds{service=\"provisional_merges\"}") > 1.0
     );
 
-    // What went ahead is not merged again.
+    assert_eq!(psql(&first, values), "{0,0,0,0,0}", "later writes keep their place");
     nodes[2].kill9();
     nodes[2].start();
     nodes[2].wait_ready();
@@ -94,7 +88,7 @@ fn a_locked_row_stalls_only_the_provisional_writes_that_depend_on_it() {
     for server in [&first, &second, &third] {
         until(server, pending, "0");
     }
-    assert_eq!(psql(&first, values), "{11,2,3,1,11}|1");
+    assert_eq!(psql(&first, values), "{11,1,1,0,10}");
     until_status(&nodes[0], 0, "healthy");
 }
 
