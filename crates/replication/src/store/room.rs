@@ -1,7 +1,7 @@
 //! Refuses the entries and snapshots for which this node's disk has no room. Their leaders send them again.
 
 use super::Store;
-use crate::SYSTEM_RANGE;
+use crate::descriptor::SYSTEM_RANGE;
 use crate::network::message::Message;
 use crate::snapshot;
 use core_domain::RangeId;
