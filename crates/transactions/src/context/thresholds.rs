@@ -12,8 +12,13 @@ impl RangeContext<'_> {
         check_threshold(self.engine(), at)
     }
 
+    /// Fences before this stop no writer, even after the cluster version has risen.
+    pub(crate) fn fence_expiry(&self) -> Timestamp {
+        self.oldest_writer().min(self.engine().garbage().marks().records)
+    }
+
     /// Transactions that began before this can no longer write.
-    pub(crate) fn oldest_writer(&self) -> Timestamp {
+    fn oldest_writer(&self) -> Timestamp {
         let marks = self.engine().garbage().marks();
         // The previous release drops fences by the threshold.
         if self.group.allows(Feature::IdleWriters) { marks.records } else { marks.threshold }

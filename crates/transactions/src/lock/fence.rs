@@ -58,7 +58,7 @@ impl Locker<'_> {
                     continue;
                 }
                 let raised = state.fences.raise(txn, &primary, &span)?.op(start, txn);
-                let void = state.fences.forget(self.oldest_writer());
+                let void = state.fences.forget(self.fence_expiry());
                 let void =
                     void.iter().map(|old| EngineOp::delete(Cf::Txn, record_key(start, *old)));
                 (state.flights.touching(&span), void.chain([raised]).collect())

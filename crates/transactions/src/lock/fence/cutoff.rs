@@ -44,7 +44,7 @@ impl Locker<'_> {
                 if !state.serves(&admission) {
                     continue;
                 }
-                let void = state.fences.forget(self.oldest_writer());
+                let void = state.fences.forget(self.fence_expiry());
                 state.fences.set(id, Some(fence.clone()));
                 let void =
                     void.iter().map(|old| EngineOp::delete(Cf::Txn, record_key(start, *old)));
