@@ -165,6 +165,9 @@ impl Workload for Contention {
 
 impl Contention {
     fn wave(&self, dice: &mut Dice, start_ms: u64) -> Vec<TimedAction> {
+        if dice.chance(25) {
+            return self.lone_commit(dice, start_ms);
+        }
         // Neighbors are often in one range, and commit in one phase.
         let (first, (count, stride)) =
             (2 * dice.index(usize::from(ROWS / 2)) as u8, dice.pick(&[(4, 1), (6, 2), (6, 2)]));
@@ -202,6 +205,31 @@ impl Contention {
             action,
         };
         timed.into_iter().map(place).collect()
+    }
+
+    /// An asynchronous commit whose secondary is validated again and again. In a crowd, some read would raise `max_ts` at its primary too,
+    /// and so hide a timestamp that is too low.
+    fn lone_commit(&self, dice: &mut Dice, start_ms: u64) -> Vec<TimedAction> {
+        let split = FIRST_SPLITS[0];
+        let (primary, secondary) =
+            (dice.index(split.into()) as u8, split + dice.index((ROWS - split).into()) as u8);
+        let commit = Action::Transaction {
+            isolation: IsolationLevel::ReadCommitted,
+            defers_locks: false,
+            is_large: false,
+            expires_after_ms: None,
+            steps: vec![Step::Update(primary), Step::Update(secondary)],
+        };
+        let actions = std::iter::once(commit).chain([secondary; 4].map(Action::Validate));
+        let commit_ms = self.wave_gap_ms.saturating_sub(WAVE_GAP_MS_MIN);
+        (0u64..)
+            .zip(actions)
+            .map(|(nth, action)| TimedAction {
+                after_ms: start_ms + nth * commit_ms / 4,
+                machine: dice.index(60),
+                action,
+            })
+            .collect()
     }
 
     fn transaction(&self, dice: &mut Dice, read: &[u8], written: &[u8]) -> Action {
