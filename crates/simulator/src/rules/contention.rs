@@ -62,6 +62,8 @@ const HAZARDS: &[(FailPoint, Option<&str>)] = &[
 #[derive(Serialize, Deserialize)]
 pub struct Contention {
     hazards: Vec<Injection>,
+    /// A leader on the oracle's node allocates the floors of commits itself, so they are never old.
+    spreads_leaders: bool,
     wave_gap_ms: u64,
     large_percent: u64,
     deferred_percent: u64,
@@ -137,6 +139,7 @@ impl Workload for Contention {
         }
         Some(Self {
             hazards,
+            spreads_leaders: dice.chance(70),
             wave_gap_ms: WAVE_GAP_MS_MIN + 6 * round_ms,
             large_percent: dice.pick(&[0, 10, 40]),
             deferred_percent: dice.pick(&[0, 20, 60]),
@@ -157,6 +160,11 @@ impl Workload for Contention {
         if !self.is_split.replace(true) {
             for action in FIRST_SPLITS.map(Action::Split) {
                 TimedAction { after_ms: 0, machine: 0, action }.run(world).await?;
+            }
+            for (machine, row) in
+                std::iter::once(0).chain(FIRST_SPLITS).enumerate().filter(|_| self.spreads_leaders)
+            {
+                TimedAction { after_ms: 0, machine, action: Action::Lead(row) }.run(world).await?;
             }
         }
         join_all(actions.into_iter().map(|action| action.run(world))).await.into_iter().collect()
