@@ -5,7 +5,7 @@
 //! dumped again, and those dumps decide.
 
 use super::dump::{self, Kind, Statement};
-use super::roles::Roles;
+use super::roles::{Roles, public_part};
 use super::source::State;
 use super::tables::tables_where;
 use super::{Move, connect, list, obstacles, parse_url, schema, show_progress};
@@ -36,7 +36,7 @@ impl Move<'_> {
         let mut found = source.unsupported.clone();
         found.extend(source.roles.differences(&target.roles, &state.salts, self.options).await?);
         found.extend(source.roles.lacking(&target.roles));
-        found.retain(|own| !state.accepted.contains(own));
+        found.retain(|own| !state.accepted.contains(public_part(own)));
         found.extend(self.schema_differences(&source.schema, &target.schema, &state).await?);
         list("The two sides differ:", &found);
         ensure!(

@@ -9,6 +9,14 @@ use pgstream::{Client, literal};
 const ROW_TEXT_BYTES: std::ops::Range<u64> = (256 << 10)..(24 << 20);
 /// The longest text need not be the largest stored row.
 const ROWS_TRIED: usize = 5;
+const NAMES_TRIED: usize = 10_000;
+
+/// A column of `regclass` or a similar type. Its values move as names, which Shanghai may lack or find ambiguous.
+pub(super) struct ObjectNames {
+    column: String,
+    /// A query that reads its distinct values.
+    trial: String,
+}
 
 pub(super) async fn source_flaws(source: &mut Client) -> Result<Vec<String>> {
     let flaws = format!(
@@ -116,6 +124,45 @@ async fn fits(target: &mut Client, columns: &str, row: &[Option<String>]) -> Res
         Err(error) if error.is_transient() => Err(error.into()),
         tried => Ok(!tried.is_err_and(|error| error.sqlstate == "54000")),
     }
+}
+
+/// Scans the tables that have such columns. A domain is read as its base type, because its checks are users' code.
+pub(super) async fn object_names(source: &mut Client) -> Result<Vec<ObjectNames>> {
+    let columns = format!(
+        "WITH RECURSIVE naming (type, base) AS (
+             SELECT oid, oid FROM pg_type WHERE oid < 12000 AND typname ~ '^_?reg' UNION SELECT oid, base FROM naming, pg_type WHERE typbasetype = type)
+         SELECT nspname, relname, quote_ident(attname), base::regtype FROM naming, pg_attribute, {USER_RELATIONS} AND {IS_MOVED}
+         AND attrelid = c.oid AND atttypid = type AND attgenerated = '' ORDER BY 1, 2, 3"
+    );
+    let mut all = Vec::new();
+    for row in source.query(&columns).await? {
+        let (table, column, ty) = (Table::of(&row), row.text(2), row.text(3));
+        show_progress(&format!("Looking for names of objects in {table}"));
+        let distinct = format!(
+            "SELECT DISTINCT {column}::{ty} FROM ONLY {} WHERE {column} IS NOT NULL LIMIT {NAMES_TRIED}",
+            table.sql()
+        );
+        let names = texts(source, &distinct).await?;
+        let names = Vec::from_iter(names.iter().map(|name| literal(name))).join(", ");
+        let trial = format!("SELECT name::{ty} FROM unnest(ARRAY[{names}]::text[]) name");
+        all.push(ObjectNames { column: format!("{table}.{column}"), trial });
+    }
+    Ok(all)
+}
+
+/// `target` is in the transaction that has loaded the schema.
+pub(super) async fn unreadable(target: &mut Client, all: &[ObjectNames]) -> Result<Vec<String>> {
+    let mut found = Vec::new();
+    for ObjectNames { column, trial } in all {
+        target.query("SAVEPOINT trial").await?;
+        match target.query(trial).await {
+            Ok(_) => {}
+            Err(error) if error.is_transient() => return Err(error.into()),
+            Err(error) => found.push(format!("{column} has a value that cannot be read: {error}")),
+        }
+        target.query("ROLLBACK TO trial; RELEASE trial").await?;
+    }
+    Ok(found)
 }
 
 async fn path_dependent_functions(source: &mut Client, is_way_back: bool) -> Result<Vec<String>> {

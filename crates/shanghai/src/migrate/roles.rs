@@ -92,6 +92,11 @@ impl Roles {
     }
 }
 
+/// A sentence of [`Roles::differences`] without Shanghai's value, which the source's roles must not read.
+pub(super) fn public_part(difference: &str) -> &str {
+    difference.split_once(" on the source, and ").map_or(difference, |(start, _)| start)
+}
+
 /// Shanghai stores a setting in its base unit, and PostgreSQL as it was written.
 async fn are_equal(
     property: &str,

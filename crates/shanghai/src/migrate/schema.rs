@@ -3,7 +3,7 @@
 
 use super::definitions::{found_on_target, skipped};
 use super::dump::{self, Kind, Statement};
-use super::roles::Roles;
+use super::roles::{Roles, public_part};
 use super::source::{Stage, State};
 use super::tables::{IS_MOVED, tables_where};
 use super::{Move, connection, list, obstacles, say, show_progress, start_over, texts};
@@ -28,6 +28,7 @@ impl Move<'_> {
         let mut accepted = BTreeSet::from_iter(missing.clone());
         accepted.extend(self.target_schema(None).await?.iter().filter_map(found_on_target));
         missing.extend(obstacles::large_rows(&mut self.source, &mut self.target).await?);
+        let object_names = obstacles::object_names(&mut self.source).await?;
 
         let roles = Roles::read(&mut self.source).await?;
         let tables = tables_where(&mut self.source, IS_MOVED).await?;
@@ -42,9 +43,11 @@ impl Move<'_> {
         let Loaded { failed, mut warnings } = load(&mut self.target, &statements).await?;
         accepted.extend(failed.iter().map(|(statement, _)| skipped(statement)));
         missing.extend(failed.into_iter().map(|(_, report)| report));
+        missing.extend(obstacles::unreadable(&mut self.target, &object_names).await?);
         let (loaded_roles, salts) = (Roles::read(&mut self.target).await?, roles.salts());
         let kept = roles.differences(&loaded_roles, &salts, self.options).await?;
-        accepted.extend(roles.lacking(&loaded_roles).chain(kept.clone()));
+        accepted.extend(roles.lacking(&loaded_roles));
+        accepted.extend(kept.iter().map(|own| public_part(own).to_owned()));
         warnings.extend(kept);
         warnings.extend(obstacles::warnings(&mut self.source, &mut self.target).await?);
 

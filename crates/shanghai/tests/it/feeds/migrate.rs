@@ -49,8 +49,11 @@ fn a_change_on_either_side_prevents_the_cut_over() {
     let (postgres, nodes) = (Postgres::start(), [crate::node()]);
     let (from, to) = (postgres.server(), nodes[0].server());
     psql(&from, "create table p (id int primary key) partition by range (id); create table old partition of p for values from (0) to (9);
-        insert into p values (1); create user boss superuser; create user app password 'a'; create role staff; grant staff to app");
+        insert into p values (1); create user boss superuser; create user app password 'a'; create role staff; grant staff to app; create role api");
+    psql(&to, "create role api; alter role api set app.key = 'secret'");
     success(migrate(&from, &nodes, &[]));
+    let is_leaked = "select obj_description(oid, 'pg_publication') ~ 'secret' from pg_publication";
+    assert_eq!(ask(&from, is_leaked).unwrap(), "f");
     psql(&from, "drop table old; select lo_create(7); drop role boss; create role newcomer; revoke staff from app;
         alter role app password 'b' createdb; grant select on p to app; alter database shanghai set lock_timeout = '1min'");
     psql(&to, "create index extra on p (id)");
@@ -208,7 +211,9 @@ fn check_names_what_would_stop_the_move() {
     let from = postgres.server();
     psql(&from, "create table shifting (id int primary key deferrable);
         create table long as select repeat('x', 1600000) a, repeat('y', 1600000) b; create table huge as select repeat('x', 30000000);
-        create table fitting as select repeat('x', 2000000)::bytea;
+        create table fitting as select repeat('x', 2000000)::bytea, 'long'::regclass, '{0,999999}'::regtype[], null::regrole;
+        create domain callee as regproc;
+        create table names as select 'abs(int)'::regprocedure::regproc::callee, '{pg_toast.pg_toast_1255}'::regclass[] tables;
         create schema lib; create function lib.base(int) returns int immutable return 1; create table indexed (a int);
         create function keyed(int) returns int immutable language plpgsql as 'begin return base($1); end'; create index on indexed (keyed(a))");
     let report = failure(migrate(&from, &nodes, &["--check"]));
@@ -218,6 +223,8 @@ fn check_names_what_would_stop_the_move() {
             "public.shifting has a deferrable primary key",
             "public.long has a row over",
             "public.huge has a row over",
+            "public.names.callee has a value that cannot be read",
+            "public.names.tables has a value that cannot be read",
             "public.keyed(integer) uses base",
         ],
     );
