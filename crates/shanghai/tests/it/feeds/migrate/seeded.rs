@@ -100,7 +100,10 @@ impl Trial {
     fn start_writer(&self, schema: Arc<Mutex<Schema>>, mut random: Random) -> Background {
         let (mut client, outside) =
             (Some(session(&self.from)), self.from.with_database("postgres"));
+        let mut pacer = session(&outside);
         Background::repeat(move || {
+            // It slows down while Shanghai is behind, or on a busy machine the move would never catch up.
+            pacer.query("select pg_sleep(least((pg_current_wal_lsn() - confirmed_flush_lsn) / 5e4, 2)) from pg_replication_slots where not temporary").unwrap();
             let Some(open) = &mut client else { return };
             let schema = schema.lock().unwrap();
             let sql = schema.write(&mut random);
