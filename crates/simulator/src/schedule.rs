@@ -122,7 +122,7 @@ impl Schedule {
         let mut cluster = ClusterPlan::choose(&mut dice.fork("cluster"));
         let mix = Mix::choose(&dice.fork("workloads"), &mut cluster, duration_ms);
         let faults = faults::choose(&mut dice.fork("faults"), &cluster, &mix.wishes, duration_ms);
-        let drills = Drill::choose(&mut dice.fork("drills"), &cluster);
+        let drills = Drill::choose(&mut dice.fork("drills"));
         Self { cluster, workloads: mix.configs, faults, clients: mix.clients, drills }
     }
 

@@ -3,9 +3,9 @@
 //! | Error | Cause |
 //! |---|---|
 //! | 53100, and 53200 for the disk | A disk is nearly full, and the statement does more than delete. |
-//! | 72000 | The statement reads the past, or its transaction has met a fault. |
+//! | 72000 | The statement reads a past near or beyond `gc_retention`, or its transaction has met a fault. |
 //! | 57P01, 57P03 | A fault |
-//! | 40003, 57P02, 58030 | A fault or a fail point; for 58030 also an `unavailable_timeout` below an election's time |
+//! | 40003, 57P02, 58030 | A fault or a fail point; for 58030 also an `unavailable_timeout` below an election's time, or a merge that is awaited |
 //! | 55P03 | NOWAIT, or `lock_timeout` has passed. |
 //! | 57014 | `statement_timeout` has passed. |
 //!
@@ -20,6 +20,8 @@ use testkit::protocol::Report;
 const FAULT_AFTERMATH_MS: u64 = 10_000;
 /// For all nodes to hear that a disk has room again.
 const DISK_NEWS_MS: u64 = 4000;
+/// Of cluster time, within the longest retention of a seed.
+const CLOCK_ERROR_MS: u64 = 2000;
 const ELECTION_MS: u64 = 1000;
 
 #[derive(Clone, Copy)]
@@ -92,15 +94,15 @@ impl Attempt<'_> {
                 (false, "a write that needs room")
             }
             _ if is_for_room(error) => (met(Cause::FullDisk), "a full disk"),
-            "72000" => {
-                (self.sql.contains("AS OF SYSTEM TIME") || met(Cause::Fault), "an old snapshot")
-            }
+            "72000" => (self.reads_collected_past(plan) || met(Cause::Fault), "an old snapshot"),
             "57P01" | "57P03" => (met(Cause::Fault), "a node that stops or starts"),
             "58030"
                 if plan.duration_ms("unavailable_timeout").is_some_and(|ms| ms < ELECTION_MS) =>
             {
                 return None;
             }
+            // Any row lock delays a merge.
+            "58030" if error.message.contains("are not merged yet") => return None,
             "40003" | "57P02" | "58030" => (met(Cause::Fault) || met(Cause::FailPoint), "a fault"),
             "55P03" => {
                 (self.sql.contains("NOWAIT") || has_passed("lock_timeout"), "NOWAIT or a timeout")
@@ -109,6 +111,17 @@ impl Attempt<'_> {
             _ => return None,
         };
         (!is_present).then_some(cause)
+    }
+
+    fn reads_collected_past(&self, plan: &ClusterPlan) -> bool {
+        let Some((_, time)) = self.sql.split_once("AS OF SYSTEM TIME '") else { return false };
+        let ago_ms = time.strip_prefix('-').and_then(|it| it.split_once("ms")?.0.parse().ok());
+        let read_ms = self.sent_ms.saturating_sub(ago_ms.unwrap_or(u64::MAX));
+        // A full disk ends the retention, and a clock that jumps shortens it.
+        Cause::Fault.was_present_since(read_ms)
+            || plan
+                .duration_ms("gc_retention")
+                .is_none_or(|ms| now_ms() - read_ms + CLOCK_ERROR_MS >= ms)
     }
 
     fn only_frees_space(&self) -> bool {

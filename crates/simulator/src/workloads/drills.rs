@@ -5,12 +5,10 @@ use super::table::STRAY_IDS;
 use crate::dice::Dice;
 use crate::faults::causes::{Cause, is_for_room};
 use crate::inspect::{self, eventually};
-use crate::schedule::ClusterPlan;
 use crate::session::{Error, Result, Session, require};
 use crate::timeline::now_ms;
 use crate::world::{World, sleep_ms};
 use admin::status::{Health, Status};
-use core_domain::limits::Limit;
 use serde::{Deserialize, Serialize};
 
 /// The service may have to be taken over from a dead node first.
@@ -18,6 +16,10 @@ const STALL_NEWS_MS_MAX: u64 = 45_000;
 const POLL_INTERVAL_MS: u64 = 500;
 const ROOM_BYTES: u64 = 300 << 10;
 const FILL: &str = "INSERT INTO filler VALUES (repeat('x', 16000))";
+/// The read makes it send its last part.
+const LARGE_COPY: &str =
+    "BEGIN; CREATE TABLE abandoned AS SELECT repeat('x', 3000) FROM generate_series(1, 30);
+    SELECT count(*) FROM abandoned";
 const FILL_ATTEMPTS_MAX: u32 = 1000;
 const FILL_PAUSE_MS: u64 = 50;
 /// For the parts of a large transaction to reach the disks.
@@ -38,12 +40,9 @@ pub enum Drill {
 }
 
 impl Drill {
-    pub fn choose(dice: &mut Dice, cluster: &ClusterPlan) -> Vec<Self> {
-        let writes_ahead = [Limit::LargeTransactionBytes, Limit::SpillBytes]
-            .iter()
-            .all(|limit| cluster.shrunk_limits.contains(limit));
+    pub fn choose(dice: &mut Dice) -> Vec<Self> {
         let odds = [
-            (if writes_ahead { 40 } else { 0 }, Self::AbandonCopy),
+            (10, Self::AbandonCopy),
             (25, Self::Stall),
             (15, Self::FillDisks),
             (30, Self::IdleTransaction),
@@ -60,9 +59,8 @@ impl Drill {
 pub async fn abandon_copy(session: &mut Session) -> Result<()> {
     let (world, nth) = (session.world, session.world.draw() as usize);
     session.use_patiently(nth).await?;
-    session
-        .run("BEGIN; CREATE TABLE abandoned AS SELECT repeat('x', 300) FROM generate_series(1, 40)")
-        .await?;
+    session.run("SET transaction_memory = '64kB'").await?;
+    session.run(LARGE_COPY).await?;
     sleep_ms(WRITE_AHEAD_MS).await;
     let _fault = Cause::Fault.begin();
     world.machine(nth).kill(world.draw());

@@ -71,7 +71,7 @@ impl Workload for Expiry {
         let mut is_found = false;
         let extend = async |session: &mut Session| {
             is_found = !session
-                .query("UPDATE expiring SET ends = 1e10 WHERE id = $1 RETURNING id", &[id])
+                .query("UPDATE expiring SET ends = 2.1e9 WHERE id = $1 RETURNING id", &[id])
                 .await?
                 .rows
                 .is_empty();

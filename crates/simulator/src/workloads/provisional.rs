@@ -151,7 +151,7 @@ impl Workload for Provisional {
         }
     }
 
-    /// A prepared transaction locks the row of one provisional write. That of another session and table must still be merged.
+    /// A prepared transaction locks the row of one provisional write. It and the next one are merged afterwards.
     async fn stall(&self, session: &mut Session) -> Result<()> {
         // A single node has no provisional writes.
         if session.world.machines().len() < 3 {
@@ -168,9 +168,9 @@ impl Workload for Provisional {
             writer.run(&insert(table)).await?;
         }
         await_stall(session, "provisional_merges").await?;
-        await_merge(session, "totals", id).await?;
         session.roll_back_prepared().await?;
         await_merge(session, "events", id).await?;
+        await_merge(session, "totals", id).await?;
         for table in self.tables() {
             session.run(&table.stray_removal()).await?;
         }

@@ -17,6 +17,8 @@ const CRASH_DELAY_MS_MAX: u64 = 600;
 /// Returns the rows of each table.
 pub async fn back_up(session: &mut Session) -> Result<Vec<Dump>> {
     session.create(&publication(FEED, &session.tables)).await?;
+    // The new cluster may lack that zone.
+    session.run("ALTER SYSTEM RESET leader_localities").await?;
     session.run(&format!("BACKUP INTO '{LOCATION}' FULL")).await?;
     let mut dumps = Vec::new();
     for table in session.tables.clone().iter() {

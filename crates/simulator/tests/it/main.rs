@@ -1,5 +1,6 @@
 //! Runs the simulator as `make sim` does, on an unoptimized build.
 
+mod planted;
 mod rules;
 
 use std::process::Command;
@@ -21,7 +22,7 @@ fn a_seed_gives_the_same_run_twice() {
     assert!(has_passed && printed.contains("seeds: 2,"), "{printed}");
 }
 
-/// Each has found a fault with any seed.
+/// Each has found a fault, or a planted bug, with any seed.
 #[test]
 fn stored_schedules_pass() {
     let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/schedules");
@@ -38,6 +39,6 @@ fn stored_schedules_pass() {
 #[test]
 fn three_minutes_of_seeds_pass() {
     // A count and not a time, so that every machine runs the same ones.
-    let (has_passed, printed) = simulator("search --from 3 --seeds 9 --jobs 1 --shrink-seconds 0");
+    let (has_passed, printed) = simulator("search --from 6 --seeds 9 --jobs 1 --shrink-seconds 0");
     assert!(has_passed && printed.contains("seeds: 9,"), "{printed}");
 }

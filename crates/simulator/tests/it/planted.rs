@@ -1,0 +1,22 @@
+//! Shows that the checkers of features and the drills can fail.
+
+use crate::simulator;
+
+/// Like every stored schedule, it passes without a planted bug.
+const ALL: &str = "every_feature_and_drill";
+
+#[test]
+fn features_and_drills_find_planted_bugs() {
+    for (schedule, bug, finding) in [
+        (ALL, "EqualKeySendsNoOldKey", "which it has not given"),
+        (ALL, "StallsAreNotReported", "expiry is stalled, but"),
+        (ALL, "DeletesNeedRoom", "53100 without a write that needs room"),
+        ("abandoned_copy", "DeadWritersVersionsStay", "has uncommitted versions"),
+        (ALL, "SlotSurvivesRestore", "is not lost, and misses a new row"),
+    ] {
+        let (has_passed, printed) = simulator(&format!(
+            "replay --seed 1 --log off --schedule tests/schedules/{schedule}.json --plant {bug}"
+        ));
+        assert!(!has_passed && printed.contains(finding), "{bug}: {printed}");
+    }
+}
