@@ -71,20 +71,20 @@ fn spills_and_backups_leave_the_reserve_alone() {
     let (dir, elsewhere) = (site.nodes[0].data_dir(), crate::backups::Folder::new());
     let filler = std::fs::File::options().write(true).open(site.occupy()).unwrap();
     let reserve = storage::space_of(&dir).unwrap().reserve();
-    filler.set_len(filler.metadata().unwrap().len() - reserve / 2 - (4 << 20)).unwrap();
+    filler.set_len(filler.metadata().unwrap().len() - reserve / 4).unwrap();
 
     let refusal = site.ask(&format!("BACKUP INTO 'file://{}/backups'", dir.display())).unwrap_err();
     assert!(refusal.contains("no space left on device"), "{refusal}");
     site.run(&format!("BACKUP INTO '{}'", elsewhere.url));
     site.run("ALTER SYSTEM SET query_memory = '16MB'");
-    let sort = "SELECT length(b) FROM (SELECT noise(1) AS b FROM generate_series(1, 24000) ORDER BY 1 OFFSET 23999) s";
+    let sort = "SELECT length(b) FROM (SELECT repeat(md5(n::text), 32) AS b FROM generate_series(1, 24000) n ORDER BY 1 OFFSET 23999) s";
     let refusal = site.ask(sort).unwrap_err();
     assert!(refusal.starts_with("ERROR 53100"), "{refusal}");
 
     site.restart();
     filler.set_len(0).unwrap();
     site.assert_recovers();
-    assert_eq!(site.run(sort), "1000");
+    assert_eq!(site.run(sort), "1024");
 }
 
 #[test]
