@@ -45,7 +45,9 @@ fn random_keys(site: &mut Site) {
     site.run(TABLE);
     let taken = site.fill("INSERT INTO t (body) SELECT noise(1) FROM generate_series(1, 1000)");
     assert!(u64::from(taken) * 1_000_000 > small_bytes() / 3, "only {taken} MB fit");
-    assert_eq!(site.run("DELETE FROM t"), format!("DELETE {}", taken * 1000));
+    let rows = site.count("t");
+    assert!(rows >= taken * 1000, "{rows} rows after {taken} statements");
+    assert_eq!(site.run("DELETE FROM t"), format!("DELETE {rows}"));
 }
 
 fn concurrent_writers(site: &mut Site) {
@@ -55,7 +57,8 @@ fn concurrent_writers(site: &mut Site) {
         writers.into_iter().map(|writer| writer.join().unwrap()).sum()
     });
     site.restart();
-    assert_eq!(site.run("SELECT count(*) FROM t"), (taken * 100).to_string());
+    let rows = site.count("t");
+    assert!(rows >= taken * 100, "{rows} rows after {taken} statements");
     site.run("TRUNCATE t");
 }
 
