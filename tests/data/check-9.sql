@@ -4,3 +4,4 @@ SELECT grantor::regrole FROM pg_auth_members WHERE member = 'ann'::regrole;
 SELECT setconfig FROM pg_db_role_setting WHERE setrole = 'lead'::regrole;
 TABLE called;
 UPDATE called SET function = function;
+SELECT relpersistence FROM pg_class WHERE relname = 'scratch';

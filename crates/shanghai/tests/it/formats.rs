@@ -122,8 +122,15 @@ fn stored_directories_open_whole_and_survive_ddl_and_restarts() {
             let stream = "SELECT string_agg(chr(get_byte(data, 0)), ''), bool_or(encode(data, 'escape') ~ 'A/B')
                 FROM pg_logical_slot_get_binary_changes('fed', NULL, NULL, 'proto_version', '1', 'publication_names', 'fed')";
             assert_eq!(psql(&bound, stream).trim(), "BRIC|t");
-            let subscriptions = "SELECT subname, subenabled, subpublications FROM pg_subscription";
+            let subscriptions = "SELECT subname, subenabled, subpublications FROM pg_subscription WHERE subname = 'idle'";
             assert_eq!(psql(&bound, subscriptions).trim(), "idle|f|{other}");
+        }
+        if format >= 9 {
+            let guarded = node.server().with_database("guarded");
+            psql(&guarded, "COMMIT PREPARED 'wide'");
+            let deletions = "SELECT count(*) FILTER (WHERE get_byte(data, 0) = ascii('D') AND length(data) > 100000)
+                FROM pg_logical_slot_get_binary_changes('wide', NULL, NULL, 'proto_version', '1', 'publication_names', 'wide')";
+            assert_eq!(psql(&guarded, deletions).trim(), "40");
         }
 
         let shop = node.server().with_database("shop");
