@@ -49,7 +49,9 @@ impl Move<'_> {
             }
         }
         let verdict = match left {
-            0 if self.options.allow_differences => "the rows are equal".to_owned(),
+            0 if self.options.allow_differences => {
+                "the rows are equal, apart from those of tables that only Shanghai has".to_owned()
+            }
             0 if self.current_state().await?.has_skipped => {
                 "both sides are equal, apart from what --skip-unsupported has left out".to_owned()
             }

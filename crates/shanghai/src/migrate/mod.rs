@@ -240,10 +240,14 @@ impl<'a> Move<'a> {
             _ => return Ok(()),
         }
         self.remove_way_back().await?;
-        let columns = "tables = 0 AND job_id IS NULL, tables_copied = tables AND error IS NULL";
+        let columns = "tables = 0 AND job_id IS NULL, tables_copied = tables AND error IS NULL,
+            tables_copied = 0 AND job_id IS NULL AND error IS NULL";
         let found = self.subscription(columns).await?;
         if found.text(0) == "t" {
             source::drop_slot(&mut self.source, &self.name).await?;
+        } else if found.text(2) == "t" {
+            // It has its tables and its slot, but has not started yet.
+            self.alter_subscription("ENABLE").await?;
         } else if found.text(1) == "t" {
             self.alter_subscription("SET (stop_lsn = NONE)").await?;
         }

@@ -49,6 +49,10 @@ impl Move<'_> {
         accepted.extend(roles.lacking(&loaded_roles));
         accepted.extend(kept.iter().map(|own| public_part(own).to_owned()));
         warnings.extend(kept);
+        // An abandoned move may have left roles that the source has dropped since.
+        let own_role =
+            format!("the role {}", self.target.row("SELECT session_user").await?.text(0));
+        warnings.extend(roles.lacking(&loaded_roles).filter(|own| !own.ends_with(&own_role)));
         warnings.extend(obstacles::warnings(&mut self.source, &mut self.target).await?);
 
         list("Shanghai differs:", &warnings);
