@@ -228,3 +228,11 @@ async fn only_a_trusted_owner_stands_in_for_an_absent_built_in() {
         assert_value(c, sql, "theirs").await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unquoted_name_in_a_constant_is_folded() {
+    let c = &mut superuser().await;
+    succeed(c, r#"create schema app; create schema "App"; create role "App""#).await;
+    assert_value(c, "select 'App'::regnamespace::text", "app").await;
+    assert_value(c, "select 'App'::regrole::text", "app").await;
+}

@@ -110,7 +110,9 @@ impl SessionFacts for BindFacts<'_> {
     }
 
     fn namespace_oid(&self, name: &str) -> Option<u32> {
-        find_written(name, |name| self.context.catalog.schema_oid(self.context.database, name))
+        find_written(name, self.binds_stored_text(), |name| {
+            self.context.catalog.schema_oid(self.context.database, name)
+        })
     }
 
     fn namespace_name(&self, oid: u32) -> Option<String> {
@@ -118,7 +120,9 @@ impl SessionFacts for BindFacts<'_> {
     }
 
     fn role_oid(&self, name: &str) -> Option<u32> {
-        find_written(name, |name| self.context.catalog.role_named(name).map(|r| r.oid))
+        find_written(name, self.binds_stored_text(), |name| {
+            self.context.catalog.role_named(name).map(|r| r.oid)
+        })
     }
 
     fn role_name(&self, oid: u32) -> Option<String> {
@@ -127,9 +131,10 @@ impl SessionFacts for BindFacts<'_> {
 }
 
 /// Finds the object that one identifier names. Stored definitions may have it without the quotes that it needs.
-fn find_written(text: &str, find: impl Fn(&str) -> Option<u32>) -> Option<u32> {
-    find(text).or_else(|| match &crate::parse::identifiers(text)?[..] {
-        [name] => find(name),
+fn find_written(text: &str, is_stored: bool, find: impl Fn(&str) -> Option<u32>) -> Option<u32> {
+    let parsed = match crate::parse::identifiers(text).as_deref() {
+        Some([name]) => find(name),
         _ => None,
-    })
+    };
+    if is_stored { find(text).or(parsed) } else { parsed.or_else(|| find(text)) }
 }
