@@ -67,6 +67,10 @@ fn failed_write(message: &str) -> Option<&'static str> {
         return Some(LOG);
     }
     let (_, error) = message.split_once("Background IO error")?;
+    // Closing the database abandons a running flush. Its rows are still in the log.
+    if error.trim_start().starts_with("Shutdown in progress") {
+        return None;
+    }
     // A compaction that cannot read its input, or gets no room or descriptor for its output, changes nothing and is tried
     // again. Stopping would leave no way to repair the node or to delete from it.
     let is_harmless = error.trim_end().ends_with(OF_COMPACTION)
@@ -77,6 +81,12 @@ fn failed_write(message: &str) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_flush_that_closing_interrupts_is_no_failure() {
+        let message = "Background IO error Shutdown in progress: Database shutdown, reason 5";
+        assert_eq!(failed_write(message), None);
+    }
 
     #[test]
     fn only_a_compaction_may_fail_and_only_for_damage_or_a_lack_of_resources() {
