@@ -21,6 +21,7 @@
 //! work.rs         cancellation of long loops       same.rs        when two expressions are the same
 //! routine_call.rs calls of user-defined functions and aggregates
 //! sql_json/       the functions behind SQL/JSON syntax
+//! copy_names.rs   regclass and similar types in COPY
 //! portable.rs     expressions in the plans that nodes send each other
 //! defined/        enums, composite types and domains
 //! value_set.rs    long IN lists as hash sets       print.rs       Expr as SQL text
@@ -34,6 +35,7 @@ pub mod aggregates;
 mod args;
 pub mod cast;
 pub mod context;
+pub mod copy_names;
 mod ctype;
 pub mod defined;
 mod error;

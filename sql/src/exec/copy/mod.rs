@@ -324,7 +324,7 @@ pub(crate) async fn begin_out(plan: &CopyPlan, ctx: &Arc<ExecContext>) -> SqlRes
     let mut encoder = Encoder::new(options_of(plan, ctx), names, types, (*ctx.types).clone());
     if has_names {
         let ctx = ctx.clone();
-        encoder.name_objects(move |ty, oid| expr::cast::reg_name(ty, oid, &ctx.eval()));
+        encoder.name_objects(move |ty, oid| expr::copy_names::write(ty, oid, &ctx.eval()));
     }
     Ok(Outcome::CopyOut(Box::new(CopyOut {
         format: format_of(plan.options.format),

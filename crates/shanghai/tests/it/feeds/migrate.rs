@@ -341,6 +341,20 @@ fn copy_and_records_name_objects_as_in_postgresql() {
 }
 
 #[test]
+fn copy_reads_back_overloaded_functions_and_operators() {
+    let (node, dump) = (crate::node(), tempfile::NamedTempFile::new().unwrap());
+    let (server, path) = (node.server(), dump.path().display());
+    psql(&server, "create function f(int) returns int return 1; create function f(text) returns int return 2;
+        create table t (a regproc, b regproc[], c regoper);
+        insert into t values ('abs(int)'::regprocedure, array['f(text)'::regprocedure::regproc, 'now'], '+(int,int)'::regoperator)");
+    psql(&server, &format!("\\copy t to '{path}'"));
+    psql(&server, &format!("\\copy t from '{path}'"));
+    let written = std::fs::read_to_string(dump.path()).unwrap();
+    assert_eq!(written, "abs(integer)\t{f(text),now}\t+(integer,integer)\n");
+    assert_eq!(ask(&server, "select count(*) from t group by a, b, c").unwrap(), "2");
+}
+
+#[test]
 fn it_lists_all_that_is_missing_finds_a_difference_and_can_be_abandoned() {
     let (postgres, nodes) = (Postgres::start(), [crate::node()]);
     let (from, to) = (postgres.server(), nodes[0].server());
