@@ -93,7 +93,8 @@ fn middle_of(engine: &dyn Engine, span: &Span) -> Result<Option<Key>> {
     let Some(first) = key_at(&*cursor)? else { return Ok(None) };
     let ends = [keyspace::encode_key(first.as_ref()), keyspace::encode_key(last.as_ref())];
     let half = bytes_of(engine, span)? / 2;
-    let below_half = |at: &[u8]| Ok(bytes_between(engine, &lower, at)? < half);
+    // The bisection may try bytes that lie before the first key.
+    let below_half = |at: &[u8]| Ok(*at <= *lower || bytes_between(engine, &lower, at)? < half);
     cursor.seek(&bisect(&ends[0], &ends[1], below_half)?);
     let found = key_at(&*cursor)?.unwrap_or(last);
     if found > first {
@@ -167,6 +168,15 @@ mod tests {
         let text = String::from_utf8(middle(&engine).unwrap().as_ref().to_vec()).unwrap();
         let at: usize = text[text.len() - 3..].parse().unwrap();
         assert!((45..=55).contains(&at), "{text}");
+    }
+
+    #[test]
+    fn most_bytes_may_lie_at_a_long_start_key() {
+        let (engine, start) = (CrashEngine::new(), "k1-and-then-more-than-sixteen-bytes");
+        put(&engine, start, 1, 1000);
+        put(&engine, "k2", 1, 1);
+        let span = Span::new(Key::from(start.as_bytes()), Key::from(&b"l"[..]));
+        assert_eq!(middle_of(&engine, &span).unwrap(), Some(Key::from(&b"k2"[..])));
     }
 
     #[test]
