@@ -30,7 +30,7 @@ pub struct Liveness {
     transport: Arc<dyn Transport>,
     peers: PeerList,
     heard: Mutex<HashMap<NodeId, Heard>>,
-    /// The last sign that a node is short of processor time or has a slow disk.
+    /// The last sign that a node is short of processor time or has a slow or full disk.
     starved_at: Mutex<Option<Instant>>,
     vitals: Mutex<Vitals>,
     listener: OnceLock<Box<dyn Fn(NodeId, bool) + Send + Sync>>,
@@ -108,7 +108,12 @@ impl Liveness {
     }
 
     pub fn update_vitals<T>(&self, update: impl FnOnce(&mut Vitals) -> T) -> T {
-        update(&mut self.vitals.lock())
+        let mut vitals = self.vitals.lock();
+        let updated = update(&mut vitals);
+        if vitals.is_full {
+            self.note_starvation(Instant::now());
+        }
+        updated
     }
 
     /// Calls `listener` with every node that answers, and whether it is slow. Only the first listener is kept.
@@ -145,7 +150,7 @@ impl Liveness {
         }
         let mut heard = self.heard.lock();
         let is_late = |known: &Heard| took > 2 * known.round_trip + LATE_AFTER || known.is_silent();
-        if vitals.is_slow || heard.get(&node).is_some_and(is_late) {
+        if vitals.is_slow || vitals.is_full || heard.get(&node).is_some_and(is_late) {
             self.note_starvation(Instant::now());
         }
         // One late answer says little.

@@ -77,7 +77,8 @@ impl RangeSender {
         2 * voters.filter(is_heard).count() > descriptor.voters().count()
     }
 
-    /// Whether this node or another one has lately been short of processor time, or has had a slow disk.
+    /// Whether this node or another one has lately been short of processor time, or has had a slow or full disk.
+    /// A full node transfers its leaderships, and a transfer that fails costs an election.
     fn is_starved(&self) -> bool {
         let (controller, now) = (admission::controller(), Instant::now());
         if controller.is_overloaded(now) || self.store.present_log_delay() >= SLOW_LOG_WRITE {

@@ -132,3 +132,27 @@ async fn a_slow_node_gives_its_leaderships_away_and_gets_none_until_it_is_well()
         count().await;
     }
 }
+
+#[apply(simulated!)]
+async fn a_request_outlasts_a_long_election_while_a_disk_is_full() {
+    let cluster = seven_ranges().await;
+    put(&cluster.kv(2), &[("a", "1")]).await.unwrap();
+    for node in cluster.nodes.values() {
+        node.kv.placement().leaders.place_leaders(ATTRACTION, Vec::new());
+    }
+    cluster.engines[&1].set_nearly_full(true);
+    until("the full node leads no range", &cluster, |led| led[0] == 0).await;
+    let delay_raft = |by| {
+        for node in 1..=3 {
+            cluster.net.slow_down_service(&address(node), replication::RAFT_SERVICE, by);
+        }
+    };
+    delay_raft(Duration::from_secs(60));
+    tokio::time::sleep(Duration::from_secs(6)).await;
+    let healed = async {
+        tokio::time::sleep(Duration::from_secs(8)).await;
+        delay_raft(Duration::ZERO);
+    };
+    let kv = cluster.kv(2);
+    assert_eq!(tokio::join!(get(&kv, "a"), healed).0.as_deref(), Some("1"));
+}
