@@ -43,7 +43,7 @@ impl Workload for Expiry {
 
     fn operation(&self, dice: &mut Dice, _at_ms: u64) -> Operation {
         Operation {
-            id: dice.key(IDS),
+            id: 1 + dice.key(IDS),
             isolation: dice.index(ISOLATION_LEVELS.len()),
             hold_ms: self.holds.ms(dice),
         }
