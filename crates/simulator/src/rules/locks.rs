@@ -43,7 +43,10 @@ impl Model {
         self.check_value(None, key, *committed_at, value.as_deref())?;
         if mode != LockMode::KeyShare {
             let seen = snapshot.map_or(*committed_at, |snapshot| snapshot.min(*committed_at));
-            for Version { commit, decided, .. } in self.unseen(key, seen) {
+            // A late copy of the request may arrive during its transaction's own commit.
+            for Version { commit, decided, .. } in
+                self.unseen(key, seen).iter().filter(|it| it.txn != txn)
+            {
                 rule!(
                     6,
                     *decided > received,
