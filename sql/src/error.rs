@@ -245,16 +245,26 @@ impl fmt::Display for SqlError {
 
 impl std::error::Error for SqlError {}
 
+impl From<Interrupt> for SqlError {
+    fn from(interrupt: Interrupt) -> Self {
+        match interrupt {
+            Interrupt::Cancelled => Self::new("57014", "canceling statement due to user request"),
+            Interrupt::Terminated => {
+                Self::fatal("57P01", "terminating connection due to administrator command")
+            }
+            Interrupt::TimedOut => {
+                Self::new("57014", "canceling statement due to statement timeout")
+            }
+        }
+    }
+}
+
 impl From<KvError> for SqlError {
     fn from(error: KvError) -> Self {
         if let KvError::Unavailable { reason, .. } = &error
             && let Some(interrupt) = Interrupt::from_reason(reason)
         {
-            let message = match interrupt {
-                Interrupt::Cancelled => "canceling statement due to user request",
-                Interrupt::TimedOut => "canceling statement due to statement timeout",
-            };
-            return Self::new("57014", message);
+            return interrupt.into();
         }
         // The texts that drivers and people look for; what happened below is their detail.
         let (message, detail) = match &error {

@@ -19,6 +19,7 @@ tokio::task_local! {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Interrupt {
     Cancelled,
+    Terminated,
     TimedOut,
 }
 
@@ -27,13 +28,16 @@ impl Interrupt {
     pub fn reason(self) -> &'static str {
         match self {
             Self::Cancelled => "the statement was canceled while the leader was busy",
+            Self::Terminated => "the session was terminated while the leader was busy",
             Self::TimedOut => "the statement timed out while the leader was busy",
         }
     }
 
     /// The inverse of [`reason`](Self::reason).
     pub fn from_reason(reason: &str) -> Option<Self> {
-        [Self::Cancelled, Self::TimedOut].into_iter().find(|known| known.reason() == reason)
+        [Self::Cancelled, Self::Terminated, Self::TimedOut]
+            .into_iter()
+            .find(|known| known.reason() == reason)
     }
 }
 

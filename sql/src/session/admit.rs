@@ -63,6 +63,7 @@ impl SessionCore {
     /// those of a commit.
     pub fn limit_waits<F: Future>(self: Arc<Self>, task: F) -> impl Future<Output = F::Output> {
         let limit = move |waited: Duration| match self.is_cancelled() {
+            true if self.is_terminated() => Some(Interrupt::Terminated),
             true => Some(Interrupt::Cancelled),
             false => self.has_timed_out(waited).then_some(Interrupt::TimedOut),
         };
@@ -75,15 +76,30 @@ mod tests {
     use super::*;
     use crate::in_process_cluster::Cluster;
     use crate::{ConnectParams, Server, ServerConfig};
-    use core_domain::ClusterId;
+    use core_domain::{ClusterId, KvError, RangeId};
 
-    #[tokio::test(flavor = "multi_thread")]
-    async fn the_wait_for_admission_and_all_later_waits_share_one_statement_timeout() {
+    async fn connect() -> Session {
         let config = ServerConfig::single(ClusterId(1), [7; 32]);
         let server = Server::new(Cluster::start(&[1]).await.kv(1), config);
         let (user, database) = ("shanghai".to_owned(), "shanghai".to_owned());
         let params = ConnectParams { user, database, ..ConnectParams::default() };
-        let mut session = server.connect(params).await.unwrap();
+        server.connect(params).await.unwrap()
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_terminated_session_ends_its_wait_with_57p01() {
+        let session = connect().await;
+        session.core.terminate();
+        let waited =
+            session.core.clone().limit_waits(async { wait_limit::reached(Duration::ZERO) });
+        let reason = waited.await.unwrap().reason().to_owned();
+        let error = crate::SqlError::from(KvError::Unavailable { range: RangeId(1), reason });
+        assert_eq!(error.sqlstate, "57P01");
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn the_wait_for_admission_and_all_later_waits_share_one_statement_timeout() {
+        let mut session = connect().await;
         let limit = session.prepare("set statement_timeout = '1h'", &[]).await.unwrap();
         session.execute(&limit, Vec::new()).await.unwrap();
         let (core, hour) = (session.core.clone(), Duration::from_secs(3600));

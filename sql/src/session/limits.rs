@@ -6,6 +6,7 @@
 use super::{Session, SessionCore};
 use crate::error::SqlError;
 use crate::exec::limits::Limits;
+use admission::wait_limit::Interrupt;
 use core_domain::WaitLimit;
 use std::sync::Arc;
 use std::time::Duration;
@@ -99,13 +100,13 @@ async fn at(deadline: Option<Instant>) {
 /// What `pg_cancel_backend` and `pg_terminate_backend` do to a statement.
 pub(crate) fn cancelled(core: &SessionCore) -> SqlError {
     match core.is_terminated() {
-        true => SqlError::fatal("57P01", "terminating connection due to administrator command"),
-        false => SqlError::new("57014", "canceling statement due to user request"),
+        true => Interrupt::Terminated.into(),
+        false => Interrupt::Cancelled.into(),
     }
 }
 
 pub(crate) fn timed_out() -> SqlError {
-    SqlError::new("57014", "canceling statement due to statement timeout")
+    Interrupt::TimedOut.into()
 }
 
 pub(crate) fn transaction_timed_out() -> SqlError {
