@@ -111,7 +111,7 @@ impl Commit {
         is_possible.then_some(Floor { at, is_left_to_leaders: true })
     }
 
-    /// Ends a commit in one phase that got no [`verified_floor`](Self::verified_floor). An earlier attempt may have
+    /// Ends a commit that got no [`verified_floor`](Self::verified_floor), or no room. An earlier attempt may have
     /// succeeded, which only the primary's leader knows.
     pub(crate) async fn give_up(&self, error: core_domain::KvError) -> Result<Timestamp, Failure> {
         match self.sent.load(Ordering::Relaxed) {

@@ -373,6 +373,10 @@ impl Commit {
                         return Err(Failure::Unknown);
                     }
                 }
+                // An earlier attempt may still arrive when there is room again. A full disk takes the marker that stops it.
+                Err(RangeError::Kv(error @ KvError::DiskFull(_))) => {
+                    return self.give_up(error).await;
+                }
                 Err(error) => {
                     let error = kv_error(descriptor.range, error);
                     if self.sent.load(Ordering::Relaxed)

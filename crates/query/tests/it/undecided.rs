@@ -3,6 +3,7 @@
 use crate::support::*;
 use core_domain::fail_points::FailPoint;
 use core_domain::{KvError, KvStore, RangeAdmin, TimestampOracle, TxnId, TxnStatus};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use transactions::{AsyncPrewrite, RangeRequest, TXN_EXPIRY, Write};
@@ -46,6 +47,26 @@ async fn a_commit_whose_answer_is_late_is_not_reported_as_in_progress() {
     };
     let (receipt, status) = tokio::join!(txn.commit(), ask);
     assert_eq!(status, TxnStatus::Committed(receipt.unwrap().timestamp));
+}
+
+#[apply(simulated!)]
+async fn a_repeated_commit_that_meets_a_full_disk_has_a_certain_outcome() {
+    static IS_FIRST: AtomicBool = AtomicBool::new(true);
+    let cluster = Cluster::start(&[1]).await;
+    let txn = begin(&cluster.kv(1)).await;
+    txn.put(key("a"), value("1")).unwrap();
+    cluster.engines[&1].set_nearly_full(true);
+    sleep(Duration::from_secs(2)).await;
+    FailPoint::decide_by(|point, request| {
+        let is_hit = point == FailPoint::RequestOvertaken && request == "one-phase commit";
+        (is_hit && IS_FIRST.swap(false, Ordering::Relaxed)).then_some(Duration::from_secs(1))
+    });
+    let refusal = txn.commit().await.unwrap_err();
+    assert!(matches!(refusal, KvError::DiskFull(_)), "{refusal}");
+    assert!(!IS_FIRST.load(Ordering::Relaxed));
+    cluster.engines[&1].set_nearly_full(false);
+    sleep(Duration::from_secs(2)).await;
+    assert_eq!(get(&cluster.kv(1), "a").await, None);
 }
 
 #[apply(simulated!)]

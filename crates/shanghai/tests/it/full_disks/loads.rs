@@ -46,7 +46,7 @@ fn random_keys(site: &mut Site) {
     let taken = site.fill("INSERT INTO t (body) SELECT noise(1) FROM generate_series(1, 1000)");
     assert!(u64::from(taken) * 1_000_000 > small_bytes() / 3, "only {taken} MB fit");
     let rows = site.count("t");
-    assert!(rows >= taken * 1000, "{rows} rows after {taken} statements");
+    assert_eq!(rows, taken * 1000);
     assert_eq!(site.run("DELETE FROM t"), format!("DELETE {rows}"));
 }
 
@@ -58,7 +58,7 @@ fn concurrent_writers(site: &mut Site) {
     });
     site.restart();
     let rows = site.count("t");
-    assert!(rows >= taken * 100, "{rows} rows after {taken} statements");
+    assert_eq!(rows, taken * 100);
     site.run("TRUNCATE t");
 }
 

@@ -77,14 +77,10 @@ impl Site {
 
     /// Repeats `sql`, with a new number for `$n`, until it is refused for good. Returns how often it was acknowledged.
     pub fn fill(&self, sql: &str) -> u32 {
-        let (mut taken, mut unknown, mut refusals) = (0u32, 0u32, 0);
+        let (mut taken, mut refusals) = (0u32, 0);
         while refusals < REFUSALS {
-            match self.ask(&sql.replace("$n", &(taken + unknown).to_string())) {
+            match self.ask(&sql.replace("$n", &taken.to_string())) {
                 Ok(_) => (taken, refusals) = (taken + 1, 0),
-                // The leader has moved during the commit, and the new one has no room to repeat it.
-                Err(error) if error.starts_with("ERROR 40003") && self.nodes.len() > 1 => {
-                    unknown += 1
-                }
                 Err(error) => {
                     assert!(
                         error.starts_with("ERROR 53") && error.contains("no space"),
