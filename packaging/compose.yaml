@@ -1,4 +1,4 @@
-# Three nodes on one machine. docs/containers.md has the commands.
+# Three nodes on one machine. docs/guides/containers.md has the commands.
 name: shanghai
 
 x-environment: &environment

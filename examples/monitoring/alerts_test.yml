@@ -60,10 +60,10 @@ tests:
         eval_time: 3m
         exp_alerts:
           - exp_labels: { instance: sick, state: dead, severity: warning }
-            exp_annotations: { summary: sick sees a dead node., runbook: "docs/runbook.md#a-node-is-down" }
+            exp_annotations: { summary: sick sees a dead node., runbook: "docs/guides/runbook.md#a-node-is-down" }
       # An election is no reason to wake anyone.
       - alertname: ShanghaiRangeWithoutLeader
         eval_time: 2m
         exp_alerts:
           - exp_labels: { instance: sick, severity: critical }
-            exp_annotations: { summary: sick has ranges without a leader., runbook: "docs/runbook.md#quorum-is-lost" }
+            exp_annotations: { summary: sick has ranges without a leader., runbook: "docs/guides/runbook.md#quorum-is-lost" }

@@ -29,7 +29,7 @@ use tokio::task::JoinHandle;
 const LONG_STEP: Duration = Duration::from_mins(30);
 
 listed_enum! {
-    /// `docs/monitoring.md` describes each.
+    /// `docs/guides/monitoring.md` describes each.
     pub enum Service {
         ProvisionalMerges,
         Subscriptions,

@@ -29,7 +29,7 @@ const UNWOUND: &str = "internal error: the session panicked";
 /// The database of the workloads' tables.
 pub const DATABASE: &str = "shanghai";
 
-/// What faults and concurrency may cause in any statement (docs/transactions.md). Each must have its [cause](crate::faults::causes).
+/// What faults and concurrency may cause in any statement (docs/reference/transactions.md). Each must have its [cause](crate::faults::causes).
 const TRANSIENT: &[&str] =
     &["40001", "40003", "40P01", "55P03", "57014", "57P01", "57P02", "57P03", "58030", "72000"];
 

@@ -12,7 +12,7 @@ replicas: 3
 # A Secret with the keys cluster-secret and password. Without one, the chart generates them once.
 # Tools that only render the chart, such as Argo CD, need one: each rendering would generate other values.
 existingSecret: ""
-# Encrypts the volumes and backups with the key encryption-keys of existingSecret. See docs/encryption.md.
+# Encrypts the volumes and backups with the key encryption-keys of existingSecret. See docs/guides/encryption.md.
 encryption: false
 
 # Fixed at installation.
@@ -25,7 +25,7 @@ resources:
   requests: { cpu: "2", memory: 8Gi }
   limits: { memory: 8Gi }
 
-# Any of docs/settings.md. They win over ALTER SYSTEM, and a change restarts the nodes.
+# Any of docs/reference/settings.md. They win over ALTER SYSTEM, and a change restarts the nodes.
 settings: {}
 # More environment variables, as in a pod's specification.
 env: []

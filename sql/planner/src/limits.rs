@@ -1,5 +1,5 @@
 //! How large a statement may be. Each limit lies above what ORMs and dump files send, and bounds the memory, stack or
-//! time that planning takes. docs/limits.md lists them. How far binding may expand a statement is `expr::Resolver::grow`.
+//! time that planning takes. docs/reference/limits.md lists them. How far binding may expand a statement is `expr::Resolver::grow`.
 
 use crate::error::{PlanError, Result};
 

@@ -1,4 +1,4 @@
-//! docs/settings.md is generated from the registry. `make bless` rewrites it.
+//! docs/reference/settings.md is generated from the registry. `make bless` rewrites it.
 
 use sql::settings::registry::{Domain, SPECS, Spec};
 use sql::settings::system::display;
@@ -73,12 +73,13 @@ fn reference() -> String {
 
 #[test]
 fn the_settings_reference_is_that_of_the_registry() {
-    let path = format!("{}/../docs/settings.md", std::env::var("CARGO_MANIFEST_DIR").unwrap());
+    let path =
+        format!("{}/../docs/reference/settings.md", std::env::var("CARGO_MANIFEST_DIR").unwrap());
     if std::env::var_os("UPDATE_GOLDENFILES").is_some() {
         std::fs::write(&path, reference()).unwrap();
     }
     assert!(
         std::fs::read_to_string(&path).unwrap() == reference(),
-        "docs/settings.md is outdated: run make bless"
+        "docs/reference/settings.md is outdated: run make bless"
     );
 }

@@ -1,4 +1,4 @@
-//! The JSON API under `/api/v1`. docs/api.md describes each route.
+//! The JSON API under `/api/v1`. docs/reference/api.md describes each route.
 
 use super::{Watched, guard, health_of, login, ranges};
 use crate::status::{ClusterStatus, Health, MINUTE_MS};

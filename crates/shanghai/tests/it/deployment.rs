@@ -1,4 +1,4 @@
-//! Clusters on several machines, set up as docs/deployment.md says. Each machine is a network namespace, and a hosts file of
+//! Clusters on several machines, set up as docs/guides/deployment.md says. Each machine is a network namespace, and a hosts file of
 //! the test's gives them names.
 
 use crate::consistency::{has_three_replicas, until};
@@ -30,7 +30,7 @@ pub struct Site {
 
 /// The manual's first code block in `language` after `heading`.
 fn manual(heading: &str, language: &str) -> String {
-    let page = fs::read_to_string(file("docs/deployment.md")).unwrap();
+    let page = fs::read_to_string(file("docs/guides/deployment.md")).unwrap();
     let (_, rest) = page.split_once(heading).unwrap();
     let (_, block) = rest.split_once(&format!("```{language}")).unwrap();
     block.split_once("```").unwrap().0.to_owned()

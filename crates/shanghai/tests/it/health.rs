@@ -170,7 +170,7 @@ fn open_privileges_behind_passwords_are_a_warning_until_the_manuals_recipe_is_fo
     node.wait_ready();
     until_status(&node, 0, WARNING);
 
-    let page = std::fs::read_to_string(crate::file("docs/security.md")).unwrap();
+    let page = std::fs::read_to_string(crate::file("docs/guides/security.md")).unwrap();
     let recipe = page.lines().find(|line| line.contains("-c '\\password'")).unwrap();
     let statement = recipe.split('"').nth(1).expect("the recipe has a statement in quotes");
     let mut psql = node.server().command("psql");

@@ -39,7 +39,7 @@ fn readme_shows_real_output() {
 
 #[test]
 fn getting_started_shows_real_output() {
-    replay("docs/getting-started.md");
+    replay("docs/tutorial/getting-started.md");
 }
 
 fn replay(page: &str) {

@@ -156,7 +156,7 @@ fn failed_expiry_is_a_stall_until_a_job_succeeds_and_a_slow_job_is_none() {
 
 #[test]
 fn the_manual_describes_every_service() {
-    let manual = std::fs::read_to_string(crate::file("docs/monitoring.md")).unwrap();
+    let manual = std::fs::read_to_string(crate::file("docs/guides/monitoring.md")).unwrap();
     for service in core_domain::services::Service::ALL {
         assert!(manual.contains(&format!("`{}`", service.name())), "{service:?}");
     }

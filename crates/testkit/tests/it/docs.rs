@@ -242,7 +242,7 @@ fn cited_rules_exist() {
 #[test]
 fn every_flag_is_in_the_configuration_reference() {
     let options = read("crates/shanghai/src/config.rs");
-    let reference = read("docs/configuration.md");
+    let reference = read("docs/reference/configuration.md");
     let mut flags: Vec<String> = options
         .split("#[arg(long")
         .skip(1)
@@ -251,5 +251,5 @@ fn every_flag_is_in_the_configuration_reference() {
         .collect();
     assert!(flags.len() >= 10, "only {flags:?} were recognized");
     flags.retain(|flag| !reference.contains(flag));
-    assert!(flags.is_empty(), "docs/configuration.md lacks {flags:?}");
+    assert!(flags.is_empty(), "docs/reference/configuration.md lacks {flags:?}");
 }

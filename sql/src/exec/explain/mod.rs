@@ -13,7 +13,7 @@
 //! ```
 //!
 //! Operators that PostgreSQL does not have as nodes (Filter, Project, Apply, With) are folded into
-//! the node below them. `docs/explain.md` describes the output.
+//! the node below them. `docs/guides/explain.md` describes the output.
 
 mod calls;
 mod entry;

@@ -74,7 +74,7 @@ fn assert_is_in_working_order(shop: &Server) {
 #[test]
 fn the_manuals_story_works_as_written() {
     let (node, folder) = (node(), Folder::new());
-    let page = fs::read_to_string(file("docs/backup.md")).unwrap();
+    let page = fs::read_to_string(file("docs/guides/backup.md")).unwrap();
     let story = page.split("```sql\n").nth(1).and_then(|rest| rest.split("```").next()).unwrap();
     folder.run_script(
         &node.server(),

@@ -1,4 +1,4 @@
-//! Rows near their users: the recipe of docs/regions.md, and read-mostly tables.
+//! Rows near their users: the recipe of docs/guides/regions.md, and read-mostly tables.
 
 use super::{A, B, C, Regions, assert_round_trips};
 use crate::consistency::{ask, until};
@@ -7,7 +7,7 @@ use crate::{file, node};
 
 /// The SQL block under "A table partitioned by region".
 fn recipe() -> String {
-    let page = std::fs::read_to_string(file("docs/regions.md")).unwrap();
+    let page = std::fs::read_to_string(file("docs/guides/regions.md")).unwrap();
     let (_, section) = page.split_once("## A table partitioned by region").unwrap();
     section.split("```").nth(1).unwrap().trim_start_matches("sql").to_owned()
 }

@@ -10,7 +10,7 @@ use crate::file;
 
 /// The first code block of the manual's page on backups that contains `text`.
 fn manual_block(text: &str) -> String {
-    let page = std::fs::read_to_string(file("docs/backup.md")).unwrap();
+    let page = std::fs::read_to_string(file("docs/guides/backup.md")).unwrap();
     let block = page.split("```").skip(1).step_by(2).find(|block| block.contains(text));
     block.and_then(|block| block.split_once('\n')).expect(text).1.to_owned()
 }

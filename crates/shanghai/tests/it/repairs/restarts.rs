@@ -241,7 +241,7 @@ fn a_rolling_restart_behind_haproxy_gives_a_pool_no_error() {
 
 /// The first code block in `language` of the manual's section on load balancers.
 fn manual(language: &str) -> String {
-    let page = fs::read_to_string(file("docs/deployment.md")).unwrap();
+    let page = fs::read_to_string(file("docs/guides/deployment.md")).unwrap();
     let (_, section) = page.split_once("## Behind a load balancer").unwrap();
     let (_, block) = section.split_once(&format!("```{language}\n")).unwrap();
     block.split_once("```").unwrap().0.to_owned()

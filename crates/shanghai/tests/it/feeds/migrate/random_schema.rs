@@ -74,7 +74,7 @@ pub const UNSUPPORTED: [(bool, &str, &str); 14] = [
     (false, "delete from audit_old", "audit_old differs"),
 ];
 
-/// The order that docs/migrating.md gives for a schema change.
+/// The order that docs/guides/migrating.md gives for a schema change.
 #[derive(Clone, Copy, Debug)]
 pub enum Order {
     ShanghaiFirst,
