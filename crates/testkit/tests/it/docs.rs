@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+const INDEX_PAGE: &str = "docs/README.md";
 const RULES_PAGE: &str = "docs/design/transactions.md";
 /// A word that starts with one of these is a path in the repository.
 const SOURCE_DIRS: [&str; 8] =
@@ -151,9 +152,11 @@ fn links_and_anchors_exist() {
 }
 
 #[test]
-fn readme_or_architecture_links_to_every_page() {
+fn an_index_links_to_every_page() {
     let pages = pages();
-    let indexes = pages.iter().filter(|page| !page.path.starts_with("docs"));
+    let indexes = pages.iter().filter(|page| {
+        !page.path.starts_with("docs") || page.path.as_path() == Path::new(INDEX_PAGE)
+    });
     let mut linked: BTreeSet<PathBuf> = indexes.flat_map(Page::links).map(|link| link.0).collect();
     linked.insert(root().join("README.md"));
     for page in &pages {
