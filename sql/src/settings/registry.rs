@@ -186,7 +186,7 @@ pub static SPECS: &[Spec] = &[
         "postgresql_version",
         "18",
         Domain::Enum(&["15", "18"]),
-        "Sets which PostgreSQL a new session is told of, and follows where the two conflict. A cluster founded before format 8 has 15.",
+        "Sets which PostgreSQL a new session is told of, and follows where the two conflict. A cluster founded before release 0.3 has 15.",
     ),
     reported(fixed("server_version", SERVER_VERSION, "Shows the server version.")),
     fixed("server_version_num", SERVER_VERSION_NUM, "Shows the server version as an integer."),
