@@ -356,7 +356,7 @@ pub static SPECS: &[Spec] = &[
     ),
     user("xmloption", "content", Domain::Enum(&["content", "document"]), "XML data option."),
     user("default_with_oids", "off", Domain::Enum(&["off"]), "Tables have no OIDs."),
-    user("escape_string_warning", "on", Domain::Bool, "Warns about backslashes in strings."),
+    user("escape_string_warning", "on", Domain::Bool, NO_EFFECT),
     ignored(
         user(
             "backslash_quote",
@@ -459,7 +459,7 @@ pub static SPECS: &[Spec] = &[
         NO_EFFECT,
     ),
     user("constraint_exclusion", "partition", Domain::Enum(&["partition", "on", "off"]), NO_EFFECT),
-    user("deadlock_timeout", "1000", MS, "Deadlocks are found without waiting."),
+    user("deadlock_timeout", "1000", MS, NO_EFFECT),
     ignored(
         user("log_min_messages", "warning", LEVELS, "Sets the message levels that are logged."),
         ONE_LOG,
