@@ -86,7 +86,11 @@ pub static SPECS: &[Spec] = &[
         Domain::CausalToken,
         "What this session has seen; hand it to another session to be seen there.",
     )),
-    fixed("last_guarantee", "", "Receipt of the last statement: asked, served, how old, by whom."),
+    fixed(
+        "last_guarantee",
+        "",
+        "Shows the last statement's requested and delivered consistency, staleness and replicas.",
+    ),
     user(
         "search_path",
         "\"$user\", public",
@@ -850,7 +854,7 @@ pub static SPECS: &[Spec] = &[
         "probe_stalled_share_max",
         "0.5",
         Domain::Real { min: 0.01, max: 1.0 },
-        "A node whose process stands still for a greater share of the time transfers its leaderships.",
+        "A node whose process stalls for a greater share of the time transfers its leaderships.",
     ),
     node(
         "health_disk_free_min",
