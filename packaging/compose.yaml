@@ -8,7 +8,7 @@ x-environment: &environment
   SHANGHAI_INITIAL_PASSWORD: &password ${POSTGRES_PASSWORD:?choose a password}
 
 x-node: &node
-  image: &image ${SHANGHAI_IMAGE:-shanghai:0.1.0}
+  image: &image ${SHANGHAI_IMAGE:-shanghai:0.4.0}
   restart: unless-stopped
   stop_grace_period: 120s
   # A node sizes its caches by this limit.

@@ -71,7 +71,7 @@ class Values(unittest.TestCase):
 
     def test_values_of_a_parent_chart_and_removed_defaults_are_accepted(self):
         container = node(values="{global: {a: 1}, enabled: true, image: {tag: null}, resources: {limits: null}}")
-        self.assertEqual((container["image"], list(container["resources"])), ("r:0.1.0", ["requests"]))
+        self.assertEqual((container["image"], list(container["resources"])), ("r:0.4.0", ["requests"]))
 
 
 class ScaleDown(unittest.TestCase):

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: shanghai
 description: A distributed SQL database that speaks PostgreSQL's protocol
-version: 0.1.0
-appVersion: 0.1.0
+version: 0.4.0
+appVersion: 0.4.0
 kubeVersion: ">= 1.27.0-0"

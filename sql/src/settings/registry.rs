@@ -28,7 +28,7 @@ const ISOLATION: Domain =
     Domain::Enum(&["serializable", "repeatable read", "read committed", "read uncommitted"]);
 
 /// The version that clients see where `postgresql_version` is 15: they parse the leading number.
-pub const SERVER_VERSION: &str = "15.8 (Shanghai 0.1.0)";
+pub const SERVER_VERSION: &str = "15.8 (Shanghai 0.4.0)";
 pub const SERVER_VERSION_NUM: &str = "150008";
 
 /// Whether only superusers may change it for a session, because it decides what is logged, traced, checked or queued.

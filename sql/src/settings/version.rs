@@ -12,7 +12,7 @@ pub(crate) const NAME: &str = "postgresql_version";
 fn values(version: PgVersion) -> [&'static str; 3] {
     match version {
         PgVersion::V15 => ["15", SERVER_VERSION, SERVER_VERSION_NUM],
-        PgVersion::V18 => ["18", "18.0 (Shanghai 0.1.0)", "180000"],
+        PgVersion::V18 => ["18", "18.0 (Shanghai 0.4.0)", "180000"],
     }
 }
 
