@@ -263,7 +263,7 @@ impl CopyInState {
 
     /// The value of a field that names objects, as `regclass` does.
     fn look_up(&self, ty: &ColumnType, bytes: &[u8]) -> SqlResult<Datum> {
-        Ok(expr::cast::parse_input(ty, datum::binary::text_of(bytes)?, &self.ctx.eval())?)
+        Ok(expr::copy_names::read(ty, datum::binary::text_of(bytes)?, &self.ctx.eval())?)
     }
 
     async fn flush(&mut self) -> SqlResult<()> {
