@@ -125,6 +125,9 @@ pub(crate) async fn note_bad_file(
     if is_about_a_file(error)
         && let Err(error) = note.await
     {
-        tracing::warn!(url, %error, "failed to record that a backup chain is broken");
+        tracing::warn!(
+            target: "sql::backups::chains",
+            url, %error, "failed to record that a backup chain is broken"
+        );
     }
 }

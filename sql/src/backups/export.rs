@@ -259,7 +259,7 @@ impl Backup<'_> {
             "the backup chain in {} has ended, and a full backup begins a new one: {reason}",
             self.destination.url()
         );
-        tracing::warn!("{description}");
+        tracing::warn!(target: "sql::backups::export", "{description}");
         self.run.update(|job| job.warnings = vec![description.clone()]).await?;
         self.run.server.config.events.publish(DomainEvent::Job { description });
         Ok(())
@@ -402,8 +402,14 @@ impl Backup<'_> {
         };
         match expire.await {
             Ok(0) => {}
-            Ok(chains) => tracing::info!(url, chains, "deleted backups beyond backup_retention"),
-            Err(error) => tracing::warn!(url, %error, "failed to delete old backups"),
+            Ok(chains) => tracing::info!(
+                target: "sql::backups::export",
+                url, chains, "deleted backups beyond backup_retention"
+            ),
+            Err(error) => tracing::warn!(
+                target: "sql::backups::export",
+                url, %error, "failed to delete old backups"
+            ),
         }
     }
 }

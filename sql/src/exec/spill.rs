@@ -28,7 +28,10 @@ static DISK: LazyLock<Arc<DiskManager>> = LazyLock::new(|| {
         disk.set_max_temp_directory_size(*bytes_max);
     }
     let disk = disk.build().or_else(|error| {
-        tracing::warn!(%error, "cannot use the spill directory; large queries will fail");
+        tracing::warn!(
+            target: "sql::exec::spill",
+            %error, "cannot use the spill directory; large queries will fail"
+        );
         DiskManager::builder().with_mode(DiskManagerMode::Disabled).build()
     });
     Arc::new(disk.expect("a disabled manager needs no disk"))

@@ -201,7 +201,10 @@ impl Shared {
                     return;
                 }
                 Err(error) => {
-                    tracing::debug!(slot = self.name, %error, "failed to send a slot's heartbeat")
+                    tracing::debug!(
+                        target: "sql::feeds::claim",
+                        slot = self.name, %error, "failed to send a slot's heartbeat"
+                    )
                 }
             }
         }

@@ -111,7 +111,10 @@ async fn decode(
                 if matches!(error.about, Some(About::Range(_)))
                     && server.kv.now().await.is_ok() =>
             {
-                tracing::debug!(%error, "a change feed waits for a range");
+                tracing::debug!(
+                    target: "sql::feeds::stream",
+                    %error, "a change feed waits for a range"
+                );
             }
             Err(error) => return drop(sender.send(Err(error)).await),
         }

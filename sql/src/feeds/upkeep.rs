@@ -65,7 +65,10 @@ pub(crate) async fn follow(server: Weak<Server>, tracker: Tracker) {
         tokio::time::sleep(INTERVAL).await;
         let Some(server) = server.upgrade() else { return };
         if let Err(error) = tracker.attempt(upkeep.round(&server)).await {
-            tracing::debug!(%error, "failed to look after the replication slots");
+            tracing::debug!(
+                target: "sql::feeds::upkeep",
+                %error, "failed to look after the replication slots"
+            );
         }
         let feeds = server.feed_statuses();
         slots.observe(largest_lag(&feeds, "slot", Some(Blocker::Consumer)));
@@ -99,7 +102,10 @@ impl Upkeep {
         });
         for info in &infos {
             if let Err(error) = self.skip_idle_time(server, info).await {
-                tracing::debug!(slot = info.slot.name, %error, "failed to read a slot's change log");
+                tracing::debug!(
+                    target: "sql::feeds::upkeep",
+                    slot = info.slot.name, %error, "failed to read a slot's change log"
+                );
             }
             expire(server, &info.slot.name).await?;
         }
@@ -226,6 +232,7 @@ async fn expire(server: &Server, name: &str) -> SqlResult<()> {
     }) {
         txn.delete(slot_hold_key(name))?;
         tracing::warn!(
+            target: "sql::feeds::upkeep",
             slot = name,
             "a replication slot is lost: it lags by more than slot_lag_max, or the cluster was recovered or restored"
         );

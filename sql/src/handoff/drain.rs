@@ -149,7 +149,10 @@ impl Server {
                     if is_oldest {
                         tracker.end_attempt(Some(error.to_blocker()));
                     }
-                    tracing::debug!(dot = %batch[0].dot, %error, "provisional writes wait");
+                    tracing::debug!(
+                        target: "sql::handoff::drain",
+                        dot = %batch[0].dot, %error, "provisional writes wait"
+                    );
                     if !is_planted(PlantedBug::GapsAreSkipped) {
                         stuck.insert(origin(batch[0]));
                     }
@@ -185,7 +188,10 @@ async fn run(server: Weak<Server>, tracker: Tracker) {
             let kv = server.kv.clone();
             tidying = Some(Service::ProvisionalMerges.spawn(|tracker| async move {
                 if let Err(error) = tracker.long_step(forget_old(&*kv)).await {
-                    tracing::debug!(%error, "old records of the hand-off stay");
+                    tracing::debug!(
+                        target: "sql::handoff::drain",
+                        %error, "old records of the hand-off stay"
+                    );
                 }
             }));
         }

@@ -55,7 +55,10 @@ impl Run {
             outcome.unwrap_or_else(|| Err(SqlError::internal("the job has crashed")))
             && let Err(error) = persistently(|| run.fail(&error)).await
         {
-            tracing::warn!(job = id, %error, "failed to record the end of a job");
+            tracing::warn!(
+                target: "sql::jobs::run",
+                job = id, %error, "failed to record the end of a job"
+            );
             tokio::time::sleep(RETRY_PAUSE).await;
         }
         run.tracker.finish();
@@ -73,7 +76,10 @@ impl Run {
         store::save(&*txn, &Job { node: self.server.config.node, claim: self.claim, ..job })?;
         txn.commit().await?;
         if seen.claim > 0 {
-            tracing::info!(job = self.id, from = %seen.node, "took over a job");
+            tracing::info!(
+                target: "sql::jobs::run",
+                job = self.id, from = %seen.node, "took over a job"
+            );
         }
         Ok(true)
     }
@@ -107,7 +113,10 @@ impl Run {
                 Err(error) if ["57014", "55000"].contains(&error.sqlstate.as_str()) => {
                     return error;
                 }
-                Err(error) => tracing::debug!(job = self.id, %error, "failed to send a heartbeat"),
+                Err(error) => tracing::debug!(
+                    target: "sql::jobs::run",
+                    job = self.id, %error, "failed to send a heartbeat"
+                ),
                 Ok(()) => {}
             }
         }
@@ -193,7 +202,7 @@ impl Run {
         .await?;
         txn.commit().await?;
         if !is_cancelled {
-            tracing::warn!("{description}");
+            tracing::warn!(target: "sql::jobs::run", "{description}");
             self.server.config.events.publish(DomainEvent::Job { description });
         }
         Ok(())
@@ -224,7 +233,7 @@ where
             (error.sqlstate, error.about) = ("58030".to_owned(), None);
             return Err(error);
         }
-        tracing::debug!(%error, "repeating a step of a job");
+        tracing::debug!(target: "sql::jobs::run", %error, "repeating a step of a job");
         tokio::time::sleep(RETRY_PAUSE).await;
     }
 }

@@ -114,7 +114,7 @@ async fn follow(server: Weak<Server>, wake: Arc<Notify>, tracker: Tracker) {
     let mut runner = Runner::default();
     while let Some(server) = server.upgrade() {
         let pause = tracker.attempt(runner.round(&server)).await.unwrap_or_else(|error| {
-            tracing::debug!(%error, "failed to look for jobs");
+            tracing::debug!(target: "sql::jobs::runner", %error, "failed to look for jobs");
             None
         });
         drop(server);

@@ -242,7 +242,10 @@ impl Advisory {
         if let Some(holder) = holder.filter(|_| !keeps)
             && let Err(error) = holder.unlock(&[lock.key()], Unlock::All).await
         {
-            tracing::debug!(%error, "an advisory lock is left to its holder's end");
+            tracing::debug!(
+                target: "sql::locks::advisory",
+                %error, "an advisory lock is left to its holder's end"
+            );
         }
         self.retire_if_empty().await;
     }
@@ -317,7 +320,10 @@ impl Advisory {
             held.take_free()
         };
         if let Err(error) = self.free(freed).await {
-            tracing::debug!(%error, "advisory locks are left to their holder's end");
+            tracing::debug!(
+                target: "sql::locks::advisory",
+                %error, "advisory locks are left to their holder's end"
+            );
         }
         true
     }
@@ -331,7 +337,10 @@ impl Advisory {
         self.held.lock().taken.clear();
         let freed = self.forget(|counts| counts.until_end = 0);
         if let Err(error) = self.free(freed).await {
-            tracing::debug!(%error, "advisory locks are left to their holder's end");
+            tracing::debug!(
+                target: "sql::locks::advisory",
+                %error, "advisory locks are left to their holder's end"
+            );
         }
     }
 
@@ -362,7 +371,10 @@ impl Advisory {
             freed
         };
         if let Err(error) = self.free(freed).await {
-            tracing::debug!(%error, "advisory locks are left to their holder's end");
+            tracing::debug!(
+                target: "sql::locks::advisory",
+                %error, "advisory locks are left to their holder's end"
+            );
         }
     }
 

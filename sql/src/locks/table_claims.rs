@@ -183,7 +183,10 @@ impl TableLocks {
         for (node, known) in silent {
             for mirror in known.claims.values_mut().filter(|mirror| mirror.is_installed) {
                 let table = mirror.claim.lock.table;
-                tracing::warn!(node, table, "releasing a table lock of a silent node");
+                tracing::warn!(
+                    target: "sql::locks::table_claims",
+                    node, table, "releasing a table lock of a silent node"
+                );
                 mirror.is_broken = matches!(mirror.claim.phase, Phase::Taking | Phase::Granted);
                 self.uninstall(mirror);
             }

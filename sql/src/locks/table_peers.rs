@@ -155,7 +155,10 @@ impl Server {
         let server = self.clone();
         tokio::spawn(async move {
             if timeout(LEARNING_MAX, server.greet_all()).await.is_err() {
-                tracing::info!("serving without the table locks of nodes that do not answer");
+                tracing::info!(
+                    target: "sql::locks::table_peers",
+                    "serving without the table locks of nodes that do not answer"
+                );
             }
             server.table_locks.peers.is_learning.store(false, Ordering::Release);
         });
@@ -264,7 +267,10 @@ impl Server {
         match &answer {
             Ok(_) => peer.failures = None,
             Err(reason) => {
-                tracing::debug!(node, %reason, "a call about table locks failed");
+                tracing::debug!(
+                    target: "sql::locks::table_peers",
+                    node, %reason, "a call about table locks failed"
+                );
                 peer.note_failure(sent);
             }
         }

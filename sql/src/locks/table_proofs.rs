@@ -99,7 +99,10 @@ impl Proofs {
         // Without a runtime the process is ending.
         let task = tokio::runtime::Handle::try_current().ok()?.spawn(async move {
             if let Err(error) = table_records::remove(&*kv, &grants).await {
-                tracing::debug!(%error, "table locks stay recorded until a transaction meets them");
+                tracing::debug!(
+                    target: "sql::locks::table_proofs",
+                    %error, "table locks stay recorded until a transaction meets them"
+                );
             }
         });
         Some(Removal(task))

@@ -189,7 +189,7 @@ impl<'a> Request<'a> {
             sleep(pause).await;
             pause = SEARCH_INTERVAL_MAX.min(pause * 2);
             let (waits, rows) = tokio::join!(server.wait_list_of_all(), server.kv.lock_waits());
-            let rows = rows.inspect_err(|error| tracing::debug!(%error, "row waits are not known"));
+            let rows = rows.inspect_err(|error| tracing::debug!(target: "sql::locks::table_request", %error, "row waits are not known"));
             match waits.examine(self.wait, &rows.unwrap_or_default()) {
                 Finding::Nothing => {}
                 Finding::BehindItself => self.go_first(),

@@ -140,7 +140,10 @@ impl Listeners {
     pub async fn forget_earlier_processes(self: Arc<Self>, tracker: Tracker) {
         while let Err(error) = tracker.attempt(self.queue.readers.forget_earlier_processes()).await
         {
-            tracing::debug!(%error, "failed to delete earlier readers of the notification queue");
+            tracing::debug!(
+                target: "sql::notify::listeners",
+                %error, "failed to delete earlier readers of the notification queue"
+            );
             tokio::time::sleep(LOOK_INTERVAL).await;
         }
     }
@@ -291,8 +294,14 @@ impl Listeners {
         };
         match tokio::time::timeout(OWN_WAIT_MAX, caught_up).await {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::debug!(%error, "own notifications come later"),
-            Err(_) => tracing::debug!("own notifications come later"),
+            Ok(Err(error)) => tracing::debug!(
+                target: "sql::notify::listeners",
+                %error, "own notifications come later"
+            ),
+            Err(_) => tracing::debug!(
+                target: "sql::notify::listeners",
+                "own notifications come later"
+            ),
         }
     }
 
@@ -349,7 +358,10 @@ impl Listeners {
                 messages.into_iter().for_each(|message| index.hand_out(from, message, read_at));
             }
             Err(error) => {
-                tracing::error!(%error, sequence, "failed to read notifications: closing the listening sessions");
+                tracing::error!(
+                    target: "sql::notify::listeners",
+                    %error, sequence, "failed to read notifications: closing the listening sessions"
+                );
                 index.lose("Some could not be read.");
             }
         }
@@ -366,7 +378,7 @@ async fn follow(listeners: Weak<Listeners>, tracker: Tracker) {
         let Some(listeners) = listeners.upgrade() else { return };
         let mut position = listeners.position.lock().await;
         if let Err(error) = tracker.attempt(listeners.keep_up(&mut position)).await {
-            tracing::debug!(%error, "notifications wait");
+            tracing::debug!(target: "sql::notify::listeners", %error, "notifications wait");
         }
         if !position.is_followed {
             return;
@@ -387,7 +399,10 @@ async fn tidy(listeners: Weak<Listeners>, now: Arc<Notify>, tracker: Tracker) {
                 listeners.is_tidying.store(false, Ordering::Release);
                 return;
             }
-            Err(error) => tracing::debug!(%error, "old notifications stay"),
+            Err(error) => tracing::debug!(
+                target: "sql::notify::listeners",
+                %error, "old notifications stay"
+            ),
         }
     }
 }

@@ -76,7 +76,10 @@ impl Server {
             warnings.push("every role that logs in can make itself a superuser, because the setting \"privileges\" is 'open'".to_owned());
         }
         for name in names {
-            tracing::info!(setting = name, value = shown, by, "changed a cluster setting");
+            tracing::info!(
+                target: "sql::server::alter_system",
+                setting = name, value = shown, by, "changed a cluster setting"
+            );
             let source = position(&name).map(|at| self.settings.current().source(at));
             if let Some(source @ (Source::File | Source::Environment | Source::CommandLine)) =
                 source

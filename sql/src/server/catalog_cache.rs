@@ -161,7 +161,10 @@ impl CatalogCache {
             let cache = self.clone();
             tokio::spawn(async move {
                 if let Err(error) = cache.refresh().await {
-                    tracing::debug!(%error, "cannot look at the catalog version");
+                    tracing::debug!(
+                        target: "sql::server::catalog_cache",
+                        %error, "cannot look at the catalog version"
+                    );
                 }
                 cache.checking.store(false, Ordering::Release);
             });
@@ -362,7 +365,10 @@ impl CatalogCache {
     async fn recall(&self) -> Option<Arc<Catalog>> {
         for span in [Span::all(), persistence::span()] {
             if let Err(error) = self.read_here(span).await {
-                tracing::debug!(%error, "the catalog cannot be read here");
+                tracing::debug!(
+                    target: "sql::server::catalog_cache",
+                    %error, "the catalog cannot be read here"
+                );
             }
         }
         self.current.read().clone()
@@ -403,7 +409,10 @@ impl CatalogCache {
         for database in bootstrap::catalog().databases() {
             let start = core_domain::Key::group_start(database.group);
             if let Err(error) = self.kv.split_at(&start).await {
-                tracing::warn!(%error, database = database.name, "failed to split off a database's range");
+                tracing::warn!(
+                    target: "sql::server::catalog_cache",
+                    %error, database = database.name, "failed to split off a database's range"
+                );
             }
         }
         Ok(bootstrap::catalog())

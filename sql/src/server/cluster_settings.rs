@@ -181,7 +181,10 @@ impl SettingsService {
             let pause = match tracker.attempt(self.reload()).await {
                 Ok(()) => RECHECK_INTERVAL,
                 Err(error) => {
-                    tracing::debug!(%error, "failed to read the cluster's settings");
+                    tracing::debug!(
+                        target: "sql::server::cluster_settings",
+                        %error, "failed to read the cluster's settings"
+                    );
                     RETRY_PAUSE
                 }
             };

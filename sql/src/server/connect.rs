@@ -178,7 +178,7 @@ fn apply_stored_settings(core: &SessionCore, catalog: &Catalog) {
         // A stored value that has become invalid must not lock everyone out.
         if let Err(error) = allowed.and_then(|()| core.settings.lock().set_reset_value(name, value))
         {
-            tracing::warn!(%error, name, "stored setting ignored");
+            tracing::warn!(target: "sql::server::connect", %error, name, "stored setting ignored");
         }
     }
 }

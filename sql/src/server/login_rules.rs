@@ -139,6 +139,7 @@ impl RuledLogin {
     fn deny(&self, method: &str, Denial(reason): Denial) -> SqlError {
         let user = &self.role.name;
         tracing::warn!(
+            target: "sql::server::login_rules",
             user = format!("{user:.100}"),
             line = self.rule.line,
             reason,

@@ -446,7 +446,10 @@ impl Server {
     /// load balancer sends the request to any.
     pub async fn cancel(&self, pid: i32, secret: i32) {
         if let Err(reason) = self.signal(pid, Signal::Request { secret }).await {
-            tracing::info!(pid, %reason, "a cancel request may not have reached its session");
+            tracing::info!(
+                target: "sql::server",
+                pid, %reason, "a cancel request may not have reached its session"
+            );
         }
     }
 

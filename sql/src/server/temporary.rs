@@ -80,7 +80,10 @@ impl TemporaryStorage {
                     tokio::time::sleep(BATCH_PAUSE).await;
                 }
                 Err(error) => {
-                    tracing::debug!(%error, "failed to free the storage of temporary tables");
+                    tracing::debug!(
+                        target: "sql::server::temporary",
+                        %error, "failed to free the storage of temporary tables"
+                    );
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
             }

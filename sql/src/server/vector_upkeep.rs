@@ -122,6 +122,9 @@ async fn poll(server: Arc<Server>, index: Oid) {
         .vector_backlog
         .report(index, *drained.as_ref().unwrap_or(&QueueState::Unknown));
     if has_changed && let Err(error) = drained {
-        tracing::warn!(index, %error, "failed to drain the queue of a vector index: will retry");
+        tracing::warn!(
+            target: "sql::server::vector_upkeep",
+            index, %error, "failed to drain the queue of a vector index: will retry"
+        );
     }
 }

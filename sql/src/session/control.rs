@@ -372,7 +372,10 @@ impl Session {
             kv.rollback_to(mark)?;
             self.core.current_rows.rollback_to(mark);
             if let Err(error) = kv.release_since(mark).await {
-                tracing::debug!(txn = %kv.id(), %error, "locks left to the transaction's end");
+                tracing::debug!(
+                    target: "sql::session::control",
+                    txn = %kv.id(), %error, "locks left to the transaction's end"
+                );
             }
         }
         if let Some(guards) = &mut self.txn.guards {
@@ -391,7 +394,10 @@ impl Session {
         }
         if !self.txn.savepoints.is_empty() {
             if let Err(error) = self.undo_to_savepoint().await {
-                tracing::debug!(%error, "locks left to the transaction's end");
+                tracing::debug!(
+                    target: "sql::session::control",
+                    %error, "locks left to the transaction's end"
+                );
             }
             return;
         }

@@ -46,7 +46,10 @@ impl Session {
             let due = *next_round.lock().get_or_insert_with(|| Instant::now() + INTERVAL);
             sleep_until(due).await;
             if let Err(error) = Box::pin(self.release_snapshots(kv)).await {
-                tracing::debug!(%error, "an idle transaction still holds back garbage collection");
+                tracing::debug!(
+                    target: "sql::session::idle",
+                    %error, "an idle transaction still holds back garbage collection"
+                );
             }
             *next_round.lock() = None;
         }

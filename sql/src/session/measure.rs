@@ -311,6 +311,7 @@ impl Session {
         };
         let guarantee = self.last_guarantee.lock().clone().filter(|_| execution.served.is_some());
         tracing::warn!(
+            target: "sql::session::measure",
             duration_ms = milliseconds(elapsed),
             waited_ms = execution.served.map(|_| milliseconds(execution.waited)),
             retries = execution.retries,

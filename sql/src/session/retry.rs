@@ -104,7 +104,7 @@ impl Session {
 
     /// Between one attempt and the next.
     async fn back_off(&mut self, error: &SqlError, attempt: u32) {
-        tracing::debug!(%error, attempt, "retrying a statement");
+        tracing::debug!(target: "sql::session::retry", %error, attempt, "retrying a statement");
         let _span = telemetry::trace::span("retry");
         self.retries += 1;
         self.server.monitor.metrics.retries.inc();

@@ -327,7 +327,10 @@ fn refuse_in_block(session: &Session, plan: &DdlPlan) -> SqlResult<()> {
 pub(super) async fn split_off(server: Arc<Server>, groups: Vec<u32>) {
     for group in groups {
         if let Err(error) = server.kv.split_at(&Key::group_start(group)).await {
-            tracing::warn!(%error, group, "failed to split off a new database's range");
+            tracing::warn!(
+                target: "sql::session::schema",
+                %error, group, "failed to split off a new database's range"
+            );
         }
     }
 }

@@ -122,7 +122,10 @@ impl SystemSettings {
             // Another release may have stored it.
             match Flag::parse(name, value, Source::Cluster) {
                 Ok(stored) => own.values[known(stored.name)] = (stored.value.into(), stored.source),
-                Err(error) => tracing::warn!(name, %error, "ignoring a stored cluster setting"),
+                Err(error) => tracing::warn!(
+                    target: "sql::settings::system",
+                    name, %error, "ignoring a stored cluster setting"
+                ),
             }
         }
         for flag in &node.flags {
@@ -132,6 +135,7 @@ impl SystemSettings {
             let asked: u64 = own.number(name);
             if asked > *limit {
                 tracing::warn!(
+                    target: "sql::settings::system",
                     name,
                     asked,
                     limit,

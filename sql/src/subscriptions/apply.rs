@@ -169,7 +169,10 @@ impl Applier {
             )
             .with_hint("Run ALTER SUBSCRIPTION ... REFRESH PUBLICATION."));
         }
-        tracing::warn!(subscription = ?self.subscription.name, ?schema, table = ?name, "a newly published table waits for REFRESH PUBLICATION");
+        tracing::warn!(
+            target: "sql::subscriptions::apply",
+            subscription = ?self.subscription.name, ?schema, table = ?name, "a newly published table waits for REFRESH PUBLICATION"
+        );
         Ok(None)
     }
 }

@@ -145,7 +145,10 @@ impl SubscriptionTask {
         let text = Vec::from_iter(lines.into_iter().flatten().map(|line| format!("{line:.2000}")))
             .join("\n");
         if own.activity.error.as_ref() != Some(&text) {
-            tracing::warn!(subscription = ?own.name, sqlstate = ?error.sqlstate, error = ?error.message, "a subscription has stopped");
+            tracing::warn!(
+                target: "sql::subscriptions",
+                subscription = ?own.name, sqlstate = ?error.sqlstate, error = ?error.message, "a subscription has stopped"
+            );
         }
         (own.activity.error, own.activity.pid) = (Some(text), None);
         for counter in counters {

@@ -89,7 +89,10 @@ impl Stream<'_> {
             self.run.tracker.begin_step();
         }
         if let Some(warning) = self.publisher.client.warning.take() {
-            tracing::warn!(subscription = ?self.applier.subscription.name, ?warning, "the publisher warns");
+            tracing::warn!(
+                target: "sql::subscriptions::stream",
+                subscription = ?self.applier.subscription.name, ?warning, "the publisher warns"
+            );
             self.run.update(|job| job.warnings = vec![warning]).await?;
         }
         match frame {

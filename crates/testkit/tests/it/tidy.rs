@@ -160,6 +160,25 @@ fn nothing_unfinished_is_left_behind() {
     }
 }
 
+/// Operators filter the log by targets such as `sql::feeds`. The default target would change whenever a module moves.
+#[test]
+fn log_events_of_the_sql_layer_name_their_target() {
+    let mut files = Vec::new();
+    for layer in ["sql", "catalog"] {
+        rust_files(&root().join(layer), &mut files);
+    }
+    for file in files {
+        let text = fs::read_to_string(&file).unwrap();
+        for level in ["trace!(", "debug!(", "info!(", "warn!(", "error!("] {
+            for arguments in text.split(level).skip(1).map(str::trim_start) {
+                let targets = ["target: \"sql::", "target: \"audit\""];
+                let is_named = targets.iter().any(|target| arguments.starts_with(target));
+                assert!(is_named, "{} has {level}..) without a target", file.display());
+            }
+        }
+    }
+}
+
 /// The top-level names of its crate that `source` refers to, given how many modules deep its file is.
 fn top_level_names(source: &str, file_depth: usize) -> BTreeSet<String> {
     let code: Vec<&str> =

@@ -91,7 +91,10 @@ impl Upkeep {
             if let Some(at) = at.filter(|_| is_due) {
                 let (table, caught_up) = (code.table.id, self.catch_up(code, at).await);
                 let has_changed = caught_up.unwrap_or_else(|error| {
-                    tracing::debug!(%table, %error, "failed to refresh cached columns");
+                    tracing::debug!(
+                        target: "sql::exec::columns::upkeep",
+                        %table, %error, "failed to refresh cached columns"
+                    );
                     false
                 });
                 let poll = self.polls.entry(table).or_insert(Poll { asked: now, changed: None });
@@ -191,7 +194,10 @@ impl Upkeep {
         let (table, mut from) = (code.table.id, Key::default());
         while let Some(segment) = self.cache.next_to_fold(table, &from) {
             if let Err(error) = fold(&self.cache, code, &segment) {
-                tracing::debug!(%table, %error, "failed to fold cached columns");
+                tracing::debug!(
+                    target: "sql::exec::columns::upkeep",
+                    %table, %error, "failed to fold cached columns"
+                );
             }
             from = segment.span.end.clone();
             self.pace().await;

@@ -92,7 +92,7 @@ impl Sorter {
             return false;
         }
         let spilled = self.spill();
-        spilled.inspect_err(|error| tracing::debug!(%error, "failed to spill a sorted run")).is_ok()
+        spilled.inspect_err(|error| tracing::debug!(target: "sql::exec::ddl::sorter", %error, "failed to spill a sorted run")).is_ok()
     }
 
     pub fn finish(self) -> Vec<Run> {

@@ -50,7 +50,10 @@ impl StatisticsService {
                         Ok(true) => activity.finish(&claim),
                         Ok(false) => {}
                         Err(error) => {
-                            tracing::debug!(table = %claim.table, %error, "automatic analysis failed");
+                            tracing::debug!(
+                                target: "sql::server::statistics::automatic",
+                                table = %claim.table, %error, "automatic analysis failed"
+                            );
                             sleep(RETRY_PAUSE).await;
                         }
                     }

@@ -57,12 +57,18 @@ impl StatisticsService {
         loop {
             self.cache.is_fresh.store(true, Ordering::Relaxed);
             if let Err(error) = tracker.attempt(self.reload()).await {
-                tracing::debug!(%error, "failed to reload statistics");
+                tracing::debug!(
+                    target: "sql::server::statistics::store",
+                    %error, "failed to reload statistics"
+                );
                 sleep(RETRY_PAUSE).await;
                 continue;
             }
             if let Err(error) = tracker.long_step(self.delete_orphans()).await {
-                tracing::debug!(%error, "failed to delete the statistics of dropped tables");
+                tracing::debug!(
+                    target: "sql::server::statistics::store",
+                    %error, "failed to delete the statistics of dropped tables"
+                );
             }
             sleep(RELOAD_PAUSE).await;
             if timeout(RECHECK_INTERVAL, self.cache.reload.notified()).await.is_err() {
@@ -118,7 +124,10 @@ impl StatisticsService {
                 // The table then has no statistics, and its next analysis replaces the record.
                 match stored::decode(*table, &value.unwrap_or_default()) {
                     Ok(analysis) => self.cache.install(Arc::new(analysis)),
-                    Err(error) => tracing::warn!(%table, %error, "ignored unreadable statistics"),
+                    Err(error) => tracing::warn!(
+                        target: "sql::server::statistics::store",
+                        %table, %error, "ignored unreadable statistics"
+                    ),
                 }
             }
         }

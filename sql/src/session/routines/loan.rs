@@ -54,7 +54,10 @@ fn take_lent(core: &SessionCore) -> Option<Box<Session>> {
 impl Drop for Loan<'_> {
     fn drop(&mut self) {
         let Some(mut lent) = take_lent(&self.0.core) else {
-            tracing::error!("a routine has outlived its statement; ending the session");
+            tracing::error!(
+                target: "sql::session::routines::loan",
+                "a routine has outlived its statement; ending the session"
+            );
             self.0.core.terminate();
             return;
         };

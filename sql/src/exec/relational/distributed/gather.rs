@@ -78,7 +78,10 @@ pub(super) async fn run(gather: Arc<Node>, context: QueryContext) -> SqlResult<S
         let culprit = culprit.or(error.sqlstate.starts_with("53").then_some(runs.node));
         let Some(culprit) = culprit.filter(|_| !is_alone) else { return Err(error) };
         exec.check_cancel()?;
-        tracing::info!(node = culprit.0, %error, "a distributed query runs again without a node");
+        tracing::info!(
+            target: "sql::exec::relational::distributed::gather",
+            node = culprit.0, %error, "a distributed query runs again without a node"
+        );
         runs.outcomes.with_label_values(&["repeated"]).inc();
         CodeProbe::DistributedPartRepeated.reach();
         culprits.insert(culprit);
