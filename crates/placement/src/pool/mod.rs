@@ -2,15 +2,17 @@
 //!
 //! ```text
 //! usage.rs       measures this node, and keeps the reports of the others
+//! room.rs        how much room for replicas this node reports
 //! departures.rs  whether decommissioned nodes can be replaced
 //! ```
 //!
 //! The pool sends nothing and changes no range. It is the allocator's input.
 
 pub(crate) mod departures;
+mod room;
 pub(crate) mod usage;
 
-use crate::allocator::{Allocator, NodeFacts, Room, Status};
+use crate::allocator::{Allocator, NodeFacts, Status};
 use crate::node::LocalNode;
 use crate::pool::usage::{Report, Sample};
 use cluster::Peer;
@@ -47,7 +49,7 @@ pub struct NodePool {
     pub(crate) tuning: OnceLock<PlacementTuning>,
     /// Of the replicas here.
     samples: Mutex<HashMap<RangeId, Sample>>,
-    room: Mutex<Room>,
+    room: Mutex<room::RoomGauge>,
     /// Of the other nodes, with their arrival.
     reports: Mutex<HashMap<NodeId, (Instant, Report)>>,
     /// A range that is led here needs a repair.

@@ -97,7 +97,7 @@ impl NodePool {
         if let Some(tuning) = self.tuning.get() {
             let (free, free_min) =
                 ((tuning.disk_free)().unwrap_or(1.0), tuning.disk_free_min.get());
-            *self.room.lock() = room(free, free_min);
+            self.room.lock().measure(free, free_min);
         }
     }
 
@@ -112,7 +112,7 @@ impl NodePool {
             || self.node.store.repair_status().obstacle.is_some();
         let mut report = Report {
             node: self.node.id(),
-            room: if is_full { Room::Full } else { *self.room.lock() },
+            room: self.room.lock().report(is_full, Instant::now()),
             is_repairing: self.is_repairing.load(Ordering::Relaxed),
             ..Report::default()
         };
@@ -143,16 +143,5 @@ impl NodePool {
             .filter(|(at, _)| at.elapsed() < REPORT_AGE_MAX)
             .map(|(_, report)| *report);
         recent.chain([own]).map(|report| (report.node, report)).collect()
-    }
-}
-
-/// The gap between the two thresholds keeps a replica from moving to a node that would then give it away.
-fn room(free: f64, free_min: f64) -> Room {
-    if free >= free_min {
-        Room::Plenty
-    } else if free >= free_min / 2.0 {
-        Room::Low
-    } else {
-        Room::Scarce
     }
 }
