@@ -50,7 +50,8 @@ impl Workload for Expiry {
     }
 
     fn tables(&self) -> Vec<Table> {
-        vec![Table::new("expiring", "ends bigint", IDS, self.layout).irreplaceable()]
+        let table = Table::new("expiring", "ends bigint", IDS, self.layout).irreplaceable();
+        vec![Table { lasting_rows: "ends > 0", ..table }]
     }
 
     fn setup(&self) -> Vec<String> {

@@ -34,6 +34,8 @@ pub struct Table {
     pub takes_provisional_writes: bool,
     /// Its workload does not see stray rows, so it may have some during the load.
     pub ignores_strays: bool,
+    /// Holds for the rows that the table's own expiry leaves alone.
+    pub lasting_rows: &'static str,
 }
 
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -99,6 +101,7 @@ impl Table {
             is_replaceable: true,
             takes_provisional_writes: false,
             ignores_strays: false,
+            lasting_rows: "true",
         }
     }
 

@@ -72,12 +72,14 @@ impl Cloned {
     }
 }
 
-/// Each row's id, indexed column and writer.
+/// Each row's id, indexed column and writer. Expired rows are left out: the copy may delete them first.
 async fn versions(session: &mut Session, table: &Table) -> Result<BTreeSet<[i64; 3]>> {
     let mut versions = BTreeSet::new();
     for leaf in table.leaves() {
-        let query =
-            format!("SELECT id, {}, xmin FROM {leaf} WHERE id < {STRAY_IDS}", table.indexed);
+        let query = format!(
+            "SELECT id, {}, xmin FROM {leaf} WHERE id < {STRAY_IDS} AND {}",
+            table.indexed, table.lasting_rows
+        );
         versions.extend(session.run(&query).await?.numbers::<3>());
     }
     Ok(versions)
