@@ -222,6 +222,15 @@ impl CatalogCache {
         !self.is_outdated()
     }
 
+    /// Catches up, and so ends the [`ceiling`](Self::ceiling). Returns false if the leaders have not answered by `deadline`.
+    pub async fn lift_ceiling(&self, deadline: tokio::time::Instant) -> bool {
+        let Ok(Ok(())) = tokio::time::timeout_at(deadline, self.catch_up()).await else {
+            return false;
+        };
+        self.glance_at_ms.store(0, Ordering::Relaxed);
+        true
+    }
+
     /// A catalog that was committed at `since`, or before, and was the newest then.
     pub fn install(&self, catalog: Arc<Catalog>, since: Timestamp) {
         self.replace(catalog, since);

@@ -25,8 +25,8 @@ use crate::session::prepared::{Prepared, VersionedPlan};
 use catalog::FIRST_NORMAL_OID;
 use catalog::temporary::is_temporary;
 use core_domain::{
-    ConsistencyLevel, Key, KvStatements, KvTransaction, ReadAt, ReadWish, ReplicationMode, Span,
-    StatementMode, Timestamp, TxnId, TxnSettings,
+    ConsistencyLevel, Key, KvError, KvResult, KvStatements, KvTransaction, ReadAt, ReadWish,
+    ReplicationMode, Span, StatementMode, Timestamp, TxnId, TxnSettings,
 };
 use datum::{Datum, TypeContext};
 use planner::{Access, Plan};
@@ -375,13 +375,7 @@ impl Session {
                 // Its id comes along with the snapshot: the tables were held without one.
                 (true, _) => kv.begin_statement(StatementMode::Write).await,
                 (false, Some(_)) => kv.begin_statement(StatementMode::Strong).await,
-                (false, None) => {
-                    kv.begin_statement(StatementMode::Read(
-                        &self.read_wish(plan),
-                        &plan.read_spans(),
-                    ))
-                    .await
-                }
+                (false, None) => self.begin_read(&*kv, plan, &plan.read_spans()).await,
             }
         };
         let snapshot = tokio::select! {
@@ -391,6 +385,26 @@ impl Session {
         };
         self.go_by(kv.id());
         Ok((kv, snapshot))
+    }
+
+    /// Begins a statement that reads `spans` at the session's consistency level.
+    pub(super) async fn begin_read(
+        &self,
+        kv: &dyn KvStatements,
+        plan: &VersionedPlan,
+        spans: &[Span],
+    ) -> KvResult<Timestamp> {
+        let mut wish = self.read_wish(plan);
+        let deadline = wish.ceiling.map(|_| Instant::now() + wish.wait_max);
+        let begun = kv.begin_statement(StatementMode::Read(&wish, spans)).await;
+        // One slow answer is enough to set a ceiling, so it does not prove that this node is cut off.
+        if let (Err(KvError::Behind(_)), Some(deadline)) = (&begun, deadline)
+            && Box::pin(self.server.catalog.lift_ceiling(deadline)).await
+        {
+            wish.ceiling = None;
+            return kv.begin_statement(StatementMode::Read(&wish, spans)).await;
+        }
+        begun
     }
 
     /// The statement runs at the snapshot that it has taken.

@@ -10,7 +10,7 @@ use crate::exec::outcome::{Outcome, RowStream};
 use crate::session::prepared::{Prepared, Statement, VersionedPlan};
 use crate::settings::registry::{at, is_for_superusers, position};
 use crate::settings::{Settings, is_causal_token, join_values};
-use core_domain::{StatementMode, TxnOptions};
+use core_domain::TxnOptions;
 use datum::{Datum, SqlType};
 use expr::{BoundCast, CoercionContext};
 use planner::{
@@ -289,7 +289,7 @@ impl Session {
                     if in_block { self.txn.read_only } else { self.effective.default_read_only };
                 let txn =
                     self.server.kv.begin(TxnOptions { read_only, ..TxnOptions::default() }).await?;
-                txn.begin_statement(StatementMode::Read(&self.read_wish(plan), &[])).await?;
+                self.begin_read(&*txn, plan, &[]).await?;
                 txn
             }
         };
