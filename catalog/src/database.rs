@@ -2,6 +2,7 @@
 
 use crate::Oid;
 use serde::{Deserialize, Serialize};
+pub use syntax::schema::MembershipOptions;
 
 /// A database: a namespace that sessions cannot reach across, and a table group, so that its
 /// tables are neighbours in the keyspace and start in ranges of their own.
@@ -100,14 +101,6 @@ impl RoleMembership {
         self.inherit_option = options.inherit.or(self.inherit_option);
         self.forbids_set = options.set.map_or(self.forbids_set, |set| !set);
     }
-}
-
-/// The options of a membership that a GRANT or REVOKE names. REVOKE sets its option to false.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct MembershipOptions {
-    pub admin: Option<bool>,
-    pub inherit: Option<bool>,
-    pub set: Option<bool>,
 }
 
 /// What a comment is attached to, addressed as in pg_description: the catalog that lists the

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
+pub use syntax::schema::Secret;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Slot {
@@ -88,10 +89,6 @@ pub struct Subscription {
     pub activity: SubscriptionActivity,
 }
 
-/// A text that `Debug` does not show.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Secret(pub String);
-
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct SubscriptionOptions {
     pub is_binary: bool,
@@ -169,11 +166,5 @@ impl Subscription {
             (None, Some(_), None) => "starting",
             (None, Some(_), Some(_)) => "streaming",
         }
-    }
-}
-
-impl std::fmt::Debug for Secret {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("<secret>")
     }
 }

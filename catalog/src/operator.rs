@@ -19,6 +19,7 @@ use datum::SqlType;
 use datum::keywords::quote_identifier;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+pub use syntax::schema::CastContext;
 
 /// `Catalog::routine_names` also lists every cast under this name, which no routine can have.
 pub(crate) const ALL_CASTS: &str = "";
@@ -42,14 +43,6 @@ pub struct Cast {
     /// `None`: WITH INOUT.
     pub function: Option<FunctionRef>,
     pub context: CastContext,
-}
-
-/// Where a cast applies. Each includes the later ones.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum CastContext {
-    Implicit,
-    Assignment,
-    Explicit,
 }
 
 impl RoutineDescriptor {

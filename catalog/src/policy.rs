@@ -3,6 +3,7 @@
 use crate::BoundSql;
 use crate::{Catalog, Dependency, Oid, Rights, TableDescriptor};
 use serde::{Deserialize, Serialize};
+pub use syntax::schema::PolicyCommand;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RowSecurity {
@@ -23,16 +24,6 @@ pub struct PolicyDescriptor {
     pub roles: Vec<Oid>,
     pub using: Option<PolicyExpression>,
     pub with_check: Option<PolicyExpression>,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum PolicyCommand {
-    #[default]
-    All,
-    Select,
-    Insert,
-    Update,
-    Delete,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

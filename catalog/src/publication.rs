@@ -9,6 +9,7 @@ use crate::{Catalog, ColumnDescriptor, ColumnId, IndexDescriptor, Oid, TableDesc
 use crate::{CatalogError, Result};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+pub use syntax::schema::ReplicaIdentity;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Publication {
@@ -48,17 +49,6 @@ pub struct Publishing {
     pub is_unlogged: bool,
 }
 
-/// What tells a consumer which row an update or a deletion means. `I` names an index.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum ReplicaIdentity<I = Oid> {
-    #[default]
-    Default,
-    Nothing,
-    Full,
-    /// As `Nothing` once the index is dropped.
-    Index(I),
-}
-
 /// A table's entry in one publication.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Listing {
@@ -90,18 +80,6 @@ impl Action {
             Self::Update => "update",
             Self::Delete => "delete",
             Self::Truncate => "truncate",
-        }
-    }
-}
-
-impl ReplicaIdentity {
-    /// `pg_class.relreplident`.
-    pub fn letter(self) -> u8 {
-        match self {
-            Self::Default => b'd',
-            Self::Nothing => b'n',
-            Self::Full => b'f',
-            Self::Index(_) => b'i',
         }
     }
 }

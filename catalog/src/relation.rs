@@ -7,6 +7,7 @@ use crate::virtual_tables::VirtualTable;
 use datum::{ColumnType, SqlType};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+pub use syntax::schema::{CheckOption, ViewOptions};
 
 /// A sequence's definition. Its current value is data, not catalog: [`Self::key`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,33 +67,6 @@ pub struct ViewDescriptor {
     pub triggers: Vec<crate::trigger::TriggerDescriptor>,
 }
 
-/// A view's `WITH (...)`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ViewOptions {
-    /// The view's own conditions are evaluated before any of the query that reads it.
-    pub security_barrier: bool,
-    /// Its relations are read with the privileges of the querying role, not of the view's owner.
-    pub security_invoker: bool,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub check_option: Option<CheckOption>,
-}
-
-/// Rows that are written through a view must be visible in it; with `Cascaded` also in the views below it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum CheckOption {
-    Local,
-    Cascaded,
-}
-
-impl CheckOption {
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Local => "local",
-            Self::Cascaded => "cascaded",
-        }
-    }
-}
-
 /// What makes a table a materialized view. The fields are those of a view.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Materialized {
@@ -100,25 +74,6 @@ pub struct Materialized {
     pub search_path: Vec<String>,
     pub dependencies: Vec<Dependency>,
     pub is_populated: bool,
-}
-
-impl ViewOptions {
-    fn is_default(&self) -> bool {
-        *self == Self::default()
-    }
-
-    /// As `pg_class.reloptions` lists them.
-    pub fn texts(self) -> Vec<String> {
-        let all = [
-            ("security_barrier", self.security_barrier),
-            ("security_invoker", self.security_invoker),
-        ];
-        all.into_iter()
-            .filter(|(_, is_on)| *is_on)
-            .map(|(name, _)| format!("{name}=true"))
-            .chain(self.check_option.map(|option| format!("check_option={}", option.name())))
-            .collect()
-    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -16,6 +16,7 @@ use datum::{ColumnType, SqlType};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+pub use syntax::schema::{Parallel, ParameterMode, Volatility};
 
 pub type Routines = imbl::OrdMap<Oid, Arc<RoutineDescriptor>>;
 
@@ -78,17 +79,6 @@ pub struct Parameter {
     pub default: Option<BoundSql>,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum ParameterMode {
-    #[default]
-    In,
-    Out,
-    InOut,
-    Variadic,
-    /// A column of RETURNS TABLE.
-    Table,
-}
-
 /// The type of a parameter, a result or an aggregate's state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RoutineType {
@@ -113,22 +103,6 @@ pub enum PseudoType {
     AnyCompatibleArray = 5078,
     AnyCompatibleNonArray = 5079,
     AnyCompatibleRange = 5080,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Volatility {
-    Immutable,
-    Stable,
-    #[default]
-    Volatile,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Parallel {
-    Safe,
-    Restricted,
-    #[default]
-    Unsafe,
 }
 
 /// A body in the SQL standard's form is bound when it is created, and depends on what it names.
@@ -278,16 +252,6 @@ impl Language {
             Self::Plpgsql => "plpgsql",
             Self::Internal => "internal",
         }
-    }
-}
-
-impl ParameterMode {
-    pub fn is_input(self) -> bool {
-        matches!(self, Self::In | Self::InOut | Self::Variadic)
-    }
-
-    pub fn is_output(self) -> bool {
-        matches!(self, Self::Out | Self::InOut | Self::Table)
     }
 }
 

@@ -17,6 +17,7 @@ use core_domain::TableId;
 use datum::{ColumnType, SqlType};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
+pub use syntax::schema::{ForeignKeyAction, ForeignKeyMatch};
 
 /// A column's number for life, counted from one: pg_attribute.attnum. Never reused in its table.
 #[derive(
@@ -315,23 +316,6 @@ impl ForeignKey {
     }
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum ForeignKeyAction {
-    #[default]
-    NoAction,
-    Restrict,
-    Cascade,
-    SetNull,
-    SetDefault,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum ForeignKeyMatch {
-    #[default]
-    Simple,
-    Full,
-}
-
 /// What the rows of a table are keyed by.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RowKey<'a> {
@@ -613,29 +597,6 @@ impl ConstraintDescriptor {
             | ConstraintKind::Unique { index }
             | ConstraintKind::Exclusion { index } => Some(*index),
             ConstraintKind::Check(_) | ConstraintKind::ForeignKey(_) => None,
-        }
-    }
-}
-
-impl ForeignKeyAction {
-    /// pg_constraint.confdeltype.
-    pub fn code(self) -> u8 {
-        match self {
-            ForeignKeyAction::NoAction => b'a',
-            ForeignKeyAction::Restrict => b'r',
-            ForeignKeyAction::Cascade => b'c',
-            ForeignKeyAction::SetNull => b'n',
-            ForeignKeyAction::SetDefault => b'd',
-        }
-    }
-
-    pub fn sql(self) -> &'static str {
-        match self {
-            ForeignKeyAction::NoAction => "NO ACTION",
-            ForeignKeyAction::Restrict => "RESTRICT",
-            ForeignKeyAction::Cascade => "CASCADE",
-            ForeignKeyAction::SetNull => "SET NULL",
-            ForeignKeyAction::SetDefault => "SET DEFAULT",
         }
     }
 }

@@ -12,12 +12,12 @@ use datum::defined::ARRAY_OID_OFFSET;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+pub use syntax::schema::{
+    OnCommit, TEMPORARY_ALIAS, TEMPORARY_SCHEMA_NAME, names_temporary_schema,
+};
 
 /// Every session's temporary schema has this OID. Those of its objects follow.
 pub const TEMPORARY_SCHEMA: Oid = 1 << 29;
-pub const TEMPORARY_SCHEMA_NAME: &str = "pg_temp_1";
-/// What statements and the search path call the temporary schema.
-pub const TEMPORARY_ALIAS: &str = "pg_temp";
 /// Table groups from here on hold temporary rows.
 pub const FIRST_TEMPORARY_GROUP: u32 = 1 << 31;
 
@@ -27,19 +27,6 @@ pub fn is_temporary(oid: Oid) -> bool {
 
 pub fn is_temporary_storage(id: TableId) -> bool {
     id.group >= FIRST_TEMPORARY_GROUP
-}
-
-pub fn names_temporary_schema(name: &str) -> bool {
-    name == TEMPORARY_ALIAS || name == TEMPORARY_SCHEMA_NAME
-}
-
-/// What a commit does to a temporary table.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum OnCommit {
-    #[default]
-    PreserveRows,
-    DeleteRows,
-    Drop,
 }
 
 /// Numbers for the temporary objects of all sessions of a node.

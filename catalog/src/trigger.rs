@@ -6,6 +6,7 @@ use crate::definitions::{Context, Definition};
 use crate::routine::FunctionRef;
 use crate::{Catalog, ColumnId, Oid, Privileges, Rights, Securable, TableDescriptor};
 use serde::{Deserialize, Serialize};
+pub use syntax::schema::{TriggerConstraint, TriggerEnabled, TriggerEvent, TriggerTiming};
 
 /// The built-in trigger functions, with their OIDs in `pg_proc`.
 pub const BUILT_IN_FUNCTIONS: [(&str, Oid); 3] = [
@@ -37,75 +38,6 @@ pub struct TriggerDescriptor {
     /// The role that has created it, if that could not become the relation's owner. Recorded from format 9 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attached_by: Option<Oid>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum TriggerTiming {
-    Before,
-    After,
-    InsteadOf,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum TriggerEvent {
-    Insert,
-    Delete,
-    Update,
-    Truncate,
-}
-
-/// What CREATE CONSTRAINT TRIGGER adds. The constraint has the trigger's name.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TriggerConstraint {
-    /// In `pg_constraint`.
-    pub oid: Oid,
-    pub deferrable: bool,
-    pub initially_deferred: bool,
-    /// FROM.
-    pub referenced_table: Option<Oid>,
-}
-
-/// Under which `session_replication_role` a trigger fires.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum TriggerEnabled {
-    #[default]
-    Origin,
-    Replica,
-    Always,
-    Disabled,
-}
-
-impl TriggerTiming {
-    pub fn sql(self) -> &'static str {
-        match self {
-            Self::Before => "BEFORE",
-            Self::After => "AFTER",
-            Self::InsteadOf => "INSTEAD OF",
-        }
-    }
-}
-
-impl TriggerEvent {
-    pub fn sql(self) -> &'static str {
-        match self {
-            Self::Insert => "INSERT",
-            Self::Delete => "DELETE",
-            Self::Update => "UPDATE",
-            Self::Truncate => "TRUNCATE",
-        }
-    }
-}
-
-impl TriggerEnabled {
-    /// `is_replica`: the session's `session_replication_role` is `replica`.
-    pub fn fires(self, is_replica: bool) -> bool {
-        match self {
-            Self::Origin => !is_replica,
-            Self::Replica => is_replica,
-            Self::Always => true,
-            Self::Disabled => false,
-        }
-    }
 }
 
 impl Catalog {

@@ -23,7 +23,11 @@ pub struct Grant {
 impl Grant {
     /// What ALL PRIVILEGES means. A session at version 15 does not grant MAINTAIN unawares, but revokes it.
     pub fn all_on(&self, kind: SecurableKind) -> Privileges {
-        if self.is_revoke || self.version == PgVersion::V18 { kind.grantable() } else { kind.all() }
+        if self.is_revoke || self.version == PgVersion::V18 {
+            Privileges::grantable_on(kind)
+        } else {
+            Privileges::all_on(kind)
+        }
     }
 }
 
@@ -98,7 +102,8 @@ impl CatalogChange {
         if of_database.is_none() && of_schema.is_none() {
             return;
         }
-        let mut acl = of_database.map_or_else(|| kind.default_acl(owner), |own| own.acl.clone());
+        let mut acl =
+            of_database.map_or_else(|| Acl::default_for(kind, owner), |own| own.acl.clone());
         of_schema.iter().for_each(|own| acl.merge(&own.acl));
         acl.sort();
         self.set_acl(object, Some(acl));
@@ -252,5 +257,5 @@ impl CatalogChange {
 
 /// What a [`DefaultAcl`] begins with.
 fn built_in_acl(role: Oid, schema: Oid, kind: SecurableKind) -> Acl {
-    if schema == 0 { kind.default_acl(role) } else { Acl::default() }
+    if schema == 0 { Acl::default_for(kind, role) } else { Acl::default() }
 }

@@ -9,6 +9,7 @@ use crate::{Catalog, ColumnId, Oid, TableDescriptor};
 use crate::{CatalogError, Result};
 use core_domain::{Key, Span};
 use std::collections::BTreeSet;
+pub use syntax::schema::ListEdit;
 
 /// Existing publications are named by their OIDs.
 #[derive(Clone, Debug)]
@@ -28,13 +29,6 @@ pub enum PublicationChange {
         publications: Vec<Oid>,
         missing: Vec<String>,
     },
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ListEdit {
-    Add,
-    Set,
-    Drop,
 }
 
 #[derive(Clone, Debug, Default)]

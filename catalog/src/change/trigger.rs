@@ -5,15 +5,7 @@ use super::{CatalogChange, DropBehavior};
 use crate::trigger::{TriggerDescriptor, TriggerEnabled, TriggerEvent, TriggerTiming};
 use crate::virtual_tables::class;
 use crate::{CatalogError, Oid, Relation, Result, Rights, Securable};
-
-/// What ENABLE TRIGGER and DISABLE TRIGGER name.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum TriggerSelector {
-    Named(String),
-    User,
-    /// Also foreign keys, which PostgreSQL enforces with triggers.
-    All,
-}
+pub use syntax::schema::TriggerSelector;
 
 impl CatalogChange {
     /// # Errors

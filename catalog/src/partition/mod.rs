@@ -25,6 +25,7 @@ use crate::{
 use datum::{Collator, ColumnType, Datum};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+pub use syntax::schema::{PartitionBound, PartitionStrategy, RangeValue};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionKey {
@@ -33,13 +34,6 @@ pub struct PartitionKey {
     /// Fixed when the table is created.
     #[serde(default, skip_serializing_if = "HashVersion::is_default")]
     pub hash_version: HashVersion,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum PartitionStrategy {
-    Range,
-    List,
-    Hash,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,39 +57,6 @@ pub struct PartitionOf {
     pub parent: Oid,
     /// Values are encoded by `datum::codec`, NULL as `None`. [`Catalog::partition_bound`] decodes them.
     pub bound: PartitionBound<Option<Vec<u8>>>,
-}
-
-/// FOR VALUES.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum PartitionBound<V = Datum> {
-    Default,
-    List(Vec<V>),
-    /// Includes `from` and excludes `to`.
-    Range {
-        from: Vec<RangeValue<V>>,
-        to: Vec<RangeValue<V>>,
-    },
-    Hash {
-        modulus: u32,
-        remainder: u32,
-    },
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum RangeValue<V = Datum> {
-    Min,
-    Value(V),
-    Max,
-}
-
-impl PartitionStrategy {
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Range => "range",
-            Self::List => "list",
-            Self::Hash => "hash",
-        }
-    }
 }
 
 impl KeyPart {
@@ -127,32 +88,6 @@ impl KeyPart {
             KeySource::Column(_) => None,
             KeySource::Expression(expression) => Some(expression),
         }
-    }
-}
-
-impl<V> PartitionBound<V> {
-    /// Converts each value. `convert` also gets the position of the value's key part.
-    pub fn try_map<W, E>(
-        &self,
-        mut convert: impl FnMut(usize, &V) -> std::result::Result<W, E>,
-    ) -> std::result::Result<PartitionBound<W>, E> {
-        let mut end = |values: &[RangeValue<V>]| -> std::result::Result<Vec<_>, E> {
-            let converted = values.iter().enumerate().map(|(at, value)| match value {
-                RangeValue::Min => Ok(RangeValue::Min),
-                RangeValue::Value(value) => convert(at, value).map(RangeValue::Value),
-                RangeValue::Max => Ok(RangeValue::Max),
-            });
-            converted.collect()
-        };
-        Ok(match self {
-            Self::Default => PartitionBound::Default,
-            Self::Range { from, to } => PartitionBound::Range { from: end(from)?, to: end(to)? },
-            Self::List(values) => {
-                let values = values.iter().map(|value| convert(0, value));
-                PartitionBound::List(values.collect::<std::result::Result<_, E>>()?)
-            }
-            &Self::Hash { modulus, remainder } => PartitionBound::Hash { modulus, remainder },
-        })
     }
 }
 

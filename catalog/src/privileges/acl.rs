@@ -11,6 +11,7 @@ use crate::{Catalog, CatalogError, Oid, Result};
 use bitflags::bitflags;
 use datum::PgVersion;
 use serde::{Deserialize, Serialize};
+use syntax::schema::SecurableKind;
 
 /// The grantee that stands for every role.
 pub const PUBLIC: Oid = 0;
@@ -51,7 +52,29 @@ impl Privileges {
         }
     }
 
-    pub(super) fn of_letters(letters: &str) -> Self {
+    /// What can be granted on such an object.
+    pub fn grantable_on(kind: SecurableKind) -> Privileges {
+        if kind == SecurableKind::Table {
+            Privileges::all_on(kind) | Privileges::MAINTAIN
+        } else {
+            Privileges::all_on(kind)
+        }
+    }
+
+    /// What ALL PRIVILEGES means in PostgreSQL 15.
+    pub fn all_on(kind: SecurableKind) -> Privileges {
+        Privileges::of_letters(match kind {
+            SecurableKind::Database => "CTc",
+            SecurableKind::Schema => "UC",
+            SecurableKind::Table => "arwdDxt",
+            SecurableKind::Column => "arwx",
+            SecurableKind::Sequence => "rwU",
+            SecurableKind::Function => "X",
+            SecurableKind::Type => "U",
+        })
+    }
+
+    fn of_letters(letters: &str) -> Self {
         let all = LETTERS.chars().zip(Self::all());
         all.filter(|(letter, _)| letters.contains(*letter))
             .map(|(_, privilege)| privilege)
@@ -75,6 +98,23 @@ pub struct Acl {
 }
 
 impl Acl {
+    /// The ACL of a new object, unless ALTER DEFAULT PRIVILEGES says otherwise.
+    pub fn default_for(kind: SecurableKind, owner: Oid) -> Acl {
+        let (of_public, of_owner) = match kind {
+            SecurableKind::Column => return Acl::default(),
+            SecurableKind::Database => {
+                (Privileges::CONNECT | Privileges::TEMPORARY, Privileges::all_on(kind))
+            }
+            SecurableKind::Function | SecurableKind::Type => {
+                (Privileges::all_on(kind), Privileges::all_on(kind))
+            }
+            SecurableKind::Schema | SecurableKind::Table | SecurableKind::Sequence => {
+                (Privileges::empty(), Privileges::all_on(kind))
+            }
+        };
+        Acl::granted_by(owner, &[(PUBLIC, of_public), (owner, of_owner)])
+    }
+
     pub(super) fn granted_by(grantor: Oid, grants: &[(Oid, Privileges)]) -> Self {
         let mut acl = Self::default();
         for &(grantee, privileges) in grants {

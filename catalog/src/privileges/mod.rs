@@ -26,6 +26,7 @@ use crate::virtual_tables::{SystemSchema, class};
 use crate::{Catalog, ColumnId, FIRST_NORMAL_OID, Oid, Relation, SchemaDescriptor};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
+pub use syntax::schema::SecurableKind;
 
 /// System relations that hold secrets. PUBLIC may read all others.
 const PRIVATE_RELATIONS: [&str; 12] = [
@@ -52,19 +53,6 @@ pub enum Securable {
     Relation(Oid),
     Column(Oid, ColumnId),
     Routine(Oid),
-}
-
-/// Decides which privileges an object can have.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum SecurableKind {
-    Database,
-    Schema,
-    /// Or a view.
-    Table,
-    Column,
-    Sequence,
-    Function,
-    Type,
 }
 
 /// ALTER DEFAULT PRIVILEGES: the ACL of the objects that `role` creates.
@@ -99,49 +87,6 @@ impl Securable {
             (class::RELATION, oid, 0) => Some(Self::Relation(oid)),
             (class::RELATION, oid, column) => Some(Self::Column(oid, ColumnId(column))),
             _ => None,
-        }
-    }
-}
-
-impl SecurableKind {
-    /// What can be granted on such an object.
-    pub fn grantable(self) -> Privileges {
-        if self == Self::Table { self.all() | Privileges::MAINTAIN } else { self.all() }
-    }
-
-    /// What ALL PRIVILEGES means in PostgreSQL 15.
-    pub fn all(self) -> Privileges {
-        Privileges::of_letters(match self {
-            Self::Database => "CTc",
-            Self::Schema => "UC",
-            Self::Table => "arwdDxt",
-            Self::Column => "arwx",
-            Self::Sequence => "rwU",
-            Self::Function => "X",
-            Self::Type => "U",
-        })
-    }
-
-    /// The ACL of a new object, unless ALTER DEFAULT PRIVILEGES says otherwise.
-    pub fn default_acl(self, owner: Oid) -> Acl {
-        let (of_public, of_owner) = match self {
-            Self::Column => return Acl::default(),
-            Self::Database => (Privileges::CONNECT | Privileges::TEMPORARY, self.all()),
-            Self::Function | Self::Type => (self.all(), self.all()),
-            Self::Schema | Self::Table | Self::Sequence => (Privileges::empty(), self.all()),
-        };
-        Acl::granted_by(owner, &[(PUBLIC, of_public), (owner, of_owner)])
-    }
-
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Database => "database",
-            Self::Schema => "schema",
-            Self::Table => "table",
-            Self::Column => "column",
-            Self::Sequence => "sequence",
-            Self::Function => "function",
-            Self::Type => "type",
         }
     }
 }
@@ -187,7 +132,7 @@ impl Catalog {
             _ => Privileges::empty(),
         };
         let owner = self.owner(object);
-        let mut acl = self.kind_of(object).default_acl(owner);
+        let mut acl = Acl::default_for(self.kind_of(object), owner);
         acl.merge(&Acl::granted_by(owner, &[(PUBLIC, of_public)]));
         Cow::Owned(acl)
     }
@@ -197,7 +142,7 @@ impl Catalog {
         if let Some(stored) = self.acls.get(&object) {
             return Some(Cow::Borrowed(stored));
         }
-        let (owner, all) = (self.owner(object), self.kind_of(object).all());
+        let (owner, all) = (self.owner(object), Privileges::all_on(self.kind_of(object)));
         let grants = match object {
             Securable::Schema(oid) if is_initial_schema(self.schema(oid)?) => {
                 [(owner, all), (PUBLIC, Privileges::USAGE)]

@@ -191,7 +191,7 @@ impl Rights {
             return true;
         }
         match columns {
-            _ if !SecurableKind::Column.all().contains(wanted) => false,
+            _ if !Privileges::all_on(SecurableKind::Column).contains(wanted) => false,
             [] => self.privileges_on_any_column(relation, catalog).contains(wanted),
             _ => {
                 columns.iter().all(|id| self.has(wanted, Securable::Column(relation, *id), catalog))

@@ -146,9 +146,12 @@ fn table_privileges(
     let mut rows = Vec::new();
     for relation in tables_and_views(catalog, context) {
         let acl = catalog.acl(Securable::Relation(relation.oid()));
-        for (privilege, row) in
-            grants(table, (&acl, relation.owner(), SecurableKind::Table.all()), catalog, context)
-        {
+        for (privilege, row) in grants(
+            table,
+            (&acl, relation.owner(), Privileges::all_on(SecurableKind::Table)),
+            catalog,
+            context,
+        ) {
             let row = of_relation(row, &relation, catalog, context);
             rows.push(row.put("with_hierarchy", yes_no(privilege == Privileges::SELECT)).done());
         }
@@ -168,7 +171,7 @@ fn column_privileges(
             acl.merge(&catalog.acl(Securable::Column(relation.oid(), id)));
             for (_, row) in grants(
                 table,
-                (&acl, relation.owner(), SecurableKind::Column.all()),
+                (&acl, relation.owner(), Privileges::all_on(SecurableKind::Column)),
                 catalog,
                 context,
             ) {
@@ -215,7 +218,7 @@ fn udt_privileges(
         .map(|own| (own.schema(), own.name().to_owned(), own.owner()));
     let mut rows = Vec::new();
     for (schema, name, owner) in composites.chain(row_types) {
-        let acl = SecurableKind::Type.default_acl(owner);
+        let acl = Acl::default_for(SecurableKind::Type, owner);
         for (_, row) in grants(table, (&acl, owner, Privileges::USAGE), catalog, context) {
             let row = row
                 .put("udt_catalog", database(catalog, context))

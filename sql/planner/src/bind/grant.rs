@@ -179,9 +179,12 @@ impl<'a> Binder<'a> {
                 }
                 _ if of_relation.is_empty() => {}
                 Relation::Sequence(_) => {
-                    let valid = SecurableKind::Sequence.all();
-                    let wanted =
-                        privileges(items, SecurableKind::Table.grantable() | valid, "relation")?;
+                    let valid = Privileges::all_on(SecurableKind::Sequence);
+                    let wanted = privileges(
+                        items,
+                        Privileges::grantable_on(SecurableKind::Table) | valid,
+                        "relation",
+                    )?;
                     if wanted.is_some_and(|wanted| !valid.contains(wanted)) {
                         let name = relation.name();
                         self.ignored.push(format!(
@@ -190,12 +193,15 @@ impl<'a> Binder<'a> {
                     }
                     targets.push((object, wanted.map(|wanted| wanted & valid)));
                 }
-                _ => targets
-                    .push((object, privileges(items, SecurableKind::Table.grantable(), "table")?)),
+                _ => targets.push((
+                    object,
+                    privileges(items, Privileges::grantable_on(SecurableKind::Table), "table")?,
+                )),
             }
             let columns = relation.columns();
             for item in &of_columns {
-                let wanted = privileges([*item], SecurableKind::Column.all(), "column")?;
+                let wanted =
+                    privileges([*item], Privileges::all_on(SecurableKind::Column), "column")?;
                 for name in &item.columns {
                     let found = columns.iter().find(|(_, own)| *own == name.name);
                     let (id, _) = found.ok_or_else(|| {
@@ -213,7 +219,7 @@ fn of_whole_objects(items: &[PrivilegeItem], kind: SecurableKind) -> Result<Opti
     if items.iter().any(|item| !item.columns.is_empty()) {
         return Err(PlanError::new("0LP01", "column privileges are only valid for relations"));
     }
-    privileges(items, kind.grantable(), kind.word())
+    privileges(items, Privileges::grantable_on(kind), kind.word())
 }
 
 /// `None` for ALL. `kind` names the object in errors.

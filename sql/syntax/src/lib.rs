@@ -1,0 +1,3 @@
+//! The syntax of SQL.
+
+pub mod schema;
