@@ -21,19 +21,19 @@
 //! | enum | its label |
 //! | record | fields i32, then per field oid, length i32, bytes |
 
-use crate::vector::Vector;
-use std::sync::Arc;
-
-use num_bigint::BigInt;
-use num_traits::{Signed, ToPrimitive, Zero};
-
-use crate::defined::inline;
 use crate::numeric::pow10;
+use crate::reader::{Reader, bad_format};
+use crate::vector::Vector;
 use crate::{
     ArrayDim, ArrayValue, BitString, ColumnType, Cube, Datum, DatumError, Figure, Hstore, Inet,
     Interval, JsonPath, Multirange, Numeric, Range, Result, SqlType, TsQuery, TsVector,
     TypeContext, json, macaddr, sqlstate, typmod, xml,
 };
+use num_bigint::BigInt;
+use num_traits::{Signed, ToPrimitive, Zero};
+use std::sync::Arc;
+
+pub use crate::reader::text_of;
 
 /// Days from 1970-01-01 to 2000-01-01.
 const EPOCH_DAYS: i32 = 10_957;
@@ -226,99 +226,6 @@ pub(crate) fn decode_at(depth: usize, ty: &ColumnType, input: &[u8]) -> Result<D
     if ty.typmod < 0 { Ok(datum) } else { typmod::apply(datum, ty, false) }
 }
 
-pub(crate) fn bad_format() -> DatumError {
-    DatumError::new(sqlstate::INVALID_BINARY_REPRESENTATION, "incorrect binary data format")
-}
-
-pub(crate) struct Reader<'a> {
-    rest: &'a [u8],
-    /// The arrays and anonymous records around the value.
-    depth: usize,
-}
-
-impl<'a> Reader<'a> {
-    pub(crate) fn take(&mut self, length: usize) -> Result<&'a [u8]> {
-        metering::step();
-        let (head, rest) = self.rest.split_at_checked(length).ok_or_else(|| {
-            DatumError::new(sqlstate::PROTOCOL_VIOLATION, "insufficient data left in message")
-        })?;
-        self.rest = rest;
-        Ok(head)
-    }
-
-    pub(crate) fn array<const N: usize>(&mut self) -> Result<[u8; N]> {
-        self.take(N)?.try_into().map_err(|_| bad_format())
-    }
-
-    fn i16(&mut self) -> Result<i16> {
-        self.array().map(i16::from_be_bytes)
-    }
-
-    fn i32(&mut self) -> Result<i32> {
-        self.array().map(i32::from_be_bytes)
-    }
-
-    fn i64(&mut self) -> Result<i64> {
-        self.array().map(i64::from_be_bytes)
-    }
-
-    pub(crate) fn f64(&mut self) -> Result<f64> {
-        self.array().map(f64::from_be_bytes)
-    }
-
-    fn text(&mut self) -> Result<&'a str> {
-        text_of(std::mem::take(&mut self.rest))
-    }
-
-    pub(crate) fn count(&mut self) -> Result<usize> {
-        usize::try_from(self.i32()?).map_err(|_| bad_format())
-    }
-
-    /// The text before the next zero byte.
-    pub(crate) fn terminated_text(&mut self) -> Result<&'a str> {
-        let length = self.rest.iter().position(|byte| *byte == 0).ok_or_else(bad_format)?;
-        text_of(&self.take(length + 1)?[..length])
-    }
-
-    /// The text after a version byte, which must be 1.
-    fn versioned_text(&mut self, ty: &SqlType) -> Result<&'a str> {
-        match self.array()? {
-            [1] => self.text(),
-            [version] => {
-                Err(DatumError::new("XX000", format!("unsupported {ty} version number {version}")))
-            }
-        }
-    }
-
-    /// The payload after a length; `None` for -1.
-    pub(crate) fn sized(&mut self) -> Result<Option<&'a [u8]>> {
-        match self.i32()? {
-            -1 => Ok(None),
-            length => self.take(usize::try_from(length).map_err(|_| bad_format())?).map(Some),
-        }
-    }
-}
-
-/// UTF-8 without zero bytes, or PostgreSQL's 22021.
-pub fn text_of(bytes: &[u8]) -> Result<&str> {
-    let invalid = |bytes: &[u8]| {
-        let shown: Vec<String> = bytes.iter().take(4).map(|b| format!("0x{b:02x}")).collect();
-        DatumError::new(
-            sqlstate::CHARACTER_NOT_IN_REPERTOIRE,
-            format!("invalid byte sequence for encoding \"UTF8\": {}", shown.join(" ")),
-        )
-    };
-    let text = std::str::from_utf8(bytes).map_err(|e| {
-        let at = e.valid_up_to();
-        let end = e.error_len().map_or(bytes.len(), |n| at + n);
-        invalid(&bytes[at..end])
-    })?;
-    if bytes.contains(&0) {
-        return Err(invalid(&[0]));
-    }
-    Ok(text)
-}
-
 fn read(ty: &SqlType, r: &mut Reader<'_>) -> Result<Datum> {
     Ok(match ty {
         SqlType::Bool => Datum::Bool(r.array::<1>()?[0] != 0),
@@ -336,7 +243,7 @@ fn read(ty: &SqlType, r: &mut Reader<'_>) -> Result<Datum> {
         | SqlType::Refcursor => Datum::text(r.text()?),
         SqlType::Name => Datum::text(crate::text::cut_name(r.text()?)),
         SqlType::Void => Datum::void(),
-        SqlType::Tid if !crate::tid::is_valid(r.rest) => return Err(bad_format()),
+        SqlType::Tid if !crate::text::tid::is_valid(r.rest) => return Err(bad_format()),
         SqlType::Bytea | SqlType::Tid => Datum::bytea(std::mem::take(&mut r.rest)),
         SqlType::Date => Datum::Date(match r.i32()? {
             special @ (i32::MAX | i32::MIN) => special,
@@ -519,7 +426,7 @@ fn read_array(element: &SqlType, r: &mut Reader<'_>) -> Result<Datum> {
     }
     let sent = SqlType::from_oid(oid);
     let same = oid == element.oid()
-        || (sent.is_none() && oid >= inline::FIRST_DEFINED_OID)
+        || (sent.is_none() && oid >= crate::inline_type::FIRST_DEFINED_OID)
         || sent.as_ref().is_some_and(|s| s.is_text_like() && element.is_text_like());
     if !same {
         return Err(DatumError::new(

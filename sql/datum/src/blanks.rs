@@ -33,3 +33,8 @@ impl TrimBlanks for str {
         self.trim_end_matches(is_blank)
     }
 }
+
+/// The blanks that C's `isspace` skips.
+pub(crate) fn trim(input: &str) -> &str {
+    input.trim_blanks()
+}

@@ -89,7 +89,7 @@ pub fn julian_day(days: i64) -> i64 {
     days + JULIAN_EPOCH
 }
 
-pub(super) fn days_from_julian(julian: i64) -> i64 {
+pub(crate) fn days_from_julian(julian: i64) -> i64 {
     julian - JULIAN_EPOCH
 }
 

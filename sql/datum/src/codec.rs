@@ -24,16 +24,15 @@
 //!
 //! Items carry a varint: 0 for NULL, else their length plus one.
 
-use std::sync::Arc;
-
-use num_bigint::BigInt;
-
+use crate::varint::{push_varint, read_sized, read_varint};
 use crate::{
     ArrayDim, ArrayValue, BitString, Datum, DatumError, Inet, Interval, JsonPath, Jsonb,
     Multirange, Numeric, Range, Result, SqlType, TsVector, binary,
 };
+use num_bigint::BigInt;
+use std::sync::Arc;
 
-pub use crate::defined::inline::{read_type, write_type};
+pub use crate::inline_type::{read_type, write_type};
 
 /// Where an anonymous record has its count.
 const COMPOSITE_MARK: [u8; 2] = [0xff; 2];
@@ -167,14 +166,6 @@ fn push_numeric(n: &Numeric, out: &mut Vec<u8>) {
             Some(_) => NUMERIC_INFINITY,
         }),
     }
-}
-
-pub(crate) fn push_varint(mut v: u64, out: &mut Vec<u8>) {
-    while v >= 0x80 {
-        out.push(v as u8 | 0x80);
-        v >>= 7;
-    }
-    out.push(v as u8);
 }
 
 fn push_item(datum: &Datum, out: &mut Vec<u8>) {
@@ -386,26 +377,6 @@ pub fn read_numeric(input: &[u8]) -> Option<Numeric> {
     })
 }
 
-pub(crate) fn read_varint(rest: &mut &[u8]) -> Option<u64> {
-    let mut value = 0u64;
-    for shift in (0..64).step_by(7) {
-        let (byte, after) = rest.split_first()?;
-        *rest = after;
-        value |= u64::from(byte & 0x7f) << shift;
-        if byte & 0x80 == 0 {
-            return Some(value);
-        }
-    }
-    None
-}
-
-pub(crate) fn read_sized<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let length = usize::try_from(read_varint(rest)?).ok()?;
-    let (head, after) = rest.split_at_checked(length)?;
-    *rest = after;
-    Some(head)
-}
-
 fn read_item(ty: &SqlType, rest: &mut &[u8]) -> Result<Option<Datum>> {
     let Some(marker) = read_varint(rest) else {
         return Ok(None);
@@ -501,7 +472,7 @@ fn read_jsonb(rest: &mut &[u8]) -> Option<Jsonb> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::text::push_hex;
+    use crate::hex::push_hex;
     use crate::{ColumnType, TypeContext, text};
 
     fn stored(ty: SqlType, value: &str) -> String {

@@ -2,11 +2,11 @@
 //! equals `0`, intervals compare normalised, numerics ignore their scale. NULL sorts last and equals NULL here, as
 //! grouping and DISTINCT want it; three-valued logic is expr's.
 
+use crate::float::compare_floats;
+use crate::{ArrayValue, Datum, Jsonb, SqlType, citext, ltree};
 use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
 use std::mem::discriminant;
-
-use crate::{ArrayValue, Datum, Jsonb, SqlType, citext, ltree};
 
 /// Trailing blanks do not count in `char(n)`; all else is [`Datum::compare`].
 pub fn compare_as(ty: &SqlType, a: &Datum, b: &Datum) -> Ordering {
@@ -100,11 +100,6 @@ impl Datum {
             },
         }
     }
-}
-
-/// NaN is equal to NaN and above everything; -0 equals 0.
-pub fn compare_floats(a: f64, b: f64) -> Ordering {
-    a.partial_cmp(&b).unwrap_or_else(|| a.is_nan().cmp(&b.is_nan()))
 }
 
 /// Element by element, then the shorter, then fewer dimensions, then dimensions and bounds.

@@ -3,8 +3,8 @@
 //! Rows store its binary form: the number of dimensions as u32, with the highest bit set for a point, and then the coordinates of one
 //! corner or of both as float8, all big-endian. <https://www.postgresql.org/docs/18/cube.html>
 
-use crate::binary::Reader;
 use crate::figure::Scanner;
+use crate::reader::Reader;
 use crate::{DatumError, Result, TypeContext, float, sqlstate};
 
 const POINT_BIT: u32 = 1 << 31;

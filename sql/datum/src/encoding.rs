@@ -7,6 +7,7 @@
 //! <https://www.postgresql.org/docs/15/multibyte.html>
 
 use crate::{DatumError, Result, SqlType, sqlstate};
+use Form::{CodePage, DoubleByte, Euc, Iso, Unconverted, Unsupported};
 use encoding_rs as web;
 use std::borrow::Cow;
 use std::sync::OnceLock;
@@ -29,8 +30,6 @@ enum Form {
     DoubleByte(&'static web::Encoding),
     Unsupported,
 }
-
-use Form::{CodePage, DoubleByte, Euc, Iso, Unconverted, Unsupported};
 
 /// The name and its aliases, the bytes of the longest character, and how to convert.
 static ENCODINGS: [(&str, u8, Form); 42] = [
@@ -187,7 +186,7 @@ impl Encoding {
             return Ok(Cow::Borrowed(utf8));
         }
         let mut out = Vec::with_capacity(utf8.len());
-        for c in crate::binary::text_of(utf8)?.chars() {
+        for c in crate::reader::text_of(utf8)?.chars() {
             if !self.push(c, &mut out) {
                 return Err(untranslatable(c.to_string().as_bytes(), Self::UTF8, self));
             }

@@ -3,12 +3,11 @@
 //! Digits are the shortest that read back as the same float. They are written plainly while the decimal exponent is in
 //! -4 ≤ e < 15 (float8) or 6 (float4), else as `1.5e+20` with at least two digits of exponent.
 
-use std::fmt::{LowerExp, Write as _};
-
-use num_bigint::BigInt;
-
-use crate::text::trim;
+use crate::blanks::trim;
 use crate::{DatumError, Result, sqlstate};
+use num_bigint::BigInt;
+use std::cmp::Ordering;
+use std::fmt::{LowerExp, Write as _};
 
 const F64_DIGITS: i32 = 15;
 const F32_DIGITS: i32 = 6;
@@ -204,6 +203,11 @@ fn out_of_range(text: &str, name: &str) -> DatumError {
         sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
         format!("\"{text}\" is out of range for type {name}"),
     )
+}
+
+/// NaN is equal to NaN and above everything; -0 equals 0.
+pub(crate) fn compare_floats(a: f64, b: f64) -> Ordering {
+    a.partial_cmp(&b).unwrap_or_else(|| a.is_nan().cmp(&b.is_nan()))
 }
 
 #[cfg(test)]

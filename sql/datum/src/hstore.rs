@@ -3,7 +3,7 @@
 //! The stored form is the wire's: the number of pairs, then each key and value after its length, which is -1 for NULL.
 //! All numbers are i32, big endian. <https://www.postgresql.org/docs/15/hstore.html>
 
-use crate::binary::{Reader, text_of};
+use crate::reader::{Reader, text_of};
 use crate::{DatumError, Result, sqlstate};
 use metering::Metered;
 

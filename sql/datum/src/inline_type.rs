@@ -3,8 +3,8 @@
 //! A type is its OID (u32). That of a defined type is followed by its name, its kind (u8), a count, and the labels
 //! or fields; for a range or multirange type, its element type and the OID and name of its counterpart. Tables never store these bytes for defined types, so they may change between releases.
 
-use super::{ARRAY_OID_OFFSET, Composite, DefinedKind, DefinedType, EnumLabel};
-use crate::codec::{push_varint, read_sized, read_varint};
+use crate::types::defined::{ARRAY_OID_OFFSET, Composite, DefinedKind, DefinedType, EnumLabel};
+use crate::varint::{push_varint, read_sized, read_varint};
 use crate::{ColumnType, DefinedRange, RangeType, SqlType};
 use std::sync::Arc;
 

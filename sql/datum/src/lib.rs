@@ -11,6 +11,18 @@
 //! gives `Datum::Numeric` with mantissa 150 and display scale 2, and prints as `1.50` again; as a key it
 //! is the same bytes as `1.5`, since the two are equal.
 //!
+//! Imports run down this list:
+//!
+//! ```text
+//! memcmp, codec, binary, text    the forms above
+//! collation, compare, typmod     order, equality and type modifiers
+//! value                          Datum, and the values that hold others: arrays, records, ranges
+//! datetime, bit_string           operations whose messages name a type
+//! types                          SqlType and ColumnType, including the types that the catalog defines
+//! numeric, jsonb, figure, ...    one representation each; they know neither Datum nor SqlType
+//! reader, varint, calendar, ...  building blocks for those
+//! ```
+//!
 //! What datum does not know: tables, names of relations (a `regclass` is its oid here), SQL syntax (but for
 //! `keywords`: which words need quotes), functions by name, sessions, clocks. All time-dependent input (`'now'`) reads `TypeContext::now`.
 //!
@@ -24,6 +36,7 @@ pub mod binary;
 mod bit_string;
 pub mod blanks;
 pub mod boolean_query;
+mod calendar;
 pub mod citext;
 pub mod codec;
 mod collation;
@@ -31,14 +44,16 @@ mod compare;
 mod context;
 mod cube;
 pub mod datetime;
-pub mod defined;
 mod encoding;
 mod error;
 pub mod figure;
 pub mod float;
+mod hex;
 mod hstore;
+mod inline_type;
 mod input;
 mod interval;
+pub mod interval_fields;
 pub mod json;
 mod jsonb;
 pub mod jsonpath;
@@ -52,7 +67,7 @@ mod money;
 mod network;
 pub mod numeric;
 mod portable;
-mod range;
+mod reader;
 pub mod reg;
 pub mod search;
 mod since;
@@ -61,6 +76,7 @@ pub mod tid;
 mod types;
 pub mod typmod;
 mod value;
+mod varint;
 mod vector;
 pub mod xml;
 mod zone;
@@ -72,7 +88,6 @@ pub use context::{
     ByteaOutput, DateOrder, DateStyle, DateStyleFormat, IntervalStyle, PgVersion, TypeContext,
 };
 pub use cube::Cube;
-pub use defined::{DefinedType, Domain};
 pub use encoding::Encoding;
 pub use error::{DatumError, Result, sqlstate};
 pub use figure::{Figure, FigureType};
@@ -83,11 +98,13 @@ pub use jsonpath::JsonPath;
 pub use lsn::Lsn;
 pub use network::Inet;
 pub use numeric::Numeric;
-pub use range::{Cut, DefinedRange, Multirange, Range, RangeSet, RangeType};
 pub use search::{TsQuery, TsVector};
 pub use since::Since;
 pub use thread_safe::thread_safe;
-pub use types::{Category, ColumnType, SqlType};
-pub use value::{ArrayDim, ArrayValue, Datum, RecordValue};
+pub use types::defined::{self, DefinedType, Domain};
+pub use types::{Category, ColumnType, DefinedRange, RangeType, SqlType};
+pub use value::{
+    ArrayDim, ArrayValue, Cut, Datum, EnumValue, Multirange, Range, RangeSet, RecordValue,
+};
 pub use vector::{Vector, VectorType};
 pub use zone::{TimeZone, ZoneInstant};

@@ -1,6 +1,7 @@
 //! The text forms of `macaddr` and `macaddr8`, hardware addresses of six and of eight octets.
 
-use crate::text::{push_hex, trim};
+use crate::blanks::trim;
+use crate::hex::push_hex;
 use crate::{DatumError, Result, sqlstate};
 
 /// Reads `08:00:2b:01:02:03`, `08-00-2b-01-02-03`, `08002b:010203`, `08002b-010203`, `0800.2b01.0203`,

@@ -1,7 +1,6 @@
 //! The text form of `money`, a number of cents, as the C locale has it: `-$1,234.50`.
 
-use crate::blanks::is_blank;
-use crate::text::trim;
+use crate::blanks::{is_blank, trim};
 use crate::{DatumError, Result};
 
 /// Reads `1234.5`, `$1,234.50`, and for a negative amount `-$1`, `$-1`, `1-` or `(1)`. Rounds to cents.

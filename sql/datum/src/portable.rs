@@ -47,16 +47,3 @@ impl<'de> Deserialize<'de> for Datum {
         }
     }
 }
-
-pub(crate) mod zone_name {
-    use chrono_tz::Tz;
-    use serde::{Deserialize, Deserializer, Serializer, de};
-
-    pub fn serialize<S: Serializer>(zone: &Tz, to: S) -> Result<S::Ok, S::Error> {
-        to.serialize_str(zone.name())
-    }
-
-    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Tz, D::Error> {
-        String::deserialize(from)?.parse().map_err(de::Error::custom)
-    }
-}

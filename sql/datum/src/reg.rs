@@ -2,7 +2,7 @@
 //!
 //! Their text is a name, which only a catalog can look up. So the caller gives the lookup, and this module finds the values.
 
-use crate::defined::{Composite, DefinedKind};
+use crate::types::defined::{Composite, DefinedKind};
 use crate::{
     ArrayValue, ColumnType, Datum, DatumError, DefinedType, RecordValue, SqlType, TypeContext,
 };

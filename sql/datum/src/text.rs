@@ -1,25 +1,27 @@
 //! Text input and output of every type: what literals, text parameters, COPY and casts from and to text run.
 
+use crate::blanks::{TrimBlanks, trim};
+use crate::boolean_query::BooleanQuery;
+use crate::ltree::{self, LabelPattern, PathPattern};
+use crate::search::{Config, Dictionary};
 use crate::vector::Vector;
+use crate::{
+    BitString, ByteaOutput, ColumnType, Cube, Datum, DatumError, Figure, Hstore, Inet, Interval,
+    JsonPath, Multirange, Range, Result, SqlType, TsQuery, TsVector, TypeContext, datetime, float,
+    json, macaddr, money, sqlstate, typmod, xml,
+};
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use crate::blanks::TrimBlanks;
-use crate::boolean_query::BooleanQuery;
-use crate::datetime;
-use crate::defined::composite;
-use crate::ltree::{self, LabelPattern, PathPattern};
-use crate::search::{Config, Dictionary};
-use crate::{
-    BitString, ByteaOutput, ColumnType, Cube, Datum, DatumError, Figure, Hstore, Inet, Interval,
-    JsonPath, Multirange, Range, Result, SqlType, TsQuery, TsVector, TypeContext, float, json,
-    macaddr, money, sqlstate, typmod, xml,
-};
-
 mod array;
 mod containers;
+mod multirange;
 mod numbers;
+mod range;
+mod record;
+pub(crate) mod tid;
 
+pub use crate::hex::push_hex;
 pub use containers::Progress;
 
 /// Longest `name` in bytes (`NAMEDATALEN - 1`).
@@ -66,7 +68,7 @@ fn parse_plain(ty: &SqlType, input: &str, ctx: &TypeContext) -> Result<Datum> {
         SqlType::Void => Datum::void(),
         SqlType::Name => Datum::text(cut_name(input)),
         SqlType::Char => one_byte(input),
-        SqlType::Tid => crate::tid::parse(input)?,
+        SqlType::Tid => tid::parse(input)?,
         SqlType::Bytea => Datum::Bytea(parse_bytea(input)?.into()),
         SqlType::Date => Datum::Date(datetime::parse_date(input, ctx)?),
         SqlType::Time => Datum::Time(datetime::parse_time(input, ctx)?),
@@ -128,7 +130,7 @@ fn parse_plain(ty: &SqlType, input: &str, ctx: &TypeContext) -> Result<Datum> {
         SqlType::Int2Vector => array::parse_vector(&SqlType::Int2, input, ctx)?,
         SqlType::OidVector => array::parse_vector(&SqlType::Oid, input, ctx)?,
         SqlType::Defined(defined) => match defined.composite() {
-            Some(fields) => defined.record(composite::parse_fields(fields, input, ctx)?),
+            Some(fields) => defined.record(record::parse_fields(fields, input, ctx)?),
             None => defined.value_named(input)?,
         },
         SqlType::Record => {
@@ -170,7 +172,7 @@ pub fn format(datum: &Datum, ty: &SqlType, ctx: &TypeContext, out: &mut String) 
         }
         Datum::Text(v) if matches!(ty, SqlType::Xml) => xml::format(v, out),
         Datum::Text(v) | Datum::Json(v) | Datum::Citext(v) | Datum::Ltree(v) => out.push_str(v),
-        Datum::Bytea(v) if matches!(ty, SqlType::Tid) => crate::tid::format(v, out),
+        Datum::Bytea(v) if matches!(ty, SqlType::Tid) => tid::format(v, out),
         Datum::Bytea(v) => format_bytea(v, ctx.bytea_output, out),
         Datum::Date(v) => datetime::format_date(*v, ctx, out),
         Datum::Time(v) => datetime::format_time(*v, out),
@@ -252,11 +254,6 @@ pub fn to_string(datum: &Datum, ty: &SqlType, ctx: &TypeContext) -> String {
 
 fn format_interval(v: Interval, ctx: &TypeContext, out: &mut String) {
     datetime::format_interval(v, ctx, out);
-}
-
-/// The blanks that C's `isspace` skips.
-pub(crate) fn trim(input: &str) -> &str {
-    input.trim_blanks()
 }
 
 fn push_int(v: i64, out: &mut String) {
@@ -420,16 +417,6 @@ pub fn format_bytea(bytes: &[u8], form: ByteaOutput, out: &mut String) {
                 }
             }
         }
-    }
-}
-
-pub fn push_hex(bytes: &[u8], out: &mut String) {
-    metering::reserve(bytes.len() * 2);
-    const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    out.reserve(bytes.len() * 2);
-    for byte in bytes {
-        out.push(char::from(DIGITS[usize::from(byte >> 4)]));
-        out.push(char::from(DIGITS[usize::from(byte & 15)]));
     }
 }
 

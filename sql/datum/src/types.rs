@@ -1,9 +1,16 @@
 //! SQL types, their oids and names. `ColumnType` adds the type modifier: `varchar(10)`, `numeric(12,2)`.
 
+mod altered;
+pub mod defined;
+mod enum_label;
+mod range;
+
+pub use range::{DefinedRange, RangeType};
+
 use crate::blanks::TrimBlanks;
-use crate::defined::{ARRAY_OID_OFFSET, DefinedType, Domain};
 use crate::keywords::quote_identifier;
-use crate::{FigureType, RangeType, VectorType};
+use crate::{FigureType, VectorType};
+use defined::{ARRAY_OID_OFFSET, DefinedType, Domain};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -773,7 +780,9 @@ impl ColumnType {
             SqlType::Vector(vector) if self.typmod >= 0 => {
                 format!("{}({})", vector.name(), self.typmod)
             }
-            SqlType::Interval if self.typmod >= 0 => crate::typmod::interval_name(self.typmod),
+            SqlType::Interval if self.typmod >= 0 => {
+                crate::interval_fields::interval_name(self.typmod)
+            }
             ty => match self.seconds_precision() {
                 Some(p) => {
                     let name = ty.sql_name();

@@ -1,13 +1,21 @@
 //! A SQL value in memory: 24 bytes, cheap to clone, no lifetime. What is larger lives behind an `Arc`.
 
-use crate::vector::Vector;
-use std::sync::Arc;
+mod composite;
+mod enums;
+mod multirange;
+mod range;
 
-use crate::defined::{DefinedType, EnumValue};
+pub use enums::EnumValue;
+pub use multirange::{Multirange, RangeSet};
+pub use range::{Cut, Range};
+
+use crate::types::defined::DefinedType;
+use crate::vector::Vector;
 use crate::{
-    BitString, Cube, Figure, Hstore, Inet, Interval, JsonPath, Jsonb, Lsn, Multirange, Numeric,
-    Range, SqlType, TsQuery, TsVector,
+    BitString, Cube, Figure, Hstore, Inet, Interval, JsonPath, Jsonb, Lsn, Numeric, SqlType,
+    TsQuery, TsVector,
 };
+use std::sync::Arc;
 
 #[derive(Debug, Clone, Default)]
 pub enum Datum {

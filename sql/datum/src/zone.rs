@@ -6,25 +6,24 @@
 mod abbreviation;
 mod posix;
 
+use crate::blanks::TrimBlanks;
+use crate::calendar::{civil_from_days, days_from_civil};
+use crate::interval::{MICROS_PER_DAY, MICROS_PER_SECOND};
+use crate::{DatumError, Result, sqlstate};
 use chrono::{DateTime, NaiveDateTime, Offset, TimeZone as _};
 use chrono_tz::{OffsetComponents, OffsetName, Tz};
 use posix::PosixZone;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-use crate::blanks::TrimBlanks;
-use crate::datetime::{civil_from_days, days_from_civil};
-use crate::interval::{MICROS_PER_DAY, MICROS_PER_SECOND};
-use crate::{DatumError, Result, sqlstate};
-
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum TimeZone {
-    Named(#[serde(with = "crate::portable::zone_name")] Tz),
+    Named(#[serde(with = "zone_name")] Tz),
     /// Seconds east of UTC.
     Fixed(i32),
     /// The abbreviation of a zone that has no daylight saving time today: the zone's offset at the times when it went by that
     /// abbreviation, and today's offset at all others.
-    Standard(#[serde(with = "crate::portable::zone_name")] Tz),
+    Standard(#[serde(with = "zone_name")] Tz),
     Posix(Arc<PosixZone>),
 }
 
@@ -232,6 +231,19 @@ pub fn offset_text(seconds: i32) -> String {
         (0, 0) => format!("{sign}{hours:02}"),
         (_, 0) => format!("{sign}{hours:02}:{minutes:02}"),
         _ => format!("{sign}{hours:02}:{minutes:02}:{rest:02}"),
+    }
+}
+
+mod zone_name {
+    use chrono_tz::Tz;
+    use serde::{Deserialize, Deserializer, Serializer, de};
+
+    pub fn serialize<S: Serializer>(zone: &Tz, to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_str(zone.name())
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Tz, D::Error> {
+        String::deserialize(from)?.parse().map_err(de::Error::custom)
     }
 }
 

@@ -3,7 +3,8 @@
 //! A parent's codes give a lower bound for each child. Only the children that may be among the nearest are measured by their centroids.
 
 use crate::kernels::{dot, squared_distance};
-use crate::records::PartitionId;
+use crate::list::PartitionId;
+use crate::space::Measure;
 use crate::tree::{Kind, Tree};
 use crate::{Point, Store};
 
@@ -12,13 +13,6 @@ use crate::{Point, Store};
 const BEAM_MIN: usize = 48;
 /// In standard errors.
 const MARGIN: f32 = 1.5;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Measure {
-    SquaredDistance,
-    /// Negated, so that less is nearer.
-    InnerProduct,
-}
 
 type Scored = (f32, PartitionId);
 

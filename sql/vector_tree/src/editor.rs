@@ -4,8 +4,8 @@ mod balance;
 
 use crate::descent::Descent;
 use crate::kmeans::{self, Member};
-use crate::list::List;
-use crate::records::{self, HEAD, NULLS, PartitionId, UNDEFINED};
+use crate::list::{List, PartitionId};
+use crate::records::{self, HEAD, NULLS, UNDEFINED};
 use crate::{Damaged, Measure, Point, Position, Store, Tree};
 use bytes::{Buf, Bytes};
 use std::collections::{BTreeMap, BTreeSet};

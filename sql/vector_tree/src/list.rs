@@ -9,7 +9,6 @@
 //! ```
 
 use crate::kernels::{self, BLOCK, WORD, dot, squared_distance};
-use crate::records::PartitionId;
 use crate::{Damaged, Measure};
 use bytes::{Buf, BufMut, Bytes};
 use std::ops::Range;
@@ -166,3 +165,5 @@ fn numbers<T, const N: usize>(
         .map(decode)
         .collect())
 }
+
+pub(crate) type PartitionId = u64;

@@ -12,9 +12,10 @@
 //! A member of a leaf is a row's key. Any other member is the number of a partition, big-endian. Numbers are never reused. A tree
 //! that has never had a row has no records. Keys that begin with 00 are left to the caller.
 
-use crate::list::List;
+use crate::list::{List, PartitionId};
 use crate::{Damaged, Point};
-use bytes::{Buf, Bytes};
+use bytes::Buf;
+use bytes::Bytes;
 
 pub const HEAD: u8 = 1;
 const CENTROID: u8 = 2;
@@ -23,7 +24,6 @@ const PLACE: u8 = 4;
 pub const UNRANKED: u8 = 5;
 const FORMAT: u8 = 1;
 
-pub(crate) type PartitionId = u64;
 pub(crate) const UNDEFINED: PartitionId = 0;
 pub(crate) const NULLS: PartitionId = 1;
 

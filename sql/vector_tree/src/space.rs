@@ -88,3 +88,10 @@ fn hash(number: usize) -> u64 {
 fn sign(hash: u64) -> f32 {
     if hash >> 63 == 0 { 1.0 } else { -1.0 }
 }
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Measure {
+    SquaredDistance,
+    /// Negated, so that less is nearer.
+    InnerProduct,
+}

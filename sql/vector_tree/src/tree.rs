@@ -3,8 +3,8 @@
 //! The head names a version, and a cached record counts only for the version that it was read under. So the cache needs no
 //! invalidation, and serves snapshots of any age. Centroids never change, and count for all versions.
 
-use crate::list::List;
-use crate::records::{self, HEAD, Head, PartitionId};
+use crate::list::{List, PartitionId};
+use crate::records::{self, HEAD, Head};
 use crate::{Damaged, Point, Store};
 use foldhash::fast::FixedState;
 use std::collections::HashMap;

@@ -4,11 +4,11 @@
 //! 29 February), then by its days on the wall clock, then by its microseconds on the time line. With a zone the first two
 //! steps happen in local time, which is why a day across a clock change is not 24 hours.
 
-use super::calendar::{Fields, civil_from_days, days_from_civil, days_in_month};
 use super::{
     DATE_INFINITY, DATE_NEG_INFINITY, TIMESTAMP_INFINITY, TIMESTAMP_NEG_INFINITY, checked_date,
     checked_timestamp, is_date_infinite, is_timestamp_infinite,
 };
+use crate::calendar::{Fields, civil_from_days, days_from_civil, days_in_month};
 use crate::interval::{MICROS_PER_DAY, MICROS_PER_SECOND};
 use crate::{DatumError, Interval, Result, TimeZone, sqlstate};
 

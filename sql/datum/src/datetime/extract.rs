@@ -1,10 +1,10 @@
 //! `extract(field from …)`: numeric, with the digits after the point that PostgreSQL 15 shows.
 
-use super::calendar::{Fields, day_of_week, day_of_year, iso_week, julian_day};
 use super::{
     DATE_INFINITY, TIMESTAMP_INFINITY, is_date_infinite, is_timestamp_infinite,
     timestamptz_to_timestamp,
 };
+use crate::calendar::{Fields, day_of_week, day_of_year, iso_week, julian_day};
 use crate::interval::{MICROS_PER_DAY, MICROS_PER_SECOND};
 use crate::{DatumError, Interval, Numeric, Result, SqlType, TimeZone, sqlstate};
 

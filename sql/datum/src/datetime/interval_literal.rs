@@ -4,11 +4,11 @@
 use super::literal::fraction_micros;
 use crate::blanks::{TrimBlanks, is_blank};
 use crate::interval::{MICROS_PER_DAY, MICROS_PER_HOUR, MICROS_PER_MINUTE, MICROS_PER_SECOND};
-use crate::typmod::{self, IntervalField};
+use crate::interval_fields::{self, IntervalField};
 use crate::{DatumError, Interval, IntervalStyle, Result, sqlstate};
 use metering::Metered;
 
-/// `typmod` only says what bare numbers mean here; [`typmod::apply`] cuts the result.
+/// `typmod` only says what bare numbers mean here; [`crate::typmod::apply`] cuts the result.
 pub fn parse_interval(input: &str, typmod: i32) -> Result<Interval> {
     parse_interval_in(IntervalStyle::Postgres, input, typmod)
 }
@@ -314,7 +314,7 @@ fn verbose(text: &str, typmod: i32, style: IntervalStyle) -> Result<Sum, Problem
                     // `'3 4' day to hour`
                     Some(Token::Amount(_))
                         if matches!(
-                            typmod::interval_least_field(typmod),
+                            interval_fields::interval_least_field(typmod),
                             Some(IntervalField::Hour)
                         ) =>
                     {
@@ -343,7 +343,7 @@ fn verbose(text: &str, typmod: i32, style: IntervalStyle) -> Result<Sum, Problem
 
 /// What a number without unit counts: the least field of the modifier, seconds without one.
 fn bare_unit(typmod: i32) -> Unit {
-    match typmod::interval_least_field(typmod) {
+    match interval_fields::interval_least_field(typmod) {
         Some(IntervalField::Year) => Unit::Months(12),
         Some(IntervalField::Month) => Unit::Months(1),
         Some(IntervalField::Day) => Unit::Days(1),
@@ -358,7 +358,7 @@ fn clock(text: &str, typmod: i32) -> Result<i128, Problem> {
     let negative = text.starts_with('-');
     let body = text.trim_start_matches(['-', '+']).trim_start_blanks();
     let parts: Vec<&str> = body.split(':').metered().collect();
-    let minutes_first = typmod::interval_is_minute_to_second(typmod);
+    let minutes_first = interval_fields::interval_is_minute_to_second(typmod);
     let (hours, minutes, seconds) = match parts.as_slice() {
         [h, m, s] => (*h, *m, *s),
         [m, s] if minutes_first || s.contains('.') => ("0", *m, *s),

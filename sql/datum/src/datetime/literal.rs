@@ -1,13 +1,13 @@
 //! Date and time literals, in all the spellings that PostgreSQL takes ("Date/Time Input Interpretation", appendix B):
 //! cut into tokens first, then each token decides what it is from its shape and from what is still missing.
 
-use super::calendar::{civil_from_days, days_from_civil, days_from_julian, days_in_month};
 use super::literal_token::{Token, is_weekday, month_number, tokens};
 use super::{
     DATE_INFINITY, DATE_NEG_INFINITY, TIMESTAMP_INFINITY, TIMESTAMP_NEG_INFINITY, checked_date,
     checked_timestamp,
 };
 use crate::blanks::TrimBlanks;
+use crate::calendar::{civil_from_days, days_from_civil, days_from_julian, days_in_month};
 use crate::interval::{MICROS_PER_DAY, MICROS_PER_HOUR, MICROS_PER_MINUTE, MICROS_PER_SECOND};
 use crate::{DateOrder, DatumError, Result, TimeZone, TypeContext, sqlstate};
 use metering::Metered;

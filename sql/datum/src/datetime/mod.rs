@@ -10,7 +10,6 @@
 //! ends their range at the end of the year 294246, thirty years before PostgreSQL's.
 
 mod arithmetic;
-mod calendar;
 mod extract;
 mod interval_literal;
 mod interval_print;
@@ -19,14 +18,14 @@ mod literal_token;
 mod print;
 mod trunc;
 
+pub use crate::calendar::{
+    Civil, Fields, civil_from_days, day_of_week, day_of_year, days_from_civil, days_in_month,
+    iso_week, julian_day,
+};
 pub use arithmetic::{
     add_months, age_timestamps, age_timestamptz, date_add_days, date_bin, date_to_timestamp,
     time_add_interval, timestamp_add, timestamp_diff, timestamp_sub, timestamp_to_date,
     timestamp_to_timestamptz, timestamptz_add, timestamptz_sub, timestamptz_to_timestamp,
-};
-pub use calendar::{
-    Civil, Fields, civil_from_days, day_of_week, day_of_year, days_from_civil, days_in_month,
-    iso_week, julian_day,
 };
 pub use extract::{
     Field, extract_date, extract_interval, extract_time, extract_timestamp, extract_timestamptz,

@@ -1,12 +1,11 @@
 //! Dates and times as text, in the four date styles.
 
-use std::fmt::Write as _;
-
-use super::calendar::{Civil, Fields, civil_from_days, day_of_week};
 use super::{DATE_INFINITY, DATE_NEG_INFINITY, TIMESTAMP_INFINITY, TIMESTAMP_NEG_INFINITY};
+use crate::calendar::{Civil, Fields, civil_from_days, day_of_week};
 use crate::interval::MICROS_PER_DAY;
 use crate::zone::offset_text;
 use crate::{DateOrder, DateStyleFormat, TypeContext};
+use std::fmt::Write as _;
 
 const MONTHS: [&str; 12] = [
     "January",

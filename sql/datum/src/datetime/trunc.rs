@@ -1,10 +1,10 @@
 //! `date_trunc`.
 
-use super::calendar::{Fields, days_from_civil, iso_week};
 use super::extract::Field;
 use super::{
     checked_timestamp, is_timestamp_infinite, timestamp_to_timestamptz, timestamptz_to_timestamp,
 };
+use crate::calendar::{Fields, days_from_civil, iso_week};
 use crate::interval::{MICROS_PER_DAY, MICROS_PER_HOUR, MICROS_PER_MINUTE, MICROS_PER_SECOND};
 use crate::{DatumError, Interval, Result, SqlType, TimeZone, sqlstate};
 

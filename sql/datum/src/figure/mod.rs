@@ -17,7 +17,7 @@ mod plane;
 pub(crate) use literal::Scanner;
 pub use plane::{Line, Point, Rectangle, Segment, is_close};
 
-use crate::binary::Reader;
+use crate::reader::Reader;
 use crate::{DatumError, Result, sqlstate};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]

@@ -1,6 +1,6 @@
 //! Points, lines, segments and rectangles. As in PostgreSQL, numbers within a millionth of each other count as equal.
 
-use crate::compare::compare_floats;
+use crate::float::compare_floats;
 
 const EPSILON: f64 = 1.0e-6;
 

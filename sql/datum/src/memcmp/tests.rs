@@ -1,5 +1,5 @@
 use super::*;
-use crate::text::push_hex;
+use crate::hex::push_hex;
 use crate::{RangeType, TypeContext, compare_as, text};
 
 fn parse(ty: &ColumnType, value: &str) -> Datum {

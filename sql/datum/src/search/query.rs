@@ -9,7 +9,7 @@
 //! | `<N>` | 02 04, N as u16 big endian |
 
 use super::{TOTAL_BYTES_MAX, WEIGHT_LETTERS, WORD_BYTES_MAX, literal};
-use crate::binary::{Reader, bad_format};
+use crate::reader::{Reader, bad_format};
 use crate::{DatumError, Result, sqlstate};
 use std::fmt::Write as _;
 

@@ -9,8 +9,8 @@
 //! | position | u16 big endian: the weight in the two highest bits, then the word's number |
 
 use super::{TOTAL_BYTES_MAX, Term, WEIGHT_LETTERS, WORD_BYTES_MAX, literal};
-use crate::binary::{Reader, bad_format};
-use crate::codec::{push_varint, read_sized};
+use crate::reader::{Reader, bad_format};
+use crate::varint::{push_varint, read_sized};
 use crate::{DatumError, Result, sqlstate};
 use metering::Metered;
 use std::fmt::Write as _;

@@ -1,12 +1,13 @@
 //! The text form of ranges: `empty`, `[1,5)`, `("2024-01-01 10:00:00",)`.
 
-use super::{Cut, Range, RangeType};
-use crate::blanks::is_blank;
-use crate::{ColumnType, Datum, DatumError, Result, TypeContext, sqlstate, text};
+use crate::blanks::{is_blank, trim};
+use crate::{
+    ColumnType, Cut, Datum, DatumError, Range, RangeType, Result, TypeContext, sqlstate, text,
+};
 
 impl Range {
     pub(crate) fn parse(ty: &RangeType, input: &str, ctx: &TypeContext) -> Result<Self> {
-        let bounds = split(text::trim(input)).map_err(|detail| {
+        let bounds = split(trim(input)).map_err(|detail| {
             let message = format!("malformed range literal: \"{input}\"");
             DatumError::new(sqlstate::INVALID_TEXT_REPRESENTATION, message).with_detail(detail)
         })?;
@@ -24,7 +25,7 @@ impl Range {
         let Some((lower, upper)) = self.cuts() else { return out.push_str("empty") };
         let push_value = |cut: &Cut, out: &mut String| {
             let Some(value) = cut.value() else { return };
-            let text = text::to_string(value, &self.ty.element(), ctx);
+            let text = text::to_string(value, &self.ty().element(), ctx);
             if !text.is_empty() && !text.contains(|c| is_blank(c) || "\"\\()[],".contains(c)) {
                 return out.push_str(&text);
             }

@@ -6,11 +6,7 @@
 //! Enums and composite types are a [`SqlType::Defined`]. A domain is no `SqlType`: its values are those of its base
 //! type, and only [`ColumnType::domain`] names it.
 
-pub(crate) mod composite;
-mod enums;
-pub(crate) mod inline;
-
-pub use enums::{EnumLabel, EnumValue};
+pub use super::enum_label::EnumLabel;
 
 use crate::{ColumnType, DefinedRange, RangeType, SqlType};
 use serde::{Deserialize, Serialize};
@@ -39,9 +35,9 @@ pub struct Composite {
     pub names: Arc<[Arc<str>]>,
     pub fields: Vec<ColumnType>,
     /// Those of `fields`, to be shared with values.
-    types: Arc<[SqlType]>,
+    pub(crate) types: Arc<[SqlType]>,
     /// `None` for a definition that was written next to a value.
-    identity: Option<FieldIdentity>,
+    pub(super) identity: Option<FieldIdentity>,
 }
 
 /// Tells which fields of two definitions of one type are the same, whatever their names and

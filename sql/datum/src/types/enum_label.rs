@@ -1,12 +1,9 @@
-//! Enum values, and the keys that order them.
+//! The labels of enums, and the keys that order them.
 //!
 //! Rows and indexes store a label's key, so a rename or a new label rewrites nothing. A key is a fixed-point number:
 //! four big-endian bytes with the sign bit flipped, then a fraction without trailing zeros. There is always another
 //! key between two.
 
-use super::DefinedType;
-use crate::keywords::quote_identifier;
-use crate::{Datum, DatumError, Result, SqlType};
 use num_bigint::BigUint;
 use std::sync::Arc;
 
@@ -48,50 +45,6 @@ impl EnumLabel {
 
 fn whole(key: &[u8]) -> u32 {
     key.first_chunk().map_or(ZERO, |bytes| u32::from_be_bytes(*bytes))
-}
-
-#[derive(Debug, Clone)]
-pub struct EnumValue {
-    ty: Arc<DefinedType>,
-    position: u32,
-}
-
-impl EnumValue {
-    pub fn label(&self) -> &EnumLabel {
-        &self.ty.labels()[self.position as usize]
-    }
-
-    pub fn ty(&self) -> SqlType {
-        SqlType::Defined(self.ty.clone())
-    }
-}
-
-impl DefinedType {
-    /// Every value of an enum, in order.
-    pub fn values(self: &Arc<Self>) -> impl DoubleEndedIterator<Item = Datum> {
-        (0..self.labels().len()).map(|position| self.value_at(position))
-    }
-
-    fn value_at(self: &Arc<Self>, position: usize) -> Datum {
-        Datum::Enum(EnumValue { ty: self.clone(), position: position as u32 })
-    }
-
-    pub(crate) fn value_named(self: &Arc<Self>, name: &str) -> Result<Datum> {
-        let position = self.labels().iter().position(|label| *label.name == *name);
-        position.map(|position| self.value_at(position)).ok_or_else(|| {
-            let ty = quote_identifier(&self.name);
-            DatumError::new("22P02", format!("invalid input value for enum {ty}: \"{name}\""))
-        })
-    }
-
-    pub(crate) fn value_with_key(self: &Arc<Self>, key: &[u8]) -> Result<Datum> {
-        let position = self.labels().binary_search_by(|label| label.key.as_slice().cmp(key));
-        position.map(|position| self.value_at(position)).map_err(|_| {
-            let ty = quote_identifier(&self.name);
-            let message = format!("a value of enum {ty} is newer than this statement's catalog");
-            DatumError::new("40001", message)
-        })
-    }
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@
 
 use super::{Vector, VectorType, check_entry_count, invalid};
 use crate::Result;
-use crate::binary::Reader;
+use crate::reader::Reader;
 use half::f16;
 
 impl Vector {

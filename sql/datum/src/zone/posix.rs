@@ -3,7 +3,7 @@
 //! Offsets count west. <https://www.postgresql.org/docs/15/datetime-posix-timezone-specs.html>
 
 use super::ZoneInstant;
-use crate::datetime::{civil_from_days, days_from_civil};
+use crate::calendar::{civil_from_days, days_from_civil};
 use crate::interval::MICROS_PER_SECOND;
 use serde::{Deserialize, Serialize};
 

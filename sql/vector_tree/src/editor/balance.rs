@@ -6,7 +6,7 @@
 use super::Editor;
 use crate::kernels::squared_distance;
 use crate::kmeans::{self, Member};
-use crate::records::PartitionId;
+use crate::list::PartitionId;
 use crate::tree::Kind;
 use crate::{Damaged, Measure, Point, Position, Store};
 

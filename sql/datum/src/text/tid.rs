@@ -1,0 +1,52 @@
+//! The text form of a [`tid`](crate::tid), and which bytes are one.
+
+use crate::{Datum, DatumError};
+use std::fmt::Write;
+
+pub(crate) const SHORT_BYTES: usize = 6;
+
+/// # Errors
+/// 22P02.
+pub(crate) fn parse(input: &str) -> Result<Datum, DatumError> {
+    let parsed = || {
+        let inner = input.trim().strip_prefix('(')?.strip_suffix(')')?;
+        let (block, offset) = inner.split_once(',')?;
+        // PostgreSQL also takes the negative number with the same bits.
+        let block = block.trim().parse::<i64>().ok()?;
+        let block =
+            u32::try_from(block).ok().or(i32::try_from(block).ok().map(i32::cast_unsigned))?;
+        let mut bytes = block.to_be_bytes().to_vec();
+        match offset.trim().strip_prefix("0x").filter(|hex| !hex.is_empty()) {
+            None => bytes.extend(offset.trim().parse::<u16>().ok()?.to_be_bytes()),
+            Some(hex) => {
+                bytes.extend([0, 0]);
+                for at in (0..hex.len()).step_by(2) {
+                    bytes.push(u8::from_str_radix(hex.get(at..at + 2)?, 16).ok()?);
+                }
+            }
+        }
+        Some(Datum::bytea(bytes))
+    };
+    parsed().ok_or_else(|| DatumError::invalid_syntax("tid", input))
+}
+
+pub(crate) fn format(tid: &[u8], out: &mut String) {
+    let Some((&[a, b, c, d, high, low], key)) = tid.split_first_chunk::<SHORT_BYTES>() else {
+        return;
+    };
+    let _ = write!(out, "({},", u32::from_be_bytes([a, b, c, d]));
+    let _ = if key.is_empty() {
+        write!(out, "{}", u16::from_be_bytes([high, low]))
+    } else {
+        write!(out, "0x")
+    };
+    for byte in key {
+        let _ = write!(out, "{byte:02x}");
+    }
+    out.push(')');
+}
+
+/// Whether `bytes` are the binary form of a value.
+pub(crate) fn is_valid(bytes: &[u8]) -> bool {
+    matches!(bytes, [_, _, _, _, _, _] | [_, _, _, _, 0, 0, ..])
+}
