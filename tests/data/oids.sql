@@ -1,4 +1,4 @@
--- The built-in objects whose OIDs rows and clients may have stored. sql/expr/src/registry/pins.txt has the functions and operators.
+-- The built-in objects whose OIDs rows and clients may have stored. sql/functions/src/pins.txt has the functions and operators.
 SELECT concat_ws(' ', kind, oid, name) FROM (
     SELECT 'type', oid, typname FROM pg_type
     UNION ALL SELECT 'relation', oid, relname FROM pg_class

@@ -102,7 +102,7 @@ pub use search::{TsQuery, TsVector};
 pub use since::Since;
 pub use thread_safe::thread_safe;
 pub use types::defined::{self, DefinedType, Domain};
-pub use types::{Category, ColumnType, DefinedRange, RangeType, SqlType};
+pub use types::{Category, ColumnType, DefinedRange, RangeType, RecordShape, SqlType, field_name};
 pub use value::{
     ArrayDim, ArrayValue, Cut, Datum, EnumValue, Multirange, Range, RangeSet, RecordValue,
 };

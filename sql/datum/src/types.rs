@@ -4,8 +4,10 @@ mod altered;
 pub mod defined;
 mod enum_label;
 mod range;
+mod record_shape;
 
 pub use range::{DefinedRange, RangeType};
+pub use record_shape::{RecordShape, field_name};
 
 use crate::blanks::TrimBlanks;
 use crate::keywords::quote_identifier;

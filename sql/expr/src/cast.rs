@@ -1,12 +1,17 @@
 //! Which casts exist (`pg_cast`, and the I/O conversions that stand in for missing ones), and what they do.
 
+pub mod geometry;
+pub mod hstore;
+mod records;
+mod vectors;
+
+pub use records::redefine;
+
 use crate::context::EvalContext;
-use crate::defined::{TypeConstraints, convert_record, redefine};
 use crate::error::{EvalResult, ExprError, Result};
-use crate::functions::{geometry, hstore, network, vectors};
-use crate::registry::Volatility;
-use crate::resolve::CoercionContext;
-use crate::routines;
+use crate::routines::{self, display_name, type_oid};
+use crate::tree::bound_cast::Method;
+use crate::tree::{BoundCast, Volatility};
 use crate::work::weight_of;
 use datum::blanks::TrimBlanks;
 use datum::datetime::{self, MICROS_PER_DAY as DAY};
@@ -14,29 +19,18 @@ use datum::{
     ArrayValue, BitString, Category, ColumnType, Datum, FigureType, Multirange, Numeric, SqlType,
 };
 use metering::ALLOWANCE;
-use serde::{Deserialize, Serialize};
+use records::convert_record;
 use std::sync::Arc;
 
-/// A cast between concrete types, as it sits in an expression.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct BoundCast {
-    pub from: ColumnType,
-    pub to: ColumnType,
-    /// Written by the user: too long a text is cut instead of refused.
-    pub explicit: bool,
-    method: Method,
-    /// Of the domains in `to`, for a cast that does nothing but check them.
-    #[serde(with = "crate::portable::absent")]
-    constraints: Option<Arc<TypeConstraints>>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-enum Method {
-    /// The value stays as it is.
-    Relabel,
-    Convert,
-    /// Between two definitions of one composite type, or of its array type.
-    Redefine,
+/// How much a conversion was asked for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum CoercionContext {
+    /// Arguments of operators and functions.
+    Implicit,
+    /// Storing into a column.
+    Assignment,
+    /// CAST and `::`.
+    Explicit,
 }
 
 /// The least context in which a cast is applied; `None` where there is none. Includes identity.
@@ -167,57 +161,6 @@ impl BoundCast {
         })
     }
 
-    /// The type modifier alone.
-    pub fn length(from: &ColumnType, to: &ColumnType, explicit: bool) -> Self {
-        Self {
-            from: from.clone(),
-            to: to.clone(),
-            explicit,
-            method: Method::Convert,
-            constraints: None,
-        }
-    }
-
-    /// Takes a value of the base type of `to` and checks it against the domains in `to`.
-    pub fn to_domain(
-        to: &ColumnType,
-        constraints: Option<TypeConstraints>,
-        explicit: bool,
-    ) -> Self {
-        Self {
-            from: ColumnType::new(to.ty.clone(), to.typmod),
-            to: to.clone(),
-            explicit,
-            method: if constraints.is_some() { Method::Convert } else { Method::Relabel },
-            constraints: constraints.map(Arc::new),
-        }
-    }
-
-    /// To another definition of the same type, as [`redefine`] does it.
-    pub fn redefinition(from: &ColumnType, to: SqlType) -> Self {
-        Self {
-            from: from.clone(),
-            to: ColumnType { ty: to, ..from.clone() },
-            explicit: false,
-            method: Method::Redefine,
-            constraints: None,
-        }
-    }
-
-    pub fn is_redefinition(&self) -> bool {
-        self.method == Method::Redefine
-    }
-
-    /// Whether it can fail for NULL, and must not be left out although it changes no value.
-    pub fn checks_domain(&self) -> bool {
-        self.constraints.is_some()
-    }
-
-    /// Changes no value: an index on the argument also serves the cast.
-    pub fn is_relabel(&self) -> bool {
-        self.method == Method::Relabel
-    }
-
     pub fn apply(&self, value: Datum, ctx: &EvalContext<'_>) -> EvalResult {
         if let Some(constraints) = &self.constraints {
             ctx.charge_for(std::slice::from_ref(&value))?;
@@ -315,7 +258,7 @@ fn read_input(ty: &ColumnType, text: &str, ctx: &EvalContext<'_>) -> EvalResult 
         }
         Jsonpath => {
             let path = datum::JsonPath::parse(text)?;
-            crate::jsonpath::check_patterns(&path, ctx)?;
+            (crate::registry::library().check_jsonpath)(&path, ctx)?;
             Ok(path.into())
         }
         Record => Err(ExprError::unsupported("input of anonymous composite types")),
@@ -356,76 +299,40 @@ fn parse_reg(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> EvalResult {
     }
     let unquoted = || name.trim_matches('"').to_owned();
     if *ty == SqlType::Regclass {
-        ctx.facts.authorize_lookup(name)?;
+        ctx.facts.object_names().authorize_lookup(name)?;
     }
     let found = match ty {
-        SqlType::Regclass => ctx.facts.relation_oid(name).ok_or_else(|| {
+        SqlType::Regclass => ctx.facts.object_names().relation_oid(name).ok_or_else(|| {
             ExprError::new("42P01", format!("relation \"{}\" does not exist", display_name(name)))
         }),
         SqlType::Regtype => type_oid(name, ctx)?
             .ok_or_else(|| ExprError::new("42704", format!("type \"{name}\" does not exist"))),
         SqlType::Regproc | SqlType::Regprocedure => routines::parse(ty, name, ctx),
         SqlType::Regoper | SqlType::Regoperator => crate::regoper::parse(ty, name, ctx),
-        SqlType::Regnamespace => ctx.facts.namespace_oid(name).ok_or_else(|| {
+        SqlType::Regnamespace => ctx.facts.object_names().namespace_oid(name).ok_or_else(|| {
             ExprError::new("3F000", format!("schema \"{}\" does not exist", unquoted()))
         }),
-        _ => ctx.facts.role_oid(name).ok_or_else(|| {
+        _ => ctx.facts.object_names().role_oid(name).ok_or_else(|| {
             ExprError::new("42704", format!("role \"{}\" does not exist", unquoted()))
         }),
     };
     found.map(Datum::Oid)
 }
 
-/// `"A".b` as the message shows it: `A.b`.
-pub(crate) fn display_name(name: &str) -> String {
-    let mut out = String::new();
-    let mut quoted = false;
-    for c in name.chars() {
-        match c {
-            '"' => quoted = !quoted,
-            c if quoted => out.push(c),
-            c => out.push(c.to_ascii_lowercase()),
-        }
-    }
-    out
-}
-
-pub(crate) fn type_oid(name: &str, ctx: &EvalContext<'_>) -> Result<Option<u32>> {
-    Ok(ctx.facts.type_oid(name)?.or_else(|| built_in_type_oid(name)))
-}
-
-fn built_in_type_oid(name: &str) -> Option<u32> {
-    let lower = name.trim_blanks().to_ascii_lowercase();
-    let plain = lower.strip_prefix("pg_catalog.").unwrap_or(&lower);
-    // A modifier is allowed and ignored: 'numeric(10,2)'::regtype.
-    let stripped = match (plain.find('('), plain.find(')')) {
-        (Some(open), Some(close)) if open < close => {
-            format!("{}{}", plain[..open].trim_end_blanks(), &plain[close + 1..])
-        }
-        _ => plain.to_owned(),
-    };
-    let unquoted =
-        if stripped == "\"char\"" { stripped.as_str() } else { stripped.trim_matches('"') };
-    // The types of extensions are found in their schemas alone.
-    SqlType::from_name(unquoted)
-        .filter(|ty| !ty.is_of_extension())
-        .map(|ty| ty.oid())
-        .or_else(|| routines::pseudo_type_oid(unquoted))
-}
-
 /// The text of a value of `regclass` or a similar type. `None` if no object has the OID.
 pub fn reg_name(ty: &SqlType, oid: u32, ctx: &EvalContext<'_>) -> Option<String> {
     let quoted = |name: String| datum::keywords::quote_identifier(&name).into_owned();
     match ty {
-        SqlType::Regclass => ctx.facts.relation_name(oid),
-        SqlType::Regtype => ctx.facts.type_name(oid).or_else(|| routines::type_name(oid)),
-        SqlType::Regproc | SqlType::Regprocedure => routines::name(ty, oid)
-            .or_else(|| ctx.facts.routine_name(oid, *ty == SqlType::Regprocedure)),
-        SqlType::Regoper | SqlType::Regoperator => {
-            crate::regoper::name(ty, oid).or_else(|| ctx.facts.operator_name(ty, oid))
+        SqlType::Regclass => ctx.facts.object_names().relation_name(oid),
+        SqlType::Regtype => {
+            ctx.facts.object_names().type_name(oid).or_else(|| routines::type_name(oid))
         }
-        SqlType::Regnamespace => ctx.facts.namespace_name(oid).map(quoted),
-        SqlType::Regrole => ctx.facts.role_name(oid).map(quoted),
+        SqlType::Regproc | SqlType::Regprocedure => routines::name(ty, oid)
+            .or_else(|| ctx.facts.object_names().routine_name(oid, *ty == SqlType::Regprocedure)),
+        SqlType::Regoper | SqlType::Regoperator => crate::regoper::name(ty, oid)
+            .or_else(|| ctx.facts.object_names().operator_name(ty, oid)),
+        SqlType::Regnamespace => ctx.facts.object_names().namespace_name(oid).map(quoted),
+        SqlType::Regrole => ctx.facts.object_names().role_name(oid).map(quoted),
         _ => None,
     }
 }
@@ -483,7 +390,7 @@ fn convert(value: Datum, from: &SqlType, target: &ColumnType, ctx: &EvalContext<
         SqlType::Multirange(ty) if let Datum::Range(range) = &value => {
             Ok(Multirange::new(ty.clone(), vec![datum::Range::clone(range)]).into())
         }
-        SqlType::Macaddr if let Datum::Macaddr8(wide) = value => network::narrowed(wide),
+        SqlType::Macaddr if let Datum::Macaddr8(wide) = value => narrowed_macaddr(wide),
         SqlType::Macaddr8 if let Datum::Macaddr(narrow) = value => {
             Ok(datum::macaddr::widened(&narrow).map_or(Datum::Null, Datum::Macaddr8))
         }
@@ -623,7 +530,8 @@ fn bytes_to_integer(bytes: &[u8], to: &SqlType) -> EvalResult {
 }
 
 /// An integer in the width of `to`.
-pub(crate) fn integer(wide: i64, to: &SqlType) -> EvalResult {
+#[inline]
+pub fn integer(wide: i64, to: &SqlType) -> EvalResult {
     match to {
         SqlType::Int2 => {
             i16::try_from(wide).map(Datum::Int2).map_err(|_| ExprError::out_of_range("smallint"))
@@ -782,15 +690,18 @@ fn to_time(value: &Datum, from: &SqlType, to: &SqlType, ctx: &EvalContext<'_>) -
     })
 }
 
-pub(crate) fn is_infinite(timestamp: i64) -> bool {
+#[inline]
+pub fn is_infinite(timestamp: i64) -> bool {
     timestamp == i64::MIN || timestamp == i64::MAX
 }
 
-pub(crate) fn local_to_utc(local: i64, ctx: &EvalContext<'_>) -> i64 {
+#[inline]
+pub fn local_to_utc(local: i64, ctx: &EvalContext<'_>) -> i64 {
     if is_infinite(local) { local } else { ctx.types.timezone.to_utc(local) }
 }
 
-pub(crate) fn utc_to_local(utc: i64, ctx: &EvalContext<'_>) -> i64 {
+#[inline]
+pub fn utc_to_local(utc: i64, ctx: &EvalContext<'_>) -> i64 {
     if is_infinite(utc) { utc } else { ctx.types.timezone.to_local(utc) }
 }
 
@@ -812,4 +723,12 @@ fn jsonb_mismatch(json: &datum::Jsonb, to: &str) -> EvalResult {
         datum::Jsonb::Object(_) => "object",
     };
     Err(ExprError::invalid_parameter(format!("cannot cast jsonb {what} to type {to}")))
+}
+
+/// The cast from `macaddr8`.
+fn narrowed_macaddr(address: [u8; 8]) -> EvalResult {
+    match address {
+        [a, b, c, 0xff, 0xfe, d, e, f] => Ok(Datum::Macaddr([a, b, c, d, e, f])),
+        _ => Err(ExprError::new("22003", "macaddr8 data out of range to convert to macaddr")),
+    }
 }

@@ -1,6 +1,6 @@
 //! Everything an evaluation may depend on besides the row. Made once per statement execution (or batch): cheap.
 
-use crate::error::{EvalResult, ExprError};
+use crate::error::{EvalResult, ExprError, Result};
 use crate::session_facts::SessionFacts;
 use datum::{Datum, TypeContext};
 use std::sync::Arc;
@@ -55,7 +55,18 @@ impl<'a> EvalContext<'a> {
             .ok_or_else(|| ExprError::new("42P02", format!("there is no parameter ${}", index + 1)))
     }
 
-    pub(crate) fn transaction_timestamp(&self) -> i64 {
+    /// The value of a setting that every session has.
+    ///
+    /// # Errors
+    /// 0A000 outside a session.
+    pub fn setting(&self, name: &str) -> Result<String> {
+        self.facts
+            .setting(name)?
+            .ok_or_else(|| ExprError::unsupported(format!("reading {name} outside a session")))
+    }
+
+    #[inline]
+    pub fn transaction_timestamp(&self) -> i64 {
         self.types.now
     }
 }

@@ -17,7 +17,8 @@ pub enum Ctype {
 }
 
 impl Ctype {
-    pub(crate) fn lower(self, c: char) -> char {
+    #[inline]
+    pub fn lower(self, c: char) -> char {
         if self == Self::Turkic && c == 'I' {
             return 'ı';
         }
@@ -28,7 +29,8 @@ impl Ctype {
         c.to_lowercase().next().unwrap_or(c)
     }
 
-    pub(crate) fn upper(self, c: char) -> char {
+    #[inline]
+    pub fn upper(self, c: char) -> char {
         if self == Self::Turkic && c == 'i' {
             return 'İ';
         }
@@ -48,7 +50,7 @@ impl Ctype {
         single.unwrap_or(c)
     }
 
-    pub(crate) fn to_lower(self, text: &str) -> String {
+    pub fn to_lower(self, text: &str) -> String {
         match self {
             Self::Turkic => text.replace('I', "ı").replace('İ', "i").to_lowercase(),
             _ if self == Self::Ascii || text.is_ascii() => text.to_ascii_lowercase(),
@@ -57,7 +59,7 @@ impl Ctype {
         }
     }
 
-    pub(crate) fn to_upper(self, text: &str) -> String {
+    pub fn to_upper(self, text: &str) -> String {
         match self {
             Self::Turkic => text.replace('i', "İ").to_uppercase(),
             _ if self == Self::Ascii || text.is_ascii() => text.to_ascii_uppercase(),
@@ -67,7 +69,7 @@ impl Ctype {
     }
 
     /// `initcap`: the first letter of each word in upper case, the others in lower case.
-    pub(crate) fn to_title(self, text: &str) -> String {
+    pub fn to_title(self, text: &str) -> String {
         let mut in_word = false;
         let convert = |c: char| {
             let converted = if in_word { self.lower(c) } else { self.upper(c) };
@@ -79,10 +81,12 @@ impl Ctype {
 }
 
 /// As the C library classifies characters: digits other than ASCII's count as letters.
-pub(crate) fn is_letter(c: char) -> bool {
+#[inline]
+pub fn is_letter(c: char) -> bool {
     c.is_alphabetic() || (!c.is_ascii() && c.is_numeric() && regex_syntax::is_word_character(c))
 }
 
-pub(crate) fn is_alphanumeric(c: char) -> bool {
+#[inline]
+pub fn is_alphanumeric(c: char) -> bool {
     c.is_ascii_alphanumeric() || is_letter(c)
 }

@@ -116,6 +116,12 @@ impl ExprError {
     pub fn internal(message: impl Into<String>) -> Self {
         Self::new("XX000", message)
     }
+
+    /// XX000: a kernel got values of other types than its signature declares.
+    pub fn wrong_arguments(args: &[Datum]) -> Self {
+        let types: Vec<String> = args.iter().map(|arg| arg.natural_type().name()).collect();
+        Self::internal(format!("a kernel was called with ({})", types.join(", ")))
+    }
 }
 
 impl From<DatumError> for ExprError {
@@ -131,29 +137,4 @@ impl From<metering::OutOfMemory> for ExprError {
     fn from(refusal: metering::OutOfMemory) -> Self {
         DatumError::from(refusal).into()
     }
-}
-
-/// Bytes in one value, about what PostgreSQL allows.
-pub(crate) const VALUE_BYTES_MAX: usize = 0x3fff_ffff;
-
-/// # Errors
-/// 54000: a value may not have so many bytes. To be asked before they are allocated, because it also reserves them.
-pub(crate) fn check_bytes(bytes: usize) -> Result<()> {
-    check_length(bytes).map(|()| metering::reserve(bytes))
-}
-
-/// As [`check_bytes`], for a value that exists already.
-pub(crate) fn check_length(bytes: usize) -> Result<()> {
-    if bytes > VALUE_BYTES_MAX { Err(too_large()) } else { Ok(()) }
-}
-
-/// # Errors
-/// 54000: an array or a row of these would be too large. Large values are shared, so this comes
-/// before they are copied.
-pub(crate) fn check_items(items: &[Datum]) -> Result<()> {
-    check_bytes(items.iter().map(Datum::size_bytes).sum())
-}
-
-pub(crate) fn too_large() -> ExprError {
-    ExprError::new("54000", "requested length too large")
 }

@@ -1,10 +1,10 @@
 //! `Expr` on one row of values. Three-valued logic; subexpressions that need not run do not.
 
 use crate::context::EvalContext;
-use crate::error::{EvalResult, ExprError, Result, check_length, too_large};
-use crate::registry::{BoundFunction, Volatility};
-use crate::tree::{BoolTest, Comparison, Expr, RowPair, Subscript};
-use crate::value_set::ValueSet;
+use crate::error::{EvalResult, ExprError, Result};
+use crate::limits::{DIMENSIONS_MAX, check_length, too_large};
+use crate::tree::value_set::ValueSet;
+use crate::tree::{BoolTest, BoundFunction, Comparison, Expr, RowPair, Subscript, Volatility};
 use crate::work::weight_of;
 use datum::{ArrayDim, ArrayValue, Datum, SqlType};
 use metering::ALLOWANCE;
@@ -279,7 +279,7 @@ fn in_list(
 }
 
 /// What stands for a number where long lists are searched: those of one kind are equal if these are.
-pub fn number_key(value: &Datum) -> Option<(u8, u128)> {
+fn number_key(value: &Datum) -> Option<(u8, u128)> {
     Some(match value {
         Datum::Int2(v) => (0, *v as u128),
         Datum::Int4(v) => (1, *v as u128),
@@ -341,7 +341,7 @@ fn array(elements: &[Expr], ty: &SqlType, row: &[Datum], ctx: &EvalContext<'_>) 
 }
 
 /// Arrays of equal shape become the slices of one with a dimension more.
-pub(crate) fn stack_arrays(element: SqlType, values: Vec<Datum>) -> EvalResult {
+pub fn stack_arrays(element: SqlType, values: Vec<Datum>) -> EvalResult {
     let mismatch = || {
         ExprError::new(
             "2202E",
@@ -382,9 +382,6 @@ pub(crate) fn stack_arrays(element: SqlType, values: Vec<Datum>) -> EvalResult {
     dims.extend(inner);
     Ok(Datum::Array(Arc::new(ArrayValue { element, dims, items })))
 }
-
-/// `MAXDIM`.
-pub(crate) const DIMENSIONS_MAX: usize = 6;
 
 fn row_compare(
     op: Comparison,

@@ -11,78 +11,73 @@
 //! `resolver.resolve_operator("+", ..)`; the unknown literal takes the other side's type, is parsed now ("invalid
 //! input syntax" would carry its position), and the answer is a `Call` of the kernel for (int4, int4).
 //!
+//! Imports run down this list:
+//!
 //! ```text
-//! tree.rs         Expr, and walks over it          context.rs     EvalContext, SessionFacts: what kernels may ask
-//! evaluate.rs     Expr on one row                  registry.rs    FunctionDef, BoundFunction, the table of overloads
-//! resolve/        names and types -> overloads     cast.rs        which casts exist, and their kernels
-//! operators/      kernels behind operators         functions/     kernels behind names
-//! regex/          regular expressions              ctype.rs       letters and their cases
-//! aggregates/     accumulators                     window.rs      window functions over one partition
-//! work.rs         cancellation of long loops       same.rs        when two expressions are the same
-//! routine_call.rs calls of user-defined functions and aggregates
-//! sql_json/       the functions behind SQL/JSON syntax
-//! copy_names.rs   regclass and similar types in COPY
-//! portable.rs     expressions in the plans that nodes send each other
-//! defined/        enums, composite types and domains
-//! value_set.rs    long IN lists as hash sets       print.rs       Expr as SQL text
-//! jsonpath/       SQL/JSON paths over jsonb        routines.rs    functions by oid and name: regproc
+//! portable, print      expressions in the plans that nodes send each other, and as SQL text
+//! sql_json, sort_key   calls of functions that SQL cannot name
+//! routine_call         calls of user-defined functions and aggregates
+//! series, trigram      the parts of built-in functions that planners and executors share
+//! copy_names           regclass and similar types in COPY
+//! resolve              names and argument types to overloads
+//! evaluate             Expr on one row
+//! cast                 which casts exist, and their kernels
+//! regoper, routines    operators and functions by OID and by name
+//! registry             the table of overloads, and the installed library that fills it
+//! tree                 Expr, and the functions and casts that its nodes hold
+//! accumulator, window  aggregates and window functions as executors drive them
+//! work, limits         cancellation of long loops, and the largest value
+//! context              EvalContext: all that an evaluation sees besides the row
+//! session_facts        what kernels may ask of a session
+//! bound_routine        a routine of the catalog with the types of one call
+//! ctype, error         letters and their cases; ExprError
 //! ```
 //!
-//! Absences: expr knows no tables, no rows on disk, no sessions (it asks `SessionFacts`), no async, no parser.
+//! Absences: expr knows no tables, no rows on disk, no sessions (it asks `SessionFacts`), no async, no parser. It registers no
+//! overload: a program calls `functions::install` first, and a look-up without that panics.
 //! Every kernel exists once per function and types; the row path and the DataFusion path call the same one.
 
-pub mod aggregates;
-mod args;
+mod accumulator;
+mod bound_routine;
 pub mod cast;
-pub mod context;
+mod context;
 pub mod copy_names;
-mod ctype;
-pub mod defined;
+pub mod ctype;
 mod error;
 mod evaluate;
-mod functions;
-mod json_build;
-mod json_text;
-mod jsonpath;
-mod like;
-mod operands;
-mod operators;
+pub mod limits;
 mod portable;
 pub mod print;
-mod regex;
 pub mod registry;
 pub mod regoper;
 pub mod resolve;
 mod routine_call;
 pub mod routines;
-mod same;
+pub mod series;
 pub mod session_facts;
 mod sort_key;
 pub mod sql_json;
-pub mod tree;
-mod value_set;
-pub mod window;
+mod tree;
+pub mod trigram;
+mod window;
 pub mod work;
 
-pub use aggregates::Accumulator;
-pub use cast::BoundCast;
+pub use accumulator::Accumulator;
+pub use bound_routine::{BoundRoutine, RoutineForm};
+pub use cast::CoercionContext;
 pub use context::{EvalContext, OwnedContext};
 pub use ctype::Ctype;
 pub use error::{EvalResult, ExprError, Result};
-pub use evaluate::number_key;
-pub use functions::replication::ReplicationCall;
-pub use functions::sets::Integers;
-pub use functions::{search, trigram};
-pub use registry::{
-    AggregateDef, ArgPattern, BoundFunction, FuncRef, FunctionDef, FunctionKind, Invocation,
-    Kernel, RecordShape, Volatility,
-};
+pub use evaluate::stack_arrays;
 pub use resolve::{
-    AggregateCall, CallOptions, CoercionContext, ParamModifier, ParamTypes, ResolvedCall, Resolver,
-    SetCall, WindowCall,
+    AggregateCall, CallOptions, ParamModifier, ParamTypes, ResolvedCall, Resolver, SetCall,
+    WindowCall,
 };
-pub use routine_call::{AggregateSteps, BoundRoutine, RoutineForm};
-pub use same::is_identical;
-pub use session_facts::{NoSession, SessionFacts};
-pub use tree::{BoolTest, Comparison, Expr, Position, Subscript};
+pub use series::Integers;
+pub use session_facts::{NoSession, ReplicationCall, SessionFacts};
+pub use tree::{
+    AggregateDef, AggregateSteps, ArgPattern, BoolTest, BoundCast, BoundFunction, Comparison,
+    DomainRules, Expr, FuncRef, FunctionDef, FunctionKind, Invocation, Kernel, Position, RowPair,
+    SetKernel, Subscript, TypeConstraints, Volatility, is_identical,
+};
 pub use window::{Frame, WindowFunction, WindowInput, WindowValue};

@@ -3,9 +3,9 @@
 //! An expression is *portable* if it can be serialized: another node then computes the same values without the session. That leaves
 //! out volatile functions, those that read the session, routines of the catalog, and the checks of domains.
 
-use crate::registry::{self, FuncRef, Volatility};
 use crate::sort_key::SORT_KEY;
-use crate::{EvalContext, Expr};
+use crate::tree::{FuncRef, Volatility};
+use crate::{EvalContext, Expr, registry};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 
 /// Serializing and deserializing recurse without a check of the stack.
@@ -58,21 +58,5 @@ impl<'de> Deserialize<'de> for FuncRef {
             .chain(crate::sql_json::definitions())
             .find(|def| def.oid == oid && def.signature() == signature);
         found.map(FuncRef).ok_or_else(|| de::Error::custom(format_args!("no function {signature}")))
-    }
-}
-
-/// For an optional field that is not portable.
-pub(crate) mod absent {
-    use serde::{Deserialize, Deserializer, Serializer, ser};
-
-    pub fn serialize<S: Serializer, T>(value: &Option<T>, to: S) -> Result<S::Ok, S::Error> {
-        match value {
-            None => to.serialize_unit(),
-            Some(_) => Err(ser::Error::custom("routines and checks of domains are not portable")),
-        }
-    }
-
-    pub fn deserialize<'de, D: Deserializer<'de>, T>(from: D) -> Result<Option<T>, D::Error> {
-        <()>::deserialize(from).map(|()| None)
     }
 }

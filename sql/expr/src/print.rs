@@ -10,8 +10,7 @@
 
 use crate::cast::output_text;
 use crate::context::EvalContext;
-use crate::registry::BoundFunction;
-use crate::tree::{BoolTest, Expr, Subscript};
+use crate::tree::{BoolTest, BoundFunction, Expr, Subscript};
 use datum::keywords::quote_identifier;
 use datum::{ColumnType, Datum, SqlType};
 use std::borrow::Cow;

@@ -1,4 +1,5 @@
-//! Every overload of every operator and function: its name, types, properties and kernel. Built once.
+//! Every overload of every operator and function: its name, types, properties and kernel. Built at its first use, from the
+//! installed [`Library`].
 //!
 //! A definition is written as its signature in a small language and a kernel:
 //!
@@ -12,356 +13,46 @@
 //! A kernel gets its arguments flat: `VARIADIC` arrays are expanded before. What it must know about
 //! types beyond the values (bpchar, collation) is in `Invocation::bound`.
 
-mod pins;
-
-use crate::aggregates::Accumulator;
+use crate::accumulator::Accumulator;
 use crate::context::EvalContext;
-use crate::ctype::Ctype;
 use crate::error::{EvalResult, ExprError, Result};
-use crate::tree::Comparison;
+use crate::tree::{
+    AggregateDef, ArgPattern, BoundFunction, FuncRef, FunctionDef, FunctionKind, Kernel, SetKernel,
+    Volatility,
+};
 use crate::window::WindowFunction;
-use datum::{ColumnType, Datum, Since, SqlType};
-use serde::{Deserialize, Serialize};
-use std::borrow::Cow;
+use datum::search::Config;
+use datum::{JsonPath, Since, SqlType};
 use std::collections::HashMap;
-use std::fmt;
-use std::sync::{Arc, LazyLock};
+use std::sync::{LazyLock, OnceLock};
 
-pub type Kernel = fn(&[Datum], &Invocation<'_>) -> EvalResult;
-pub type SetKernel = fn(&[Datum], &Invocation<'_>) -> Result<Vec<Vec<Datum>>>;
-
-/// What a kernel sees beside its arguments.
-#[derive(Clone, Copy)]
-pub struct Invocation<'a> {
-    pub ctx: &'a EvalContext<'a>,
-    pub bound: &'a BoundFunction,
+/// The built-in functions, as this crate and its users reach them. The crate `functions` provides the only instance.
+pub struct Library {
+    /// Builds every overload that SQL can name, with its OID.
+    pub registry: fn() -> Registry,
+    /// Builds the functions behind SQL/JSON syntax in the order of `sql_json::Function`, each twice: immutable, then stable.
+    pub sql_json: fn() -> Vec<FunctionDef>,
+    /// Fails with 2201B if a regular expression in the path is invalid.
+    pub check_jsonpath: fn(&JsonPath, &EvalContext<'_>) -> Result<()>,
+    /// The `tsvector` of several texts, for `tsvector_update_trigger`.
+    pub to_tsvector: fn(Config, &[&str], &EvalContext<'_>) -> EvalResult,
+    /// The token types that a configuration indexes, each with the OID of its dictionary.
+    pub token_dictionaries: fn(Config) -> Vec<(i32, u32)>,
 }
 
-impl Invocation<'_> {
-    pub fn arg_type(&self, index: usize) -> &SqlType {
-        static TEXT: SqlType = SqlType::Text;
-        self.bound.arg_types.get(index).map_or(&TEXT, |ty| &ty.ty)
-    }
+static LIBRARY: OnceLock<&Library> = OnceLock::new();
 
-    pub fn result_type(&self) -> &SqlType {
-        &self.bound.ty.ty
-    }
+/// # Panics
+/// If another library is installed. Installing the same one again does nothing.
+pub fn install(library: &'static Library) {
+    let installed = *LIBRARY.get_or_init(|| library);
+    assert!(std::ptr::eq(installed, library), "another library of functions is installed");
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Volatility {
-    Immutable,
-    /// Constant within one statement.
-    Stable,
-    Volatile,
-}
-
-/// A declared argument or result type.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ArgPattern {
-    Exact(SqlType),
-    /// Any type, unrelated to the others.
-    Any,
-    AnyElement,
-    AnyArray,
-    AnyNonArray,
-    AnyEnum,
-    /// A range over the type of `AnyElement`.
-    AnyRange,
-    /// The multirange type of `AnyRange`.
-    AnyMultirange,
-    /// As `AnyElement`, but arguments are brought to their common type.
-    AnyCompatible,
-    AnyCompatibleArray,
-    AnyCompatibleNonArray,
-    AnyCompatibleRange,
-    AnyCompatibleMultirange,
-}
-
-impl ArgPattern {
-    pub fn is_polymorphic(&self) -> bool {
-        !matches!(self, Self::Exact(_) | Self::Any)
-    }
-}
-
-impl fmt::Display for ArgPattern {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Exact(ty) => f.write_str(&ty.name()),
-            Self::Any => f.write_str("\"any\""),
-            Self::AnyElement => f.write_str("anyelement"),
-            Self::AnyArray => f.write_str("anyarray"),
-            Self::AnyNonArray => f.write_str("anynonarray"),
-            Self::AnyRange => f.write_str("anyrange"),
-            Self::AnyMultirange => f.write_str("anymultirange"),
-            Self::AnyCompatibleMultirange => f.write_str("anycompatiblemultirange"),
-            Self::AnyEnum => f.write_str("anyenum"),
-            Self::AnyCompatibleNonArray => f.write_str("anycompatiblenonarray"),
-            Self::AnyCompatibleRange => f.write_str("anycompatiblerange"),
-            Self::AnyCompatible => f.write_str("anycompatible"),
-            Self::AnyCompatibleArray => f.write_str("anycompatiblearray"),
-        }
-    }
-}
-
-#[derive(Clone)]
-pub enum FunctionKind {
-    Scalar(Kernel),
-    /// Yields rows; `columns` names and types them, one column named like the function if empty.
-    Set {
-        kernel: SetKernel,
-        columns: Vec<(&'static str, ArgPattern)>,
-    },
-    Aggregate(AggregateDef),
-    Window(WindowFunction),
-}
-
-#[derive(Clone, Copy)]
-pub struct AggregateDef {
-    pub new: fn(&BoundFunction) -> Box<dyn Accumulator>,
-    /// WITHIN GROUP: how many leading arguments are direct; the others are the sort keys' values.
-    pub ordered_set_direct: Option<usize>,
-    /// The order of input rows cannot matter (min, count): ORDER BY in the call may be ignored.
-    pub order_insensitive: bool,
-}
-
-/// One overload.
-#[derive(Clone)]
-pub struct FunctionDef {
-    /// Function name, or operator symbol if `is_operator`.
-    pub name: &'static str,
-    pub is_operator: bool,
-    /// Declared arguments; of a variadic function, the last one is that of each further argument.
-    pub args: Vec<ArgPattern>,
-    pub variadic: bool,
-    /// Empty, or as long as `args`.
-    pub arg_names: Vec<&'static str>,
-    /// SQL literals for the last arguments, if they may be left out.
-    pub defaults: Vec<&'static str>,
-    pub returns: ArgPattern,
-    /// A null argument makes a null result (no rows, for set functions) without calling the kernel.
-    pub strict: bool,
-    pub volatility: Volatility,
-    /// Asks `SessionFacts` about the session or its catalog, so only an executor can call it.
-    pub reads_session: bool,
-    pub kind: FunctionKind,
-    pub since: Since,
-    /// The same in every release; above PostgreSQL's own.
-    pub oid: u32,
-}
-
-impl FunctionDef {
-    /// `None` for those of figures, which have no order: they compare sizes, within a tolerance.
-    pub fn comparison(&self) -> Option<Comparison> {
-        if self.is_operator
-            && matches!(&self.args[..], [left, _] if !matches!(left, ArgPattern::Exact(SqlType::Figure(_))))
-        {
-            Comparison::from_symbol(self.name)
-        } else {
-            None
-        }
-    }
-
-    pub fn is_aggregate(&self) -> bool {
-        matches!(self.kind, FunctionKind::Aggregate(_))
-    }
-
-    pub fn is_window(&self) -> bool {
-        matches!(self.kind, FunctionKind::Window(_))
-    }
-
-    pub fn returns_set(&self) -> bool {
-        matches!(self.kind, FunctionKind::Set { .. })
-    }
-
-    /// `lpad(text, integer, text)`.
-    pub fn signature(&self) -> String {
-        let args: Vec<String> = self.args.iter().map(ToString::to_string).collect();
-        format!("{}({})", self.name, args.join(", "))
-    }
-}
-
-impl fmt::Debug for FunctionDef {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.signature())
-    }
-}
-
-/// An overload in the registry; compared by identity.
-#[derive(Clone, Copy)]
-pub struct FuncRef(pub &'static FunctionDef);
-
-impl std::ops::Deref for FuncRef {
-    type Target = FunctionDef;
-
-    fn deref(&self) -> &FunctionDef {
-        self.0
-    }
-}
-
-impl PartialEq for FuncRef {
-    fn eq(&self, other: &Self) -> bool {
-        std::ptr::eq(self.0, other.0)
-    }
-}
-
-impl Eq for FuncRef {}
-
-impl fmt::Debug for FuncRef {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-/// Names and types of a record's fields.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RecordShape {
-    /// `None` for ROW(...), whose fields are called `f1`, `f2` and so on.
-    pub names: Option<Arc<[Arc<str>]>>,
-    pub types: Arc<[SqlType]>,
-}
-
-impl RecordShape {
-    pub fn anonymous(types: impl Into<Arc<[SqlType]>>) -> Self {
-        Self { names: None, types: types.into() }
-    }
-
-    pub fn name(&self, index: usize) -> Cow<'_, str> {
-        field_name(self.names.as_deref(), index)
-    }
-}
-
-pub(crate) fn field_name(names: Option<&[Arc<str>]>, index: usize) -> Cow<'_, str> {
-    match names.and_then(|names| names.get(index)) {
-        Some(name) => Cow::Borrowed(name),
-        None => Cow::Owned(format!("f{}", index + 1)),
-    }
-}
-
-/// An overload with the concrete types of one call.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct BoundFunction {
-    pub def: FuncRef,
-    pub arg_types: Vec<ColumnType>,
-    /// Which characters are letters, by the collation of the arguments.
-    pub ctype: Ctype,
-    /// For a function that orders its arguments, if their collation does not order by bytes.
-    pub order: Option<datum::TextOrder>,
-    pub ty: ColumnType,
-    pub result_shape: Option<Arc<RecordShape>>,
-    /// The call said VARIADIC: the last argument is an array to be expanded.
-    pub variadic_array: bool,
-    /// Set functions: the columns of a row.
-    pub columns: Vec<(Arc<str>, ColumnType)>,
-    /// For a routine of the catalog. `def` is then a stand-in.
-    #[serde(with = "crate::portable::absent")]
-    pub routine: Option<Arc<crate::BoundRoutine>>,
-}
-
-impl BoundFunction {
-    /// Whether the result follows from the arguments and from how their types print them.
-    pub fn prints_arguments(&self) -> bool {
-        self.prints_json()
-            || matches!(
-                self.def.name,
-                "concat"
-                    | "concat_ws"
-                    | "format"
-                    | "quote_literal"
-                    | "quote_nullable"
-                    | "array_to_string"
-            )
-    }
-
-    fn prints_json(&self) -> bool {
-        matches!(
-            self.def.name,
-            "to_json"
-                | "to_jsonb"
-                | "row_to_json"
-                | "array_to_json"
-                | "json_build_array"
-                | "jsonb_build_array"
-                | "json_build_object"
-                | "jsonb_build_object"
-        )
-    }
-
-    /// A function that prints its arguments is as stable as their output, which settings and enum labels can change.
-    pub fn volatility(&self) -> Volatility {
-        if !self.prints_arguments() {
-            return self.def.volatility;
-        }
-        let varies = |ty: &ColumnType| match ty.ty.element_type().as_ref().unwrap_or(&ty.ty) {
-            SqlType::Timestamptz
-            | SqlType::Interval
-            | SqlType::Defined(_)
-            | SqlType::Range(_)
-            | SqlType::Multirange(_)
-            | SqlType::Bytea => true,
-            SqlType::Date | SqlType::Timestamp => !self.prints_json(),
-            _ => false,
-        };
-        if self.arg_types.iter().any(varies) {
-            self.def.volatility.max(Volatility::Stable)
-        } else {
-            self.def.volatility
-        }
-    }
-
-    /// Evaluates a scalar function. The one entry for the row path and for DataFusion.
-    pub fn call(&self, args: &[Datum], ctx: &EvalContext<'_>) -> EvalResult {
-        let FunctionKind::Scalar(kernel) = self.def.0.kind else {
-            return Err(ExprError::internal(format!("{} is not a scalar function", self.def.name)));
-        };
-        if self.variadic_array {
-            let Some(args) = self.expand_variadic(args)? else { return Ok(Datum::Null) };
-            return Invocation { ctx, bound: self }.run(kernel, &args);
-        }
-        if self.def.0.strict && args.iter().any(Datum::is_null) {
-            return Ok(Datum::Null);
-        }
-        Invocation { ctx, bound: self }.run(kernel, args)
-    }
-
-    /// The rows of a set-returning function.
-    pub fn call_set(&self, args: &[Datum], ctx: &EvalContext<'_>) -> Result<Vec<Vec<Datum>>> {
-        let FunctionKind::Set { kernel, .. } = &self.def.0.kind else {
-            return Err(ExprError::internal(format!("{} does not return a set", self.def.name)));
-        };
-        if self.def.0.strict && args.iter().any(Datum::is_null) {
-            return Ok(Vec::new());
-        }
-        if self.variadic_array {
-            let Some(args) = self.expand_variadic(args)? else { return Ok(Vec::new()) };
-            return Invocation { ctx, bound: self }.run(*kernel, &args);
-        }
-        Invocation { ctx, bound: self }.run(*kernel, args)
-    }
-
-    /// A fresh state of an aggregate.
-    pub fn accumulator(&self) -> Result<Box<dyn Accumulator>> {
-        match &self.def.0.kind {
-            FunctionKind::Aggregate(def) => Ok((def.new)(self)),
-            FunctionKind::Scalar(_) | FunctionKind::Set { .. } | FunctionKind::Window(_) => {
-                Err(ExprError::internal(format!("{} is not an aggregate", self.def.name)))
-            }
-        }
-    }
-
-    fn expand_variadic(&self, args: &[Datum]) -> Result<Option<Vec<Datum>>> {
-        let Some((last, first)) = args.split_last() else { return Ok(Some(Vec::new())) };
-        if self.def.0.strict && args.iter().any(Datum::is_null) {
-            return Ok(None);
-        }
-        match last {
-            Datum::Array(array) => Ok(Some(first.iter().chain(&array.items).cloned().collect())),
-            // format() takes a null array for an empty one. concat() and the others answer null.
-            Datum::Null if self.def.name == "format" => Ok(Some(first.to_vec())),
-            Datum::Null => Ok(None),
-            _ => Err(ExprError::datatype_mismatch("VARIADIC argument must be an array")),
-        }
-    }
+/// # Panics
+/// Before [`install`]. So does every look-up in this module.
+pub fn library() -> &'static Library {
+    LIBRARY.get().expect("the program must call functions::install() before it uses expressions")
 }
 
 /// Collects definitions while the registry is built.
@@ -371,36 +62,13 @@ pub struct Registry {
     operators: HashMap<&'static str, Vec<FunctionDef>>,
     volatility: Option<Volatility>,
     /// For the definitions that follow.
-    pub(crate) reads_session: bool,
+    pub reads_session: bool,
 }
 
-/// The finished table.
-struct Table {
-    functions: HashMap<&'static str, Vec<FunctionDef>>,
-    operators: HashMap<&'static str, Vec<FunctionDef>>,
-}
-
-static TABLE: LazyLock<Table> = LazyLock::new(|| {
-    let mut registry = Registry::default();
-    crate::operators::register(&mut registry);
-    crate::functions::register(&mut registry);
-    crate::aggregates::register(&mut registry);
-    crate::window::register(&mut registry);
-    crate::defined::register(&mut registry);
-    crate::routines::register(&mut registry);
-    registry.volatility(Volatility::Immutable);
-    crate::operators::compare::register_late(&mut registry);
-    crate::functions::register_late(&mut registry);
-    crate::aggregates::register_late(&mut registry);
-    registry.volatility(Volatility::Immutable);
-    crate::functions::lsn::register(&mut registry);
-    crate::regoper::register(&mut registry);
-    crate::functions::replication::register(&mut registry);
-    registry.volatility(Volatility::Immutable);
-    crate::functions::vectors::register(&mut registry);
-    crate::aggregates::vectors::register(&mut registry);
-    pins::apply(registry.functions.values_mut().chain(registry.operators.values_mut()).flatten());
-    Table { functions: registry.functions, operators: registry.operators }
+static TABLE: LazyLock<Registry> = LazyLock::new(|| {
+    let mut registry = (library().registry)();
+    debug_assert!(registry.definitions_mut().all(|def| def.oid != 0), "an overload has no OID");
+    registry
 });
 
 /// Overloads of a function, aggregate, window or set function.
@@ -547,10 +215,14 @@ impl Registry {
         let function = self.define(
             signature,
             true,
-            FunctionKind::Scalar(|args, _| crate::args::mismatch(args)),
+            FunctionKind::Scalar(|args, _| Err(ExprError::wrong_arguments(args))),
         );
         let operator = operators.into_iter().find(|operator| operator.args == function.args);
         function.kind = operator.expect("an operator has the function's arguments").kind;
+    }
+
+    pub fn definitions_mut(&mut self) -> impl Iterator<Item = &mut FunctionDef> {
+        self.functions.values_mut().chain(self.operators.values_mut()).flatten()
     }
 
     fn blank(&self, name: &'static str, strict: bool, kind: FunctionKind) -> FunctionDef {
@@ -587,4 +259,9 @@ fn pattern(name: &str) -> ArgPattern {
             SqlType::from_name(other).unwrap_or_else(|| unreachable!("no type is called {other}")),
         ),
     }
+}
+
+/// Marks an overload whose kernel calls [`setting`](crate::EvalContext::setting).
+pub fn reads_setting(def: &mut FunctionDef) {
+    (def.volatility, def.reads_session) = (Volatility::Stable, true);
 }

@@ -1,10 +1,10 @@
 //! Operators by oid and by name: the text forms of `regoper`, such as `||/`, and of `regoperator`, such as `-(NONE,integer)`.
 
-use crate::cast;
 use crate::context::EvalContext;
 use crate::error::{ExprError, Result};
-use crate::registry::{self, ArgPattern, FuncRef, Registry, Volatility};
-use crate::routines::{argument_names, argument_type};
+use crate::registry;
+use crate::routines::{argument_names, argument_type, display_name};
+use crate::tree::{ArgPattern, FuncRef};
 use datum::SqlType;
 use datum::blanks::TrimBlanks;
 use std::sync::LazyLock;
@@ -27,13 +27,6 @@ pub fn is_built_in(symbol: &str) -> bool {
     !registry::operators(symbol).is_empty()
 }
 
-pub(crate) fn register(r: &mut Registry) {
-    for signature in ["to_regoper(text) regoper", "to_regoperator(text) regoperator"] {
-        let def = r.strict(signature, crate::functions::catalog::find_object);
-        (def.volatility, def.reads_session) = (Volatility::Stable, true);
-    }
-}
-
 /// The operator that a `regoper` or a `regoperator` names.
 ///
 /// # Errors
@@ -48,10 +41,10 @@ pub(crate) fn parse(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> Result<u
     let symbol = symbol.trim_blanks().trim_matches('"');
     // The catalog keeps an operator as a routine that is named by its symbol.
     let routine = format!("{prefix}\"{symbol}\"");
-    ctx.facts.authorize_lookup(&routine)?;
-    let mut defined = ctx.facts.routines_named(&routine);
-    defined.retain(|(oid, _)| ctx.facts.operator_name(ty, *oid).is_some());
-    let sees_built_ins = matches!(cast::display_name(prefix).as_str(), "" | "pg_catalog.");
+    ctx.facts.object_names().authorize_lookup(&routine)?;
+    let mut defined = ctx.facts.object_names().routines_named(&routine);
+    defined.retain(|(oid, _)| ctx.facts.object_names().operator_name(ty, *oid).is_some());
+    let sees_built_ins = matches!(display_name(prefix).as_str(), "" | "pg_catalog.");
     let built_ins = registry::operators(symbol).iter().filter(|_| sees_built_ins);
     let built_ins =
         built_ins.map(|def| (def.oid, Vec::from_iter(def.args.iter().map(ArgPattern::oid))));

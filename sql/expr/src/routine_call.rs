@@ -3,51 +3,16 @@
 //! Such a call is a [`BoundFunction`] like any other. Its definition is a stand-in that has the routine's kind,
 //! volatility and strictness, and its kernel asks the session to run the routine.
 
-use crate::aggregates::Accumulator;
+use crate::accumulator::Accumulator;
+use crate::bound_routine::{BoundRoutine, RoutineForm};
 use crate::context::EvalContext;
 use crate::error::{EvalResult, ExprError, Result};
-use crate::registry::{
-    AggregateDef, ArgPattern, BoundFunction, FuncRef, FunctionDef, FunctionKind, Invocation,
-    RecordShape, Volatility,
+use crate::tree::{
+    AggregateDef, AggregateSteps, ArgPattern, BoundFunction, Expr, FuncRef, FunctionDef,
+    FunctionKind, Invocation, RecordShape, Volatility,
 };
-use crate::tree::Expr;
 use datum::{ColumnType, Datum, SqlType};
 use std::sync::{Arc, LazyLock};
-
-/// A routine with the concrete types of one call.
-#[derive(Clone, Debug, PartialEq)]
-pub struct BoundRoutine {
-    pub oid: u32,
-    pub name: Arc<str>,
-    /// Of all parameters, whatever their modes.
-    pub parameters: Vec<ColumnType>,
-    /// Of the result, or of each of its rows.
-    pub result: ColumnType,
-    /// The fields of a `record` result: the OUT parameters, or the call's column definition list.
-    pub columns: Vec<(Arc<str>, ColumnType)>,
-    /// That of the arguments, unless it is the default. All parameters and variables take it on.
-    pub collation: Option<u32>,
-    pub form: RoutineForm,
-}
-
-#[derive(Clone, Debug, PartialEq)]
-pub enum RoutineForm {
-    Scalar,
-    Set,
-    Aggregate(Arc<AggregateSteps>),
-}
-
-/// What CREATE AGGREGATE says, as expressions.
-#[derive(Debug, PartialEq)]
-pub struct AggregateSteps {
-    pub initial: Datum,
-    /// The next state, over the state and the arguments.
-    pub transition: Expr,
-    /// Rows with a NULL argument are skipped, and the first value stands in for a missing initial state.
-    pub is_strict: bool,
-    /// The result, over the state.
-    pub finish: Expr,
-}
 
 impl BoundRoutine {
     pub fn into_function(
@@ -56,10 +21,31 @@ impl BoundRoutine {
         volatility: Volatility,
         is_strict: bool,
     ) -> BoundFunction {
+        self.with_stand_in(arg_types, volatility, is_strict, None)
+    }
+
+    pub fn into_aggregate(
+        mut self,
+        arg_types: Vec<ColumnType>,
+        volatility: Volatility,
+        is_strict: bool,
+        steps: AggregateSteps,
+    ) -> BoundFunction {
+        self.form = RoutineForm::Scalar;
+        self.with_stand_in(arg_types, volatility, is_strict, Some(Arc::new(steps)))
+    }
+
+    fn with_stand_in(
+        self,
+        arg_types: Vec<ColumnType>,
+        volatility: Volatility,
+        is_strict: bool,
+        steps: Option<Arc<AggregateSteps>>,
+    ) -> BoundFunction {
         let stands_in = |def: &&FunctionDef| {
             (def.volatility, def.strict) == (volatility, is_strict)
                 && def.returns_set() == (self.form == RoutineForm::Set)
-                && def.is_aggregate() == matches!(self.form, RoutineForm::Aggregate(_))
+                && def.is_aggregate() == steps.is_some()
         };
         let def = STAND_INS.iter().find(stands_in).expect("every combination has a stand-in");
         let shape = RecordShape {
@@ -79,17 +65,8 @@ impl BoundRoutine {
                 _ => vec![(self.name.clone(), self.result.clone())],
             },
             routine: Some(Arc::new(self)),
+            steps,
         }
-    }
-
-    /// The values that a set-returning routine has returned, as rows of its columns.
-    pub fn rows(&self, values: Vec<Datum>) -> Vec<Vec<Datum>> {
-        let row = |value: Datum| match value {
-            value if self.columns.is_empty() => vec![value],
-            Datum::Record(record) => Arc::unwrap_or_clone(record).fields,
-            _ => vec![Datum::Null; self.columns.len()],
-        };
-        values.into_iter().map(row).collect()
     }
 }
 
@@ -160,7 +137,7 @@ fn routine<'a>(call: &Invocation<'a>) -> Result<&'a Arc<BoundRoutine>> {
 }
 
 fn accumulator(function: &BoundFunction) -> Box<dyn Accumulator> {
-    let Some(RoutineForm::Aggregate(steps)) = function.routine.as_ref().map(|own| &own.form) else {
+    let Some(steps) = &function.steps else {
         unreachable!("only an aggregate gets this stand-in");
     };
     let awaits_first = steps.is_strict && steps.initial.is_null();

@@ -4,13 +4,13 @@
 //! `array_recv`. Drivers recognise kinds of types by them. They are listed in `pg_proc` under
 //! PostgreSQL's oids, but cannot be called. The same holds for the built-in trigger functions.
 
-use crate::cast;
 use crate::context::EvalContext;
 use crate::error::{ExprError, Result};
-use crate::registry::{self, ArgPattern, Registry, Volatility};
+use crate::registry;
+use crate::tree::ArgPattern;
+use datum::SqlType;
 use datum::blanks::TrimBlanks;
 use datum::keywords::quote_identifier;
-use datum::{Datum, SqlType};
 use metering::Metered;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -67,22 +67,8 @@ pub fn type_functions() -> impl Iterator<Item = Routine> {
 }
 
 /// The function of the registry that has this oid.
-pub(crate) fn built_in(oid: u32) -> Option<&'static registry::FunctionDef> {
+pub fn built_in(oid: u32) -> Option<&'static crate::tree::FunctionDef> {
     registry::functions(BY_OID.get(&oid)?.name).iter().find(|def| def.oid == oid)
-}
-
-pub(crate) fn register(r: &mut Registry) {
-    let types = r.strict("oidvectortypes(oidvector) text", |args, call| {
-        let name = |oid: &Datum| cast::output_text(oid, &SqlType::Regtype, call.ctx);
-        Ok(crate::args::array(args, 0)?
-            .items
-            .iter()
-            .map(name)
-            .collect::<crate::Result<Vec<_>>>()?
-            .join(", ")
-            .into())
-    });
-    (types.volatility, types.reads_session) = (Volatility::Stable, true);
 }
 
 impl ArgPattern {
@@ -123,16 +109,16 @@ pub fn name(ty: &SqlType, oid: u32) -> Option<String> {
 ///
 /// # Errors
 /// 42883; 42725 for an overloaded name without arguments; 22P02 or 42704 for invalid arguments.
-pub(crate) fn parse(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> Result<u32> {
+pub fn parse(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> Result<u32> {
     let (name, arguments) = match (ty, text.split_once('(')) {
         (SqlType::Regproc, _) => (text, None),
         (_, Some((name, rest))) => (name, Some(argument_types(rest, ctx)?)),
         (_, None) => return Err(ExprError::new("22P02", "expected a left parenthesis")),
     };
-    ctx.facts.authorize_lookup(name.trim_blanks())?;
-    let defined = ctx.facts.routines_named(name.trim_blanks());
+    ctx.facts.object_names().authorize_lookup(name.trim_blanks())?;
+    let defined = ctx.facts.object_names().routines_named(name.trim_blanks());
     let written = name.trim_blanks();
-    let name = cast::display_name(written);
+    let name = display_name(written);
     let name = name.strip_prefix("pg_catalog.").unwrap_or(&name);
     let fits = |own: &Vec<u32>| arguments.as_ref().is_none_or(|types| types == own);
     let rival = defined.iter().find(|(_, own)| fits(own));
@@ -140,7 +126,7 @@ pub(crate) fn parse(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> Result<u
     for own in BY_OID.values().filter(|own| own.name == name && fits(&own.arguments)) {
         match (rival, built_in(own.oid)) {
             (Some((routine, _)), Some(def))
-                if ctx.facts.hides_built_in(written, *routine, def)? => {}
+                if ctx.facts.object_names().hides_built_in(written, *routine, def.oid)? => {}
             _ => built_ins.push((own.oid, own.arguments.clone())),
         }
     }
@@ -175,6 +161,43 @@ pub(crate) fn argument_names(text: &str) -> Result<Vec<&str>> {
 
 pub(crate) fn argument_type(name: &str, ctx: &EvalContext<'_>) -> Result<u32> {
     ctx.charge(SqlType::SCALARS.len() * crate::work::STEP)?;
-    cast::type_oid(name, ctx)?
+    type_oid(name, ctx)?
         .ok_or_else(|| ExprError::new("42704", format!("type \"{name}\" does not exist")))
+}
+
+/// `"A".b` as the message shows it: `A.b`.
+pub(crate) fn display_name(name: &str) -> String {
+    let mut out = String::new();
+    let mut quoted = false;
+    for c in name.chars() {
+        match c {
+            '"' => quoted = !quoted,
+            c if quoted => out.push(c),
+            c => out.push(c.to_ascii_lowercase()),
+        }
+    }
+    out
+}
+
+pub(crate) fn type_oid(name: &str, ctx: &EvalContext<'_>) -> Result<Option<u32>> {
+    Ok(ctx.facts.object_names().type_oid(name)?.or_else(|| built_in_type_oid(name)))
+}
+
+fn built_in_type_oid(name: &str) -> Option<u32> {
+    let lower = name.trim_blanks().to_ascii_lowercase();
+    let plain = lower.strip_prefix("pg_catalog.").unwrap_or(&lower);
+    // A modifier is allowed and ignored: 'numeric(10,2)'::regtype.
+    let stripped = match (plain.find('('), plain.find(')')) {
+        (Some(open), Some(close)) if open < close => {
+            format!("{}{}", plain[..open].trim_end_blanks(), &plain[close + 1..])
+        }
+        _ => plain.to_owned(),
+    };
+    let unquoted =
+        if stripped == "\"char\"" { stripped.as_str() } else { stripped.trim_matches('"') };
+    // The types of extensions are found in their schemas alone.
+    SqlType::from_name(unquoted)
+        .filter(|ty| !ty.is_of_extension())
+        .map(|ty| ty.oid())
+        .or_else(|| pseudo_type_oid(unquoted))
 }

@@ -4,8 +4,8 @@
 //! key, so that executors go on comparing bytes.
 
 use crate::Ctype;
-use crate::registry::{BoundFunction, FuncRef, FunctionDef, Registry};
-use crate::tree::{Comparison, Expr, Position};
+use crate::registry::Registry;
+use crate::tree::{BoundFunction, Comparison, Expr, FuncRef, FunctionDef, Position};
 use datum::{ColumnType, TextOrder};
 use std::sync::{Arc, LazyLock};
 
@@ -33,6 +33,7 @@ impl Expr {
             ty,
             result_shape: None,
             routine: None,
+            steps: None,
             variadic_array: false,
             columns: Vec::new(),
         };

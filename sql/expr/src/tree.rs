@@ -1,11 +1,24 @@
 //! The expression tree that the planner builds (through the `Resolver`) and that executors evaluate.
 
-use crate::cast::BoundCast;
-use crate::registry::{BoundFunction, RecordShape, Volatility};
-use crate::value_set::ValueSet;
-use datum::{ColumnType, Datum, SqlType};
+pub(crate) mod bound_cast;
+mod constraints;
+mod function;
+mod operands;
+mod same;
+pub(crate) mod value_set;
+
+pub use bound_cast::BoundCast;
+pub use constraints::{DomainRules, TypeConstraints};
+pub use function::{
+    AggregateDef, AggregateSteps, ArgPattern, BoundFunction, FuncRef, FunctionDef, FunctionKind,
+    Invocation, Kernel, SetKernel, Volatility,
+};
+pub use same::is_identical;
+
+use datum::{ColumnType, Datum, RecordShape, SqlType};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use value_set::ValueSet;
 
 /// Equality is structural and ignores positions: `GROUP BY a + 1` finds `a + 1` in the select list.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -591,5 +604,21 @@ impl Expr {
                     | Self::Subquery { .. }
             )
         })
+    }
+}
+
+/// For an optional field that is not portable.
+mod absent {
+    use serde::{Deserialize, Deserializer, Serializer, ser};
+
+    pub fn serialize<S: Serializer, T>(value: &Option<T>, to: S) -> Result<S::Ok, S::Error> {
+        match value {
+            None => to.serialize_unit(),
+            Some(_) => Err(ser::Error::custom("routines and checks of domains are not portable")),
+        }
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>, T>(from: D) -> Result<Option<T>, D::Error> {
+        <()>::deserialize(from).map(|()| None)
     }
 }

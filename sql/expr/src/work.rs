@@ -7,13 +7,13 @@
 //!
 //! Functions, casts and aggregates run under a guard of [`metering`], which reserves [`ALLOWANCE`] times their arguments. A kernel
 //! that allocates more must pass a checkpoint first: `charge`, `check_bytes`, or one of `metering` itself.
-//! `tests/it/hostile_arguments` holds everything in the registry to both rules.
+//! `sql/functions/tests/it/hostile_arguments` holds everything in the registry to both rules.
 
 use crate::context::EvalContext;
-use crate::error::{ExprError, Result, check_length};
-use crate::registry::Invocation;
-use datum::{Datum, Jsonb, SqlType};
-use metering::{ALLOWANCE, UNITS_PER_CHECK};
+use crate::error::{ExprError, Result};
+use crate::limits::check_length;
+use datum::{Datum, Jsonb};
+use metering::UNITS_PER_CHECK;
 use std::cell::Cell;
 use std::cmp::Ordering;
 use std::panic::{self, AssertUnwindSafe};
@@ -26,57 +26,6 @@ const UNITS_LONG: usize = 256 << 10;
 thread_local! {
     /// Units since this thread's last check. Per thread, so that the row path shares no cache line for it.
     static UNCHECKED: Cell<usize> = const { Cell::new(0) };
-}
-
-/// Functions that get no allowance, because they reserve all that they allocate. So they work on a value that fills most of the memory.
-const FRUGAL: &[&str] = &[
-    "length",
-    "char_length",
-    "character_length",
-    "octet_length",
-    "cardinality",
-    "array_length",
-    "array_upper",
-    "npoints",
-    "md5",
-    "sha256",
-    "left",
-    "right",
-    "substr",
-    "repeat",
-    "strpos",
-    "starts_with",
-    "get_byte",
-];
-
-/// For lighter arguments the allowance is too small to matter.
-const FRUGAL_WEIGHT_MIN: usize = 2 << 10;
-
-impl Invocation<'_> {
-    /// The one way into a kernel.
-    #[inline]
-    pub(crate) fn run<T>(
-        &self,
-        kernel: fn(&[Datum], &Invocation<'_>) -> Result<T>,
-        args: &[Datum],
-    ) -> Result<T> {
-        let weight = weight_of(args);
-        if weight == 0 && is_number(self.result_type()) && !self.bound.def.returns_set() {
-            self.ctx.charge(STEP)?;
-            return kernel(args, self);
-        }
-        let allowance =
-            if weight >= FRUGAL_WEIGHT_MIN && self.is_frugal(args) { 0 } else { ALLOWANCE };
-        self.ctx.guarded(weight, allowance, || kernel(args, self))
-    }
-
-    fn is_frugal(&self, args: &[Datum]) -> bool {
-        let name = self.bound.def.name;
-        match args {
-            [Datum::Text(_), Datum::Text(_)] if matches!(name, "=" | "<>" | "||") => true,
-            _ => self.bound.routine.is_some() || FRUGAL.contains(&name),
-        }
-    }
 }
 
 impl EvalContext<'_> {
@@ -182,11 +131,6 @@ impl EvalContext<'_> {
             Err(panicked) => panic::resume_unwind(panicked),
         })
     }
-}
-
-fn is_number(ty: &SqlType) -> bool {
-    use SqlType::{Bool, Float4, Float8, Int2, Int4, Int8};
-    matches!(ty, Bool | Int2 | Int4 | Int8 | Float4 | Float8)
 }
 
 #[inline]

@@ -1,17 +1,16 @@
 //! Arguments of kernels, taken out of their datums. Resolution has made the types right; a wrong one is a bug of ours
 //! and says so.
 
-use crate::error::{ExprError, Result};
 use datum::{
     ArrayValue, BitString, Cube, Datum, Figure, Hstore, Inet, Interval, JsonPath, Jsonb, Lsn,
     Multirange, Numeric, Range, RangeSet, SqlType, TsQuery, TsVector,
 };
+use expr::{ExprError, Result};
 use metering::Metered;
 use std::sync::Arc;
 
 pub(crate) fn mismatch<T>(args: &[Datum]) -> Result<T> {
-    let types: Vec<String> = args.iter().map(|arg| arg.natural_type().name()).collect();
-    Err(ExprError::internal(format!("a kernel was called with ({})", types.join(", "))))
+    Err(ExprError::wrong_arguments(args))
 }
 
 macro_rules! take {

@@ -1,13 +1,13 @@
 //! `array_sort` and `array_reverse`, which reorder the first dimension of an array.
 
 use crate::args::array;
-use crate::error::{EvalResult, ExprError};
-use crate::registry::{Invocation, Registry};
 use datum::{ArrayValue, Datum};
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation};
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     r.strict("array_reverse(anyarray) anyarray", |args, _| {
         let source = array(args, 0)?;
         let mut parts = slices(source);
@@ -24,13 +24,13 @@ pub(super) fn register(r: &mut Registry) {
 }
 
 /// The items under each subscript of the first dimension.
-pub(super) fn slices(source: &ArrayValue) -> Vec<&[Datum]> {
+pub(crate) fn slices(source: &ArrayValue) -> Vec<&[Datum]> {
     let width: usize = source.dims.iter().skip(1).map(|dim| dim.length as usize).product();
     source.items.chunks(width.max(1)).collect()
 }
 
 /// An array of some [`slices`] of `source`, with its lower bounds.
-pub(super) fn rearranged(source: &ArrayValue, parts: &[&[Datum]]) -> Datum {
+pub(crate) fn rearranged(source: &ArrayValue, parts: &[&[Datum]]) -> Datum {
     let mut dims = if parts.is_empty() { Vec::new() } else { source.dims.clone() };
     if let Some(first) = dims.first_mut() {
         first.length = parts.len() as i32;

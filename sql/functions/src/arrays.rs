@@ -1,13 +1,14 @@
 //! Array functions; `||`, `array_append` and their kin are with the operators.
 
-use super::regex::check_parts;
 use crate::args::{array, int4, int4_or, text, texts};
-use crate::error::{EvalResult, ExprError, Result, check_bytes, check_items};
-use crate::registry::{Invocation, Registry, Volatility};
+use crate::strings::regex::check_parts;
 use datum::{ArrayDim, ArrayValue, Datum, SqlType};
+use expr::limits::{check_bytes, check_items};
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation, Result, Volatility};
 use std::sync::Arc;
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     register_shape(r);
     register_search(r);
     register_strings(r);
@@ -73,7 +74,7 @@ fn register_shape(r: &mut Registry) {
         }
         Ok(Datum::Array(Arc::new(ArrayValue { element: value.element.clone(), dims, items })))
     });
-    super::random::register_shuffle(r);
+    crate::random::register_shuffle(r);
 }
 
 fn fill(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
@@ -103,7 +104,7 @@ fn fill(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
         return Ok(Datum::Array(Arc::new(ArrayValue::empty(element))));
     }
     check_bytes(args[0].size_bytes().saturating_mul(count as usize))?;
-    call.ctx.charge(count as usize * crate::work::STEP)?;
+    call.ctx.charge(count as usize * expr::work::STEP)?;
     let items = vec![args[0].clone(); count as usize];
     Ok(Datum::Array(Arc::new(ArrayValue { element, dims, items })))
 }
@@ -198,7 +199,7 @@ fn register_strings(r: &mut Registry) {
                 }
                 match (item, null) {
                     (Datum::Null, null) => out.push_str(null.unwrap_or_default()),
-                    _ => crate::cast::write_output(item, &element, call.ctx, &mut out)?,
+                    _ => expr::cast::write_output(item, &element, call.ctx, &mut out)?,
                 }
                 check_bytes(out.len())?;
             }
@@ -214,7 +215,7 @@ fn register_strings(r: &mut Registry) {
 }
 
 /// The parts of `string_to_array`: by characters for a null separator, whole for an empty one.
-pub(super) fn string_parts(args: &[Datum]) -> Result<Option<Vec<Datum>>> {
+pub(crate) fn string_parts(args: &[Datum]) -> Result<Option<Vec<Datum>>> {
     if args[0].is_null() {
         return Ok(None);
     }

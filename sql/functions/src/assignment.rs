@@ -3,19 +3,19 @@
 //! <https://www.postgresql.org/docs/15/arrays.html#ARRAYS-MODIFYING>
 
 use crate::args::{array, boolean, int4};
-use crate::error::{EvalResult, ExprError, Result, check_bytes, check_items};
-use crate::evaluate::DIMENSIONS_MAX;
 use crate::operators::{own, path_of};
-use crate::registry::{Invocation, Registry};
 use datum::blanks::TrimBlanks;
 use datum::{ArrayDim, ArrayValue, Datum, Jsonb};
+use expr::limits::{DIMENSIONS_MAX, check_bytes, check_items};
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation, Result};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 /// Of an array that an assignment extends: what fits into the largest value.
-const ITEMS_MAX: usize = crate::error::VALUE_BYTES_MAX / size_of::<Datum>();
+const ITEMS_MAX: usize = expr::limits::VALUE_BYTES_MAX / size_of::<Datum>();
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     r.lenient("array_assign_element(anyarray, int4[], anyelement) anyarray", element);
     // The bounds are lower and upper in turn; the flags say which of them were written.
     r.lenient("array_assign_slice(anyarray, int4[], bool[], anyarray) anyarray", slice);

@@ -1,8 +1,8 @@
 //! `enum_first`, `enum_last` and `enum_range`. They read the argument's type, so NULL is as good as any value.
 
-use crate::error::{EvalResult, ExprError};
-use crate::registry::{Invocation, Registry, Volatility};
 use datum::Datum;
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation, Volatility};
 
 pub(crate) fn register(r: &mut Registry) {
     r.volatility(Volatility::Stable);

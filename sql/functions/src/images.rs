@@ -1,12 +1,12 @@
 //! The representations of values: the send functions, and `*=` and its kin, to which `1.0` and `1.00` differ.
 
 use crate::args::mismatch;
-use crate::error::{EvalResult, ExprError};
-use crate::registry::{Invocation, Registry};
 use datum::{Datum, binary, codec};
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation};
 use std::cmp::Ordering;
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     let short = ["bool", "int2", "int4", "int8", "oid", "float4", "float8"].map(|ty| (ty, "send"));
     let long = ["numeric", "uuid", "date", "time", "timestamp", "timestamptz", "interval"]
         .map(|ty| (ty, "_send"));

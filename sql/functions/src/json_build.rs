@@ -1,11 +1,9 @@
 //! SQL values as JSON: to_json, row_to_json, json_build_*, json_agg and their jsonb twins.
 
-use crate::cast;
-use crate::context::EvalContext;
-use crate::error::{ExprError, Result, VALUE_BYTES_MAX, check_bytes};
-use crate::functions::hstore;
-use crate::registry::field_name;
 use datum::{Datum, Jsonb, SqlType};
+use expr::cast::{self, hstore};
+use expr::limits::{check_bytes, push_json_string};
+use expr::{EvalContext, ExprError, Result, field_name};
 
 /// `to_json(value)`, appended.
 pub(crate) fn write_json(
@@ -26,7 +24,7 @@ pub(crate) fn write_separated(
     out: &mut String,
 ) -> Result<()> {
     check_bytes(out.len())?;
-    ctx.charge(crate::work::STEP)?;
+    ctx.charge(expr::work::STEP)?;
     match value {
         Datum::Null => out.push_str("null"),
         Datum::Bool(v) => out.push_str(if *v { "true" } else { "false" }),
@@ -37,7 +35,7 @@ pub(crate) fn write_separated(
         Datum::Float4(_) | Datum::Float8(_) | Datum::Numeric(_) => {
             let text = cast::output_text(value, ty, ctx)?;
             if text.contains(['N', 'y']) {
-                push_string(&text, out)?;
+                push_json_string(&text, out)?;
             } else {
                 out.push_str(&text);
             }
@@ -60,30 +58,16 @@ pub(crate) fn write_separated(
                 if index > 0 {
                     out.push_str(separator);
                 }
-                push_string(&field_name(record.names.as_deref(), index), out)?;
+                push_json_string(&field_name(record.names.as_deref(), index), out)?;
                 out.push(':');
                 let ty = record.types.get(index).cloned().unwrap_or_else(|| field.natural_type());
                 write_json(field, &ty, ctx, out)?;
             }
             out.push('}');
         }
-        Datum::Text(text) => push_string(text, out)?,
-        other => push_string(&json_text_of(other, ty, ctx)?, out)?,
+        Datum::Text(text) => push_json_string(text, out)?,
+        other => push_json_string(&json_text_of(other, ty, ctx)?, out)?,
     }
-    Ok(())
-}
-
-/// A text as a JSON string, appended.
-///
-/// # Errors
-/// 54000 if the whole would be too large: a control character becomes six.
-pub(crate) fn push_string(text: &str, out: &mut String) -> Result<()> {
-    let escaped = |byte: &u8| *byte < b' ' || matches!(byte, b'"' | b'\\');
-    let bytes = out.len() + text.len();
-    if bytes > VALUE_BYTES_MAX / 6 {
-        check_bytes(bytes + 5 * text.bytes().filter(escaped).count())?;
-    }
-    datum::json::escape(text, out);
     Ok(())
 }
 

@@ -1,7 +1,8 @@
 //! Valid JSON in the user's spelling, cut without parsing it into a tree: `json` keeps blanks, order and duplicates.
 
-use crate::error::{ExprError, Result, too_large};
 use datum::blanks::TrimBlanks;
+use expr::limits::too_large;
+use expr::{ExprError, Result};
 use std::sync::Arc;
 
 /// Most elements or members of one value, as for jsonb in PostgreSQL.

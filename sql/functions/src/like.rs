@@ -1,8 +1,7 @@
 //! LIKE: `%` any run, `_` one character, backslash makes the next character itself. Another ESCAPE is rewritten
 //! to backslashes first (`like_escape`), as PostgreSQL does.
 
-use crate::context::EvalContext;
-use crate::error::{ExprError, Result};
+use expr::{EvalContext, ExprError, Result};
 use std::borrow::Cow;
 
 pub(crate) fn matches(subject: &str, pattern: &str, ctx: &EvalContext<'_>) -> Result<bool> {

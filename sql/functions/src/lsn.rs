@@ -1,9 +1,9 @@
 //! Operators, functions and aggregates of `pg_lsn`.
 
 use crate::args::{lsn, numeric};
-use crate::error::{EvalResult, ExprError};
-use crate::registry::Registry;
 use datum::{Datum, Lsn, Numeric};
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError};
 
 pub(crate) fn register(r: &mut Registry) {
     crate::operators::compare::register_type(r, "pg_lsn");
@@ -25,7 +25,7 @@ pub(crate) fn register(r: &mut Registry) {
 }
 
 /// `left - right`, as a numeric.
-pub(super) fn distance(left: Lsn, right: Lsn) -> Datum {
+pub(crate) fn distance(left: Lsn, right: Lsn) -> Datum {
     Numeric::from(i128::from(left.0) - i128::from(right.0)).into()
 }
 

@@ -1,12 +1,12 @@
 //! Constructors, operators and functions of the multirange types. Those that ranges have too are in `ranges.rs`.
 
-use super::ranges;
 use crate::args::{mismatch, multirange, range_set};
-use crate::error::{EvalResult, ExprError};
-use crate::registry::{Invocation, Registry};
+use crate::ranges;
 use datum::{Cut, Datum, Multirange, Range, RangeSet, SqlType};
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation};
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     for ty in SqlType::SCALARS {
         let SqlType::Multirange(range) = &ty else { continue };
         let (name, part) = (ty.catalog_name(), SqlType::Range(range.clone()).catalog_name());

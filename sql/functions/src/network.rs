@@ -1,11 +1,11 @@
 //! Operators and functions of `inet`, `cidr`, `macaddr` and `macaddr8`.
 
 use crate::args::{inet, int4, int8, macaddr, macaddr8};
-use crate::error::{EvalResult, ExprError, Result};
-use crate::registry::{Invocation, Registry};
 use datum::{Datum, Inet, SqlType};
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation, Result};
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     register_containment(r);
     register_arithmetic(r);
     register_parts(r);
@@ -128,8 +128,8 @@ fn register_macaddr(r: &mut Registry) {
     });
 }
 
-pub(super) fn register_macaddr8(r: &mut Registry) {
-    fn combine(args: &[Datum], operation: fn(u8, u8) -> u8) -> crate::error::EvalResult {
+pub(crate) fn register_macaddr8(r: &mut Registry) {
+    fn combine(args: &[Datum], operation: fn(u8, u8) -> u8) -> expr::EvalResult {
         let (a, b) = (macaddr8(args, 0)?, macaddr8(args, 1)?);
         Ok(Datum::Macaddr8(std::array::from_fn(|at| operation(a[at], b[at]))))
     }
@@ -147,14 +147,4 @@ pub(super) fn register_macaddr8(r: &mut Registry) {
         address[0] |= 0x02;
         Ok(Datum::Macaddr8(address))
     });
-}
-
-/// The cast from `macaddr8`.
-pub(crate) fn narrowed(address: [u8; 8]) -> crate::error::EvalResult {
-    match address {
-        [a, b, c, 0xff, 0xfe, d, e, f] => Ok(Datum::Macaddr([a, b, c, d, e, f])),
-        _ => {
-            Err(crate::ExprError::new("22003", "macaddr8 data out of range to convert to macaddr"))
-        }
-    }
 }

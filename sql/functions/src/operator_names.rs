@@ -1,9 +1,9 @@
 //! The functions behind the operators of numbers, text, jsonb and ranges. Applications call them where a driver
 //! takes `?` for a parameter, where an ORM can call functions but not operators, and in CREATE AGGREGATE.
 
-use crate::registry::Registry;
+use expr::registry::Registry;
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     for (signature, symbol) in [
         ("textcat(text, text) text", "||"),
         ("jsonb_contains(jsonb, jsonb) bool", "@>"),
@@ -44,7 +44,7 @@ pub(super) fn register(r: &mut Registry) {
 }
 
 /// The functions behind the operators of multiranges, the remaining ones of ranges, and comparisons.
-pub(super) fn register_late(r: &mut Registry) {
+pub(crate) fn register_late(r: &mut Registry) {
     let mut define = |name: String, left: &str, symbol: &str, right: &str, result: &str| {
         let ty =
             |noun: &str| if noun == "elem" { "anyelement".into() } else { format!("any{noun}") };

@@ -3,15 +3,15 @@
 //! Columns of `regproc` and `regoper` store these OIDs, so they cannot depend on the order of registration. `pins.txt` lists them
 //! under the format that added them. A definition without a line stops the program with the line to add.
 
-use super::FunctionDef;
 use datum::Since;
+use expr::FunctionDef;
 use std::collections::{HashMap, HashSet};
 
 const PINS: &str = include_str!("pins.txt");
 
 /// # Panics
 /// Unless the definitions and the lines match one to one.
-pub(super) fn apply<'d>(definitions: impl Iterator<Item = &'d mut FunctionDef>) {
+pub(crate) fn apply<'d>(definitions: impl Iterator<Item = &'d mut FunctionDef>) {
     let mut pins = read();
     let mut last = pins.values().map(|(oid, _)| *oid).max().unwrap_or_default();
     let mut missing = Vec::new();
@@ -24,11 +24,7 @@ pub(super) fn apply<'d>(definitions: impl Iterator<Item = &'d mut FunctionDef>) 
             missing.push(format!("{last} {key}"));
         }
     }
-    assert!(
-        missing.is_empty(),
-        "append to sql/expr/src/registry/pins.txt:\n{}",
-        missing.join("\n")
-    );
+    assert!(missing.is_empty(), "append to sql/functions/src/pins.txt:\n{}", missing.join("\n"));
     assert!(pins.is_empty(), "stored values may name these, so they must stay: {pins:?}");
 }
 

@@ -2,19 +2,18 @@
 //!
 //! After `setseed` they repeat, but not with the values that PostgreSQL gives.
 
-use super::array_order::{rearranged, slices};
-use super::sets::check_rows;
 use crate::args::{array, float8, int4, mismatch, numeric};
-use crate::cast::integer;
-use crate::context::EvalContext;
-use crate::error::{EvalResult, ExprError, Result};
-use crate::registry::{Invocation, Registry, Volatility};
-use crate::work::STEP;
+use crate::array_order::{rearranged, slices};
+use crate::rows::check_rows;
 use datum::{ArrayValue, Datum, Numeric};
+use expr::cast::integer;
+use expr::registry::Registry;
+use expr::work::STEP;
+use expr::{EvalContext, EvalResult, ExprError, Invocation, Result, Volatility};
 use num_bigint::{BigInt, Sign};
 use std::f64::consts::TAU;
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     r.volatility(Volatility::Volatile);
     r.strict("random(min int4, max int4) int4", integer_between);
     r.strict("random(min int8, max int8) int8", integer_between);
@@ -49,7 +48,7 @@ pub(super) fn register(r: &mut Registry) {
 }
 
 /// Apart from the others, because it is older and must keep its OID.
-pub(super) fn register_shuffle(r: &mut Registry) {
+pub(crate) fn register_shuffle(r: &mut Registry) {
     r.volatility(Volatility::Volatile);
     r.strict("array_shuffle(anyarray) anyarray", |args, call| {
         let source = array(args, 0)?;
@@ -59,7 +58,7 @@ pub(super) fn register_shuffle(r: &mut Registry) {
 }
 
 /// In [0, 1).
-pub(super) fn fraction(ctx: &EvalContext<'_>) -> f64 {
+pub(crate) fn fraction(ctx: &EvalContext<'_>) -> f64 {
     (bits(ctx) >> 11) as f64 / (1u64 << 53) as f64
 }
 

@@ -1,14 +1,14 @@
 //! Constructors, operators and functions of the range types.
 
 use crate::args::{mismatch, range, range_set};
-use crate::error::{EvalResult, ExprError};
-use crate::registry::{Invocation, Kernel, Registry};
 use datum::{Cut, Datum, Range, RangeSet, SqlType};
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation, Kernel};
 
 /// The lower and the upper bound of a range that is not empty.
-pub(super) type Cuts<'a> = (&'a Cut, &'a Cut);
+pub(crate) type Cuts<'a> = (&'a Cut, &'a Cut);
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     for ty in SqlType::SCALARS {
         let SqlType::Range(range) = &ty else { continue };
         let (name, bound) = (ty.catalog_name(), range.element().catalog_name());
@@ -37,7 +37,7 @@ fn construct(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
 }
 
 /// `ty` is `anyrange` or `anymultirange`.
-pub(super) fn register_bounds(r: &mut Registry, ty: &str) {
+pub(crate) fn register_bounds(r: &mut Registry, ty: &str) {
     fn test(args: &[Datum], holds: fn(Cuts<'_>) -> bool) -> EvalResult {
         Ok(range_set(args, 0)?.hull().is_some_and(holds).into())
     }
@@ -60,7 +60,7 @@ pub(super) fn register_bounds(r: &mut Registry, ty: &str) {
 }
 
 /// `left` and `right` are `anyrange` or `anymultirange`.
-pub(super) fn register_tests(r: &mut Registry, left: &str, right: &str) {
+pub(crate) fn register_tests(r: &mut Registry, left: &str, right: &str) {
     /// False if either is empty.
     fn test(args: &[Datum], holds: fn(Cuts<'_>, Cuts<'_>) -> bool) -> EvalResult {
         let both = range_set(args, 0)?.hull().zip(range_set(args, 1)?.hull());

@@ -1,152 +1,112 @@
-//! Kernels behind names, by noun.
+//! The order in which the modules register their overloads.
+//!
+//! The overloads of one name keep this order, and a module starts with the volatility that the previous one left. So append new
+//! modules at the end.
 
-mod array_order;
-mod arrays;
-mod assignment;
-pub(crate) mod bit_strings;
-mod built_in_routines;
-mod bytes;
-pub(crate) mod catalog;
-mod citext;
-mod crypt;
-mod crypto;
-mod cube;
-mod degrees;
-mod des_crypt;
-mod double_metaphone;
-mod encodings;
-mod format;
-mod fuzzy;
-pub(crate) mod geometry;
-pub(crate) mod hstore;
-mod images;
-mod intarray;
-mod json;
-mod json_records;
-mod jsonb_edit;
-mod jsonpath;
-pub(crate) mod lsn;
-mod ltree;
-mod math;
-pub(crate) mod money;
-mod monitoring;
-pub(crate) mod multiranges;
-pub(crate) mod network;
-mod operator_names;
-mod pgcrypto;
-mod privileges;
-mod random;
-pub(crate) mod ranges;
-mod regex;
-pub(crate) mod replication;
-pub mod search;
-mod sequences;
-mod session;
-pub(crate) mod sets;
-mod sha_crypt;
-mod template;
-mod text;
-mod times;
-mod to_char;
-mod to_number;
-pub(crate) mod to_timestamp;
-pub mod trigram;
-mod unaccent;
-mod unicode;
-mod uuids;
-pub(crate) mod vectors;
-mod xml;
-mod xml_build;
+use crate::{
+    aggregates, array_order, arrays, assignment, crypto, enums, extensions, formatting, geometry,
+    images, json, lsn, multiranges, network, numbers, operator_names, operators, pins, random,
+    ranges, search, sets, strings, system, times, uuids, window, xml,
+};
+use expr::Volatility;
+use expr::registry::Registry;
 
-pub(crate) use json_records::jsonb_as;
+pub(crate) fn registry() -> Registry {
+    let mut registry = Registry::default();
+    let r = &mut registry;
+    operators::register(r);
+    register(r);
+    aggregates::register(r);
+    window::register(r);
+    enums::register(r);
+    system::catalog::register_oidvectortypes(r);
+    r.volatility(Volatility::Immutable);
+    operators::compare::register_late(r);
+    register_late(r);
+    aggregates::register_late(r);
+    r.volatility(Volatility::Immutable);
+    lsn::register(r);
+    system::catalog::register_regoper(r);
+    system::replication::register(r);
+    r.volatility(Volatility::Immutable);
+    extensions::vectors::register(r);
+    aggregates::vectors::register(r);
+    pins::apply(r.definitions_mut());
+    registry
+}
 
-use crate::context::EvalContext;
-use crate::error::{ExprError, Result};
-use crate::registry::{FunctionDef, Registry, Volatility};
-
-pub(crate) fn register(r: &mut Registry) {
-    math::register(r);
-    text::register(r);
-    format::register(r);
-    regex::register(r);
-    bytes::register(r);
-    encodings::register(r);
-    unicode::register(r);
+fn register(r: &mut Registry) {
+    numbers::math::register(r);
+    strings::text::register(r);
+    strings::format::register(r);
+    strings::regex::register(r);
+    strings::bytes::register(r);
+    strings::encodings::register(r);
+    strings::unicode::register(r);
     crypto::register(r);
-    crypt::register(r);
+    crypto::crypt::register(r);
     assignment::register(r);
     times::register(r);
-    to_char::register(r);
-    to_number::register(r);
-    to_timestamp::register(r);
+    formatting::to_char::register(r);
+    formatting::to_number::register(r);
+    formatting::to_timestamp::register(r);
     arrays::register(r);
     json::register(r);
-    jsonb_edit::register(r);
+    json::edit::register(r);
     sets::register(r);
-    json_records::register(r);
-    jsonpath::register(r);
+    json::records::register(r);
+    json::paths::register(r);
     network::register(r);
-    bit_strings::register(r);
-    money::register(r);
+    strings::bit_strings::register(r);
+    numbers::money::register(r);
     ranges::register(r);
-    citext::register(r);
+    extensions::citext::register(r);
     search::register(r);
-    trigram::register(r);
-    hstore::register(r);
-    unaccent::register(r);
+    extensions::trigram::register(r);
+    extensions::hstore::register(r);
+    extensions::unaccent::register(r);
     operator_names::register(r);
     r.reads_session = true;
-    session::register(r);
-    sequences::register(r);
-    catalog::register(r);
-    monitoring::register(r);
-    privileges::register(r);
+    system::session::register(r);
+    system::sequences::register(r);
+    system::catalog::register(r);
+    system::monitoring::register(r);
+    system::privileges::register(r);
     r.reads_session = false;
 }
 
 /// Those that came with format 8.
-pub(crate) fn register_late(r: &mut Registry) {
+fn register_late(r: &mut Registry) {
     multiranges::register(r);
     // `ctid`, from the values of a row's key.
     r.strict("tid_of_key(any...) tid", |args, _| Ok(datum::tid::of_key(args)));
     geometry::register(r);
     network::register_macaddr8(r);
     xml::register(r);
-    ltree::register(r);
-    cube::register(r);
-    intarray::register(r);
-    fuzzy::register(r);
-    catalog::register_measures(r);
-    privileges::register_parameters(r);
-    session::register_system_user(r);
+    extensions::ltree::register(r);
+    extensions::cube::register(r);
+    extensions::intarray::register(r);
+    extensions::fuzzy::register(r);
+    system::catalog::register_measures(r);
+    system::privileges::register_parameters(r);
+    system::session::register_system_user(r);
     r.volatility(Volatility::Immutable);
-    math::register_late(r);
+    numbers::math::register_late(r);
     random::register(r);
     uuids::register(r);
     array_order::register(r);
-    bytes::register_late(r);
-    unicode::register_late(r);
+    strings::bytes::register_late(r);
+    strings::unicode::register_late(r);
     times::register_late(r);
     sets::register_late(r);
     json::register_late(r);
-    json_records::register_late(r);
+    json::records::register_late(r);
     operator_names::register_late(r);
-    xml_build::register(r);
-    pgcrypto::register(r);
-    double_metaphone::register(r);
-    built_in_routines::register(r);
+    xml::build::register(r);
+    crypto::pgcrypto::register(r);
+    extensions::double_metaphone::register(r);
+    system::built_in_routines::register(r);
     r.volatility(Volatility::Immutable);
     images::register(r);
-    crate::operators::times::register_late(r);
-}
-
-/// Marks an overload whose kernel calls [`setting`].
-fn reads_setting(def: &mut FunctionDef) {
-    (def.volatility, def.reads_session) = (Volatility::Stable, true);
-}
-
-fn setting(name: &str, ctx: &EvalContext<'_>) -> Result<String> {
-    ctx.facts
-        .setting(name)?
-        .ok_or_else(|| ExprError::unsupported(format!("reading {name} outside a session")))
+    operators::times::register_late(r);
 }

@@ -1,20 +1,16 @@
 //! Functions that yield rows: generate_series, generate_subscripts, unnest, string_to_table.
 
-use super::arrays::string_parts;
-use crate::args::{array, int4, interval, mismatch, numeric, text, timestamp, timestamptz};
-use crate::error::{ExprError, Result, check_bytes};
-use crate::registry::{Invocation, Registry, Volatility};
-use crate::work::STEP;
-use datum::{Datum, Interval, Numeric, SqlType, TimeZone};
-use datum::{datetime, keywords};
-use metering::Metered;
+use crate::args::{array, int4, interval, numeric, text, timestamp, timestamptz};
+use crate::arrays::string_parts;
+use crate::rows::{ROWS_MAX, Rows, check_rows, one_column, too_many};
+use datum::{Datum, Interval, Numeric, TimeZone, datetime, keywords};
+use expr::limits::check_bytes;
+use expr::registry::Registry;
+use expr::series::zero_step;
+use expr::work::STEP;
+use expr::{ExprError, Integers, Invocation, Result, Volatility};
 
-type Rows = Result<Vec<Vec<Datum>>>;
-
-/// Most rows of one call, since they are made at once.
-const ROWS_MAX: usize = 10_000_000;
-
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     for signature in [
         "generate_series(int4, int4) int4",
         "generate_series(int4, int4, int4) int4",
@@ -89,7 +85,7 @@ pub(super) fn register(r: &mut Registry) {
     );
 }
 
-pub(super) fn register_late(r: &mut Registry) {
+pub(crate) fn register_late(r: &mut Registry) {
     r.set("generate_series(timestamptz, timestamptz, interval, text) timestamptz", |args, call| {
         let (step, zone) =
             (interval(args, 2)?, TimeZone::parse_abbreviation_first(text(args, 3)?)?);
@@ -117,30 +113,6 @@ fn keyword_row(word: &str) -> Vec<Datum> {
     ]
 }
 
-fn zero_step() -> ExprError {
-    ExprError::invalid_parameter("step size cannot equal zero")
-}
-
-/// Rows of one value.
-pub(super) fn one_column(items: impl ExactSizeIterator<Item = Datum>) -> Rows {
-    check_rows(items.len())?;
-    Ok(items.map(|item| vec![item]).metered().collect())
-}
-
-/// # Errors
-/// 54000 beyond [`ROWS_MAX`].
-pub(crate) fn check_rows(count: usize) -> Result<()> {
-    if count > ROWS_MAX {
-        return Err(too_many());
-    }
-    metering::reserve(count * size_of::<(Vec<Datum>, Datum)>());
-    Ok(())
-}
-
-fn too_many() -> ExprError {
-    ExprError::new("54000", format!("a set of more than {ROWS_MAX} rows"))
-}
-
 fn integers(args: &[Datum], call: &Invocation<'_>) -> Rows {
     let mut rows = Vec::new();
     for value in Integers::new(args, call.result_type())? {
@@ -151,50 +123,6 @@ fn integers(args: &[Datum], call: &Invocation<'_>) -> Rows {
         }
     }
     Ok(rows)
-}
-
-/// The numbers of an integer `generate_series`, one at a time.
-#[derive(Clone, Debug)]
-pub struct Integers {
-    next: Option<i64>,
-    stop: i64,
-    step: i64,
-    ty: SqlType,
-}
-
-impl Integers {
-    /// `args` as the function has them, none NULL; `ty`: its result type.
-    ///
-    /// # Errors
-    /// 22023 if the step is zero.
-    pub fn new(args: &[Datum], ty: &SqlType) -> Result<Self> {
-        let step = match args.get(2) {
-            Some(step) => step.as_i64(),
-            None => Some(1),
-        };
-        let (Some(start), Some(stop), Some(step)) = (args[0].as_i64(), args[1].as_i64(), step)
-        else {
-            return mismatch(args);
-        };
-        if step == 0 {
-            return Err(zero_step());
-        }
-        Ok(Self { next: Some(start), stop, step, ty: ty.clone() })
-    }
-}
-
-impl Iterator for Integers {
-    type Item = Result<Datum>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        let at = self.next?;
-        if if self.step > 0 { at > self.stop } else { at < self.stop } {
-            self.next = None;
-            return None;
-        }
-        self.next = at.checked_add(self.step);
-        Some(crate::cast::integer(at, &self.ty))
-    }
 }
 
 fn numerics(args: &[Datum], call: &Invocation<'_>) -> Rows {

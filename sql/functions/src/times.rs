@@ -1,15 +1,15 @@
 //! Functions on dates, times, timestamps and intervals, and the clock.
 
 use crate::args::{date, float8, int4, interval, mismatch, text, time, timestamp, timestamptz};
-use crate::cast::{is_infinite, local_to_utc, utc_to_local};
-use crate::error::{EvalResult, ExprError, Result};
-use crate::registry::{Invocation, Registry, Volatility};
 use datum::datetime::{
     self, MICROS_PER_DAY, MICROS_PER_HOUR, MICROS_PER_MINUTE, MICROS_PER_SECOND,
 };
 use datum::{Datum, Interval, Numeric, SqlType, TimeZone};
+use expr::cast::{is_infinite, local_to_utc, utc_to_local};
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation, Result, Volatility};
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     register_fields(r);
     register_zones(r);
     register_makers(r);
@@ -18,7 +18,7 @@ pub(super) fn register(r: &mut Registry) {
     r.volatility(Volatility::Immutable);
 }
 
-pub(super) fn register_late(r: &mut Registry) {
+pub(crate) fn register_late(r: &mut Registry) {
     fn shift(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
         let zone = match args.get(2) {
             Some(_) => TimeZone::parse_abbreviation_first(text(args, 2)?)?,

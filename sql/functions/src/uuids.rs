@@ -4,11 +4,11 @@
 //! version 7   48 bits: milliseconds since 1970 | 7 | 12 bits: fraction of a millisecond | 2 | 62 random bits
 //! ```
 
-use super::crypto::TICKS_BEFORE_1970;
 use crate::args::{interval, mismatch};
-use crate::error::{EvalResult, ExprError, Result};
-use crate::registry::{Invocation, Registry, Volatility};
+use crate::crypto::TICKS_BEFORE_1970;
 use datum::{Datum, datetime};
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation, Result, Volatility};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::SystemTime;
 use uuid::Uuid;
@@ -16,7 +16,7 @@ use uuid::Uuid;
 /// The unit of time of version 7 is one such step.
 const STEPS_PER_MILLISECOND: i128 = 1 << 12;
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     r.strict("uuid_extract_version(uuid) int2", |args, _| {
         Ok(standard(args)?.map(|bits| version(bits) as i16).into())
     });

@@ -1,9 +1,9 @@
 //! Casts between anonymous records and composite types, and between definitions of one type.
 
-use crate::cast::BoundCast;
+use super::CoercionContext;
 use crate::context::EvalContext;
 use crate::error::{EvalResult, ExprError, Result};
-use crate::resolve::CoercionContext;
+use crate::tree::BoundCast;
 use datum::{ArrayValue, ColumnType, Datum, RecordValue, SqlType};
 use std::sync::Arc;
 

@@ -1,9 +1,8 @@
 //! Choosing between overloads: the steps of PostgreSQL's sections 10.2 and 10.3, in their order.
 
-use super::polymorphic;
-use super::{CoercionContext, ImplicitCast};
-use crate::cast;
-use crate::registry::{ArgPattern, FunctionDef};
+use super::{ImplicitCast, polymorphic};
+use crate::cast::{self, CoercionContext};
+use crate::tree::{ArgPattern, FunctionDef};
 use datum::{Category, SqlType};
 
 /// An overload with its declared arguments stretched to the number of actual ones.

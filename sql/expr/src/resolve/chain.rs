@@ -2,9 +2,8 @@
 //! `a IN (1, 2, ...)`, and `a <> 1 AND a <> 2 AND ...` is `a NOT IN (1, 2, ...)`. Keys and hash sets answer those.
 
 use super::Resolver;
-use crate::registry::BoundFunction;
-use crate::tree::{Comparison, Expr};
-use crate::value_set::{ITEMS_MIN, ValueSet};
+use crate::tree::value_set::{ITEMS_MIN, ValueSet};
+use crate::tree::{BoundFunction, Comparison, Expr};
 use datum::SqlType;
 use std::sync::Arc;
 

@@ -1,9 +1,9 @@
 //! Conversions: parsing literals, inferring parameters, inserting casts.
 
-use super::{CoercionContext, Resolver};
-use crate::cast::{self, BoundCast};
+use super::Resolver;
+use crate::cast::{self, CoercionContext};
 use crate::error::{ExprError, Result};
-use crate::tree::{Expr, Position};
+use crate::tree::{BoundCast, Expr, Position};
 use datum::blanks::TrimBlanks;
 use datum::defined::Composite;
 use datum::{ColumnType, Datum, SqlType};

@@ -1,7 +1,8 @@
 //! The type of UNION, CASE, COALESCE, VALUES, ARRAY and IN: PostgreSQL's section 10.5.
 
+use super::Resolver;
 use super::candidate::can_coerce;
-use super::{CoercionContext, Resolver};
+use crate::cast::CoercionContext;
 use crate::error::{ExprError, Result};
 use crate::tree::Expr;
 use datum::{ColumnType, SqlType};

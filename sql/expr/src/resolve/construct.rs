@@ -1,11 +1,13 @@
 //! The constructs of the grammar that are neither operators nor functions: each brings its parts to the types
 //! that it needs, with PostgreSQL's errors.
 
-use super::{CoercionContext, Resolver};
+use super::Resolver;
+use crate::cast::CoercionContext;
 use crate::error::{ExprError, Result};
-use crate::registry::{BoundFunction, RecordShape};
-use crate::tree::{BoolTest, Comparison, Expr, Position, RowPair, Subscript};
-use crate::value_set::ValueSet;
+use crate::tree::value_set::ValueSet;
+use crate::tree::{
+    BoolTest, BoundFunction, Comparison, Expr, Position, RecordShape, RowPair, Subscript,
+};
 use datum::FigureType::{self, Line, Lseg, Point};
 use datum::{ColumnType, SqlType};
 use std::sync::Arc;

@@ -1,9 +1,10 @@
 //! The constructors of range and multirange types that the catalog defines. Such a function has the name of its type.
 
-use super::{CoercionContext, Resolver};
+use super::Resolver;
+use crate::cast::CoercionContext;
 use crate::error::Result;
-use crate::registry::{self, BoundFunction, FuncRef};
-use crate::tree::{Expr, Position};
+use crate::registry;
+use crate::tree::{BoundFunction, Expr, FuncRef, Position};
 use datum::{ColumnType, RangeType, SqlType};
 use std::sync::Arc;
 
@@ -41,6 +42,7 @@ impl Resolver<'_> {
             variadic_array: is_variadic,
             columns: Vec::new(),
             routine: None,
+            steps: None,
         });
         Ok(Some(Expr::Call { func, args, position: Position(position) }))
     }

@@ -7,8 +7,8 @@ use super::overload::{Overload, place};
 use super::rivals::{BuiltIns, Rivals};
 use super::{CallOptions, Resolver, function};
 use crate::error::{ExprError, Result};
-use crate::registry::{self, ArgPattern, FunctionDef};
-use crate::tree::Expr;
+use crate::registry;
+use crate::tree::{ArgPattern, Expr, FunctionDef};
 use datum::SqlType;
 
 /// The OIDs of the source and the target type of an implicit cast.
@@ -34,7 +34,7 @@ impl Resolver<'_> {
     ) -> Result<Option<ChosenOperator>> {
         let mut rivals = Rivals::operators(symbol, types, built_ins, casts);
         for def in registry::operators(symbol) {
-            if crate::functions::hstore::is_candidate(def, types) {
+            if super::hstore::is_candidate(def, types) {
                 rivals.add_built_in(
                     def,
                     def.args.clone(),

@@ -3,13 +3,13 @@
 use super::candidate::{Candidate, Choice, choose_built_in};
 use super::operator::undetermined;
 use super::{
-    AggregateCall, CallOptions, CoercionContext, ResolvedCall, Resolver, SetCall, WindowCall,
-    polymorphic, type_names,
+    AggregateCall, CallOptions, ResolvedCall, Resolver, SetCall, WindowCall, polymorphic,
+    type_names,
 };
-use crate::cast;
+use crate::cast::{self, CoercionContext};
 use crate::error::{ExprError, Result};
-use crate::registry::{self, ArgPattern, BoundFunction, FuncRef, FunctionDef, FunctionKind};
-use crate::tree::{Expr, Position};
+use crate::registry;
+use crate::tree::{ArgPattern, BoundFunction, Expr, FuncRef, FunctionDef, FunctionKind, Position};
 use datum::{ColumnType, SqlType};
 use std::sync::Arc;
 
@@ -133,6 +133,7 @@ impl Resolver<'_> {
         };
         let bound = Arc::new(BoundFunction {
             routine: None,
+            steps: None,
             def: FuncRef(def),
             arg_types,
             result_shape: shape.filter(|_| ty == SqlType::Record),

@@ -19,6 +19,7 @@ mod construct;
 mod constructors;
 mod defined;
 mod function;
+mod hstore;
 mod operator;
 mod overload;
 mod polymorphic;
@@ -30,24 +31,12 @@ pub use rivals::BuiltIns;
 
 use crate::context::EvalContext;
 use crate::error::{ExprError, Result};
-use crate::registry::BoundFunction;
-use crate::tree::{Expr, Position};
+use crate::tree::{BoundFunction, Expr, Position};
 use datum::{Category, ColumnType, Datum, SqlType, TypeContext};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
-
-/// How much a conversion was asked for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum CoercionContext {
-    /// Arguments of operators and functions.
-    Implicit,
-    /// Storing into a column.
-    Assignment,
-    /// CAST and `::`.
-    Explicit,
-}
 
 /// The types of quoted literals, by their position.
 pub type LiteralTypes = std::collections::HashMap<u32, ColumnType>;

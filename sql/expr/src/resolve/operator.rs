@@ -3,8 +3,8 @@
 use super::candidate::{Candidate, Choice, choose_built_in, is_exact};
 use super::{Resolver, polymorphic};
 use crate::error::{ExprError, Result};
-use crate::registry::{self, BoundFunction, FuncRef};
-use crate::tree::{Expr, Position};
+use crate::registry;
+use crate::tree::{BoundFunction, Expr, FuncRef, Position};
 use datum::{ColumnType, SqlType};
 use std::sync::Arc;
 
@@ -48,7 +48,7 @@ impl Resolver<'_> {
             .map_or(all, std::slice::from_ref)
             .iter()
             .filter(|def| def.args.len() == types.len())
-            .filter(|def| crate::functions::hstore::is_candidate(def, types))
+            .filter(|def| super::hstore::is_candidate(def, types))
             // A late operator must not make `$1 ?| $2` ambiguous.
             .filter(|def| !def.since.is_late() || types.iter().any(|ty| *ty != SqlType::Unknown))
             .map(|def| Candidate { def, is_variadic: def.variadic, args: def.args.clone() })
@@ -96,6 +96,7 @@ impl Resolver<'_> {
         let ty = concrete(&candidate.def.returns, &SqlType::Unknown)?;
         Ok(Arc::new(BoundFunction {
             routine: None,
+            steps: None,
             def: FuncRef(candidate.def),
             arg_types,
             ctype: crate::Ctype::default(),

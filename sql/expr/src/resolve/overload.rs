@@ -6,8 +6,7 @@ use super::operator::undetermined;
 use super::rivals::{BuiltIns, Rivals};
 use super::{CallOptions, Resolver, polymorphic};
 use crate::error::Result;
-use crate::registry::ArgPattern;
-use crate::tree::Expr;
+use crate::tree::{ArgPattern, Expr};
 use datum::SqlType;
 
 /// The parameters of a routine that a call can fill.

@@ -2,7 +2,7 @@
 
 use super::candidate::can_coerce;
 use super::common_type::select;
-use crate::registry::ArgPattern;
+use crate::tree::ArgPattern;
 use datum::{RangeType, SqlType};
 
 /// What the polymorphic names stand for in one call.

@@ -6,7 +6,7 @@
 use super::ImplicitCast;
 use super::candidate::{Candidate, Choice, choose_with_casts};
 use crate::error::Result;
-use crate::registry::{ArgPattern, FunctionDef};
+use crate::tree::{ArgPattern, FunctionDef};
 use datum::{Since, SqlType};
 
 /// PostgreSQL's overloads that a more general one, or a cast, serves here: a name, the argument types, and any extension.

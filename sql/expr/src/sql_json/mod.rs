@@ -1,4 +1,4 @@
-//! The run-time side of SQL/JSON syntax: constructors, IS JSON, the query functions and JSON_TABLE.
+//! The calls behind SQL/JSON syntax: constructors, IS JSON, the query functions and JSON_TABLE.
 //!
 //! The binder turns the syntax into calls of the functions here, with its clauses as constant arguments:
 //!
@@ -9,15 +9,13 @@
 //! These functions are not in the registry, so SQL cannot call them by name. Each call has the result type that
 //! RETURNING asks for. <https://www.postgresql.org/docs/18/functions-json.html>
 
-mod construct;
-mod query;
-mod table;
+pub mod path_call;
+pub mod table_call;
 
-pub use query::{Behavior, PathCall, PathFunction, PathOptions, Wrapper};
-pub use table::table_function;
+pub use path_call::{Behavior, PathCall, PathFunction, PathOptions, Wrapper};
+pub use table_call::table_function;
 
-use crate::registry::{BoundFunction, FuncRef, FunctionDef, Registry, Volatility};
-use crate::tree::{Expr, Position};
+use crate::tree::{BoundFunction, Expr, FuncRef, FunctionDef, Position};
 use datum::{ColumnType, SqlType};
 use std::sync::{Arc, LazyLock};
 
@@ -33,25 +31,10 @@ enum Function {
     Table,
 }
 
-/// Each function twice: immutable, then stable.
 static DEFINITIONS: LazyLock<Vec<FunctionDef>> = LazyLock::new(|| {
-    let mut r = Registry::default();
-    let functions = [
-        r.lenient("JSON_OBJECT(any...) json", construct::object).clone(),
-        r.lenient("JSON_ARRAY(any...) json", construct::array).clone(),
-        r.strict("IS_JSON(any...) bool", construct::is_json).clone(),
-        r.strict("JSON_UNIQUE_KEYS(json) json", construct::with_unique_keys).clone(),
-        r.lenient("JSON_PATH(any...) jsonb", query::value).clone(),
-        r.lenient("JSON_PATH_OUTCOME(any...) int4", query::outcome).clone(),
-        FunctionDef { strict: false, ..r.set("JSON_TABLE(any...) record", table::rows).clone() },
-    ];
-    let twice =
-        |def: FunctionDef| {
-            [(0, Volatility::Immutable), (1, Volatility::Stable)].map(|(oid, volatility)| {
-                FunctionDef { oid, volatility, since: datum::Since(8), ..def.clone() }
-            })
-        };
-    functions.into_iter().flat_map(twice).collect()
+    let definitions = (crate::registry::library().sql_json)();
+    debug_assert_eq!(definitions.len(), 2 * (Function::Table as usize + 1));
+    definitions
 });
 
 /// For plans that arrive from another node.
@@ -126,6 +109,7 @@ fn bound(function: Function, args: &[Expr], ty: ColumnType, is_stable: bool) -> 
         variadic_array: false,
         columns: Vec::new(),
         routine: None,
+        steps: None,
     }
 }
 

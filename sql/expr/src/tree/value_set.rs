@@ -1,7 +1,7 @@
 //! The constants of a long IN list as a hash set, so that a row costs one look-up whatever the list's length.
 
+use super::{BoundFunction, Volatility};
 use crate::context::EvalContext;
-use crate::registry::{BoundFunction, Volatility};
 use crate::tree::Expr;
 use datum::{Datum, SqlType};
 use serde::{Deserialize, Serialize};

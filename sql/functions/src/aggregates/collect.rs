@@ -1,12 +1,11 @@
 //! array_agg, string_agg, json(b)_agg, json(b)_object_agg: aggregates that keep every value.
 
-use super::{Accumulator, first, foreign_state};
-use crate::context::EvalContext;
-use crate::error::{EvalResult, ExprError, Result, check_bytes};
-use crate::evaluate::stack_arrays;
+use super::{first, foreign_state};
 use crate::json_build;
-use crate::registry::Registry;
 use datum::{ColumnType, Datum, Jsonb, SqlType};
+use expr::limits::check_bytes;
+use expr::registry::Registry;
+use expr::{Accumulator, EvalContext, EvalResult, ExprError, Result, stack_arrays};
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -182,7 +181,7 @@ struct JsonList {
 }
 
 impl JsonList {
-    fn of(bound: &crate::BoundFunction, binary: bool) -> Self {
+    fn of(bound: &expr::BoundFunction, binary: bool) -> Self {
         Self {
             ty: bound.arg_types.first().cloned().unwrap_or_else(|| SqlType::Text.into()),
             binary,
@@ -251,7 +250,7 @@ struct JsonMap {
 }
 
 impl JsonMap {
-    fn of(bound: &crate::BoundFunction, binary: bool) -> Self {
+    fn of(bound: &expr::BoundFunction, binary: bool) -> Self {
         let ty =
             |index: usize| bound.arg_types.get(index).map_or(SqlType::Text, |ty| ty.ty.clone());
         Self {
@@ -332,7 +331,7 @@ impl Accumulator for JsonMap {
             if index > 0 {
                 out.push_str(", ");
             }
-            json_build::push_string(key, &mut out)?;
+            expr::limits::push_json_string(key, &mut out)?;
             out.push_str(" : ");
             json_build::write_json(value, &self.types[1], ctx, &mut out)?;
         }

@@ -1,13 +1,14 @@
 //! min, max, bool_and, bool_or, bit_and, bit_or, bit_xor and the other aggregates that keep one value.
 
 use super::sum::unordered;
-use super::{Accumulator, New, first};
+use super::{New, first};
 use crate::args::{boolean, mismatch};
-use crate::context::EvalContext;
-use crate::error::{EvalResult, ExprError, Result};
-use crate::functions::{bit_strings, money, multiranges, ranges};
-use crate::registry::Registry;
+use crate::numbers::money;
+use crate::strings::bit_strings;
+use crate::{multiranges, ranges};
 use datum::{Datum, SqlType};
+use expr::registry::Registry;
+use expr::{Accumulator, EvalContext, EvalResult, ExprError, Result};
 
 pub(super) fn register(r: &mut Registry) {
     for (signature, new) in EXTREMES {
@@ -105,7 +106,7 @@ struct Extreme {
 }
 
 impl Extreme {
-    fn new(bound: &crate::BoundFunction, greatest: bool) -> Self {
+    fn new(bound: &expr::BoundFunction, greatest: bool) -> Self {
         let ty = bound.arg_types.first().map_or(SqlType::Text, |ty| ty.ty.clone());
         Self { best: Datum::Null, best_bytes: 0, ty, greatest, order: bound.order.clone() }
     }
@@ -210,7 +211,7 @@ fn bools(pair: &[Datum], combine: fn(bool, bool) -> bool) -> EvalResult {
 
 fn bits(pair: &[Datum], combine: fn(i64, i64) -> i64) -> EvalResult {
     match pair[0].as_i64().zip(pair[1].as_i64()) {
-        Some((a, b)) => crate::cast::integer(combine(a, b), &pair[0].natural_type()),
+        Some((a, b)) => expr::cast::integer(combine(a, b), &pair[0].natural_type()),
         None => mismatch(pair),
     }
 }

@@ -1,11 +1,10 @@
 //! percentile_cont, percentile_disc, mode, and the hypothetical-set ranks' absence. Rows come sorted by WITHIN GROUP's
 //! order; arguments are the direct ones, then the sort key.
 
-use super::{Accumulator, foreign_state};
-use crate::context::EvalContext;
-use crate::error::{EvalResult, ExprError, Result};
-use crate::registry::{FunctionKind, Registry};
+use super::foreign_state;
 use datum::{ArrayValue, Datum, Interval, SqlType};
+use expr::registry::Registry;
+use expr::{Accumulator, EvalContext, EvalResult, ExprError, FunctionKind, Result};
 
 pub(super) fn register(r: &mut Registry) {
     for signature in [
@@ -36,7 +35,7 @@ pub(super) fn register(r: &mut Registry) {
     );
 }
 
-fn ordered_set(def: &mut crate::registry::FunctionDef, direct: usize) {
+fn ordered_set(def: &mut expr::FunctionDef, direct: usize) {
     if let FunctionKind::Aggregate(aggregate) = &mut def.kind {
         aggregate.ordered_set_direct = Some(direct);
     }
@@ -58,7 +57,7 @@ struct Sorted {
 }
 
 impl Sorted {
-    fn new(bound: &crate::BoundFunction, kind: Kind) -> Self {
+    fn new(bound: &expr::BoundFunction, kind: Kind) -> Self {
         Self {
             kind,
             fraction: Datum::Null,

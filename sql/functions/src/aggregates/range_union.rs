@@ -1,11 +1,11 @@
 //! `range_agg`: the union of ranges or multiranges.
 
+use super::first;
 use super::sum::unordered;
-use super::{Accumulator, first};
-use crate::context::EvalContext;
-use crate::error::{EvalResult, Result, check_bytes};
-use crate::registry::Registry;
 use datum::{Datum, Multirange, Range, RangeType};
+use expr::limits::check_bytes;
+use expr::registry::Registry;
+use expr::{Accumulator, EvalContext, EvalResult, Result};
 
 /// So many ranges are collected before they are first merged. From then on they are merged whenever they have doubled.
 const UNMERGED_MIN: usize = 64;

@@ -1,11 +1,10 @@
 //! Variance, deviation, correlation, regression: over numerics exactly, over floats by Youngs and Cramer.
 
 use super::sum::unordered;
-use super::{Accumulator, first, foreign_state};
-use crate::context::EvalContext;
-use crate::error::{EvalResult, Result};
-use crate::registry::Registry;
+use super::{first, foreign_state};
 use datum::{Datum, Numeric};
+use expr::registry::Registry;
+use expr::{Accumulator, EvalContext, EvalResult, Result};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Spread {

@@ -1,11 +1,10 @@
 //! count, sum, avg.
 
-use super::{Accumulator, first, foreign_state};
-use crate::context::EvalContext;
-use crate::error::{EvalResult, ExprError, Result};
-use crate::registry::{FunctionKind, Registry};
+use super::{first, foreign_state};
 use datum::numeric::NumericSum;
 use datum::{Datum, Interval, Numeric};
+use expr::registry::Registry;
+use expr::{Accumulator, EvalContext, EvalResult, ExprError, FunctionKind, Result};
 
 pub(super) fn register(r: &mut Registry) {
     unordered(r.aggregate("count() int8", |_| Box::new(CountRows::default())));
@@ -38,7 +37,7 @@ pub(super) fn register(r: &mut Registry) {
     }));
 }
 
-pub(super) fn unordered(def: &mut crate::registry::FunctionDef) {
+pub(super) fn unordered(def: &mut expr::FunctionDef) {
     if let FunctionKind::Aggregate(aggregate) = &mut def.kind {
         aggregate.order_insensitive = true;
     }

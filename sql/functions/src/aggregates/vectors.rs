@@ -1,11 +1,10 @@
 //! `sum` and `avg` of dense vectors.
 
-use super::{Accumulator, first, foreign_state};
-use crate::context::EvalContext;
-use crate::error::{EvalResult, ExprError, Result};
-use crate::functions::vectors::combine;
-use crate::registry::Registry;
+use super::{first, foreign_state};
+use crate::extensions::vectors::combine;
 use datum::{Datum, SqlType, Vector, VectorType};
+use expr::registry::Registry;
+use expr::{Accumulator, EvalContext, EvalResult, ExprError, Result};
 
 pub(crate) fn register(r: &mut Registry) {
     for signature in ["sum(vector) vector", "sum(halfvec) halfvec"] {

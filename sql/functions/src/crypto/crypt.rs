@@ -6,15 +6,14 @@
 
 use super::{des_crypt, sha_crypt};
 use crate::args::{int4_or, text};
-use crate::context::EvalContext;
-use crate::error::{EvalResult, ExprError, Result};
-use crate::registry::{Invocation, Registry, Volatility};
 use base64::Engine as _;
 use base64::alphabet::BCRYPT;
 use base64::engine::general_purpose::{GeneralPurpose, NO_PAD};
 use base64ct::{Base64Bcrypt, Base64ShaCrypt, Encoding as _};
 use blowfish::Blowfish;
 use datum::Datum;
+use expr::registry::Registry;
+use expr::{EvalContext, EvalResult, ExprError, Invocation, Result, Volatility};
 use md5::{Digest as _, Md5};
 use std::ops::RangeInclusive;
 
@@ -37,7 +36,7 @@ const MD5_SALT_BYTES_MAX: usize = 8;
 
 const XDES_ROUNDS_DEFAULT: i32 = 725;
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     r.strict("crypt(text, text) text", |args, call| {
         let (password, setting) = (text(args, 0)?.as_bytes(), text(args, 1)?);
         if let Some(salt) = setting.strip_prefix("$1$") {

@@ -5,9 +5,8 @@
 //! password.
 
 use super::crypt::{DIGITS, digit, invalid_salt};
-use crate::context::EvalContext;
-use crate::error::Result;
 use ctutils::{Choice, CtSelect as _};
+use expr::{EvalContext, Result};
 
 const TRADITIONAL_ROUNDS: u32 = 25;
 /// One encryption, in the units of `work`.

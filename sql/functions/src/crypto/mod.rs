@@ -2,10 +2,15 @@
 //! encryption is in `pgcrypto/`.
 //! <https://www.postgresql.org/docs/15/pgcrypto.html>
 
+pub(crate) mod crypt;
+mod des_crypt;
+pub(crate) mod pgcrypto;
+mod sha_crypt;
+
 use crate::args::{bytes, int4, mismatch, text};
-use crate::error::{EvalResult, ExprError, Result};
-use crate::registry::{Invocation, Registry, Volatility};
 use datum::Datum;
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation, Result, Volatility};
 use hmac::{EagerHash, Hmac, KeyInit as _, Mac as _};
 use md5::Md5;
 use sha1::Sha1;
@@ -17,9 +22,9 @@ use uuid::{Builder, Uuid};
 
 const RANDOM_BYTES_MAX: usize = 1024;
 /// From 1582-10-15 to 1970-01-01, in the 100 ns ticks of a version 1 UUID.
-pub(super) const TICKS_BEFORE_1970: u64 = 0x01b2_1dd2_1381_4000;
+pub(crate) const TICKS_BEFORE_1970: u64 = 0x01b2_1dd2_1381_4000;
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     r.strict("digest(text, text) bytea", hash);
     r.strict("digest(bytea, text) bytea", hash);
     r.strict("hmac(text, text, text) bytea", hash);

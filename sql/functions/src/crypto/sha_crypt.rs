@@ -4,9 +4,8 @@
 //! run here, on the same hash functions.
 
 use super::crypt::{DIGITS, invalid_salt};
-use crate::context::EvalContext;
-use crate::error::Result;
 use base64ct::{Base64ShaCrypt, Encoding as _};
+use expr::{EvalContext, Result};
 use sha_crypt::{Params, sha256_crypt, sha512_crypt};
 use sha2::{Digest, Sha256, Sha512};
 use std::ops::RangeInclusive;

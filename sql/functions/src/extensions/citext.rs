@@ -3,14 +3,15 @@
 //! Most of them call the function of `text` that does the same, with the flag `i`.
 //! <https://www.postgresql.org/docs/15/citext.html>
 
-use crate::Ctype;
 use crate::args::{int4, text, text_or};
-use crate::error::{EvalResult, ExprError, Result};
-use crate::registry::{self, ArgPattern, FunctionDef, FunctionKind, Invocation, Registry};
 use datum::{Datum, SqlType};
+use expr::registry::{self, Registry};
+use expr::{
+    ArgPattern, Ctype, EvalResult, ExprError, FunctionDef, FunctionKind, Invocation, Result,
+};
 use metering::Metered;
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     for symbol in ["~", "~*", "!~", "!~*", "~~", "~~*", "!~~", "!~~*"] {
         for pattern in ["citext", "text"] {
             r.operator(format!("citext {symbol} {pattern} bool").leak(), |args, call| {

@@ -1,10 +1,10 @@
 //! Operators and functions of the extensions `cube` and `earthdistance`. A dimension that a cube lacks counts as zero.
 
-use super::geometry::point;
 use crate::args::{array, cube, float8, int4};
-use crate::error::{EvalResult, ExprError, Result};
-use crate::registry::{Invocation, Registry};
+use crate::geometry::point;
 use datum::{Cube, Datum};
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation, Result};
 use std::f64::consts::PI;
 
 /// For distances between points of longitude and latitude.
@@ -13,7 +13,7 @@ const EARTH_RADIUS_MILES: f64 = 3_958.747_716;
 /// The lower and the upper coordinate in one dimension.
 type Bounds = (f64, f64);
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     register_constructors(r);
     register_measures(r);
     r.operator("cube && cube bool", |args, _| {

@@ -16,10 +16,10 @@
 //! | `!…` | The condition does not hold |
 
 use crate::args::text;
-use crate::error::EvalResult;
-use crate::registry::{Invocation, Registry};
-use crate::work::STEP;
 use datum::Datum;
+use expr::registry::Registry;
+use expr::work::STEP;
+use expr::{EvalResult, Invocation};
 use std::sync::LazyLock;
 
 const CODE_LENGTH: usize = 4;
@@ -49,7 +49,7 @@ static RULES: LazyLock<Vec<Rule>> = LazyLock::new(|| {
     include_str!("double_metaphone.txt").lines().map(rule).collect()
 });
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     r.strict("dmetaphone(text) text", |args, call| encode(args, 0, call));
     r.strict("dmetaphone_alt(text) text", |args, call| encode(args, 1, call));
 }

@@ -1,9 +1,9 @@
 //! The functions of the extension `fuzzystrmatch`. <https://www.postgresql.org/docs/18/fuzzystrmatch.html>
 
 use crate::args::{int4, int4_or, text};
-use crate::error::{EvalResult, ExprError, Result};
-use crate::registry::{Invocation, Registry};
 use datum::Datum;
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation, Result};
 use metering::Metered;
 
 /// Of the arguments of `levenshtein` and `metaphone`.
@@ -12,7 +12,7 @@ const CHARS_MAX: usize = 255;
 const SOUNDEX_DIGITS: &[u8; 26] = b"01230120022455012623010202";
 const SOUNDEX_LENGTH: usize = 4;
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     for signature in ["soundex(text) text", "text_soundex(text) text"] {
         r.strict(signature, |args, _| Ok(soundex(text(args, 0)?).into()));
     }
@@ -66,14 +66,14 @@ fn soundex(word: &str) -> String {
 }
 
 fn levenshtein(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
-    crate::cast::integer(edit_distance(args, call)?, &datum::SqlType::Int4)
+    expr::cast::integer(edit_distance(args, call)?, &datum::SqlType::Int4)
 }
 
 /// Beyond the last argument, it gives that plus one.
 fn levenshtein_up_to(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     let last = args.len() - 1;
     let (distance, most) = (edit_distance(&args[..last], call)?, i64::from(int4(args, last)?));
-    crate::cast::integer(
+    expr::cast::integer(
         if most < 0 { distance } else { distance.min(most + 1) },
         &datum::SqlType::Int4,
     )

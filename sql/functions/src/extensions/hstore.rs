@@ -1,18 +1,18 @@
-//! The operators, functions and casts of the extension `hstore`. <https://www.postgresql.org/docs/15/hstore.html>
+//! The operators and functions of the extension `hstore`. <https://www.postgresql.org/docs/15/hstore.html>
 
 use crate::args::{array, each_text, hstore, text, texts};
-use crate::cast::{output_text, parse_input};
-use crate::error::{EvalResult, ExprError, Result, check_bytes, check_items};
-use crate::json_build::push_string;
-use crate::registry::{ArgPattern, FunctionDef, Invocation, Registry, field_name};
-use crate::{CoercionContext, Expr, Resolver, Subscript};
 use datum::{ArrayDim, ArrayValue, ColumnType, Datum, Hstore, SqlType};
+use expr::cast::hstore::{from_array, from_datums, subscript_error, to_json};
+use expr::cast::{output_text, parse_input};
+use expr::limits::{check_bytes, check_items};
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation, Result, field_name};
 use std::collections::HashSet;
 use std::sync::Arc;
 
 type Pair<'a> = (&'a str, Option<&'a str>);
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     lookups(r);
     edits(r);
     conversions(r);
@@ -31,66 +31,6 @@ pub(super) fn register(r: &mut Registry) {
         ("hstore_to_matrix(hstore) text[]", "%#"),
     ] {
         r.operator_function(signature, symbol);
-    }
-}
-
-/// The operators exist in every database. Those that share a symbol with other types need an operand that is an
-/// `hstore` already, so that `$1 ? 'key'` still means jsonb.
-pub(crate) fn is_candidate(operator: &FunctionDef, types: &[SqlType]) -> bool {
-    !matches!(operator.args[..], [ArgPattern::Exact(SqlType::Hstore), _])
-        || types.contains(&SqlType::Hstore)
-}
-
-impl Resolver<'_> {
-    /// `map[key]` is `map -> key`.
-    pub(crate) fn hstore_subscript(
-        &self,
-        map: Expr,
-        subscripts: &[Subscript],
-        position: Option<u32>,
-    ) -> Result<Expr> {
-        let [Subscript::Index(key)] = subscripts else {
-            return Err(
-                ExprError::unsupported_text("hstore allows only one subscript").at(position)
-            );
-        };
-        let key = self.coerce(key.clone(), &SqlType::Text.into(), CoercionContext::Assignment)?;
-        self.resolve_operator("->", Some(map), key, position)
-    }
-}
-
-/// With `is_loose`, values that look like numbers or Booleans lose their quotes.
-pub(crate) fn to_json(map: &Hstore, is_loose: bool) -> Result<String> {
-    let is_number = |text: &str| {
-        text.starts_with(|c: char| c == '-' || c.is_ascii_digit())
-            && text.ends_with(|c: char| c.is_ascii_digit())
-            && datum::json::validate(text).is_ok()
-    };
-    let mut out = String::from("{");
-    for (index, (key, value)) in map.iter().enumerate() {
-        out.extend((index > 0).then_some(", "));
-        push_string(key, &mut out)?;
-        out.push_str(": ");
-        match value {
-            None => out.push_str("null"),
-            Some("t") if is_loose => out.push_str("true"),
-            Some("f") if is_loose => out.push_str("false"),
-            Some(text) if is_loose && is_number(text) => out.push_str(text),
-            Some(text) => push_string(text, &mut out)?,
-        }
-    }
-    Ok(out + "}")
-}
-
-/// From keys and values in turn, or from rows of two.
-pub(crate) fn from_array(array: &ArrayValue) -> EvalResult {
-    match array.dims[..] {
-        [_] if array.len() % 2 == 1 => {
-            Err(subscript_error("array must have even number of elements"))
-        }
-        [_, columns] if columns.length != 2 => Err(subscript_error("array must have two columns")),
-        [_, _, _, ..] => Err(subscript_error("wrong number of array subscripts")),
-        _ => from_datums(array.items.chunks(2).map(|pair| (&pair[0], pair.get(1)))),
     }
 }
 
@@ -203,11 +143,6 @@ fn from_arrays(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
     )
 }
 
-fn from_datums<'a>(pairs: impl Iterator<Item = (&'a Datum, Option<&'a Datum>)>) -> EvalResult {
-    let pairs = pairs.map(|(key, value)| Some((key.as_str()?, value.and_then(Datum::as_str))));
-    Ok(pairs.collect::<Option<Hstore>>().ok_or_else(Hstore::null_key)?.into())
-}
-
 /// A NULL of a composite type counts as a row of NULLs.
 fn record_argument(args: &[Datum], call: &Invocation<'_>) -> Datum {
     match (&args[0], call.arg_type(0).defined()) {
@@ -268,8 +203,4 @@ fn shaped<'a>(items: impl Iterator<Item = Option<&'a str>>, dims: Vec<ArrayDim>)
         dims,
         items: items.map(Datum::from).collect(),
     }))
-}
-
-fn subscript_error(message: &str) -> ExprError {
-    ExprError::new("2202E", message)
 }

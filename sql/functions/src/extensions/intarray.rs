@@ -3,13 +3,14 @@
 //! `&&`, `@>` and `<@` are those of all arrays. <https://www.postgresql.org/docs/18/intarray.html>
 
 use crate::args::{array, int4, int4_or, mismatch, text, text_or};
-use crate::error::{EvalResult, ExprError, Result, check_bytes};
-use crate::registry::{Invocation, Registry};
 use datum::boolean_query::BooleanQuery;
 use datum::{Datum, SqlType};
+use expr::limits::check_bytes;
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation, Result};
 use std::collections::BTreeSet;
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     r.operator("# _int4 int4", |args, _| Ok((array(args, 0)?.len() as i32).into()));
     r.operator("_int4 # int4 int4", |args, _| {
         let wanted = int4(args, 1)?;

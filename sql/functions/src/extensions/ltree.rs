@@ -1,15 +1,14 @@
 //! Operators and functions of the extension `ltree`. Those of arrays hold if they do for any element.
 
 use crate::args::{int4, int4_or, mismatch, text};
-use crate::context::EvalContext;
-use crate::error::{EvalResult, ExprError, Result};
-use crate::registry::{Invocation, Kernel, Registry};
-use crate::work::STEP;
 use datum::boolean_query::BooleanQuery;
 use datum::ltree::{self, LabelPattern, PathPattern, labels};
 use datum::{Datum, SqlType};
+use expr::registry::Registry;
+use expr::work::STEP;
+use expr::{EvalContext, EvalResult, ExprError, Invocation, Kernel, Result};
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     let tests: [(&str, &str, &str, Kernel); 5] = [
         ("ltree", "@>", "ltree", |args, call| holds(args, call, is_ancestor)),
         ("ltree", "<@", "ltree", |args, call| holds(args, call, is_descendant)),

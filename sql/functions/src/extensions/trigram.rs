@@ -1,53 +1,16 @@
 //! The extension `pg_trgm`: how alike two texts are, by the runs of three characters that they share.
-//!
-//! Each word is put in lower case and padded, so `Cat` has `"  c"`, `" ca"`, `"cat"` and `"at "`. Indexes store
-//! trigrams, so this must not change. <https://www.postgresql.org/docs/15/pgtrgm.html>
 
-use super::{reads_setting, setting};
 use crate::args::{text, texts};
-use crate::cast::output_text;
-use crate::context::EvalContext;
-use crate::ctype::{Ctype, is_alphanumeric};
-use crate::error::{EvalResult, ExprError, Result, check_bytes};
-use crate::registry::{Invocation, Registry, Volatility};
-use crate::work::STEP;
 use datum::{Datum, SqlType};
-use metering::Metered;
+use expr::cast::output_text;
+use expr::limits::check_bytes;
+use expr::registry::{Registry, reads_setting};
+use expr::trigram::{SIMILARITY_THRESHOLD, Trigram, in_order, of_text, threshold};
+use expr::work::STEP;
+use expr::{EvalContext, EvalResult, Invocation, Result, Volatility};
 use std::collections::VecDeque;
 
-pub type Trigram = [char; 3];
-
-/// Sorted and unique.
-pub fn of_text(text: &str) -> Vec<Trigram> {
-    unique(in_order(text.chars().map(Some)))
-}
-
-/// Trigrams that every match of a LIKE or ILIKE pattern has, sorted and unique. The escape character is `\`.
-pub fn of_like_pattern(pattern: &str) -> Vec<Trigram> {
-    let mut chars = pattern.chars();
-    unique(in_order(std::iter::from_fn(|| match chars.next()? {
-        '%' | '_' => Some(None),
-        '\\' => Some(chars.next()),
-        c => Some(Some(c)),
-    })))
-}
-
-/// The least similarity that `%`, `<%`, `%>`, `<<%` or `%>>` accepts.
-///
-/// # Errors
-/// 0A000 outside a session.
-pub fn threshold(operator: &str, ctx: &EvalContext<'_>) -> Result<f64> {
-    let name = match operator {
-        "<%" | "%>" => "pg_trgm.word_similarity_threshold",
-        "<<%" | "%>>" => "pg_trgm.strict_word_similarity_threshold",
-        _ => SIMILARITY_THRESHOLD,
-    };
-    setting(name, ctx)?.parse().map_err(|_| ExprError::internal(format!("{name} is not a number")))
-}
-
-const SIMILARITY_THRESHOLD: &str = "pg_trgm.similarity_threshold";
-
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     for name in ["similarity", "word_similarity", "strict_word_similarity"] {
         r.strict(format!("{name}(text, text) float4").leak(), |args, call| {
             Ok(measure(args, call)?.into())
@@ -142,23 +105,4 @@ fn best_extent(needle: &str, text: &str, whole_words: bool, ctx: &EvalContext<'_
         best = best.max(highest);
     }
     Ok(best)
-}
-
-/// `None` stands for unknown characters, which no trigram includes.
-fn in_order(chars: impl Iterator<Item = Option<char>>) -> impl Iterator<Item = Trigram> {
-    const BLANK: Option<char> = Some(' ');
-    let mut before = [BLANK; 2];
-    chars.chain([BLANK]).filter_map(move |c| {
-        let c = c.map(|c| if is_alphanumeric(c) { Ctype::Unicode.lower(c) } else { ' ' });
-        let [a, b] = before;
-        before = [if c == BLANK { BLANK } else { b }, c];
-        Some([a?, b?, c?]).filter(|trigram| *trigram != [' '; 3])
-    })
-}
-
-fn unique(trigrams: impl Iterator<Item = Trigram>) -> Vec<Trigram> {
-    let mut all: Vec<_> = trigrams.metered().collect();
-    all.sort_unstable();
-    all.dedup();
-    all
 }

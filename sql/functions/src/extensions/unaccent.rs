@@ -3,19 +3,20 @@
 //! Indexes store the results, so they must not change. <https://www.postgresql.org/docs/15/unaccent.html>
 
 use crate::args::{oid, text};
-use crate::registry::{Registry, Volatility};
 use datum::search::Dictionary;
+use expr::Volatility;
+use expr::registry::Registry;
 use std::collections::HashMap;
 use std::sync::LazyLock;
 use unicode_normalization::char::{decompose_compatible, is_combining_mark};
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     r.volatility(Volatility::Stable);
     r.strict("unaccent(text) text", |args, _| Ok(unaccent(text(args, 0)?).into()));
     r.strict("unaccent(regdictionary, text) text", |args, _| {
         match Dictionary::from_oid(oid(args, 0)?)? {
             Dictionary::Unaccent => Ok(unaccent(text(args, 1)?).into()),
-            other => Err(crate::ExprError::unsupported(format!(
+            other => Err(expr::ExprError::unsupported(format!(
                 "unaccent with the dictionary {}",
                 other.name()
             ))),
@@ -24,7 +25,7 @@ pub(super) fn register(r: &mut Registry) {
     r.volatility(Volatility::Immutable);
 }
 
-pub(super) fn unaccent(text: &str) -> String {
+pub(crate) fn unaccent(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
         metering::charge(1);

@@ -1,11 +1,10 @@
-//! Operators, functions and casts of the extension `vector`.
+//! Operators and functions of the extension `vector`.
 
 use crate::args::{bits, int4, vector};
-use crate::error::{EvalResult, ExprError, Result};
 use crate::operators::compare;
-use crate::registry::Registry;
-use crate::resolve::CoercionContext;
-use datum::{ArrayValue, BitString, Datum, SqlType, Vector, VectorType};
+use datum::{BitString, Datum, Vector};
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Result};
 
 /// Signatures are static, so those of each type are put together at compile time.
 macro_rules! register_common {
@@ -78,39 +77,6 @@ pub(crate) fn register(r: &mut Registry) {
     });
     r.operator_function("hamming_distance(bit, bit) float8", "<~>");
     r.operator_function("jaccard_distance(bit, bit) float8", "<%>");
-}
-
-/// For two different types, of which one is a vector.
-pub(crate) fn cast_context(from: &SqlType, to: &SqlType) -> Option<CoercionContext> {
-    use SqlType::{Array, Float4, Float8, Int4, Numeric};
-    use VectorType::{Half, Single, Sparse};
-    let is_implicit = match (from, to) {
-        (SqlType::Vector(from), SqlType::Vector(to)) => *from == Single || *to == Sparse,
-        (SqlType::Vector(from @ (Single | Half)), Array(element)) if **element == Float4 => {
-            *from == Single
-        }
-        (Array(element), _) if matches!(**element, Int4 | Float4 | Float8 | Numeric) => false,
-        _ => return None,
-    };
-    Some(if is_implicit { CoercionContext::Implicit } else { CoercionContext::Assignment })
-}
-
-pub(crate) fn from_array(array: &ArrayValue, ty: VectorType) -> EvalResult {
-    if array.dims.len() > 1 {
-        return Err(ExprError::new("22000", "array must be 1-D"));
-    }
-    let element = |item: &Datum| match item {
-        Datum::Int4(number) => Ok(*number as f32),
-        Datum::Float4(number) => Ok(*number),
-        Datum::Float8(number) => Ok(*number as f32),
-        Datum::Numeric(number) => Ok(number.to_f32()?),
-        _ => Err(ExprError::new("22004", "array must not contain nulls")),
-    };
-    Ok(Vector::new(ty, array.items.iter().map(element).collect::<Result<_>>()?)?.into())
-}
-
-pub(crate) fn to_array(vector: &Vector) -> Datum {
-    Datum::array(SqlType::Float4, vector.values().iter().copied().map(Datum::Float4).collect())
 }
 
 /// Of two dense vectors, element by element.

@@ -4,13 +4,13 @@
 
 use super::template::{Piece, pieces};
 use crate::args::text;
-use crate::cast::{is_infinite, utc_to_local};
-use crate::error::{EvalResult, Result};
-use crate::registry::{Invocation, Registry, Volatility};
 use datum::datetime::{self, Fields};
 use datum::{Datum, Interval};
+use expr::cast::{is_infinite, utc_to_local};
+use expr::registry::Registry;
+use expr::{EvalResult, Invocation, Result, Volatility};
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     r.volatility(Volatility::Stable);
     r.strict("to_char(timestamp, text) text", |args, _| match &args[0] {
         Datum::Timestamp(t) if is_infinite(*t) => Ok(Datum::Null),

@@ -1,12 +1,12 @@
 //! `to_char` of numbers and `to_number`: one template language, printed and read.
 
 use crate::args::{mismatch, text};
-use crate::error::{EvalResult, ExprError, Result};
-use crate::registry::{Invocation, Registry};
 use datum::{Datum, Numeric};
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation, Result};
 use std::str::FromStr;
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     for signature in [
         "to_char(int4, text) text",
         "to_char(int8, text) text",

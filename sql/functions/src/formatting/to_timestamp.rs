@@ -6,16 +6,16 @@ pub(crate) use standard::StandardTemplate;
 
 use super::template::{Piece, is_name, pieces};
 use crate::args::text;
-use crate::cast::local_to_utc;
-use crate::error::{ExprError, Result};
-use crate::registry::{Registry, Volatility};
 use datum::blanks::{TrimBlanks, is_blank};
 use datum::datetime::{self, MICROS_PER_SECOND};
 use datum::{ColumnType, Datum, TimeZone};
+use expr::cast::local_to_utc;
+use expr::registry::Registry;
+use expr::{ExprError, Result, Volatility};
 
 const ABBREVIATION_BYTES_MAX: usize = 10;
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     r.volatility(Volatility::Stable);
     r.strict("to_timestamp(text, text) timestamptz", |args, call| {
         let read = read(text(args, 0)?, text(args, 1)?)?;

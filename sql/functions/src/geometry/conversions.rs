@@ -1,17 +1,13 @@
-//! Constructors of figures, and the casts between them.
+//! Constructors of figures, and their casts as functions.
 
-use super::measures::{bounds, center};
 use super::{checked, figure, operators, point, unary};
 use crate::args::{float8, int4, mismatch};
-use crate::error::{EvalResult, ExprError, Result, check_bytes};
-use crate::registry::{Invocation, Registry};
-use datum::figure::{Point, Rectangle, Segment, is_close};
+use datum::figure::{Point, Rectangle, Segment};
 use datum::{Datum, Figure, FigureType, SqlType};
-use metering::Metered;
-use std::f64::consts::{PI, SQRT_2};
-
-/// Of the polygon that a circle is cast to.
-const CIRCLE_VERTICES: i32 = 12;
+use expr::cast::geometry::{bounds, convert, inscribed};
+use expr::limits::check_bytes;
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation, Result};
 
 pub(super) fn register(r: &mut Registry) {
     for (name, sources) in [
@@ -62,56 +58,8 @@ pub(super) fn register(r: &mut Registry) {
     operators(r, "+", "path", "path", joined);
 }
 
-pub(crate) fn convert(from: &Figure, to: FigureType) -> Result<Figure> {
-    let (frame, middle) = (bounds(from), center(from));
-    Ok(match (from, to) {
-        (_, FigureType::Point) => Figure::Point(middle),
-        (_, FigureType::Lseg) => Figure::Lseg(Segment(frame.high, frame.low)),
-        (Figure::Circle { radius, .. }, FigureType::Box) => {
-            let corner = |by: f64| Point { x: middle.x + by, y: middle.y + by };
-            Figure::Box(Rectangle::new(corner(radius / SQRT_2), corner(-radius / SQRT_2)))
-        }
-        (_, FigureType::Box) => Figure::Box(frame),
-        (_, FigureType::Path) => Figure::Path { points: from.vertices().to_vec(), is_closed: true },
-        (Figure::Path { is_closed: false, .. }, FigureType::Polygon) => {
-            return Err(ExprError::invalid_parameter("open path cannot be converted to polygon"));
-        }
-        (Figure::Path { points, .. }, FigureType::Polygon) => Figure::Polygon(points.clone()),
-        (Figure::Circle { radius, .. }, FigureType::Polygon) => {
-            inscribed(middle, *radius, CIRCLE_VERTICES)?
-        }
-        (_, FigureType::Polygon) => Figure::Polygon(frame.corners().to_vec()),
-        (Figure::Polygon(points), FigureType::Circle) => {
-            let sum: f64 = points.iter().map(|own| own.distance(middle)).sum();
-            Figure::Circle { center: middle, radius: sum / points.len() as f64 }
-        }
-        (_, FigureType::Circle) => {
-            Figure::Circle { center: middle, radius: middle.distance(frame.high) }
-        }
-        (_, FigureType::Line) => return Err(ExprError::internal("no figure is cast to a line")),
-    })
-}
-
 fn segment(args: &[Datum]) -> Result<Segment> {
     Ok(Segment(point(args, 0)?, point(args, 1)?))
-}
-
-/// A regular polygon, clockwise from the leftmost point of the circle.
-fn inscribed(center: Point, radius: f64, count: i32) -> Result<Figure> {
-    if is_close(radius, 0.0) {
-        return Err(ExprError::unsupported_text(
-            "cannot convert circle with radius zero to polygon",
-        ));
-    }
-    if count < 2 {
-        return Err(ExprError::invalid_parameter("must request at least 2 points"));
-    }
-    check_bytes(count as usize * size_of::<Point>())?;
-    let vertex = |at: i32| {
-        let angle = 2.0 * PI / f64::from(count) * f64::from(at);
-        Point { x: center.x - radius * angle.cos(), y: center.y + radius * angle.sin() }
-    };
-    Ok(Figure::Polygon((0..count).map(vertex).metered().collect()))
 }
 
 fn with_closed(args: &[Datum], is_closed: bool) -> EvalResult {

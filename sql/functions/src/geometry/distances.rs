@@ -1,15 +1,14 @@
 //! The distance between two figures, their nearest points, and where they cross.
 
-use super::measures::bounds;
 use super::outlines::{distance_of_edges, edges, encloses, polygons_overlap};
 use super::relations::rectangles_overlap;
 use super::{checked, operators, pair};
 use crate::args::mismatch;
-use crate::context::EvalContext;
-use crate::error::{EvalResult, Result};
-use crate::registry::{Invocation, Registry};
 use datum::figure::{Line, Point, Rectangle};
 use datum::{Datum, Figure};
+use expr::cast::geometry::bounds;
+use expr::registry::Registry;
+use expr::{EvalContext, EvalResult, Invocation, Result};
 
 pub(super) fn register(r: &mut Registry) {
     let pairs = "point line lseg box path polygon circle \

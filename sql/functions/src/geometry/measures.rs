@@ -3,10 +3,11 @@
 use super::outlines::edges;
 use super::{checked, figure, is_at_most, is_below, operators, pair, point, unary};
 use crate::args::{int4, mismatch};
-use crate::error::{EvalResult, Result};
-use crate::registry::{Invocation, Registry};
 use datum::figure::{Line, Point, Rectangle, Segment, is_close};
 use datum::{Datum, Figure};
+use expr::cast::geometry::{bounds, center};
+use expr::registry::Registry;
+use expr::{EvalResult, Invocation, Result};
 use std::f64::consts::PI;
 
 pub(super) fn register(r: &mut Registry) {
@@ -53,37 +54,6 @@ pub(super) fn register(r: &mut Registry) {
     operators(r, "<>", "point lseg", "bool", |args, _| Ok((!are_same(args)?).into()));
 }
 
-/// The smallest rectangle that contains it. A line has none.
-pub(super) fn bounds(figure: &Figure) -> Rectangle {
-    let of_point = |own: &Point| Rectangle { high: *own, low: *own };
-    match figure {
-        Figure::Point(own) => of_point(own),
-        Figure::Lseg(own) => Rectangle::new(own.0, own.1),
-        Figure::Box(own) => *own,
-        Figure::Circle { center, radius } => {
-            let corner = |by: f64| Point { x: center.x + by, y: center.y + by };
-            Rectangle { high: corner(*radius), low: corner(-radius) }
-        }
-        other => {
-            let all = other.vertices().iter().map(of_point).reduce(Rectangle::union);
-            all.unwrap_or(of_point(&Point { x: f64::NAN, y: f64::NAN }))
-        }
-    }
-}
-
-/// That of a polygon is the mean of its vertices.
-pub(super) fn center(figure: &Figure) -> Point {
-    match figure {
-        Figure::Point(center) | Figure::Circle { center, .. } => *center,
-        Figure::Polygon(points) => {
-            let mean =
-                |of: fn(&Point) -> f64| points.iter().map(of).sum::<f64>() / points.len() as f64;
-            Point { x: mean(|own| own.x) + 0.0, y: mean(|own| own.y) + 0.0 }
-        }
-        other => bounds(other).center(),
-    }
-}
-
 /// An open path has none.
 fn area(figure: &Figure) -> Option<f64> {
     match figure {
@@ -113,7 +83,7 @@ fn radius(args: &[Datum]) -> Result<f64> {
     }
 }
 
-fn is_closed(args: &[Datum]) -> Result<bool> {
+pub fn is_closed(args: &[Datum]) -> Result<bool> {
     Ok(matches!(figure(args, 0)?, Figure::Path { is_closed: true, .. }))
 }
 

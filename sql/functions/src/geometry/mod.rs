@@ -1,27 +1,25 @@
 //! Operators and functions of the geometric types. <https://www.postgresql.org/docs/18/functions-geometry.html>
 //!
 //! ```text
-//! conversions.rs   constructors and casts           transforms.rs  moving, scaling and rotating
+//! conversions.rs   constructors                     transforms.rs  moving, scaling and rotating
 //! measures.rs      sizes, parts and comparisons     distances.rs   distances, nearest points and crossings
 //! relations.rs     positions and containment        outlines.rs    the edges of paths and polygons
 //! ```
 
 mod conversions;
 mod distances;
-mod measures;
+pub mod measures;
 mod outlines;
 mod relations;
 mod transforms;
 
-pub(crate) use conversions::convert;
-
 use crate::args::{figure, mismatch};
-use crate::error::{EvalResult, ExprError, Result};
-use crate::registry::{Kernel, Registry};
 use datum::figure::Point;
 use datum::{Datum, Figure};
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Kernel, Result};
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     conversions::register(r);
     transforms::register(r);
     measures::register(r);
@@ -53,7 +51,7 @@ fn pair(args: &[Datum]) -> Result<(&Figure, &Figure)> {
     Ok((figure(args, 0)?, figure(args, 1)?))
 }
 
-pub(super) fn point(args: &[Datum], index: usize) -> Result<Point> {
+pub(crate) fn point(args: &[Datum], index: usize) -> Result<Point> {
     match figure(args, index)? {
         Figure::Point(point) => Ok(*point),
         _ => mismatch(args),

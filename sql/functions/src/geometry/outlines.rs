@@ -1,10 +1,9 @@
 //! The edges of paths and polygons, and what they enclose.
 
-use crate::context::EvalContext;
-use crate::error::Result;
-use crate::work::STEP;
 use datum::Figure;
 use datum::figure::{Point, Segment};
+use expr::work::STEP;
+use expr::{EvalContext, Result};
 
 /// The closing edge comes first. A segment is its own edge.
 pub(super) fn edges(figure: &Figure) -> impl Iterator<Item = Segment> {

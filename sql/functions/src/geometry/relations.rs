@@ -1,14 +1,13 @@
 //! Where two figures are to each other: beside, within, overlapping, parallel.
 
-use super::measures::bounds;
 use super::outlines::{edges, edges_cross, encloses, polygon_contains, polygons_overlap};
 use super::{figure, is_at_most, operators, pair, point, unary};
 use crate::args::mismatch;
-use crate::context::EvalContext;
-use crate::error::{EvalResult, Result};
-use crate::registry::{Invocation, Kernel, Registry};
 use datum::figure::{Rectangle, Segment, is_close};
 use datum::{Datum, Figure};
+use expr::cast::geometry::bounds;
+use expr::registry::Registry;
+use expr::{EvalContext, EvalResult, Invocation, Kernel, Result};
 
 /// Compares one coordinate of the bounds of the left figure with one of the right. Polygons have no tolerance.
 macro_rules! position {

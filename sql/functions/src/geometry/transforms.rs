@@ -2,10 +2,10 @@
 
 use super::{checked, figure, operators, point};
 use crate::args::mismatch;
-use crate::error::{EvalResult, ExprError};
-use crate::registry::Registry;
 use datum::figure::{Point, Rectangle};
 use datum::{Datum, Figure};
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError};
 
 const PAIRS: &str = "point box:point path:point circle:point";
 

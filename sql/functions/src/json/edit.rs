@@ -1,14 +1,15 @@
 //! `jsonb_set`, `jsonb_set_lax`, `jsonb_insert`.
 
 use crate::args::{boolean, jsonb};
-use crate::error::{ExprError, Result, check_items};
 use crate::operators::{own, path_of, position};
-use crate::registry::Registry;
 use datum::blanks::TrimBlanks;
 use datum::{Datum, Jsonb};
+use expr::limits::check_items;
+use expr::registry::Registry;
+use expr::{ExprError, Result};
 use std::sync::Arc;
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     r.strict("jsonb_set(jsonb, text[], jsonb, bool=true) jsonb", |args, _| {
         let change = if boolean(args, 3)? { Change::Set } else { Change::Replace };
         edit(args, change)

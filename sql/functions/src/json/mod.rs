@@ -1,17 +1,22 @@
 //! Building and taking apart json and jsonb.
 
-use super::sets::{check_rows, one_column};
-use super::text::variadic_type;
+pub(crate) mod edit;
+pub(crate) mod paths;
+pub(crate) mod records;
+
 use crate::args::{array, boolean, jsonb, text};
-use crate::error::{EvalResult, ExprError, Result, check_bytes};
-use crate::json_build::{key_text, push_string, to_jsonb, write_json, write_separated};
+use crate::json_build::{key_text, to_jsonb, write_json, write_separated};
 use crate::json_text;
 use crate::operators::{as_text, own};
-use crate::registry::{Invocation, Registry, Volatility};
+use crate::rows::{check_rows, one_column};
+use crate::strings::text::variadic_type;
 use datum::{Datum, Jsonb, SqlType};
+use expr::limits::{check_bytes, push_json_string};
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation, Result, Volatility};
 use std::sync::Arc;
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     r.volatility(Volatility::Stable);
     register_builders(r);
     r.volatility(Volatility::Immutable);
@@ -139,7 +144,7 @@ fn build_object(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
             ))
             .with_hint("Object keys should be text."));
         }
-        push_string(&key_text(&pair[0], variadic_type(call, at), call.ctx)?, &mut out)?;
+        push_json_string(&key_text(&pair[0], variadic_type(call, at), call.ctx)?, &mut out)?;
         out.push_str(" : ");
         write_json(&pair[1], variadic_type(call, at + 1), call.ctx, &mut out)?;
     }
@@ -156,10 +161,10 @@ fn text_object(keys: &[Datum], values: &[Datum], call: &Invocation<'_>) -> EvalR
         let Some(key) = key.as_str() else {
             return Err(ExprError::new("22004", "null value not allowed for object key"));
         };
-        push_string(key, &mut out)?;
+        push_json_string(key, &mut out)?;
         out.push_str(" : ");
         match value.as_str() {
-            Some(value) => push_string(value, &mut out)?,
+            Some(value) => push_json_string(value, &mut out)?,
             None => out.push_str("null"),
         }
     }
@@ -196,7 +201,7 @@ fn register_looks(r: &mut Registry) {
     });
 }
 
-pub(super) fn register_late(r: &mut Registry) {
+pub(crate) fn register_late(r: &mut Registry) {
     r.strict("json_strip_nulls(target json, strip_in_arrays bool) json", |args, _| {
         Ok(Datum::Json(strip_json(text(args, 0)?, crate::args::boolean(args, 1)?)?.into()))
     });

@@ -1,14 +1,14 @@
 //! `jsonb_path_*`, `@?` and `@@`. The operators have no variables, and are silent.
 
-use super::sets::one_column;
 use crate::args::{jsonb, jsonpath};
-use crate::error::{EvalResult, ExprError, Result};
 use crate::jsonpath::Query;
 use crate::operators::own;
-use crate::registry::{Invocation, Registry, Volatility};
+use crate::rows::one_column;
 use datum::{Datum, Jsonb};
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation, Result, Volatility};
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     r.operator("jsonb @? jsonpath bool", exists);
     r.operator("jsonb @@ jsonpath bool", matches);
     for (suffix, volatility) in [("_tz", Volatility::Stable), ("", Volatility::Immutable)] {

@@ -3,14 +3,14 @@
 //! An object's members are matched with the row's fields by name. Nested objects and arrays fill
 //! composite types and arrays; any other value goes through its field's input function.
 
-use super::sets::check_rows;
 use crate::args::mismatch;
-use crate::cast::parse_input;
-use crate::error::{EvalResult, ExprError, Result};
 use crate::json_text;
 use crate::operators::{as_text, own};
-use crate::registry::{BoundFunction, Invocation, Registry, Volatility, field_name};
+use crate::rows::check_rows;
 use datum::{ArrayDim, ArrayValue, ColumnType, Datum, Jsonb, SqlType};
+use expr::cast::parse_input;
+use expr::registry::Registry;
+use expr::{BoundFunction, EvalResult, ExprError, Invocation, Result, Volatility, field_name};
 use metering::Metered;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use std::sync::Arc;
 /// The most dimensions of an array.
 const DIMENSIONS_MAX: usize = 6;
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     r.volatility(Volatility::Stable);
     for signature in ["json_to_record(json) record", "jsonb_to_record(jsonb) record"] {
         r.set(signature, |args, call| Ok(vec![columns(Json::of(args, 0)?, &Datum::Null, call)?]));
@@ -52,7 +52,7 @@ pub(super) fn register(r: &mut Registry) {
     r.volatility(Volatility::Immutable);
 }
 
-pub(super) fn register_late(r: &mut Registry) {
+pub(crate) fn register_late(r: &mut Registry) {
     r.lenient("jsonb_populate_record_valid(anyelement, jsonb) bool", is_valid).volatility =
         Volatility::Stable;
 }
@@ -231,7 +231,7 @@ impl Shape {
             let what = if object.kind() == "array" { "an array" } else { "a scalar" };
             ExprError::invalid_parameter(format!("cannot call populate_composite on {what}"))
         })?;
-        call.ctx.charge((members.len() + self.fields.len()) * crate::work::STEP)?;
+        call.ctx.charge((members.len() + self.fields.len()) * expr::work::STEP)?;
         let field = |(at, (name, ty)): (usize, &(Arc<str>, ColumnType))| {
             let old = if let Datum::Record(base) = base { base.fields.get(at) } else { None };
             let old = old.cloned().unwrap_or_default();
@@ -303,7 +303,7 @@ impl Field<'_> {
                     "Multidimensional arrays must have sub-arrays with matching dimensions.",
                 ));
             }
-            let length = rows[0].len().try_into().map_err(|_| crate::error::too_large())?;
+            let length = rows[0].len().try_into().map_err(|_| expr::limits::too_large())?;
             dims.push(ArrayDim { length, lower: 1 });
             metering::reserve(rows.len() * size_of_val(rows[0].as_slice()));
             level = rows.concat();

@@ -1,9 +1,9 @@
 //! The steps of a path: keys, subscripts, wildcards and filters.
 
 use super::{Evaluator, Found, Item, Outcome, Scope, data_error, methods, single_number};
-use crate::work::STEP;
 use datum::Jsonb;
 use datum::jsonpath::{LEVEL_LAST, Method, Node, Step};
+use expr::work::STEP;
 use metering::Metered;
 
 impl<'a> Evaluator<'_, 'a> {

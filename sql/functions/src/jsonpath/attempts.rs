@@ -3,9 +3,10 @@
 //! The outer `Result` has the errors that always reach the client; the inner one has those in the data.
 
 use super::{Evaluator, Found, Item, Outcome, Query, Stop};
-use crate::error::{ExprError, Result, check_bytes};
 use crate::operators::own;
 use datum::Datum;
+use expr::limits::check_bytes;
+use expr::{ExprError, Result};
 
 impl Query<'_> {
     /// The items of the path as jsonb values. With `keeps_datetimes`, dates and times keep their SQL types.

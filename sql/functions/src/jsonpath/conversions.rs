@@ -2,11 +2,9 @@
 
 use super::methods::not_applicable;
 use super::{Evaluator, Item, Outcome, Stop, data_error, datetime};
-use crate::cast::BoundCast;
-use crate::error::ExprError;
-use crate::resolve::CoercionContext;
 use datum::jsonpath::Conversion;
 use datum::{ColumnType, Datum, Jsonb, Numeric, SqlType};
+use expr::{BoundCast, CoercionContext, ExprError};
 
 /// The most fractional digits of a second.
 const PRECISION_MAX: i32 = 6;

@@ -1,13 +1,12 @@
 //! `.datetime()`: strings as dates and times, and how these compare.
 
 use super::{Evaluator, Item, Outcome, Stop, methods};
-use crate::cast::local_to_utc;
-use crate::context::EvalContext;
-use crate::error::{ExprError, Result};
-use crate::functions::to_timestamp::StandardTemplate;
+use crate::formatting::to_timestamp::StandardTemplate;
 use crate::json_build::to_jsonb;
 use datum::datetime::{self, MICROS_PER_SECOND};
 use datum::{Datum, Jsonb, SqlType};
+use expr::cast::local_to_utc;
+use expr::{EvalContext, ExprError, Result};
 use std::cmp::Ordering;
 use std::sync::LazyLock;
 

@@ -1,9 +1,9 @@
 //! Item methods: `.type()`, `.size()`, `.abs()`, `.floor()`, `.ceiling()`, `.double()` and `.keyvalue()`.
 
 use super::{Evaluator, Item, Outcome, Query, Stop, data_error};
-use crate::error::Result;
 use datum::jsonpath::Method;
 use datum::{Jsonb, Numeric};
+use expr::Result;
 use std::borrow::Cow;
 use std::collections::HashMap;
 
@@ -58,7 +58,7 @@ impl ObjectIds {
             let mut pending: Vec<&Jsonb> = variables.rev().map(|(_, value)| value).collect();
             pending.push(query.document);
             while let Some(json) = pending.pop() {
-                query.call.ctx.charge(crate::work::STEP)?;
+                query.call.ctx.charge(expr::work::STEP)?;
                 match json {
                     Jsonb::Array(items) => pending.extend(items.iter().rev()),
                     Jsonb::Object(object) => {

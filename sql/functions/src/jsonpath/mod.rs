@@ -16,11 +16,11 @@ mod predicates;
 
 pub(crate) use predicates::check_patterns;
 
-use crate::error::{ExprError, Result, check_bytes};
-use crate::registry::Invocation;
-use crate::work::STEP;
 use datum::jsonpath::{Arithmetic, JsonPath, Node, Step};
 use datum::{Datum, Jsonb, JsonbObject, Numeric};
+use expr::limits::check_bytes;
+use expr::work::STEP;
+use expr::{ExprError, Invocation, Result};
 use std::borrow::Cow;
 
 /// The deepest recursion: each step of a path and each operator takes one level.
@@ -28,7 +28,7 @@ const DEPTH_MAX: usize = 500;
 /// The most items in one sequence.
 const ITEMS_MAX: usize = 10_000_000;
 
-pub(crate) struct Query<'a> {
+pub struct Query<'a> {
     pub document: &'a Jsonb,
     pub path: &'a JsonPath,
     /// `None`: every variable is null.
@@ -155,7 +155,7 @@ impl<'a> Item<'a> {
         (0..).map_while(|at| self.child(at))
     }
 
-    fn into_json(self, ctx: &crate::EvalContext<'_>) -> Result<Jsonb> {
+    fn into_json(self, ctx: &expr::EvalContext<'_>) -> Result<Jsonb> {
         match self {
             Self::Json(json) => Ok(json.into_owned()),
             Self::Datetime(value, offset) => datetime::to_json(&value, offset, ctx),

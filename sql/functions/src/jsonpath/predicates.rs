@@ -1,13 +1,11 @@
 //! Predicates of a path, in three-valued logic: `None` is unknown.
 
 use super::{Evaluator, Item, Outcome, Scope, Stop};
-use crate::context::EvalContext;
-use crate::error::Result;
 use crate::regex::{Flags, Search};
-use crate::registry::{self, BoundFunction, FuncRef, Invocation};
-use crate::work::STEP;
 use datum::jsonpath::{Comparison, Node, Predicate};
 use datum::{JsonPath, Jsonb, SqlType};
+use expr::work::STEP;
+use expr::{BoundFunction, EvalContext, FuncRef, Invocation, Result, registry};
 
 impl<'a> Evaluator<'_, 'a> {
     pub(super) fn predicate(
@@ -130,10 +128,11 @@ pub(crate) fn check_patterns(path: &JsonPath, ctx: &EvalContext<'_>) -> Result<(
         def: FuncRef(&registry::operators("@?")[0]),
         arg_types: Vec::new(),
         order: None,
-        ctype: crate::Ctype::default(),
+        ctype: expr::Ctype::default(),
         ty: SqlType::Bool.into(),
         result_shape: None,
         routine: None,
+        steps: None,
         variadic_array: false,
         columns: Vec::new(),
     };

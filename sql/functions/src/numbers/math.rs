@@ -2,13 +2,13 @@
 
 use super::degrees;
 use crate::args::{float8, int4, int8, mismatch, numeric};
-use crate::error::{EvalResult, ExprError, Result};
 use crate::operators::{overflow, power, square_root, underflow};
-use crate::registry::{Invocation, Registry, Volatility};
 use datum::{Datum, Numeric};
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation, Result, Volatility};
 use num_traits::ToPrimitive;
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     register_rounding(r);
     register_powers(r);
     register_integers(r);
@@ -169,7 +169,7 @@ fn register_integers(r: &mut Registry) {
 fn integer(call: &Invocation<'_>, value: u128) -> EvalResult {
     let name = call.result_type().name();
     let wide = value.to_i64().ok_or_else(|| ExprError::out_of_range(&name))?;
-    crate::cast::integer(wide, call.result_type())
+    expr::cast::integer(wide, call.result_type())
 }
 
 fn gcd(mut a: u64, mut b: u64) -> u64 {
@@ -265,7 +265,7 @@ fn periodic(v: f64, f: fn(f64) -> f64) -> EvalResult {
 
 fn register_random(r: &mut Registry) {
     r.volatility(Volatility::Volatile);
-    r.strict("random() float8", |_, call| Ok(super::random::fraction(call.ctx).into()));
+    r.strict("random() float8", |_, call| Ok(crate::random::fraction(call.ctx).into()));
     r.strict("setseed(float8) void", |args, call| {
         let seed = float8(args, 0)?;
         if !(-1.0..=1.0).contains(&seed) {
@@ -279,7 +279,7 @@ fn register_random(r: &mut Registry) {
     r.volatility(Volatility::Immutable);
 }
 
-pub(super) fn register_late(r: &mut Registry) {
+pub(crate) fn register_late(r: &mut Registry) {
     r.strict("erf(float8) float8", |args, _| Ok(libm::erf(float8(args, 0)?).into()));
     r.strict("erfc(float8) float8", |args, _| Ok(libm::erfc(float8(args, 0)?).into()));
     r.strict("gamma(float8) float8", |args, _| {

@@ -1,12 +1,12 @@
 //! Arithmetic on `money`, and `cash_words`.
 
 use crate::args::{mismatch, money};
-use crate::error::{EvalResult, ExprError};
-use crate::registry::{Invocation, Registry};
 use datum::Datum;
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation};
 use num_traits::ToPrimitive;
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     r.operator("money + money money", |args, _| add(args));
     r.operator("money - money money", |args, _| {
         checked(money(args, 0)?.checked_sub(money(args, 1)?))

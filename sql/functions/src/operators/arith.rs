@@ -1,9 +1,9 @@
 //! Arithmetic on integers, floats and numerics: overflow is an error, never a wrap.
 
 use crate::args::{mismatch, numeric};
-use crate::error::{EvalResult, ExprError, Result};
-use crate::registry::{Invocation, Registry};
 use datum::{Datum, SqlType};
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation, Result};
 
 /// Both arguments widened; `None` never happens for resolved calls.
 fn wide(args: &[Datum]) -> Result<(i64, i64)> {
@@ -15,7 +15,7 @@ fn wide(args: &[Datum]) -> Result<(i64, i64)> {
 
 fn narrow(value: Option<i64>, ty: &SqlType) -> EvalResult {
     match value {
-        Some(value) => crate::cast::integer(value, ty),
+        Some(value) => expr::cast::integer(value, ty),
         None => Err(ExprError::out_of_range("bigint")),
     }
 }

@@ -1,9 +1,10 @@
 //! `||`, `@>`, `<@`, `&&` on arrays.
 
 use crate::args::array;
-use crate::error::{EvalResult, ExprError, Result, check_bytes, check_items};
-use crate::registry::{Invocation, Registry};
 use datum::{ArrayDim, ArrayValue, Datum, SqlType};
+use expr::limits::{check_bytes, check_items};
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation, Result};
 use std::collections::HashSet;
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
 //! `&`, `|`, `#`, `~`, `<<`, `>>` on integers.
 
 use crate::args::mismatch;
-use crate::registry::Registry;
 use datum::Datum;
+use expr::registry::Registry;
 
 macro_rules! bitwise {
     ($r:ident, $symbol:literal, $op:tt) => {

@@ -1,10 +1,9 @@
 //! `=`, `<>`, `<`, `<=`, `>`, `>=` within types and between those that PostgreSQL compares directly.
 
 use crate::args::mismatch;
-use crate::cast;
-use crate::error::Result;
-use crate::registry::{Invocation, Kernel, Registry, Volatility};
 use datum::{Datum, SqlType};
+use expr::registry::Registry;
+use expr::{Invocation, Kernel, Result, Volatility, cast};
 use std::cmp::Ordering;
 
 /// A kernel per comparison from an expression that orders two arguments.
@@ -161,7 +160,7 @@ fn record_order(args: &[Datum], call: &Invocation<'_>) -> Result<Ordering> {
         return mismatch(args);
     };
     if left.fields.len() != right.fields.len() {
-        return Err(crate::ExprError::datatype_mismatch(
+        return Err(expr::ExprError::datatype_mismatch(
             "cannot compare record types with different numbers of columns",
         ));
     }

@@ -3,12 +3,12 @@
 //! json keeps the user's spelling, so its accessors cut the text; jsonb's walk the tree.
 
 use crate::args::{array, int4, jsonb, text};
-use crate::context::EvalContext;
-use crate::error::{EvalResult, ExprError, Result, check_items};
 use crate::json_text;
-use crate::registry::{Invocation, Registry};
 use datum::blanks::TrimBlanks;
 use datum::{Datum, Jsonb, JsonbObject};
+use expr::limits::check_items;
+use expr::registry::Registry;
+use expr::{EvalContext, EvalResult, ExprError, Invocation, Result};
 use metering::Metered;
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -192,7 +192,7 @@ fn walk<'a>(value: &'a Jsonb, path: &[Option<Arc<str>>]) -> Option<&'a Jsonb> {
 }
 
 fn contains(whole: &Jsonb, part: &Jsonb, top: bool, ctx: &EvalContext<'_>) -> Result<bool> {
-    ctx.charge(crate::work::STEP)?;
+    ctx.charge(expr::work::STEP)?;
     Ok(match (whole, part) {
         (Jsonb::Object(whole), Jsonb::Object(part)) => {
             for (key, wanted) in part.entries() {

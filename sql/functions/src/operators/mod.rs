@@ -9,7 +9,7 @@ mod pattern;
 mod strings;
 pub(crate) mod times;
 
-use crate::registry::Registry;
+use expr::registry::Registry;
 
 pub(crate) use arith::{overflow, power, square_root, underflow};
 pub(crate) use json::{as_text, own, path_of, position};

@@ -1,11 +1,11 @@
 //! LIKE, ILIKE and regular expressions as operators.
 
 use crate::args::{bytes, text};
-use crate::error::{EvalResult, Result};
 use crate::like;
 use crate::regex::{Flags, Search};
-use crate::registry::{Invocation, Registry};
 use datum::Datum;
+use expr::registry::Registry;
+use expr::{EvalResult, Invocation, Result};
 
 pub(super) fn register(r: &mut Registry) {
     for signature in ["text ~~ text bool", "name ~~ text bool", "bpchar ~~ text bool"] {

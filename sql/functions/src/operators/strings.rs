@@ -1,10 +1,10 @@
 //! `||` on text and bytea, `^@`.
 
 use crate::args::{bytes, text};
-use crate::cast;
-use crate::error::check_bytes;
-use crate::registry::{Registry, Volatility};
 use datum::Datum;
+use expr::limits::check_bytes;
+use expr::registry::Registry;
+use expr::{Volatility, cast};
 
 pub(super) fn register(r: &mut Registry) {
     r.operator("text || text text", |args, _| {

@@ -2,11 +2,10 @@
 //! wall clock, hours on the instant.
 
 use crate::args::{date, float8, int4, interval, mismatch, time, timestamp, timestamptz};
-use crate::context::EvalContext;
-use crate::error::{EvalResult, Result};
-use crate::registry::{Invocation, Registry, Volatility};
 use datum::datetime::{self, MICROS_PER_DAY};
 use datum::{Datum, Interval};
+use expr::registry::Registry;
+use expr::{EvalContext, EvalResult, Invocation, Result, Volatility};
 
 pub(super) fn register(r: &mut Registry) {
     register_dates(r);
@@ -22,7 +21,7 @@ fn register_dates(r: &mut Registry) {
     r.operator("date - date int4", |args, _| {
         let (a, b) = (date(args, 0)?, date(args, 1)?);
         if datetime::is_date_infinite(a) || datetime::is_date_infinite(b) {
-            return Err(crate::ExprError::new("22008", "cannot subtract infinite dates"));
+            return Err(expr::ExprError::new("22008", "cannot subtract infinite dates"));
         }
         Ok(Datum::Int4((i64::from(a) - i64::from(b)) as i32))
     });

@@ -5,8 +5,7 @@
 
 use super::look_around::{Holding, marker_at};
 use super::too_complex;
-use crate::error::{ExprError, Result};
-use crate::session_facts::SessionFacts;
+use expr::{ExprError, Result, SessionFacts};
 use regex_automata::hybrid::dfa::{Cache, DFA};
 use regex_automata::nfa::thompson::{self, State, WhichCaptures};
 use regex_automata::util::primitives::StateID;

@@ -1,6 +1,6 @@
 //! Sets of characters: the named classes, and the other cases of letters.
 
-use crate::ctype::Ctype;
+use expr::Ctype;
 use regex_syntax::hir::{Class, ClassUnicode, ClassUnicodeRange, HirKind};
 use std::collections::HashMap;
 use std::sync::LazyLock;

@@ -7,7 +7,7 @@
 use super::automaton::{Automaton, Direction, Positions, Subject};
 use super::tree::{Kind, Node, concatenated};
 use super::{Groups, Piece, Regex};
-use crate::error::{ExprError, Result};
+use expr::{ExprError, Result};
 use regex_automata::Anchored;
 use std::ops::Range;
 use std::rc::Rc;

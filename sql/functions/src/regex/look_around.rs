@@ -8,7 +8,7 @@
 use super::Regex;
 use super::automaton::{Direction, Positions, Subject};
 use super::tree::Node;
-use crate::error::Result;
+use expr::Result;
 use regex_automata::Anchored;
 use regex_automata::nfa::thompson::{NFA, State};
 use regex_automata::util::primitives::StateID;

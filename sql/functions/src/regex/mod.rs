@@ -22,10 +22,8 @@ mod references;
 mod syntax;
 mod tree;
 
-use crate::ctype::Ctype;
-use crate::error::{ExprError, Result};
-use crate::registry::Invocation;
 use automaton::{Automaton, Direction, Positions, Subject};
+use expr::{Ctype, ExprError, Invocation, Result};
 use look_around::LookAround;
 use regex_automata::Anchored;
 use regex_syntax::hir::Hir;

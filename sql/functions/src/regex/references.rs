@@ -11,7 +11,7 @@
 use super::automaton::{Direction, Subject};
 use super::tree::{Kind, Node, concatenated};
 use super::{Groups, Piece, Regex, groups, too_complex};
-use crate::error::Result;
+use expr::Result;
 use regex_automata::Anchored;
 use std::collections::HashSet;
 use std::ops::Range;

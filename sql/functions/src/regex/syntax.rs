@@ -4,8 +4,7 @@
 use super::look_around::{self, LookAround};
 use super::tree::{Node, Preference};
 use super::{Flags, classes, invalid, too_complex};
-use crate::ctype::Ctype;
-use crate::error::{ExprError, Result};
+use expr::{Ctype, ExprError, Result};
 use regex_syntax::hir::{Class, ClassUnicode, ClassUnicodeRange, Hir, Look};
 use std::collections::HashMap;
 

@@ -2,11 +2,9 @@
 
 use super::TokenKind;
 use super::tokenizer::tokenize;
-use crate::Ctype;
-use crate::context::EvalContext;
-use crate::error::Result;
-use crate::functions::unaccent::unaccent;
+use crate::extensions::unaccent::unaccent;
 use datum::search::{Config, Dictionary, WORD_BYTES_MAX};
+use expr::{Ctype, EvalContext, Result};
 use pagefind_stem::{Algorithm, Stemmer};
 use std::collections::{HashMap, HashSet};
 use std::sync::LazyLock;

@@ -5,10 +5,10 @@
 
 use super::TokenKind as Kind;
 use super::matching::{Occurrence, matches};
-use crate::context::EvalContext;
-use crate::error::{Result, check_bytes};
-use crate::work::STEP;
 use datum::TsQuery;
+use expr::limits::check_bytes;
+use expr::work::STEP;
+use expr::{EvalContext, Result};
 use std::cmp::Reverse;
 
 pub(super) struct Token<'a> {

@@ -6,12 +6,12 @@ use super::excerpt::{Excerpts, Limits, Token};
 use super::tokenizer::tokenize;
 use super::{TokenKind, configurable, json, split_config};
 use crate::args::{int4, text_or, tsquery};
-use crate::context::EvalContext;
-use crate::error::{ExprError, Result, check_bytes};
-use crate::registry::Registry;
-use crate::work::STEP;
 use datum::search::{Config, Position};
 use datum::{Datum, SqlType, TsQuery};
+use expr::limits::check_bytes;
+use expr::registry::Registry;
+use expr::work::STEP;
+use expr::{EvalContext, ExprError, Result};
 
 pub(super) fn register(r: &mut Registry) {
     for ty in ["text", "json", "jsonb"] {

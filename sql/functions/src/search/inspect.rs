@@ -4,13 +4,12 @@ use super::dictionary::lexize;
 use super::tokenizer::tokenize;
 use super::{TokenKind, default_config, split_config};
 use crate::args::{oid, text, texts};
-use crate::cast::output_text;
-use crate::error::{ExprError, Result};
-use crate::functions::reads_setting;
-use crate::functions::sets::check_rows;
-use crate::registry::{Invocation, Registry};
+use crate::rows::check_rows;
 use datum::search::Dictionary;
 use datum::{Datum, SqlType};
+use expr::cast::output_text;
+use expr::registry::{Registry, reads_setting};
+use expr::{ExprError, Invocation, Result};
 
 /// Of the parser `default`.
 const PARSER_OID: u32 = 3722;

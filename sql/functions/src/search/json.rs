@@ -2,14 +2,13 @@
 
 use super::vectors::VectorBuilder;
 use super::{configurable, split_config};
-use crate::EvalContext;
 use crate::args::jsonb;
-use crate::cast::{output_text, parse_input};
-use crate::error::{EvalResult, ExprError, Result};
-use crate::json_build::push_string;
 use crate::json_text::{Piece, pieces, unquote};
-use crate::registry::{Invocation, Registry};
 use datum::{Datum, Jsonb};
+use expr::cast::{output_text, parse_input};
+use expr::limits::push_json_string;
+use expr::registry::Registry;
+use expr::{EvalContext, EvalResult, ExprError, Invocation, Result};
 use std::collections::HashSet;
 
 pub(super) fn register(r: &mut Registry) {
@@ -28,7 +27,9 @@ pub(super) fn map_strings(
     let (ty, mut out) = (document.natural_type(), String::new());
     for (piece, text) in pieces(&output_text(document, &ty, ctx)?) {
         match piece {
-            Piece::String => push_string(&replace(&unquote(text)?.unwrap_or_default())?, &mut out)?,
+            Piece::String => {
+                push_json_string(&replace(&unquote(text)?.unwrap_or_default())?, &mut out)?
+            }
             _ => out.push_str(text),
         }
     }

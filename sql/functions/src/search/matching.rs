@@ -6,13 +6,11 @@
 use super::queries::Parser;
 use super::{default_config, to_tsvector};
 use crate::args::{text, tsquery, tsvector};
-use crate::context::EvalContext;
-use crate::error::{EvalResult, Result};
-use crate::functions::reads_setting;
-use crate::registry::Registry;
-use crate::work::STEP;
 use datum::search::{Node, Operator, Term};
 use datum::{TsQuery, TsVector};
+use expr::registry::{Registry, reads_setting};
+use expr::work::STEP;
+use expr::{EvalContext, EvalResult, Result};
 
 pub(super) fn register(r: &mut Registry) {
     for signature in ["tsvector @@ tsquery bool", "tsvector @@@ tsquery bool"] {
@@ -110,7 +108,7 @@ impl Document for [Occurrence<'_>] {
 }
 
 fn text_matches(text: &str, query: &TsQuery, ctx: &EvalContext<'_>) -> EvalResult {
-    let vector = [to_tsvector(default_config(ctx)?, [text], ctx)?];
+    let vector = [to_tsvector(default_config(ctx)?, &[text], ctx)?];
     Ok(matches(tsvector(&vector, 0)?, query, ctx)?.into())
 }
 

@@ -21,24 +21,23 @@ mod token;
 mod tokenizer;
 mod vectors;
 
-pub use vectors::to_tsvector;
+pub(crate) use vectors::to_tsvector;
 
-use crate::context::EvalContext;
-use crate::error::Result;
-use crate::registry::{Kernel, Registry};
 use datum::Datum;
 use datum::search::Config;
+use expr::registry::Registry;
+use expr::{EvalContext, Kernel, Result};
 use token::TokenKind;
 
 /// The token types that `config` indexes, each with the oid of its dictionary.
-pub fn token_dictionaries(config: Config) -> Vec<(i32, u32)> {
+pub(crate) fn token_dictionaries(config: Config) -> Vec<(i32, u32)> {
     TokenKind::ALL
         .iter()
         .filter_map(|kind| Some((kind.id(), kind.dictionary(config)?.oid())))
         .collect()
 }
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     vectors::register(r);
     json::register(r);
     queries::register(r);
@@ -52,7 +51,7 @@ pub(super) fn register(r: &mut Registry) {
 /// Registers a function with and without a first argument of type `regconfig`. Its kernel calls [`split_config`].
 fn configurable(r: &mut Registry, signature: &'static str, kernel: Kernel) {
     r.strict(signature.replacen('(', "(regconfig, ", 1).leak(), kernel);
-    super::reads_setting(r.strict(signature, kernel));
+    expr::registry::reads_setting(r.strict(signature, kernel));
 }
 
 /// The configuration of a call, and its other arguments.
@@ -64,5 +63,5 @@ fn split_config<'a>(args: &'a [Datum], ctx: &EvalContext<'_>) -> Result<(Config,
 }
 
 fn default_config(ctx: &EvalContext<'_>) -> Result<Config> {
-    Ok(Config::parse(&super::setting("default_text_search_config", ctx)?)?)
+    Ok(Config::parse(&ctx.setting("default_text_search_config")?)?)
 }

@@ -2,13 +2,12 @@
 
 use super::{configurable, dictionary, split_config};
 use crate::args::{int4_or, text, tsquery};
-use crate::context::EvalContext;
-use crate::ctype::is_alphanumeric;
-use crate::error::{EvalResult, Result};
-use crate::registry::{Invocation, Registry};
 use datum::blanks::is_wide_blank;
 use datum::search::{Config, Node, Operator, Position, QueryBuilder, Term, parse_query_with};
 use datum::{Datum, TsQuery};
+use expr::ctype::is_alphanumeric;
+use expr::registry::Registry;
+use expr::{EvalContext, EvalResult, Invocation, Result};
 use std::collections::HashSet;
 
 pub(super) fn register(r: &mut Registry) {

@@ -5,12 +5,11 @@
 
 use super::matching::{Document, Occurrence, matches};
 use crate::args::{int4_or, tsquery, tsvector};
-use crate::context::EvalContext;
-use crate::error::{ExprError, Result};
-use crate::registry::Registry;
-use crate::work::STEP;
 use datum::search::{Lexeme, Node, Operator, Position, Term};
 use datum::{ArrayValue, Datum, TsQuery, TsVector};
+use expr::registry::Registry;
+use expr::work::STEP;
+use expr::{EvalContext, ExprError, Result};
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 

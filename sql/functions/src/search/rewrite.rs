@@ -1,12 +1,11 @@
 //! `ts_rewrite`: replaces a part of a query. Chains of `&` or `|` are compared as sets, so `a & c` is in `a & b & c`.
 
 use crate::args::tsquery;
-use crate::context::EvalContext;
-use crate::error::{ExprError, Result};
-use crate::registry::Registry;
-use crate::work::STEP;
 use datum::TsQuery;
 use datum::search::{Node, Operator, Term};
+use expr::registry::Registry;
+use expr::work::STEP;
+use expr::{EvalContext, ExprError, Result};
 use std::cmp::Ordering;
 
 pub(super) fn register(r: &mut Registry) {

@@ -5,10 +5,9 @@
 //! `up`, `-` and `to`. <https://www.postgresql.org/docs/15/textsearch-parsers.html>
 
 use super::TokenKind as Kind;
-use crate::context::EvalContext;
-use crate::ctype::{is_alphanumeric, is_letter};
-use crate::error::Result;
-use crate::work::STEP;
+use expr::ctype::{is_alphanumeric, is_letter};
+use expr::work::STEP;
+use expr::{EvalContext, Result};
 use std::cell::Cell;
 use unicode_normalization::char::is_combining_mark;
 

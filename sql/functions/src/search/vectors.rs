@@ -2,11 +2,10 @@
 
 use super::{configurable, dictionary, split_config};
 use crate::args::{array, each_text, mismatch, text, texts, tsvector};
-use crate::context::EvalContext;
-use crate::error::{EvalResult, ExprError, Result};
-use crate::registry::{Invocation, Registry};
 use datum::search::{Config, Lexeme, Position, WEIGHT_LETTERS, weight_of};
 use datum::{Datum, SqlType, TsVector};
+use expr::registry::Registry;
+use expr::{EvalContext, EvalResult, ExprError, Invocation, Result};
 use std::collections::{HashMap, HashSet};
 
 /// Of one lexeme in a parsed text; one less than a literal can have.
@@ -18,7 +17,7 @@ const LEXEMES_MAX: usize = 1 << 18;
 pub(super) fn register(r: &mut Registry) {
     configurable(r, "to_tsvector(text) tsvector", |args, call| {
         let (config, args) = split_config(args, call.ctx)?;
-        to_tsvector(config, [text(args, 0)?], call.ctx)
+        to_tsvector(config, &[text(args, 0)?], call.ctx)
     });
     r.operator("tsvector || tsvector tsvector", concatenate);
     r.operator_function("tsvector_concat(tsvector, tsvector) tsvector", "||");
@@ -66,11 +65,7 @@ pub(super) fn register(r: &mut Registry) {
 ///
 /// # Errors
 /// 54000 if the vector is too long.
-pub fn to_tsvector<'a>(
-    config: Config,
-    texts: impl IntoIterator<Item = &'a str>,
-    ctx: &EvalContext<'_>,
-) -> EvalResult {
+pub(crate) fn to_tsvector(config: Config, texts: &[&str], ctx: &EvalContext<'_>) -> EvalResult {
     let mut builder = VectorBuilder::default();
     for text in texts {
         builder.add(config, text, ctx)?;

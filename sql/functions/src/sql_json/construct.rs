@@ -1,15 +1,14 @@
 //! The kernels of JSON_OBJECT, JSON_ARRAY, IS JSON and WITH UNIQUE KEYS.
 
-use super::ItemType;
 use crate::args::{boolean, int4, mismatch, text};
-use crate::context::EvalContext;
-use crate::error::{EvalResult, ExprError, Result};
-use crate::json_build::{key_text, push_string, write_json};
+use crate::json_build::{key_text, write_json};
 use crate::json_text;
 use crate::operators::own;
-use crate::registry::Invocation;
-use crate::work::STEP;
 use datum::{Datum, SqlType};
+use expr::limits::push_json_string;
+use expr::sql_json::ItemType;
+use expr::work::STEP;
+use expr::{EvalContext, EvalResult, ExprError, Invocation, Result};
 use std::collections::HashSet;
 
 /// Arguments: ABSENT ON NULL, WITH UNIQUE KEYS, then keys and values in turn.
@@ -35,7 +34,7 @@ pub(super) fn object(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
             continue;
         }
         out.push_str(if out.len() > 1 { ", " } else { "" });
-        push_string(&key, &mut out)?;
+        push_json_string(&key, &mut out)?;
         out.push_str(" : ");
         write_json(&args[at + 1], call.arg_type(at + 1), call.ctx, &mut out)?;
     }

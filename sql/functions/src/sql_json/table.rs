@@ -13,45 +13,13 @@
 //! ```
 
 use super::query::Variables;
-use super::{Function, bound};
 use crate::args::{boolean, int4, jsonb, jsonpath};
-use crate::error::{Result, check_bytes};
-use crate::functions::sets::check_rows;
-use crate::registry::Invocation;
-use crate::resolve::SetCall;
-use crate::tree::Expr;
-use crate::work::STEP;
-use datum::{ColumnType, Datum, Jsonb, SqlType};
-use std::sync::Arc;
-
-// The positions of the arguments. From `PATHS` on, each path is followed by the number of paths nested in it at any depth.
-// Names and values of variables come last.
-const DOCUMENT: usize = 0;
-const RAISES_ERRORS: usize = 1;
-const PATHS: usize = 2;
-
-/// `paths` are in preorder, each with the number of its descendants. `variables` has names and values in turn.
-pub fn table_function(
-    document: Expr,
-    paths: Vec<(Expr, usize)>,
-    variables: Vec<Expr>,
-    raises_errors: bool,
-) -> SetCall {
-    let mut args = vec![document, Expr::bool(raises_errors)];
-    let mut columns: Vec<(Arc<str>, ColumnType)> = Vec::new();
-    for (path, descendants) in paths {
-        args.extend([path, Expr::int4(descendants as i32)]);
-        columns.push(("item".into(), SqlType::Jsonb.into()));
-        columns.push(("ordinality".into(), SqlType::Int4.into()));
-    }
-    for value in variables.iter().skip(1).step_by(2) {
-        columns.push(("variable".into(), value.ty().clone()));
-    }
-    args.extend(variables);
-    let mut function = bound(Function::Table, &args, SqlType::Record.into(), true);
-    function.columns = columns;
-    SetCall { bound: Arc::new(function), args }
-}
+use crate::rows::check_rows;
+use datum::{Datum, Jsonb};
+use expr::limits::check_bytes;
+use expr::sql_json::table_call::{DOCUMENT, PATHS, RAISES_ERRORS};
+use expr::work::STEP;
+use expr::{Invocation, Result};
 
 pub(super) fn rows(args: &[Datum], call: &Invocation<'_>) -> Result<Vec<Vec<Datum>>> {
     let width = 2 * (1 + descendants(args, 0)?);

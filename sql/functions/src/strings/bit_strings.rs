@@ -1,12 +1,12 @@
 //! Operators and functions of `bit` and `bit varying`.
 
 use crate::args::{bits, int4};
-use crate::cast::integer;
-use crate::error::{EvalResult, ExprError, Result};
-use crate::registry::{Invocation, Registry};
 use datum::{BitString, Datum};
+use expr::cast::integer;
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation, Result};
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     r.operator("bit & bit bit", |args, _| and(args));
     r.operator("bit | bit bit", |args, _| or(args));
     r.operator("bit # bit bit", |args, _| xor(args));

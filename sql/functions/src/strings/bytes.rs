@@ -1,13 +1,14 @@
 //! bytea, encodings, digests, uuids.
 
 use crate::args::{bytes, int4, int8, mismatch, text};
-use crate::error::{EvalResult, ExprError, Result, check_bytes};
-use crate::registry::{Registry, Volatility};
 use datum::Datum;
+use expr::limits::check_bytes;
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Result, Volatility};
 use md5::Md5;
 use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     for signature in ["length(bytea) int4", "octet_length(bytea) int4"] {
         r.strict(signature, |args, _| Ok(Datum::Int4(bytes(args, 0)?.len() as i32)));
     }
@@ -81,7 +82,7 @@ fn index_error(at: i64, length: usize) -> ExprError {
     ExprError::new("2202E", format!("index {at} out of valid range, 0..{}", length as i64 - 1))
 }
 
-fn substring(args: &[Datum], _: &crate::Invocation<'_>) -> EvalResult {
+fn substring(args: &[Datum], _: &expr::Invocation<'_>) -> EvalResult {
     let value = bytes(args, 0)?;
     let start = i64::from(int4(args, 1)?);
     let end = match args.get(2) {
@@ -255,7 +256,7 @@ fn register_digests(r: &mut Registry) {
     }
 }
 
-pub(super) fn register_late(r: &mut Registry) {
+pub(crate) fn register_late(r: &mut Registry) {
     r.strict("crc32(bytea) int8", |args, _| Ok(i64::from(crc32fast::hash(bytes(args, 0)?)).into()));
     r.strict("crc32c(bytea) int8", |args, _| {
         static CASTAGNOLI: crc::Crc<u32> = crc::Crc::<u32>::new(&crc::CRC_32_ISCSI);

@@ -1,12 +1,13 @@
 //! Conversion between character encodings, and their names and numbers.
 
 use crate::args::{bytes, int4, text};
-use crate::error::{ExprError, Result, check_bytes};
-use crate::registry::{Registry, Volatility};
 use datum::binary::text_of;
 use datum::{Datum, Encoding};
+use expr::limits::check_bytes;
+use expr::registry::Registry;
+use expr::{ExprError, Result, Volatility};
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     r.volatility(Volatility::Immutable);
     r.strict("convert_from(bytea, text) text", |args, _| {
         Ok(decoded(bytes(args, 0)?, named(text(args, 1)?, "source ")?)?.into())

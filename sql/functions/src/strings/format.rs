@@ -2,12 +2,13 @@
 
 use super::text::{quote_literal, variadic_type};
 use crate::args::text;
-use crate::error::{EvalResult, ExprError, Result, check_bytes};
-use crate::registry::{Invocation, Registry, Volatility};
 use datum::Datum;
 use datum::keywords::quote_identifier;
+use expr::limits::check_bytes;
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation, Result, Volatility};
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     r.volatility(Volatility::Stable);
     r.lenient("format(text) text", format);
     r.lenient("format(text, any...) text", format);
@@ -111,7 +112,7 @@ fn width_argument(value: &Datum, index: usize, call: &Invocation<'_>) -> Result<
     if value.is_null() {
         return Ok(0);
     }
-    let text = crate::cast::output_text(value, variadic_type(call, index), call.ctx)?;
+    let text = expr::cast::output_text(value, variadic_type(call, index), call.ctx)?;
     let width = datum::text::parse(&datum::SqlType::Int4.into(), &text, call.ctx.types)?;
     Ok(width.as_i64().unwrap_or(0))
 }
@@ -130,7 +131,7 @@ fn piece(kind: char, value: &Datum, index: usize, call: &Invocation<'_>) -> Resu
             }
         };
     }
-    let text = crate::cast::output_text(value, variadic_type(call, index), call.ctx)?;
+    let text = expr::cast::output_text(value, variadic_type(call, index), call.ctx)?;
     Ok(match kind {
         'I' => quote_identifier(&text).into_owned(),
         'L' => quote_literal(&text)?,

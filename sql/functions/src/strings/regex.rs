@@ -1,14 +1,15 @@
 //! regexp_match, regexp_matches, regexp_replace, regexp_split_to_*, regexp_count/instr/like/substr, substring(.. from ..).
 
-use super::sets::one_column;
 use crate::args::{int4_or, text, text_or};
-use crate::error::{EvalResult, ExprError, Result, check_bytes};
 use crate::regex::{Flags, Search};
-use crate::registry::{Invocation, Registry};
+use crate::rows::one_column;
 use datum::{Datum, SqlType};
+use expr::limits::check_bytes;
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation, Result};
 use std::ops::Range;
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     for signature in ["regexp_match(text, text) text[]", "regexp_match(text, text, text) text[]"] {
         r.strict(signature, |args, call| {
             let mut search = search(args, flags_without_global(args, 2, call)?, call)?;
@@ -205,7 +206,7 @@ fn split<'a>(args: &'a [Datum], call: &Invocation<'_>) -> Result<Vec<&'a str>> {
 
 /// # Errors
 /// 54000: so many parts of a text are too large together.
-pub(super) fn check_parts(count: usize, s: &str) -> Result<()> {
+pub(crate) fn check_parts(count: usize, s: &str) -> Result<()> {
     check_bytes(s.len().saturating_add(count.saturating_mul(Datum::text("").size_bytes())))
 }
 

@@ -1,16 +1,17 @@
 //! String functions. Positions and lengths are in characters, from one.
 
 use crate::args::{int4, int4_or, text, text_or};
-use crate::error::{EvalResult, ExprError, Result, VALUE_BYTES_MAX, check_bytes, too_large};
 use crate::like;
-use crate::registry::{Invocation, Registry};
 use datum::blanks::TrimBlanks;
 use datum::keywords::quote_identifier;
 use datum::{Datum, SqlType};
+use expr::limits::{VALUE_BYTES_MAX, check_bytes, too_large};
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation, Result};
 use metering::Metered;
 use std::collections::HashMap;
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     register_lengths(r);
     register_parts(r);
     register_changes(r);
@@ -226,7 +227,7 @@ fn register_changes(r: &mut Registry) {
     r.lenient("concat(any...) text", |args, call| {
         let mut out = String::new();
         for (index, arg) in args.iter().enumerate() {
-            crate::cast::write_output(arg, variadic_type(call, index), call.ctx, &mut out)?;
+            expr::cast::write_output(arg, variadic_type(call, index), call.ctx, &mut out)?;
             check_bytes(out.len())?;
         }
         Ok(out.into())
@@ -239,7 +240,7 @@ fn register_changes(r: &mut Registry) {
             if part > 0 {
                 out.push_str(separator);
             }
-            crate::cast::write_output(arg, variadic_type(call, index), call.ctx, &mut out)?;
+            expr::cast::write_output(arg, variadic_type(call, index), call.ctx, &mut out)?;
             check_bytes(out.len())?;
         }
         Ok(out.into())
@@ -247,7 +248,7 @@ fn register_changes(r: &mut Registry) {
 }
 
 /// The type of an argument that may have come out of a VARIADIC array.
-pub(super) fn variadic_type<'a>(call: &'a Invocation<'_>, index: usize) -> &'a SqlType {
+pub(crate) fn variadic_type<'a>(call: &'a Invocation<'_>, index: usize) -> &'a SqlType {
     let types = &call.bound.arg_types;
     if call.bound.variadic_array
         && index + 1 >= types.len()
@@ -300,7 +301,7 @@ fn register_codes(r: &mut Registry) {
     r.strict("quote_ident(text) text", |args, _| Ok(Datum::text(quote_identifier(text(args, 0)?))));
     r.strict("quote_literal(text) text", |args, _| Ok(quote_literal(text(args, 0)?)?.into()));
     r.strict("quote_literal(anyelement) text", |args, call| {
-        let text = crate::cast::output_text(&args[0], call.arg_type(0), call.ctx)?;
+        let text = expr::cast::output_text(&args[0], call.arg_type(0), call.ctx)?;
         Ok(quote_literal(&text)?.into())
     });
     for signature in ["quote_nullable(text) text", "quote_nullable(anyelement) text"] {
@@ -308,7 +309,7 @@ fn register_codes(r: &mut Registry) {
             if args[0].is_null() {
                 return Ok(Datum::text("NULL"));
             }
-            let text = crate::cast::output_text(&args[0], call.arg_type(0), call.ctx)?;
+            let text = expr::cast::output_text(&args[0], call.arg_type(0), call.ctx)?;
             Ok(quote_literal(&text)?.into())
         });
     }

@@ -1,22 +1,22 @@
 //! Unicode: normalization, case folding, and which characters are assigned.
 
 use crate::args::text;
-use crate::ctype::Ctype;
-use crate::error::{ExprError, Result, check_bytes};
-use crate::registry::{Invocation, Registry};
-use crate::work::STEP;
 use datum::Datum;
+use expr::limits::check_bytes;
+use expr::registry::Registry;
+use expr::work::STEP;
+use expr::{Ctype, ExprError, Invocation, Result};
 use unicode_normalization::UnicodeNormalization as _;
 use unicode_properties::{GeneralCategory, UNICODE_VERSION, UnicodeGeneralCategory as _};
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     r.strict("normalize(text, text=NFC) text", |args, call| Ok(normalized(args, call)?.into()));
     r.strict("is_normalized(text, text=NFC) bool", |args, call| {
         Ok(Datum::Bool(normalized(args, call)? == text(args, 0)?))
     });
 }
 
-pub(super) fn register_late(r: &mut Registry) {
+pub(crate) fn register_late(r: &mut Registry) {
     r.strict("unicode_version() text", |_, _| {
         Ok(format!("{}.{}", UNICODE_VERSION.0, UNICODE_VERSION.1).into())
     });

@@ -3,11 +3,11 @@
 //! A kernel can do neither. So the planner binds their calls as it binds those of users' routines, and the session
 //! runs their bodies, which are in `sql/src/exec/built_in_routines`.
 
-use crate::error::{ExprError, Result};
-use crate::registry::{Invocation, Registry, Volatility};
 use datum::Datum;
+use expr::registry::Registry;
+use expr::{ExprError, Invocation, Result, Volatility};
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     r.volatility(Volatility::Stable).reads_session = true;
     for signature in [
         "pg_input_is_valid(text, text) bool",

@@ -1,15 +1,14 @@
 //! What `psql`, ORMs and dump tools ask about the catalog: definitions, descriptions, names, sizes.
 
 use crate::args::{int4, oid, text};
-use crate::cast;
-use crate::error::{EvalResult, ExprError};
-use crate::registry::{Invocation, Registry, Volatility};
-use crate::session_facts::{DefinitionOf, ObjectKind, ObjectName, RelationSize};
 use datum::blanks::TrimBlanks;
 use datum::{ColumnType, Datum, Numeric, SqlType};
+use expr::registry::Registry;
+use expr::session_facts::{DefinitionOf, ObjectKind, ObjectName, RelationSize};
+use expr::{EvalResult, ExprError, Invocation, Volatility, cast};
 use std::collections::VecDeque;
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     r.volatility(Volatility::Stable);
     register_definitions(r);
     register_routines(r);
@@ -33,6 +32,7 @@ fn register_definitions(r: &mut Registry) {
             Ok(call
                 .ctx
                 .facts
+                .object_definitions()
                 .expression(text(args, 0)?, oid(args, 1)?, is_pretty(args), call.ctx.types)
                 .into())
         });
@@ -43,6 +43,7 @@ fn register_definitions(r: &mut Registry) {
             Ok(call
                 .ctx
                 .facts
+                .object_definitions()
                 .index_definition(oid(args, 0)?, column, is_pretty(args), call.ctx.types)
                 .into())
         });
@@ -52,6 +53,7 @@ fn register_definitions(r: &mut Registry) {
             Ok(call
                 .ctx
                 .facts
+                .object_definitions()
                 .constraint_definition(oid(args, 0)?, is_pretty(args), call.ctx.types)
                 .into())
         });
@@ -65,6 +67,7 @@ fn register_definitions(r: &mut Registry) {
             Ok(call
                 .ctx
                 .facts
+                .object_definitions()
                 .view_definition(oid(args, 0)?, is_pretty(args), call.ctx.types)
                 .into())
         });
@@ -72,7 +75,12 @@ fn register_definitions(r: &mut Registry) {
     for signature in ["pg_get_viewdef(text) text", "pg_get_viewdef(text, bool) text"] {
         r.strict(signature, |args, call| {
             let view = relation(text(args, 0)?, call)?;
-            Ok(call.ctx.facts.view_definition(view, is_pretty(args), call.ctx.types).into())
+            Ok(call
+                .ctx
+                .facts
+                .object_definitions()
+                .view_definition(view, is_pretty(args), call.ctx.types)
+                .into())
         });
     }
     for signature in ["pg_get_triggerdef(oid) text", "pg_get_triggerdef(oid, bool) text"] {
@@ -88,13 +96,18 @@ fn register_definitions(r: &mut Registry) {
     });
     for signature in ["pg_get_ruledef(oid) text", "pg_get_ruledef(oid, bool) text"] {
         r.strict(signature, |args, call| {
-            Ok(call.ctx.facts.rule_definition(oid(args, 0)?, call.ctx.types).into())
+            Ok(call
+                .ctx
+                .facts
+                .object_definitions()
+                .rule_definition(oid(args, 0)?, call.ctx.types)
+                .into())
         });
     }
 }
 
 fn definition(of: DefinitionOf, args: &[Datum], call: &Invocation<'_>) -> EvalResult {
-    Ok(call.ctx.facts.definition(of, oid(args, 0)?, call.ctx.types)?.into())
+    Ok(call.ctx.facts.object_definitions().definition(of, oid(args, 0)?, call.ctx.types)?.into())
 }
 
 fn register_routines(r: &mut Registry) {
@@ -121,7 +134,7 @@ fn register_routines(r: &mut Registry) {
 
 /// A part of a built-in function, or else of a routine of the catalog.
 fn routine(part: DefinitionOf, args: &[Datum], call: &Invocation<'_>) -> EvalResult {
-    let Some(def) = crate::routines::built_in(oid(args, 0)?) else {
+    let Some(def) = expr::routines::built_in(oid(args, 0)?) else {
         return definition(part, args, call);
     };
     Ok(match part {
@@ -153,19 +166,20 @@ fn register_partitions(r: &mut Registry) {
         definition(DefinitionOf::PartitionConstraint, args, call)
     });
     r.strict("pg_partition_root(regclass) regclass", |args, call| {
-        Ok(call.ctx.facts.partition_ancestors(oid(args, 0)?).pop().into())
+        Ok(call.ctx.facts.object_definitions().partition_ancestors(oid(args, 0)?).pop().into())
     });
     r.set_of("pg_partition_ancestors(regclass) regclass", "relid regclass", |args, call| {
-        let ancestors = call.ctx.facts.partition_ancestors(oid(args, 0)?);
+        let ancestors = call.ctx.facts.object_definitions().partition_ancestors(oid(args, 0)?);
         Ok(ancestors.into_iter().map(|own| vec![Datum::Oid(own)]).collect())
     });
     let columns = "relid regclass, parentrelid regclass, isleaf bool, level int4";
     r.set_of("pg_partition_tree(regclass) record", columns, |args, call| {
-        let mut ancestors = call.ctx.facts.partition_ancestors(oid(args, 0)?).into_iter();
+        let mut ancestors =
+            call.ctx.facts.object_definitions().partition_ancestors(oid(args, 0)?).into_iter();
         let mut queue = VecDeque::from_iter(ancestors.next().map(|top| (top, ancestors.next(), 0)));
         let mut rows = Vec::new();
         while let Some((relation, parent, level)) = queue.pop_front() {
-            let partitions = call.ctx.facts.partitions(relation);
+            let partitions = call.ctx.facts.object_definitions().partitions(relation);
             rows.push(vec![
                 Datum::Oid(relation),
                 parent.into(),
@@ -180,10 +194,11 @@ fn register_partitions(r: &mut Registry) {
     });
 }
 
-pub(super) fn relation(name: &str, call: &Invocation<'_>) -> crate::Result<u32> {
-    call.ctx.facts.authorize_lookup(name)?;
+pub(super) fn relation(name: &str, call: &Invocation<'_>) -> expr::Result<u32> {
+    call.ctx.facts.object_names().authorize_lookup(name)?;
     call.ctx
         .facts
+        .object_names()
         .relation_oid(name)
         .ok_or_else(|| ExprError::new("42P01", format!("relation \"{name}\" does not exist")))
 }
@@ -192,19 +207,34 @@ fn register_descriptions(r: &mut Registry) {
     for signature in ["obj_description(oid) text", "obj_description(oid, name) text"] {
         r.strict(signature, |args, call| {
             let catalog = args.get(1).and_then(Datum::as_str).unwrap_or("");
-            Ok(call.ctx.facts.object_description(oid(args, 0)?, catalog).into())
+            Ok(call
+                .ctx
+                .facts
+                .object_definitions()
+                .object_description(oid(args, 0)?, catalog)
+                .into())
         });
     }
     r.strict("shobj_description(oid, name) text", |args, call| {
-        Ok(call.ctx.facts.shared_object_description(oid(args, 0)?, text(args, 1)?).into())
+        Ok(call
+            .ctx
+            .facts
+            .object_definitions()
+            .shared_object_description(oid(args, 0)?, text(args, 1)?)
+            .into())
     });
     r.strict("col_description(oid, int4) text", |args, call| {
-        Ok(call.ctx.facts.column_description(oid(args, 0)?, int4(args, 1)?).into())
+        Ok(call
+            .ctx
+            .facts
+            .object_definitions()
+            .column_description(oid(args, 0)?, int4(args, 1)?)
+            .into())
     });
 }
 
 fn visible(args: &[Datum], kind: ObjectKind, call: &Invocation<'_>) -> EvalResult {
-    Ok(call.ctx.facts.is_visible(kind, oid(args, 0)?).into())
+    Ok(call.ctx.facts.object_names().is_visible(kind, oid(args, 0)?).into())
 }
 
 fn register_visibility(r: &mut Registry) {
@@ -238,7 +268,7 @@ fn register_names(r: &mut Registry) {
         }
         let wanted = oid(args, 0)?;
         let typmod = args[1].as_i64().unwrap_or(-1) as i32;
-        if let Some(mut name) = call.ctx.facts.type_name(wanted) {
+        if let Some(mut name) = call.ctx.facts.object_names().type_name(wanted) {
             if typmod >= 0 && SqlType::from_oid(wanted).is_some_and(|ty| ty.is_of_extension()) {
                 name.insert_str(name.trim_end_matches("[]").len(), &format!("({typmod})"));
             }
@@ -250,12 +280,12 @@ fn register_names(r: &mut Registry) {
             Some(SqlType::Bit) if args[1].is_null() => Datum::text("bit"),
             Some(ty) => ColumnType::new(ty, typmod).to_string().into(),
             None if wanted == 0 => Datum::text("-"),
-            None => crate::routines::type_name(wanted).as_deref().unwrap_or("???").into(),
+            None => expr::routines::type_name(wanted).as_deref().unwrap_or("???").into(),
         })
     });
     r.strict("pg_get_userbyid(oid) name", |args, call| {
         let role = oid(args, 0)?;
-        let name = call.ctx.facts.role_name(role);
+        let name = call.ctx.facts.object_names().role_name(role);
         Ok(name.unwrap_or_else(|| format!("unknown (OID={role})")).into())
     });
     for signature in [
@@ -275,14 +305,14 @@ fn register_names(r: &mut Registry) {
 }
 
 /// `to_regclass` and its kin.
-pub(crate) fn find_object(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
+fn find_object(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     let to = ColumnType::plain(call.result_type().clone());
     let found = cast::parse_input(&to, text(args, 0)?, call.ctx);
     found.or_else(|error| if error.sqlstate == "42501" { Err(error) } else { Ok(Datum::Null) })
 }
 
 fn size(args: &[Datum], which: RelationSize, call: &Invocation<'_>) -> EvalResult {
-    Ok(call.ctx.facts.relation_size(oid(args, 0)?, which)?.into())
+    Ok(call.ctx.facts.object_sizes().relation_size(oid(args, 0)?, which)?.into())
 }
 
 fn register_sizes(r: &mut Registry) {
@@ -301,20 +331,20 @@ fn register_sizes(r: &mut Registry) {
         size(args, RelationSize::Total, call)
     });
     r.strict("pg_database_size(name) int8", |args, call| {
-        Ok(call.ctx.facts.database_size(&ObjectName::Name(text(args, 0)?))?.into())
+        Ok(call.ctx.facts.object_sizes().database_size(&ObjectName::Name(text(args, 0)?))?.into())
     });
     r.strict("pg_database_size(oid) int8", |args, call| {
-        Ok(call.ctx.facts.database_size(&ObjectName::Oid(oid(args, 0)?))?.into())
+        Ok(call.ctx.facts.object_sizes().database_size(&ObjectName::Oid(oid(args, 0)?))?.into())
     });
     r.strict("pg_tablespace_size(name) int8", |args, call| {
-        Ok(call.ctx.facts.tablespace_size(&ObjectName::Name(text(args, 0)?))?.into())
+        Ok(call.ctx.facts.object_sizes().tablespace_size(&ObjectName::Name(text(args, 0)?))?.into())
     });
     r.strict("pg_tablespace_size(oid) int8", |args, call| {
-        Ok(call.ctx.facts.tablespace_size(&ObjectName::Oid(oid(args, 0)?))?.into())
+        Ok(call.ctx.facts.object_sizes().tablespace_size(&ObjectName::Oid(oid(args, 0)?))?.into())
     });
     r.strict("pg_tablespace_location(oid) text", |_, _| Ok(Datum::text("")));
     r.strict("pg_relation_filenode(regclass) oid", |args, call| {
-        Ok(call.ctx.facts.relation_filenode(oid(args, 0)?).into())
+        Ok(call.ctx.facts.object_definitions().relation_filenode(oid(args, 0)?).into())
     });
     r.strict("pg_size_pretty(int8) text", |args, _| {
         Ok(size_pretty(crate::args::int8(args, 0)?).into())
@@ -411,20 +441,29 @@ fn register_odds(r: &mut Registry) {
         },
     );
     r.strict("pg_relation_is_publishable(regclass) bool", |args, call| {
-        super::replication::value(crate::ReplicationCall::IsPublishable(oid(args, 0)?), call)
+        super::replication::value(expr::ReplicationCall::IsPublishable(oid(args, 0)?), call)
     });
     r.strict("pg_relation_is_updatable(regclass, bool) int4", |args, call| {
-        Ok(call.ctx.facts.write_commands(oid(args, 0)?, None, args[1] == Datum::Bool(true)).into())
+        Ok(call
+            .ctx
+            .facts
+            .object_definitions()
+            .write_commands(oid(args, 0)?, None, args[1] == Datum::Bool(true))
+            .into())
     });
     r.strict("pg_column_is_updatable(regclass, int2, bool) bool", |args, call| {
         let column = args[1].as_i64().map(|number| number as i16);
         const UPDATE_AND_DELETE: i32 = 4 | 16;
-        let commands =
-            call.ctx.facts.write_commands(oid(args, 0)?, column, args[2] == Datum::Bool(true));
+        let commands = call.ctx.facts.object_definitions().write_commands(
+            oid(args, 0)?,
+            column,
+            args[2] == Datum::Bool(true),
+        );
         Ok((commands & UPDATE_AND_DELETE == UPDATE_AND_DELETE).into())
     });
     r.strict("pg_index_column_has_property(regclass, int4, text) bool", |args, call| {
-        let order = call.ctx.facts.index_column_order(oid(args, 0)?, int4(args, 1)?);
+        let order =
+            call.ctx.facts.object_definitions().index_column_order(oid(args, 0)?, int4(args, 1)?);
         let Some((descending, nulls_first)) = order else { return Ok(Datum::Null) };
         Ok(match text(args, 2)?.to_ascii_lowercase().as_str() {
             "asc" => Datum::Bool(!descending),
@@ -456,21 +495,26 @@ fn register_odds(r: &mut Registry) {
     };
     r.strict("pg_stat_get_numscans(oid) int8", absent);
     r.strict("pg_stat_get_live_tuples(oid) int8", |args, call| {
-        Ok(call.ctx.facts.analyzed_rows(oid(args, 0)?)?.into())
+        Ok(call.ctx.facts.object_sizes().analyzed_rows(oid(args, 0)?)?.into())
     });
     r.strict("pg_stat_get_dead_tuples(oid) int8", absent);
     r.strict("pg_describe_object(oid, oid, int4) text", |args, call| {
         const PG_PROC: u32 = 1255;
         let (class, object) = (oid(args, 0)?, oid(args, 1)?);
-        match crate::routines::name(&SqlType::Regprocedure, object).filter(|_| class == PG_PROC) {
+        match expr::routines::name(&SqlType::Regprocedure, object).filter(|_| class == PG_PROC) {
             Some(built_in) => Ok(format!("function {built_in}").into()),
-            None => Ok(call.ctx.facts.describe_object(class, object, int4(args, 2)?)?.into()),
+            None => Ok(call
+                .ctx
+                .facts
+                .object_definitions()
+                .describe_object(class, object, int4(args, 2)?)?
+                .into()),
         }
     });
 }
 
 /// The information schema's functions of a type's OID and modifier.
-pub(super) fn register_measures(r: &mut Registry) {
+pub(crate) fn register_measures(r: &mut Registry) {
     fn measure(args: &[Datum], of: fn(&ColumnType) -> Option<i32>) -> EvalResult {
         let modifier = int4(args, 1)?;
         Ok(SqlType::from_oid(oid(args, 0)?)
@@ -510,4 +554,25 @@ pub(super) fn register_measures(r: &mut Registry) {
     r.strict("_pg_datetime_precision(oid, int4) int4", |args, _| {
         measure(args, ColumnType::datetime_precision)
     });
+}
+
+pub(crate) fn register_oidvectortypes(r: &mut Registry) {
+    let types = r.strict("oidvectortypes(oidvector) text", |args, call| {
+        let name = |oid: &Datum| expr::cast::output_text(oid, &SqlType::Regtype, call.ctx);
+        Ok(crate::args::array(args, 0)?
+            .items
+            .iter()
+            .map(name)
+            .collect::<expr::Result<Vec<_>>>()?
+            .join(", ")
+            .into())
+    });
+    (types.volatility, types.reads_session) = (Volatility::Stable, true);
+}
+
+pub(crate) fn register_regoper(r: &mut Registry) {
+    for signature in ["to_regoper(text) regoper", "to_regoperator(text) regoperator"] {
+        let def = r.strict(signature, find_object);
+        (def.volatility, def.reads_session) = (Volatility::Stable, true);
+    }
 }

@@ -1,12 +1,13 @@
 //! Functions that monitoring tools call: resets of statistics, and positions in PostgreSQL's write-ahead log.
 
-use super::lsn::distance;
 use crate::args::text;
-use crate::registry::{Registry, Volatility};
-use crate::session_facts::StatisticsReset;
+use crate::lsn::distance;
 use datum::Datum;
+use expr::Volatility;
+use expr::registry::Registry;
+use expr::session_facts::StatisticsReset;
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     r.volatility(Volatility::Volatile);
     for signature in [
         "pg_stat_statements_reset() void",
@@ -18,18 +19,22 @@ pub(super) fn register(r: &mut Registry) {
             let oid = |at: usize| if let Some(Datum::Oid(oid)) = args.get(at) { *oid } else { 0 };
             let id = args.get(2).and_then(Datum::as_i64).unwrap_or(0);
             let reset = StatisticsReset::Statements { role: oid(0), database: oid(1), id };
-            call.ctx.facts.reset_statistics(reset).map(|()| Datum::void())
+            call.ctx.facts.administration().reset_statistics(reset).map(|()| Datum::void())
         });
     }
     r.strict("pg_stat_reset() void", |_, call| {
-        call.ctx.facts.reset_statistics(StatisticsReset::Database).map(|()| Datum::void())
+        call.ctx
+            .facts
+            .administration()
+            .reset_statistics(StatisticsReset::Database)
+            .map(|()| Datum::void())
     });
     // Each read of a statistics view asks the nodes anew.
     for signature in ["pg_stat_clear_snapshot() void", "pg_stat_force_next_flush() void"] {
         r.strict(signature, |_, _| Ok(Datum::void()));
     }
     r.strict("pg_current_wal_lsn() pg_lsn", |_, call| {
-        super::replication::value(crate::ReplicationCall::CurrentPosition, call)
+        super::replication::value(expr::ReplicationCall::CurrentPosition, call)
     });
     r.volatility(Volatility::Immutable);
     // Format 7 had positions as text.

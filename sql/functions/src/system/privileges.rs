@@ -1,14 +1,14 @@
 //! has_*_privilege and pg_has_role: (user, object, privilege) or (object, privilege), each by name or oid.
 
 use crate::args::{array, mismatch, oid, text, texts};
-use crate::error::{EvalResult, ExprError};
-use crate::registry::{Invocation, Registry, Volatility};
-use crate::session_facts::{ObjectKind, ObjectName};
 use datum::blanks::TrimBlanks;
 use datum::keywords::quote_identifier;
 use datum::{Datum, SqlType};
+use expr::registry::Registry;
+use expr::session_facts::{ObjectKind, ObjectName};
+use expr::{EvalResult, ExprError, Invocation, Volatility};
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     r.volatility(Volatility::Stable);
     macro_rules! privilege {
         ($($name:literal),*) => {
@@ -61,15 +61,19 @@ pub(super) fn register(r: &mut Registry) {
     ] {
         r.strict(signature, |args, call| {
             let (user, object, privilege) = split(args, call)?;
-            Ok(Datum::Bool(call.ctx.facts.has_role(user.as_deref(), &object, privilege)?))
+            Ok(Datum::Bool(call.ctx.facts.privilege_inquiry().has_role(
+                user.as_deref(),
+                &object,
+                privilege,
+            )?))
         });
     }
     r.strict("row_security_active(oid) bool", |args, call| {
-        Ok(call.ctx.facts.is_bound_by_policies(oid(args, 0)?).into())
+        Ok(call.ctx.facts.privilege_inquiry().is_bound_by_policies(oid(args, 0)?).into())
     });
     r.strict("row_security_active(text) bool", |args, call| {
         let table = super::catalog::relation(text(args, 0)?, call)?;
-        Ok(call.ctx.facts.is_bound_by_policies(table).into())
+        Ok(call.ctx.facts.privilege_inquiry().is_bound_by_policies(table).into())
     });
     r.strict("acldefault(\"char\", oid) text[]", default_acl);
     r.set_of(
@@ -80,7 +84,7 @@ pub(super) fn register(r: &mut Registry) {
     r.volatility(Volatility::Immutable);
 }
 
-pub(super) fn register_parameters(r: &mut Registry) {
+pub(crate) fn register_parameters(r: &mut Registry) {
     r.volatility(Volatility::Stable);
     for signature in [
         "has_parameter_privilege(text, text) bool",
@@ -113,14 +117,15 @@ fn default_acl(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
             return Err(ExprError::internal(message));
         }
     };
-    let owner = call.ctx.facts.role_name(*owner).unwrap_or_else(|| owner.to_string());
+    let owner =
+        call.ctx.facts.object_names().role_name(*owner).unwrap_or_else(|| owner.to_string());
     let items = [("", of_public), (owner.as_str(), of_owner)].into_iter();
     let items = items.filter(|(_, letters)| !letters.is_empty());
     Ok(texts(items.map(|(grantee, letters)| format!("{grantee}={letters}/{owner}"))))
 }
 
 /// A row for each letter of each `grantee=letters/grantor`; `*` after a letter is the grant option.
-fn explode_acl(args: &[Datum], call: &Invocation<'_>) -> crate::Result<Vec<Vec<Datum>>> {
+fn explode_acl(args: &[Datum], call: &Invocation<'_>) -> expr::Result<Vec<Vec<Datum>>> {
     const PRIVILEGES: [(char, &str); 15] = [
         ('a', "INSERT"),
         ('r', "SELECT"),
@@ -143,6 +148,7 @@ fn explode_acl(args: &[Datum], call: &Invocation<'_>) -> crate::Result<Vec<Vec<D
         name => call
             .ctx
             .facts
+            .object_names()
             .role_oid(&if name.starts_with('"') { name.into() } else { quote_identifier(name) })
             .map(Datum::Oid)
             .ok_or_else(|| ExprError::new("42704", format!("role \"{name}\" does not exist"))),
@@ -178,7 +184,7 @@ fn kind(name: &str) -> ObjectKind {
     }
 }
 
-fn object<'a>(value: &'a Datum, args: &[Datum]) -> crate::Result<ObjectName<'a>> {
+fn object<'a>(value: &'a Datum, args: &[Datum]) -> expr::Result<ObjectName<'a>> {
     match value {
         Datum::Oid(oid) => Ok(ObjectName::Oid(*oid)),
         Datum::Text(name) => Ok(ObjectName::Name(name)),
@@ -190,7 +196,7 @@ fn object<'a>(value: &'a Datum, args: &[Datum]) -> crate::Result<ObjectName<'a>>
 fn split<'a>(
     args: &'a [Datum],
     call: &Invocation<'_>,
-) -> crate::Result<(Option<String>, ObjectName<'a>, &'a str)> {
+) -> expr::Result<(Option<String>, ObjectName<'a>, &'a str)> {
     let (user, rest) = if args.len() > 2 { (Some(&args[0]), &args[1..]) } else { (None, args) };
     let user = user.map(|user| user_name(user, call));
     let privilege = rest.last().and_then(Datum::as_str).unwrap_or("");
@@ -200,7 +206,9 @@ fn split<'a>(
 fn user_name(user: &Datum, call: &Invocation<'_>) -> String {
     match user {
         // An oid that no role has is granted what everyone is.
-        Datum::Oid(oid) => call.ctx.facts.role_name(*oid).unwrap_or_else(|| "public".to_owned()),
+        Datum::Oid(oid) => {
+            call.ctx.facts.object_names().role_name(*oid).unwrap_or_else(|| "public".to_owned())
+        }
         user => user.as_str().unwrap_or("").to_owned(),
     }
 }
@@ -211,11 +219,16 @@ fn has_privilege(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     let object =
         match (kind, object) {
             (ObjectKind::Function, ObjectName::Name(name)) => ObjectName::Oid(
-                crate::routines::parse(&SqlType::Regprocedure, name.trim_blanks(), call.ctx)?,
+                expr::routines::parse(&SqlType::Regprocedure, name.trim_blanks(), call.ctx)?,
             ),
             _ => object,
         };
-    Ok(call.ctx.facts.has_privilege(kind, user.as_deref(), &object, privilege)?.into())
+    Ok(call
+        .ctx
+        .facts
+        .privilege_inquiry()
+        .has_privilege(kind, user.as_deref(), &object, privilege)?
+        .into())
 }
 
 fn has_column_privilege(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
@@ -230,5 +243,8 @@ fn has_column_privilege(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     };
     let privilege = privilege.as_str().unwrap_or("");
     let facts = call.ctx.facts;
-    Ok(facts.has_privilege(ObjectKind::Column, user.as_deref(), &object, privilege)?.into())
+    Ok(facts
+        .privilege_inquiry()
+        .has_privilege(ObjectKind::Column, user.as_deref(), &object, privilege)?
+        .into())
 }

@@ -1,44 +1,15 @@
 //! The functions of logical replication (manual, 9.28.6). The session carries them out.
 
 use crate::args::{oid, text};
-use crate::error::{EvalResult, ExprError, Result};
-use crate::registry::{Invocation, Registry, SetKernel, Volatility};
-use datum::{Datum, Lsn};
-
-/// A call, with its arguments.
-#[derive(Clone, Debug)]
-pub enum ReplicationCall<'a> {
-    CurrentPosition,
-    CreateSlot {
-        name: &'a str,
-        plugin: &'a str,
-        is_temporary: bool,
-    },
-    DropSlot(&'a str),
-    AdvanceSlot(&'a str, Lsn),
-    /// Stops after the transaction that reaches `count` messages.
-    Changes {
-        slot: &'a str,
-        upto: Option<Lsn>,
-        count: Option<i64>,
-        options: Vec<(String, String)>,
-        consumes: bool,
-    },
-    Emit {
-        is_transactional: bool,
-        prefix: &'a str,
-        content: &'a [u8],
-    },
-    PublishedTables(Vec<&'a str>),
-    IsPublishable(u32),
-    IdentityIndex(u32),
-}
+use datum::Datum;
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation, ReplicationCall, Result, SetKernel, Volatility};
 
 pub(crate) fn register(r: &mut Registry) {
     r.volatility(Volatility::Stable);
     let columns = "pubid oid, relid oid, attrs int2vector, qual text";
     r.set_of("pg_get_publication_tables(text...) record", columns, |args, call| {
-        call.ctx.facts.replication(ReplicationCall::PublishedTables(
+        call.ctx.facts.administration().replication(ReplicationCall::PublishedTables(
             args.iter().filter_map(Datum::as_str).collect(),
         ))
     });
@@ -84,7 +55,7 @@ fn register_slots(r: &mut Registry) {
                 return Err(ExprError::unsupported("two-phase decoding"));
             }
             let (name, plugin) = (text(args, 0)?, text(args, 1)?);
-            call.ctx.facts.replication(ReplicationCall::CreateSlot { name, plugin, is_temporary: is_true(args, 2) })
+            call.ctx.facts.administration().replication(ReplicationCall::CreateSlot { name, plugin, is_temporary: is_true(args, 2) })
         },
     );
     r.strict("pg_drop_replication_slot(name) void", |args, call| {
@@ -94,7 +65,7 @@ fn register_slots(r: &mut Registry) {
         "pg_replication_slot_advance(slot_name name, upto_lsn pg_lsn) record",
         "slot_name name, end_lsn pg_lsn",
         |args, call| {
-            call.ctx.facts.replication(ReplicationCall::AdvanceSlot(
+            call.ctx.facts.administration().replication(ReplicationCall::AdvanceSlot(
                 text(args, 0)?,
                 args[1].as_lsn().unwrap_or_default(),
             ))
@@ -131,7 +102,15 @@ fn register_slots(r: &mut Registry) {
 
 /// The result of a call that has at most one value.
 pub(super) fn value(request: ReplicationCall<'_>, call: &Invocation<'_>) -> EvalResult {
-    Ok(call.ctx.facts.replication(request)?.into_iter().flatten().next().unwrap_or_default())
+    Ok(call
+        .ctx
+        .facts
+        .administration()
+        .replication(request)?
+        .into_iter()
+        .flatten()
+        .next()
+        .unwrap_or_default())
 }
 
 fn changes(consumes: bool, args: &[Datum], call: &Invocation<'_>) -> Result<Vec<Vec<Datum>>> {
@@ -145,7 +124,13 @@ fn changes(consumes: bool, args: &[Datum], call: &Invocation<'_>) -> Result<Vec<
         .ok_or_else(|| ExprError::new("22023", "options must be pairs of a name and a value"))?;
     let (upto, count) =
         (args[1].as_lsn().filter(|upto| upto.0 > 0), args[2].as_i64().filter(|count| *count > 0));
-    call.ctx.facts.replication(ReplicationCall::Changes { slot, upto, count, options, consumes })
+    call.ctx.facts.administration().replication(ReplicationCall::Changes {
+        slot,
+        upto,
+        count,
+        options,
+        consumes,
+    })
 }
 
 fn is_true(args: &[Datum], at: usize) -> bool {

@@ -3,22 +3,21 @@
 //! The parser passes the names and keywords of that syntax as arguments: `XMLELEMENT(NAME a, XMLATTRIBUTES(1 AS b), 'c')`
 //! is `xmlelement('a', 1, 'b', 1, 'c')`, where the second argument counts the attributes.
 
-use crate::aggregates::Accumulator;
 use crate::args::{boolean, int4, text};
-use crate::cast::output_text;
-use crate::context::EvalContext;
-use crate::error::{EvalResult, ExprError, Result, check_bytes};
 use crate::json_build::json_text_of;
-use crate::registry::{Invocation, Registry, Volatility};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use datum::{Datum, SqlType, xml};
+use expr::cast::output_text;
+use expr::limits::check_bytes;
+use expr::registry::Registry;
+use expr::{Accumulator, EvalContext, EvalResult, ExprError, Invocation, Result, Volatility};
 use std::fmt::Write as _;
 
 /// Bytes in one line of base64, which then has 72 characters.
 const BASE64_LINE_BYTES: usize = 54;
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     r.volatility(Volatility::Stable);
     r.lenient("xmlelement(text, int4, any...) xml", element);
     r.lenient("xmlforest(any...) xml", forest);
@@ -124,7 +123,7 @@ fn xml_name(identifier: &Datum) -> Result<String> {
 
 /// A value that is not NULL in the notation of XML Schema. Only the elements of an array are escaped already.
 fn value_text(value: &Datum, ty: &SqlType, ctx: &EvalContext<'_>) -> Result<String> {
-    ctx.charge(crate::work::STEP)?;
+    ctx.charge(expr::work::STEP)?;
     Ok(match value {
         Datum::Array(array) => {
             let element = ty.element_type().unwrap_or_else(|| array.element.clone());

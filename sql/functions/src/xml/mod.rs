@@ -1,11 +1,14 @@
-//! The functions of the type `xml`. Those that build elements are in `xml_build.rs`; those that evaluate XPath are absent.
+//! The functions of the type `xml`. Those that build elements are in `build.rs`; those that evaluate XPath are absent.
+
+pub(crate) mod build;
 
 use crate::args::{boolean, text};
-use crate::error::{EvalResult, ExprError, check_bytes};
-use crate::registry::{Registry, Volatility};
 use datum::{Datum, xml};
+use expr::limits::check_bytes;
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Volatility};
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     r.strict("xml_is_well_formed_content(text) bool", |args, _| is_well_formed(args, false));
     r.strict("xml_is_well_formed_document(text) bool", |args, _| is_well_formed(args, true));
     r.strict("xml_is_well_formed(text) bool", |args, call| {

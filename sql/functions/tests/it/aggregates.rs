@@ -55,6 +55,7 @@ fn one(name: &str, values: &[Option<i32>]) -> String {
 
 #[test]
 fn sums_and_averages_widen() {
+    functions::install();
     let values = [Some(10), None, Some(i32::MAX)];
     assert_eq!(one("sum", &values), "2147483657");
     assert_eq!(one("avg", &values), "1073741828.50000000");
@@ -69,6 +70,7 @@ fn sums_and_averages_widen() {
 
 #[test]
 fn deviations_are_numerics_of_integers() {
+    functions::install();
     let values = [Some(1), Some(2), Some(3)];
     assert_eq!(one("stddev", &values), "1.00000000000000000000");
     assert_eq!(one("variance", &values), "1.00000000000000000000");
@@ -80,6 +82,7 @@ fn deviations_are_numerics_of_integers() {
 
 #[test]
 fn collections_keep_nulls_or_not() {
+    functions::install();
     let texts: Vec<Vec<Datum>> = vec![
         vec!["a".into(), ",".into()],
         vec![Datum::Null, ",".into()],
@@ -97,6 +100,7 @@ fn collections_keep_nulls_or_not() {
 
 #[test]
 fn ordered_sets_look_at_sorted_rows() {
+    functions::install();
     let rows: Vec<Vec<Datum>> =
         [1, 2, 3, 10].iter().map(|v| vec![Datum::Float8(0.5), Datum::Int4(*v)]).collect();
     let types = [SqlType::Float8, SqlType::Int4];
@@ -112,6 +116,7 @@ fn ordered_sets_look_at_sorted_rows() {
 
 #[test]
 fn aggregates_refuse_types_that_they_lack() {
+    functions::install();
     assert_eq!(
         aggregate("sum", &[SqlType::Text], &[], 0),
         "ERROR: function sum(text) does not exist"
@@ -124,6 +129,7 @@ fn aggregates_refuse_types_that_they_lack() {
 
 #[test]
 fn windows_rank_peers_and_look_around() {
+    functions::install();
     let types = TypeContext::default();
     let ctx = EvalContext::new(&types, &NoSession);
     let values: Vec<Datum> = [10, 10, 20].map(Datum::Int4).to_vec();
@@ -165,6 +171,7 @@ fn windows_rank_peers_and_look_around() {
 
 #[test]
 fn set_functions_name_and_type_their_columns() {
+    functions::install();
     let types = TypeContext::default();
     let ctx = EvalContext::new(&types, &NoSession);
     let params = ParamTypes::default();
@@ -215,6 +222,7 @@ fn set_functions_name_and_type_their_columns() {
 
 #[test]
 fn what_an_aggregate_keeps_has_a_largest_size() {
+    functions::install();
     // One text, which all rows share.
     let text = Datum::text("x".repeat(64 << 20));
     let rows = vec![vec![text.clone()]; 17];

@@ -38,6 +38,7 @@ fn answer(text: &str) -> String {
 
 #[test]
 fn expressions_answer_as_postgresql_does() {
+    functions::install();
     let mut failures = Vec::new();
     for line in include_str!("expressions.txt").lines() {
         if line.is_empty() || line.starts_with('#') {
@@ -55,6 +56,7 @@ fn expressions_answer_as_postgresql_does() {
 
 #[test]
 fn parameters_take_the_type_of_their_first_use() {
+    functions::install();
     let types = TypeContext::default();
     let ctx = EvalContext::new(&types, &NoSession);
     let params = ParamTypes::default();
@@ -73,6 +75,7 @@ fn parameters_take_the_type_of_their_first_use() {
 
 #[test]
 fn every_function_has_a_signature_of_its_own() {
+    functions::install();
     let mut seen = std::collections::HashSet::new();
     for def in expr::registry::all_functions() {
         let signature =

@@ -6,6 +6,7 @@ use expr::registry::{all_functions, all_operators};
 /// It fails if a line of a released format in `pins.txt` is changed, or a new one is put among them.
 #[test]
 fn functions_of_released_formats_keep_their_oids() {
+    functions::install();
     let mut released = [all_functions(), all_operators()].concat();
     released.retain(|def| def.since <= Since(8));
     released.sort_by_key(|def| def.oid);

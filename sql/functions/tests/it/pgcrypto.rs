@@ -33,6 +33,7 @@ fn assert_cancelled(call: &str) {
 
 #[test]
 fn compression_and_decompression_hear_a_cancel() {
+    functions::install();
     let encrypt = "pgp_sym_encrypt(repeat('x', 2000000), 'key', 'compress-algo=1, s2k-mode=0')";
     assert_cancelled(encrypt);
     let message = evaluate(encrypt, &NoSession).unwrap();
@@ -41,6 +42,7 @@ fn compression_and_decompression_hear_a_cancel() {
 
 #[test]
 fn exponentiation_with_the_largest_key_hears_a_cancel() {
+    functions::install();
     // An Elgamal subkey with p = 2^16384 - 1, g = 2 and y = 2.
     let key = format!("b9080e0400000001104000{}000202000202", "ff".repeat(2048));
     assert_cancelled(&format!("pgp_pub_encrypt('x', '\\x{key}')"));
@@ -48,6 +50,7 @@ fn exponentiation_with_the_largest_key_hears_a_cancel() {
 
 #[test]
 fn costly_password_hashes_hear_a_cancel() {
+    functions::install();
     assert_cancelled("crypt('x', gen_salt('bf', 13))");
     assert_cancelled("crypt('x', gen_salt('xdes', 10001))");
     assert_cancelled("crypt(repeat('x', 10000), gen_salt('md5'))");

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 #[test]
 fn printed_expressions_read_back_with_the_same_value_and_type() {
+    functions::install();
     let types = TypeContext::default();
     let ctx = EvalContext::new(&types, &NoSession);
     let params = ParamTypes::default();
@@ -44,6 +45,7 @@ fn printed_expressions_read_back_with_the_same_value_and_type() {
 
 #[test]
 fn columns_and_correlation_variables_print_as_their_names() {
+    functions::install();
     let types = TypeContext::default();
     let ctx = EvalContext::new(&types, &NoSession);
     let columns: [Arc<str>; 2] = ["t.a".into(), "t.\"B\"".into()];

@@ -2,11 +2,12 @@
 
 use super::failure;
 use crate::args::{array, bytes, text};
-use crate::error::{EvalResult, ExprError, Result, check_bytes};
-use crate::registry::{Invocation, Registry};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use datum::Datum;
+use expr::limits::check_bytes;
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation, Result};
 
 /// Of the data in one line of 76 characters.
 const LINE_BYTES: usize = 57;
@@ -19,7 +20,7 @@ pub(super) fn register(r: &mut Registry) {
     });
     r.set_of("pgp_armor_headers(text) record", "key text, value text", |args, _| {
         let (headers, _) = sections(text(args, 0)?).ok_or_else(corrupt_armor)?;
-        crate::functions::sets::check_rows(headers.lines().count())?;
+        crate::rows::check_rows(headers.lines().count())?;
         let row = |line: &str| {
             let (key, value) = line.split_once(": ").ok_or_else(corrupt_armor)?;
             Ok(vec![Datum::text(key), Datum::text(value)])

@@ -1,12 +1,11 @@
 //! Block ciphers behind one interface, and the modes ECB, CBC and CFB.
 
 use super::{CHUNK_BYTES, failure};
-use crate::context::EvalContext;
-use crate::error::Result;
 use aes::cipher::{
     Block, BlockCipherDecrypt, BlockCipherEncrypt, BlockModeDecrypt as _, BlockModeEncrypt as _,
     BlockSizeUser, InnerIvInit as _, KeyInit,
 };
+use expr::{EvalContext, Result};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Algorithm {

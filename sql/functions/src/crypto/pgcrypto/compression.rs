@@ -4,8 +4,8 @@
 //! gigabyte.
 
 use super::{CHUNK_BYTES, corrupt, failure};
-use crate::context::EvalContext;
-use crate::error::{Result, check_bytes};
+use expr::limits::check_bytes;
+use expr::{EvalContext, Result};
 use miniz_oxide::deflate::core::CompressorOxide;
 use miniz_oxide::deflate::stream::deflate;
 use miniz_oxide::inflate::stream::{InflateState, inflate};

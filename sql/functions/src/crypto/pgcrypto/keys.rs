@@ -6,9 +6,8 @@ use super::ciphers::{Cipher, Direction, Mode};
 use super::packets::{self, Reader, checksum};
 use super::public_key::PublicKey;
 use super::{Secret, corrupt, failure, password};
-use crate::context::EvalContext;
-use crate::error::Result;
 use ctutils::CtEq as _;
+use expr::{EvalContext, Result};
 use sha1::{Digest as _, Sha1};
 
 /// The id in a message that does not tell its recipient.

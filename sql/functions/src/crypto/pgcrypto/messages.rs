@@ -12,11 +12,11 @@ use super::options::Options;
 use super::packets::{self, Reader, packet};
 use super::{CHUNK_BYTES, Secret, compression, corrupt, failure, password, random_bytes};
 use crate::args::{bytes, text, text_or};
-use crate::context::EvalContext;
-use crate::error::{EvalResult, ExprError, Result, check_bytes};
-use crate::registry::{Invocation, Registry, Volatility};
 use ctutils::CtEq as _;
 use datum::Datum;
+use expr::limits::check_bytes;
+use expr::registry::Registry;
+use expr::{EvalContext, EvalResult, ExprError, Invocation, Result, Volatility};
 use sha1::{Digest as _, Sha1};
 use std::borrow::Cow;
 

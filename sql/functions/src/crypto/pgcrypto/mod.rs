@@ -24,8 +24,8 @@ mod public_key;
 mod raw;
 mod session_key;
 
-use crate::error::ExprError;
-use crate::registry::Registry;
+use expr::ExprError;
+use expr::registry::Registry;
 
 /// The data that a library gets between two checks for cancellation. A multiple of every cipher's block.
 const CHUNK_BYTES: usize = 64 << 10;
@@ -33,7 +33,7 @@ const CHUNK_BYTES: usize = 64 << 10;
 /// Key material, which is overwritten when dropped.
 type Secret = zeroize::Zeroizing<Vec<u8>>;
 
-pub(super) fn register(r: &mut Registry) {
+pub(crate) fn register(r: &mut Registry) {
     raw::register(r);
     armor::register(r);
     messages::register(r);

@@ -2,10 +2,9 @@
 //! not on their values. Numbers enter and leave as bytes, most significant first.
 
 use super::failure;
-use crate::context::EvalContext;
-use crate::error::Result;
 use crypto_bigint::BoxedUint;
 use crypto_bigint::modular::{BoxedMontyForm, BoxedMontyParams};
+use expr::{EvalContext, Result};
 use zeroize::Zeroizing;
 
 /// The work between two checks for cancellation, as bytes of the exponent times the square of the modulus' bytes. It is

@@ -1,7 +1,7 @@
 //! The options of the `pgp_` functions: `cipher-algo=aes256, compress-algo=1`.
 
 use super::failure;
-use crate::error::{ExprError, Result};
+use expr::{ExprError, Result};
 
 /// Algorithms are held by their numbers in OpenPGP.
 pub(super) struct Options {

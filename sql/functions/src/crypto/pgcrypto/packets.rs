@@ -1,9 +1,8 @@
 //! The framing of OpenPGP: packets (RFC 4880, section 4) and the integers in them (section 3.2).
 
 use super::corrupt;
-use crate::context::EvalContext;
-use crate::error::Result;
-use crate::work::STEP;
+use expr::work::STEP;
+use expr::{EvalContext, Result};
 use std::borrow::Cow;
 
 pub(super) const SESSION_KEY_FOR_KEY: u8 = 1;

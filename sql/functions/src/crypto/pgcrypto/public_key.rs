@@ -7,9 +7,8 @@
 use super::modular::{Modulus, integer};
 use super::packets::{Reader, encode_integer, without_leading_zeros};
 use super::{Secret, corrupt, failure, random_bytes, session_key};
-use crate::context::EvalContext;
-use crate::error::Result;
 use crypto_bigint::BoxedUint;
+use expr::{EvalContext, Result};
 use rsa::Pkcs1v15Encrypt;
 use rsa::traits::PublicKeyParts as _;
 

@@ -3,9 +3,10 @@
 use super::ciphers::{Algorithm, Cipher, Direction, Mode};
 use super::failure;
 use crate::args::{bytes, text};
-use crate::error::{EvalResult, ExprError, check_bytes};
-use crate::registry::{Invocation, Registry};
 use datum::Datum;
+use expr::limits::check_bytes;
+use expr::registry::Registry;
+use expr::{EvalResult, ExprError, Invocation};
 
 pub(super) fn register(r: &mut Registry) {
     r.strict("encrypt(bytea, bytea, text) bytea", transform);

@@ -8,8 +8,8 @@
 
 use super::packets::checksum;
 use super::{Secret, corrupt};
-use crate::error::Result;
 use ctutils::{Choice, CtEq as _, CtSelect as _};
+use expr::Result;
 
 /// A session and its checksum, with a key of 128, 192 or 256 bits.
 const ENCODED_BYTES: [u8; 3] = [19, 27, 35];

@@ -2,11 +2,11 @@
 //! `to_timestamp`, the text must match the template exactly, and the template's fields decide the type.
 
 use super::{Found, field};
-use crate::error::{ExprError, Result};
-use crate::functions::template::{Piece, is_name, pieces};
+use crate::formatting::template::{Piece, is_name, pieces};
 use datum::Datum;
 use datum::blanks::TrimBlanks;
 use datum::datetime::{self, MICROS_PER_SECOND};
+use expr::{ExprError, Result};
 use metering::Metered;
 
 const SEPARATORS: &str = "-./,':; ";

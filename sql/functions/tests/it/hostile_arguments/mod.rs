@@ -38,21 +38,25 @@ const STACK_BYTES: usize = 32 << 20;
 
 #[test]
 fn functions_claim_their_memory_and_hear_a_cancel() {
+    functions::install();
     assert_no_offender(subjects::functions());
 }
 
 #[test]
 fn operators_claim_their_memory_and_hear_a_cancel() {
+    functions::install();
     assert_no_offender(subjects::operators());
 }
 
 #[test]
 fn parsers_and_casts_claim_their_memory_and_hear_a_cancel() {
+    functions::install();
     assert_no_offender(subjects::conversions());
 }
 
 #[test]
 fn a_new_function_that_ignores_the_rules_is_an_offender() {
+    functions::install();
     let careless: [(expr::Kernel, &str); 3] = [
         (
             |args, _| Ok(Vec::from_iter(args[0].as_str().unwrap().split(',')).is_empty().into()),
@@ -88,6 +92,7 @@ fn a_new_function_that_ignores_the_rules_is_an_offender() {
 
 #[test]
 fn binary_records_nest_only_so_deeply() {
+    functions::install();
     let record = datum::SqlType::Record;
     let (oid, array_oid) = (record.oid(), datum::SqlType::array_of(record.clone()).oid());
     let decode = |levels: u32| {
@@ -106,6 +111,7 @@ fn binary_records_nest_only_so_deeply() {
 /// No generated argument is a valid message.
 #[test]
 fn decompression_of_a_message_claims_its_memory() {
+    functions::install();
     let (types, params) = (datum::TypeContext::default(), expr::ParamTypes::default());
     let ctx = expr::EvalContext::new(&types, &expr::NoSession);
     let encrypt = "pgp_sym_encrypt(repeat(repeat('x', 1000), 16000), 'key', 'compress-algo=1')";

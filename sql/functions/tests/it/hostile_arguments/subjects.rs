@@ -127,6 +127,7 @@ fn bind(def: FuncRef, element: &SqlType) -> BoundFunction {
         variadic_array: false,
         columns: vec![("a".into(), named("_text").into())],
         routine: None,
+        steps: None,
     }
 }
 

@@ -1,0 +1,151 @@
+//! What functions may have the session do.
+
+use crate::error::{ExprError, Result};
+use datum::Lsn;
+
+/// The state of sequences, by OID. See also [`nextval`](super::SessionFacts::nextval).
+pub trait SequenceAccess {
+    fn currval(&self, _sequence: u32) -> Result<i64> {
+        Err(ExprError::unsupported("currval()"))
+    }
+
+    fn setval(&self, _sequence: u32, _value: i64, _is_called: bool) -> Result<i64> {
+        Err(ExprError::unsupported("setval()"))
+    }
+
+    fn lastval(&self) -> Result<i64> {
+        Err(ExprError::new("55000", "lastval is not yet defined in this session"))
+    }
+
+    /// `last_value` and `is_called` of a sequence.
+    fn sequence_data(&self, _sequence: u32) -> Result<(i64, bool)> {
+        Err(ExprError::unsupported("pg_get_sequence_data()"))
+    }
+
+    /// `pg_sequence_last_value`.
+    fn sequence_last_value(&self, _sequence: u32) -> Result<Option<i64>> {
+        Err(ExprError::unsupported("pg_sequence_last_value()"))
+    }
+}
+
+/// The advisory locks of the session.
+pub trait AdvisoryLocking {
+    /// `pg_advisory_lock` and its kin. True if taken; blocks unless `attempt`.
+    fn advisory_lock(
+        &self,
+        _key: AdvisoryKey,
+        _shared: bool,
+        _until_commit: bool,
+        _attempt: bool,
+    ) -> Result<bool> {
+        Err(ExprError::unsupported("advisory locking"))
+    }
+
+    /// True if it was held.
+    fn advisory_unlock(&self, _key: AdvisoryKey, _shared: bool) -> Result<bool> {
+        Err(ExprError::unsupported("advisory locking"))
+    }
+
+    fn advisory_unlock_all(&self) -> Result<()> {
+        Ok(())
+    }
+}
+
+/// The functions that accompany LISTEN and NOTIFY.
+pub trait NotifyChannels {
+    /// `pg_notify`.
+    fn notify(&self, _channel: &str, _payload: &str) -> Result<()> {
+        Err(ExprError::unsupported("pg_notify()"))
+    }
+
+    /// `pg_listening_channels`.
+    fn listening_channels(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// `pg_notification_queue_usage`: from 0 to 1.
+    fn notification_queue_usage(&self) -> Result<f64> {
+        Err(ExprError::unsupported("pg_notification_queue_usage()"))
+    }
+}
+
+/// Acts on other sessions, replication slots and the cluster.
+pub trait Administration {
+    fn cancel_backend(&self, _pid: i32, _terminate: bool) -> Result<bool> {
+        Err(ExprError::unsupported("pg_cancel_backend()"))
+    }
+
+    /// Whether that session has ended within `timeout`.
+    fn await_exit(&self, _pid: i32, _timeout: std::time::Duration) -> Result<bool> {
+        Err(ExprError::unsupported("pg_terminate_backend()"))
+    }
+
+    /// `pg_blocking_pids`: the sessions that this one waits for.
+    fn blocking_pids(&self, _pid: i32) -> Result<Vec<i32>> {
+        Err(ExprError::unsupported("pg_blocking_pids()"))
+    }
+
+    /// The row as it is then.
+    fn resolve_conflict(&self, _id: &str, _choice: &str) -> Result<Option<String>> {
+        Err(ExprError::unsupported("resolve_conflict()"))
+    }
+
+    /// Only checks that the role may: ALTER SYSTEM takes effect by itself.
+    fn reload_configuration(&self) -> Result<()> {
+        Ok(())
+    }
+
+    /// The rows of the function's result.
+    fn replication(&self, _call: ReplicationCall<'_>) -> Result<Vec<Vec<datum::Datum>>> {
+        Err(ExprError::unsupported("a function of logical replication in this place"))
+    }
+
+    /// On all nodes.
+    fn reset_statistics(&self, _reset: StatisticsReset) -> Result<()> {
+        Err(ExprError::unsupported("resetting statistics"))
+    }
+}
+
+/// One 64-bit key or two of 32 bits: two key spaces, as in PostgreSQL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum AdvisoryKey {
+    Big(i64),
+    Pair(i32, i32),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StatisticsReset {
+    /// The counters of the current database, its tables and its indexes.
+    Database,
+    /// Entries of pg_stat_statements. Zero matches any.
+    Statements { role: u32, database: u32, id: i64 },
+}
+
+/// A call of a function of logical replication, with its arguments.
+#[derive(Clone, Debug)]
+pub enum ReplicationCall<'a> {
+    CurrentPosition,
+    CreateSlot {
+        name: &'a str,
+        plugin: &'a str,
+        is_temporary: bool,
+    },
+    DropSlot(&'a str),
+    AdvanceSlot(&'a str, Lsn),
+    /// Stops after the transaction that reaches `count` messages.
+    Changes {
+        slot: &'a str,
+        upto: Option<Lsn>,
+        count: Option<i64>,
+        options: Vec<(String, String)>,
+        consumes: bool,
+    },
+    Emit {
+        is_transactional: bool,
+        prefix: &'a str,
+        content: &'a [u8],
+    },
+    PublishedTables(Vec<&'a str>),
+    IsPublishable(u32),
+    IdentityIndex(u32),
+}

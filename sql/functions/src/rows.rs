@@ -1,0 +1,30 @@
+//! The result of a set-returning function, and the limit on its size.
+
+use datum::Datum;
+use expr::{ExprError, Result};
+use metering::Metered;
+
+pub(crate) type Rows = Result<Vec<Vec<Datum>>>;
+
+/// Most rows of one call, since they are made at once.
+pub(crate) const ROWS_MAX: usize = 10_000_000;
+
+/// Rows of one value.
+pub(crate) fn one_column(items: impl ExactSizeIterator<Item = Datum>) -> Rows {
+    check_rows(items.len())?;
+    Ok(items.map(|item| vec![item]).metered().collect())
+}
+
+/// # Errors
+/// 54000 beyond [`ROWS_MAX`].
+pub(crate) fn check_rows(count: usize) -> Result<()> {
+    if count > ROWS_MAX {
+        return Err(too_many());
+    }
+    metering::reserve(count * size_of::<(Vec<Datum>, Datum)>());
+    Ok(())
+}
+
+pub(crate) fn too_many() -> ExprError {
+    ExprError::new("54000", format!("a set of more than {ROWS_MAX} rows"))
+}

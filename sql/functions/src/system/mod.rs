@@ -1,0 +1,9 @@
+//! Functions on the session, its catalog and the cluster. They read their arguments and leave the work to `SessionFacts`.
+
+pub(crate) mod built_in_routines;
+pub(crate) mod catalog;
+pub(crate) mod monitoring;
+pub(crate) mod privileges;
+pub(crate) mod replication;
+pub(crate) mod sequences;
+pub(crate) mod session;
