@@ -6,7 +6,7 @@ use std::fmt::Write;
 
 const HEAD: &str = "# Settings
 
-This page is generated from `sql/src/settings/registry.rs` by `make bless`. [Configuration](configuration.md) explains how
+This page is generated from `sql/settings/src/registry.rs` by `make bless`. [Configuration](configuration.md) explains how
 to change a setting. The defaults of `cache_memory`, `column_memory`, `query_memory`, `transaction_memory` and `max_connections` depend on
 the node's [memory and file descriptors](limits.md).
 ";

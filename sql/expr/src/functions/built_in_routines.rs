@@ -1,7 +1,7 @@
 //! The signatures of the built-in functions that run statements or look up types.
 //!
 //! A kernel can do neither. So the planner binds their calls as it binds those of users' routines, and the session
-//! runs their bodies, which are in `sql/src/exec/built_in_routines`.
+//! runs their bodies, which are in `sql/executor/src/built_in_routines`.
 
 use crate::error::{ExprError, Result};
 use crate::registry::{Invocation, Registry, Volatility};
