@@ -3,8 +3,6 @@
 //! ```text
 //! server/    what the sessions of one process share
 //! session/   one client's settings, transaction and statements
-//! exec/      runs a plan in a transaction; imports neither `session` nor `server`
-//! plpgsql/   the parser and interpreter of PL/pgSQL
 //! locks/     table locks, advisory locks, and the views of all locks
 //! handoff/   applies provisional writes to their tables, and resolves conflicts
 //! jobs/      long work that outlives its statement and its node
@@ -15,9 +13,6 @@
 //! expiry/    deletes rows that have expired, as jobs
 //! notify/    LISTEN and NOTIFY, events of the cluster
 //! monitor/   metrics, statement statistics and kept traces
-//! settings/  the settings that exist, and one session's values
-//! error.rs   SqlError, Notice: SQLSTATE, position, detail, hint
-//! cpu.rs     keeps long computations from starving the runtime
 //! ```
 //!
 //! How `wire` drives a session:
@@ -48,9 +43,6 @@
 //! after a row or a notice of it has left; no plan outlives the catalog version that it was made for.
 
 mod backups;
-mod cpu;
-pub mod error;
-mod exec;
 mod expiry;
 mod feeds;
 mod handoff;
@@ -62,25 +54,21 @@ mod locks;
 mod monitor;
 mod notify;
 mod online_index;
-mod plpgsql;
 pub mod server;
 pub mod session;
-pub mod settings;
 mod subscriptions;
 
 pub use backup::Bucket;
 pub use backups::schedule::BackupStatus;
 pub use catalog::virtual_tables::KeyUsage;
-pub use cpu::{release_worker, supervised};
 pub use encryption::Keys;
-pub use error::{Notice, Severity, SqlError, SqlResult};
-pub use exec::columns::COLUMN_BYTES_DEFAULT;
-pub use exec::outcome::{
+pub use executor::columns::COLUMN_BYTES_DEFAULT;
+pub use executor::outcome::{
     ColumnDesc, CopyFormat, CopyIn, CopyOut, Outcome, Row, RowSource, RowStream,
 };
-pub use exec::relational::QUERY_BYTES_DEFAULT;
-pub use exec::spill::{DiskGuard, FilePurpose, SpillSpace};
-pub use exec::stored_row::{Field, StoredRow};
+pub use executor::relational::QUERY_BYTES_DEFAULT;
+pub use executor::spill::{DiskGuard, FilePurpose, SpillSpace};
+pub use executor::stored_row::{Field, StoredRow};
 pub use feeds::stream::ChangeStream;
 pub use feeds::upkeep::FeedStatus;
 pub use monitor::{Metrics, Totals, TraceSink};
@@ -95,3 +83,5 @@ pub use server::{
 pub use session::prepared::{Prepared, Statement};
 pub use session::replication::Reply;
 pub use session::{Answer, Measurement, Session, Start, TransactionStatus};
+pub use sql_base::cpu::{release_worker, supervised};
+pub use sql_base::{Notice, Severity, SqlError, SqlResult};

@@ -4,7 +4,7 @@ use cluster::{Probe, Transport};
 use core_domain::record::FORMAT;
 use core_domain::{Clock, Live, Locality};
 use replication::Tuning;
-use sql::settings::system::NodeSettings;
+use settings::system::NodeSettings;
 use sql::{Bucket, QUERY_BYTES_DEFAULT, SpillSpace, TRANSACTION_BYTES_DEFAULT, TraceSink};
 use std::io;
 use std::sync::Arc;

@@ -18,7 +18,7 @@ use core_domain::blocking::spawn_blocking;
 use core_domain::{NodeId, record};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use sql::settings::system::ClusterSettings;
+use settings::system::ClusterSettings;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use storage::{Cf, Engine, EngineReader, WriteBatch};

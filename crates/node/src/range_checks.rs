@@ -7,7 +7,7 @@ use cluster::Handler;
 use core_domain::services::Tracker;
 use core_domain::{KvStore, NodeId, RangeId, StatementMode, TxnOptions, record};
 use replication::Store;
-use sql::settings::system::SystemSettings;
+use settings::system::SystemSettings;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;

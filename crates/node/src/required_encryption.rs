@@ -2,7 +2,7 @@
 
 use crate::identity;
 use anyhow::{Result, ensure};
-use sql::settings::system::{Flag, NodeSettings, SystemSettings};
+use settings::system::{Flag, NodeSettings, SystemSettings};
 use storage::Engine;
 
 /// Goes by the node's `flags`, and by what `engine` has saved of the cluster. Call it before any data is written in clear.

@@ -6,7 +6,7 @@ use core_domain::Live;
 use core_domain::blocking::spawn_blocking;
 use placement::{GcTuning, PlacementTuning};
 use query::SendTuning;
-use sql::settings::system::{NodeSettings, SystemSettings};
+use settings::system::{NodeSettings, SystemSettings};
 use std::sync::Arc;
 use std::time::Duration;
 use storage::Engine;

@@ -9,7 +9,7 @@ use anyhow::{Context, Result, anyhow, bail};
 use clap::Args;
 use core_domain::{ClusterId, Locality};
 use serde::Deserialize;
-use sql::settings::system::{Flag, NodeSettings, Source, SystemSettings};
+use settings::system::{Flag, NodeSettings, Source, SystemSettings};
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;

@@ -17,7 +17,7 @@ use cluster::{BoundedListener, GrpcTransport};
 use core_domain::{ClusterVersion, Live, SystemClock};
 use encryption::KeyId;
 use node::{Components, Parts};
-use sql::settings::system::NodeSettings;
+use settings::system::NodeSettings;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use storage::{CachedEngine, Engine, RocksOptions};

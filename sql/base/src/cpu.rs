@@ -97,17 +97,17 @@ pub async fn supervised<F: Future>(future: F) -> F::Output {
 }
 
 /// The running task begins a transaction.
-pub(crate) fn begin_short_work() {
+pub fn begin_short_work() {
     SHORT_WORK_LEFT.set(SHORT_WORK_MAX);
 }
 
 /// The running task's transaction is a report. Otherwise quick reports in a loop would give way to themselves.
-pub(crate) fn end_short_work() {
+pub fn end_short_work() {
     SHORT_WORK_LEFT.set(Duration::ZERO);
 }
 
 /// When the running poll began on its worker, which saves reading the clock. Otherwise the present time.
-pub(crate) fn poll_began() -> Instant {
+pub fn poll_began() -> Instant {
     match RUNNING.get() {
         Running::OnWorker { since } => since,
         Running::Unsupervised | Running::Released { .. } => Instant::now(),
@@ -115,7 +115,7 @@ pub(crate) fn poll_began() -> Instant {
 }
 
 /// Releases the worker if the running poll has used up its slice by `now`. A thread that must sleep wakes once it `is_interrupted`.
-pub(crate) fn checkpoint(now: Instant, is_interrupted: impl Fn() -> bool) {
+pub fn checkpoint(now: Instant, is_interrupted: impl Fn() -> bool) {
     match RUNNING.get() {
         Running::OnWorker { since } if now >= since + SLICE => hand_off(),
         Running::Released { at, charged } if now >= charged + SLICE => {
@@ -151,7 +151,7 @@ fn sleep_until(end: Instant, is_interrupted: impl Fn() -> bool) -> bool {
 }
 
 /// This thread has waited until now, as in `pg_sleep`. That time was no computation, and is not charged.
-pub(crate) fn end_wait() {
+pub fn end_wait() {
     if let Running::Released { at, .. } = RUNNING.get() {
         RUNNING.set(Running::Released { at, charged: Instant::now() });
     }

@@ -9,7 +9,7 @@ use std::fmt;
 pub type SqlResult<T> = Result<T, SqlError>;
 
 /// PostgreSQL's words for a SERIALIZABLE transaction that has read what another changed.
-pub(crate) const READ_WRITE_DEPENDENCIES: &str =
+pub const READ_WRITE_DEPENDENCIES: &str =
     "could not serialize access due to read/write dependencies among transactions";
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -71,13 +71,13 @@ pub struct Fields {
     /// Whether the same statement, executed again from its start, may succeed.
     pub retryable: bool,
     /// What an error from below is about, until the session has put it into words.
-    pub(crate) about: Option<About>,
+    pub about: Option<About>,
     /// The table and the columns whose stored values `detail` shows.
-    pub(crate) shown_columns: Option<(Oid, Vec<ColumnId>)>,
+    pub shown_columns: Option<(Oid, Vec<ColumnId>)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum About {
+pub enum About {
     /// 40001, 40P01
     Race(LostRace),
     /// 58030: it does not answer.
@@ -90,13 +90,13 @@ pub(crate) enum About {
 
 /// A key that the transaction cannot have.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct LostRace {
+pub struct LostRace {
     pub key: Key,
     pub how: Loss,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Loss {
+pub enum Loss {
     ChangedBy(TxnId),
     Deadlock {
         waiter: TxnId,
@@ -153,17 +153,17 @@ impl SqlError {
     }
 
     /// 55P03: a wait has reached `lock_timeout`.
-    pub(crate) fn lock_timeout() -> Self {
+    pub fn lock_timeout() -> Self {
         Self::new("55P03", "canceling statement due to lock timeout")
     }
 
     /// Whether a request that was not to wait has met a locked row. It does wait at a fence, and may time out there.
-    pub(crate) fn is_row_locked(&self) -> bool {
+    pub fn is_row_locked(&self) -> bool {
         self.sqlstate == "55P03" && self.message != Self::lock_timeout().message
     }
 
     /// Whether a RAISE statement has chosen its SQLSTATE, which then says nothing about the server.
-    pub(crate) fn is_raised(&self) -> bool {
+    pub fn is_raised(&self) -> bool {
         self.routine == Some("exec_stmt_raise")
     }
 
@@ -178,7 +178,7 @@ impl SqlError {
     }
 
     /// Marks `detail` as showing the values of these columns, by ordinal.
-    pub(crate) fn showing(
+    pub fn showing(
         mut self,
         table: &TableDescriptor,
         ordinals: impl IntoIterator<Item = usize>,
@@ -213,7 +213,7 @@ impl SqlError {
     }
 
     /// Its position is in `sql`, which is not the client's statement.
-    pub(crate) fn within(mut self, sql: &str) -> Self {
+    pub fn within(mut self, sql: &str) -> Self {
         if let Some(position) = self.position.take() {
             self.internal_query = Some((sql.to_owned(), position));
         }

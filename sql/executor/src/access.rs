@@ -5,24 +5,24 @@
 
 mod search;
 
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::displaced::{self, Shown};
-use crate::exec::hits::{Hit, Hits};
-use crate::exec::inverted::{Merge, Recheck};
-use crate::exec::nearest;
-use crate::exec::outcome::Row;
-use crate::exec::prefetch::Prefetched;
-use crate::exec::relational::Kept;
-use crate::exec::rows::profile::ReadCounts;
-use crate::exec::stored_filter::StoredFilter;
-use crate::exec::table_code::TableCode;
+use crate::context::ExecContext;
+use crate::displaced::{self, Shown};
+use crate::hits::{Hit, Hits};
+use crate::inverted::{Merge, Recheck};
+use crate::nearest;
+use crate::outcome::Row;
+use crate::prefetch::Prefetched;
+use crate::relational::Kept;
+use crate::rows::profile::ReadCounts;
+use crate::stored_filter::StoredFilter;
+use crate::table_code::TableCode;
 use catalog::table::ROWS_INDEX;
 use core_domain::{Key, KvResult, PackedRows, Pushdown, ReadAt, ScanOptions, Span, Value};
 use datum::Datum;
 use expr::{EvalContext, Expr};
 use planner::access::spans::{self, KeyValues};
 use planner::{Access, KeyRange};
+use sql_base::{SqlError, SqlResult};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -40,7 +40,7 @@ const SKIPPED_ENTRIES_MAX: usize = 8192;
 
 /// A row and its key.
 #[derive(Clone, Debug)]
-pub(crate) struct Found {
+pub struct Found {
     pub key: Key,
     pub row: Row,
     /// The key is another row's by now, or one of its unique values is.
@@ -62,7 +62,7 @@ impl Found {
     }
 }
 
-pub(crate) struct Cursor {
+pub struct Cursor {
     code: Arc<TableCode>,
     read_at: ReadAt,
     /// The secondary index that is read, by its position in `code.indexes`.
@@ -702,7 +702,7 @@ fn position(code: &TableCode, id: catalog::IndexId) -> SqlResult<usize> {
 }
 
 /// The row key that a plan pins, if it pins one: what an UPDATE locks without reading first.
-pub(crate) fn pinned_key(
+pub fn pinned_key(
     access: &Access,
     code: &TableCode,
     eval: &EvalContext<'_>,

@@ -4,21 +4,21 @@
 //! others to `Expr::eval`. It keeps those nodes in a list instead of recursing: each level of a recursive function holds
 //! on to its own, and the list is small and counted against the memory budget.
 
-use super::context::ExecContext;
-use super::nested::TriggerCall;
-use super::oltp;
-use super::outcome::Row;
-use super::relational::Kept;
-use super::relational::sharing::own_bytes;
-use crate::error::SqlResult;
+use crate::context::ExecContext;
+use crate::nested::TriggerCall;
+use crate::oltp;
+use crate::outcome::Row;
+use crate::relational::Kept;
+use crate::relational::sharing::own_bytes;
 use datum::Datum;
 use expr::{BoundFunction, BoundRoutine, EvalContext, Expr};
 use futures::future::BoxFuture;
 use planner::stack::{Deep, check_stack};
+use sql_base::SqlResult;
 use std::sync::Arc;
 
 /// Where an expression is evaluated: in a statement, or in the body of a routine.
-pub(crate) trait Caller: Send {
+pub trait Caller: Send {
     /// The value of an expression that has no call of a routine among its nodes.
     fn value(&mut self, expr: &Expr) -> SqlResult<Datum>;
 
@@ -45,7 +45,7 @@ impl ExecContext {
     }
 }
 
-pub(crate) async fn evaluate(
+pub async fn evaluate(
     expr: &Expr,
     row: &[Datum],
     eval: &EvalContext<'_>,
@@ -58,7 +58,7 @@ pub(crate) async fn evaluate(
 }
 
 /// Whether a condition is true.
-pub(crate) async fn holds(
+pub async fn holds(
     expr: &Expr,
     row: &[Datum],
     eval: &EvalContext<'_>,
@@ -67,7 +67,7 @@ pub(crate) async fn holds(
     Ok(evaluate(expr, row, eval, ctx).await?.as_bool() == Some(true))
 }
 
-pub(crate) async fn project(
+pub async fn project(
     exprs: &[Expr],
     row: &[Datum],
     eval: &EvalContext<'_>,
@@ -80,7 +80,7 @@ pub(crate) async fn project(
 }
 
 /// The rows of a set-returning function.
-pub(crate) async fn set(
+pub async fn set(
     function: &BoundFunction,
     args: &[Datum],
     eval: &EvalContext<'_>,
@@ -95,7 +95,7 @@ pub(crate) async fn set(
 }
 
 /// The earlier values are counted against the memory budget while the later ones are computed.
-pub(crate) async fn evaluate_all_in(exprs: &[Expr], caller: &mut dyn Caller) -> SqlResult<Row> {
+pub async fn evaluate_all_in(exprs: &[Expr], caller: &mut dyn Caller) -> SqlResult<Row> {
     let (mut values, kept) = (Vec::with_capacity(exprs.len()), Kept::new());
     for expr in exprs {
         kept.bytes(values.last().map_or(0, own_bytes))?;
@@ -143,7 +143,7 @@ fn evaluate_in<'a>(expr: &'a Expr, caller: &'a mut dyn Caller) -> BoxFuture<'a, 
 ///
 /// # Errors
 /// Those of the body; 54001 if its callers have filled the stack.
-pub(crate) async fn run_body<T>(body: impl Future<Output = SqlResult<T>> + Unpin) -> SqlResult<T> {
+pub async fn run_body<T>(body: impl Future<Output = SqlResult<T>> + Unpin) -> SqlResult<T> {
     check_stack()?;
     Deep::new(body).await
 }

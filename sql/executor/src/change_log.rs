@@ -3,8 +3,7 @@
 //! An entry is a sequence of records, in the order of the statements. Each is its length as a little-endian `u32`, and then a
 //! [`Record`] in postcard. New kinds of records go at the end of the enum.
 
-use super::context::ExecContext;
-use crate::error::{SqlError, SqlResult};
+use crate::context::ExecContext;
 use bytes::{Buf, Bytes, BytesMut};
 use catalog::persistence::ObjectKey;
 use catalog::publication::{Action, ReplicaIdentity};
@@ -14,13 +13,14 @@ use core_domain::{Key, KvWrites, TableId, Value};
 use datum::Datum;
 use planner::DdlPlan;
 use serde::{Deserialize, Serialize};
+use sql_base::{SqlError, SqlResult};
 use std::collections::HashSet;
 use std::sync::Arc;
 
 const LENGTH_BYTES: usize = size_of::<u32>();
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum Record {
+pub enum Record {
     /// Rows as they are stored. An update has no `old` if its replica identity is identical in `new`. Outside
     /// the identity, `old` may have NULLs.
     Row {
@@ -52,7 +52,7 @@ pub(crate) enum Record {
 
 /// A [`catalog::publication::Route`] that outlasts its publication.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct LoggedRoute {
+pub struct LoggedRoute {
     pub publication: String,
     pub actions: Vec<Action>,
     /// The table that consumers are told of, and the name of its schema.
@@ -65,7 +65,7 @@ pub(crate) struct LoggedRoute {
 }
 
 /// Logs one action on one table.
-pub(crate) struct TableLog {
+pub struct TableLog {
     log: TableId,
     table: Oid,
     action: Action,
@@ -191,16 +191,12 @@ fn identity_of(table: &TableDescriptor, catalog: &Catalog) -> Option<Vec<usize>>
     Some(all)
 }
 
-pub(crate) fn log_of(database: Oid, catalog: &Catalog) -> Option<TableId> {
+pub fn log_of(database: Oid, catalog: &Catalog) -> Option<TableId> {
     catalog.database(database)?.change_log
 }
 
 /// For a statement that has turned the catalog of `ctx` into `after`.
-pub(crate) fn log_schema_change(
-    plan: &DdlPlan,
-    after: &Arc<Catalog>,
-    ctx: &ExecContext,
-) -> SqlResult<()> {
+pub fn log_schema_change(plan: &DdlPlan, after: &Arc<Catalog>, ctx: &ExecContext) -> SqlResult<()> {
     let is_elsewhere = plan.is_local()
         || matches!(plan, DdlPlan::CreateDatabase { .. } | DdlPlan::DropDatabase { .. });
     let Some(log) = log_of(ctx.database, &ctx.catalog).filter(|_| !is_elsewhere) else {

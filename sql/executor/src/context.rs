@@ -1,16 +1,14 @@
 //! What one execution of a statement works with.
 
-use crate::error::{Notice, SqlResult};
-use crate::exec::current_rows::CurrentRow;
-use crate::exec::displaced::{self, Displaced};
-use crate::exec::host::Host;
-use crate::exec::limits::{Deadline, Limits};
-use crate::exec::outcome::Row;
-use crate::exec::rows::profile::Profile;
-use crate::exec::statistics::activity::Changes;
-use crate::exec::table_code::TableCode;
-use crate::exec::write::Unseen;
-use crate::settings::Delegate;
+use crate::current_rows::CurrentRow;
+use crate::displaced::{self, Displaced};
+use crate::host::Host;
+use crate::limits::{Deadline, Limits};
+use crate::outcome::Row;
+use crate::rows::profile::Profile;
+use crate::statistics::activity::Changes;
+use crate::table_code::TableCode;
+use crate::write::Unseen;
 use catalog::virtual_tables::{CursorInfo, PreparedInfo};
 use catalog::{Catalog, TableDescriptor};
 use core_domain::{
@@ -19,6 +17,8 @@ use core_domain::{
 use datum::{Datum, TypeContext};
 use expr::{EvalContext, OwnedContext};
 use planner::{CteId, RowLockWait};
+use settings::Delegate;
+use sql_base::{Notice, SqlResult};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
@@ -26,13 +26,13 @@ use std::time::Duration;
 
 /// What a session has given names to.
 #[derive(Default)]
-pub(crate) struct Named {
+pub struct Named {
     pub prepared: Vec<PreparedInfo>,
     pub cursors: Vec<CursorInfo>,
 }
 
 /// Made once per execution; everything in it is cheap to clone. Executors share it as an `Arc`.
-pub(crate) struct ExecContext {
+pub struct ExecContext {
     pub host: Arc<dyn Host>,
     /// The session's database.
     pub database: u32,
@@ -44,7 +44,7 @@ pub(crate) struct ExecContext {
     /// The snapshot is a recent one (`session/recent.rs`).
     pub is_recent: bool,
     /// How queries read at `snapshot`.
-    pub(crate) read_at: ReadAt,
+    pub read_at: ReadAt,
     /// The catalog the plan was made for.
     pub catalog: Arc<Catalog>,
     /// `now` is the transaction's start.
@@ -52,31 +52,31 @@ pub(crate) struct ExecContext {
     pub params: Arc<[Datum]>,
     /// Microseconds since 1970 UTC.
     pub statement_timestamp: i64,
-    pub(crate) deadline: Arc<Deadline>,
-    pub(crate) limits: Limits,
+    pub deadline: Arc<Deadline>,
+    pub limits: Limits,
     pub lock_timeout: Option<Duration>,
     /// What it writes is laid over rows that may change meanwhile, index entries included.
-    pub(crate) is_provisional: bool,
+    pub is_provisional: bool,
     /// The statement may call routines, triggers included.
     pub calls_routines: bool,
     /// RETURNING rows of writing CTEs and transition tables, for `RelNode::CteRef`.
     pub cte_rows: HashMap<CteId, Arc<Vec<Row>>>,
     /// WITH queries that run as far as the statement's parts read them.
-    pub shared_queries: Option<Arc<super::rows::Frame>>,
+    pub shared_queries: Option<Arc<crate::rows::Frame>>,
     /// The one that WHERE CURRENT OF means.
     pub current_row: Option<Arc<CurrentRow>>,
     /// If system relations are read.
-    pub(crate) named: Option<Arc<Named>>,
+    pub named: Option<Arc<Named>>,
     /// The catalog at a kept snapshot, for the system relations that list definitions.
-    pub(crate) listed_catalog: Option<Arc<Catalog>>,
+    pub listed_catalog: Option<Arc<Catalog>>,
     /// `txn` again, in a statement whose WITH queries write.
-    pub(crate) unseen: Option<Arc<Unseen>>,
+    pub unseen: Option<Arc<Unseen>>,
     /// If `txn` keeps its snapshot.
-    pub(crate) displaced: Option<Arc<Displaced>>,
+    pub displaced: Option<Arc<Displaced>>,
     /// Under EXPLAIN ANALYZE.
-    pub(crate) profile: Option<Arc<Profile>>,
+    pub profile: Option<Arc<Profile>>,
     /// Counts the scans of vector indexes that have gone on in no order. The sort above such a scan must then read all its rows.
-    pub(crate) unordered_scans: AtomicU32,
+    pub unordered_scans: AtomicU32,
 }
 
 datum::thread_safe!(ExecContext);
@@ -118,7 +118,7 @@ impl ExecContext {
         }
     }
 
-    pub(crate) fn warn_of_ignored(&self, planned: &planner::Planned) {
+    pub fn warn_of_ignored(&self, planned: &planner::Planned) {
         for text in &planned.ignored {
             self.host.warn_once(text);
         }
@@ -137,7 +137,7 @@ impl ExecContext {
     }
 
     /// A copy that can also read this WITH query.
-    pub(crate) fn with_shared_query(&self, query: Arc<super::rows::Frame>) -> Self {
+    pub fn with_shared_query(&self, query: Arc<crate::rows::Frame>) -> Self {
         Self { shared_queries: Some(query), ..self.shallow_clone() }
     }
 
@@ -147,64 +147,64 @@ impl ExecContext {
     }
 
     /// A copy whose reads do not see what is written through it.
-    pub(crate) fn with_unseen(&self, unseen: Arc<Unseen>) -> Self {
+    pub fn with_unseen(&self, unseen: Arc<Unseen>) -> Self {
         // What functions write, as nextval may, goes the same way.
         let host = self.host.with_txn(unseen.clone());
         Self { txn: unseen.clone(), unseen: Some(unseen), host, ..self.shallow_clone() }
     }
 
     /// A copy that evaluates expressions as `delegate`.
-    pub(crate) fn acting_for(&self, delegate: Delegate) -> Arc<Self> {
+    pub fn acting_for(&self, delegate: Delegate) -> Arc<Self> {
         Arc::new(Self { host: self.host.acting_for(delegate), named: None, ..self.shallow_clone() })
     }
 
     /// A copy for another statement that goes on with what this one has found.
-    pub(crate) fn with_limits(&self, limits: Limits) -> Self {
+    pub fn with_limits(&self, limits: Limits) -> Self {
         self.with_deadline(limits, Arc::new(Deadline::at(limits.statement)))
     }
 
     /// The same, with a `deadline` that other copies share.
-    pub(crate) fn with_deadline(&self, limits: Limits, deadline: Arc<Deadline>) -> Self {
+    pub fn with_deadline(&self, limits: Limits, deadline: Arc<Deadline>) -> Self {
         let host = self.host.with_limits(limits, deadline.clone());
         Self { host, deadline, limits, lock_timeout: limits.lock, ..self.shallow_clone() }
     }
 
     /// A copy that waits for rows as long as the session says by now.
-    pub(crate) fn with_current_lock_timeout(&self) -> Self {
+    pub fn with_current_lock_timeout(&self) -> Self {
         Self { lock_timeout: self.host.effective().lock_timeout, ..self.shallow_clone() }
     }
 
     /// A copy whose queries go on seeing what they see now, and keep their role, whatever statements follow.
-    pub(crate) fn for_later(&self) -> Self {
+    pub fn for_later(&self) -> Self {
         let mark = self.txn.savepoint(SavepointKind::Locks).0;
         let read_at = ReadAt::Earlier { snapshot: self.snapshot, mark };
         Self { read_at, ..self.keeping_role() }
     }
 
     /// A copy whose functions keep their role when the session takes another.
-    pub(crate) fn keeping_role(&self) -> Self {
+    pub fn keeping_role(&self) -> Self {
         Self { host: self.host.keeping_role(), ..self.shallow_clone() }
     }
 
     /// Whether other statements may have come since its own.
-    pub(crate) fn is_for_later(&self) -> bool {
+    pub fn is_for_later(&self) -> bool {
         matches!(self.read_at, ReadAt::Earlier { .. })
     }
 
     /// Of a row that is found, and may be fetched after other statements.
-    pub(crate) fn watch(&self, key: &Key) {
+    pub fn watch(&self, key: &Key) {
         if self.is_for_later() {
             self.txn.watch_writes(key);
         }
     }
 
     /// Whether a later statement of the transaction has written `key`, which is [watched](Self::watch).
-    pub(crate) fn is_written_since(&self, key: &Key) -> bool {
+    pub fn is_written_since(&self, key: &Key) -> bool {
         matches!(self.read_at, ReadAt::Earlier { mark, .. } if self.txn.has_written(key, mark))
     }
 
     /// A copy that reads by `txn`, however long its own transaction lasts.
-    pub(crate) fn apart(&self, txn: Arc<dyn KvTransaction>) -> Self {
+    pub fn apart(&self, txn: Arc<dyn KvTransaction>) -> Self {
         let limits = Limits { transaction: None, ..self.limits };
         Self { txn, displaced: None, ..self.with_limits(limits) }
     }
@@ -246,11 +246,11 @@ impl ExecContext {
     }
 
     /// The displaced rows, if a read of `span` meets one.
-    pub(crate) fn displaced_in(&self, span: &Span, read_at: ReadAt) -> Option<&Displaced> {
+    pub fn displaced_in(&self, span: &Span, read_at: ReadAt) -> Option<&Displaced> {
         self.displaced.as_deref().filter(|rows| read_at == ReadAt::Snapshot && rows.touches(span))
     }
 
-    pub(crate) fn is_displaced(&self, key: &Key) -> bool {
+    pub fn is_displaced(&self, key: &Key) -> bool {
         self.displaced.as_ref().is_some_and(|rows| rows.has(key))
     }
 
@@ -258,12 +258,7 @@ impl ExecContext {
     ///
     /// # Errors
     /// The displaced one is damaged.
-    pub(crate) fn is_displaced_row(
-        &self,
-        code: &TableCode,
-        key: &Key,
-        row: &[Datum],
-    ) -> SqlResult<bool> {
+    pub fn is_displaced_row(&self, code: &TableCode, key: &Key, row: &[Datum]) -> SqlResult<bool> {
         self.displaced.as_ref().map_or(Ok(false), |rows| rows.has_row(code, key, row))
     }
 
@@ -271,10 +266,7 @@ impl ExecContext {
     ///
     /// # Errors
     /// 40001 if one of them may be a displaced one.
-    pub(crate) fn refuse_displaced<'k>(
-        &self,
-        keys: impl IntoIterator<Item = &'k Key>,
-    ) -> KvResult<()> {
+    pub fn refuse_displaced<'k>(&self, keys: impl IntoIterator<Item = &'k Key>) -> KvResult<()> {
         let found = keys.into_iter().find(|key| self.is_displaced(key));
         found.map_or(Ok(()), |key| Err(displaced::changed(key)))
     }

@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use std::sync::{Arc, Weak};
 
 /// A row that a cursor has fetched.
-pub(crate) struct CurrentRow {
+pub struct CurrentRow {
     fetched_key: Key,
     /// Its later keys, each with a place in the transaction's writes. `None`: it was deleted.
     moves: Mutex<Vec<(u64, Option<Key>)>>,
@@ -35,7 +35,7 @@ impl CurrentRow {
 
 /// Those of all cursors of a session.
 #[derive(Default)]
-pub(crate) struct CurrentRows(Mutex<Vec<Weak<CurrentRow>>>);
+pub struct CurrentRows(Mutex<Vec<Weak<CurrentRow>>>);
 
 impl CurrentRows {
     /// Follows the row with this key until the result is dropped.

@@ -2,20 +2,19 @@
 //!
 //! All it has is the statement's context. Transactions, limits and second attempts are statement.rs's.
 
-use super::parts::{self, FirstPart};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::outcome::ColumnDesc;
-use crate::exec::outcome::{Outcome, RowStream};
-use crate::exec::relational::distributed;
-use crate::exec::statistics::command::{analyze, may_maintain};
-use crate::exec::{copy, explain, oltp, rows, write};
+use crate::context::ExecContext;
+use crate::outcome::{ColumnDesc, Outcome, RowStream};
+use crate::parts::{self, FirstPart};
+use crate::relational::distributed;
+use crate::statistics::command::{analyze, may_maintain};
+use crate::{copy, explain, oltp, rows, write};
 use datum::Datum;
 use planner::{CteId, OltpPlan, Plan, Planned, Tag, UtilityPlan, WithPart};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// `first`: of a portal that locks its rows as they are fetched.
-pub(crate) async fn run_plan(
+pub async fn run_plan(
     planned: &Planned,
     columns: &Option<Arc<[ColumnDesc]>>,
     ctx: &Arc<ExecContext>,
@@ -54,13 +53,13 @@ pub(crate) async fn run_plan(
     }
 }
 
-pub(crate) enum Produced {
+pub enum Produced {
     Stream(RowStream),
     Written(write::Written),
 }
 
 /// Runs what produces rows: queries and writes.
-pub(crate) async fn run_rows(plan: &Plan, tag: Tag, ctx: &Arc<ExecContext>) -> SqlResult<Produced> {
+pub async fn run_rows(plan: &Plan, tag: Tag, ctx: &Arc<ExecContext>) -> SqlResult<Produced> {
     // A future is as large as its largest branch, and is copied on its way up: point reads keep
     // theirs small by boxing the others.
     match plan {
@@ -90,7 +89,7 @@ async fn run_scan(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> SqlResult<RowStrea
 }
 
 /// What a statement runs with after its subqueries that come first.
-pub(crate) async fn with_values(
+pub async fn with_values(
     first: usize,
     queries: &[Plan],
     ctx: &Arc<ExecContext>,

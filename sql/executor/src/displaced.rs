@@ -13,20 +13,20 @@
 //! Such a row has changed since the snapshot: locking it is 40001, and so is seeing both under SERIALIZABLE. A join tells
 //! it from the transaction's own row by its values: if these are the same, it finds both.
 
-use crate::error::SqlResult;
-use crate::exec::relational::Kept;
-use crate::exec::table_code::TableCode;
+use crate::relational::Kept;
+use crate::table_code::TableCode;
 use core_domain::write_buffer::covered_span;
 use core_domain::{
     IsolationLevel, Key, KvError, KvSavepoints, KvTransaction, ScanOptions, Span, TxnId, Value,
 };
 use datum::Datum;
 use parking_lot::Mutex;
+use sql_base::SqlResult;
 use std::collections::BTreeMap;
 
 /// Those of one transaction. They outlast ROLLBACK TO: it stays true that the snapshot shows them.
 #[derive(Default)]
-pub(crate) struct Displaced {
+pub struct Displaced {
     /// By the rows' keys, and by those of all their index entries.
     rows: Mutex<BTreeMap<Key, OldRow>>,
     kept: Kept,
@@ -34,13 +34,13 @@ pub(crate) struct Displaced {
 
 /// A row as the snapshot has it stored.
 #[derive(Clone)]
-pub(crate) struct OldRow {
+pub struct OldRow {
     pub key: Key,
     pub value: Value,
 }
 
 /// What a scan finds under a key.
-pub(crate) enum Shown {
+pub enum Shown {
     /// A row or an index entry, as in any scan.
     Stored(Value),
     /// The row itself, also if an index is scanned.
@@ -117,6 +117,6 @@ impl Displaced {
 }
 
 /// 40001 for the displaced row under `key`.
-pub(crate) fn changed(key: &Key) -> KvError {
+pub fn changed(key: &Key) -> KvError {
     KvError::Conflict { key: key.clone(), other: TxnId(0) }
 }

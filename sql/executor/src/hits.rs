@@ -1,15 +1,15 @@
 //! Rows that a cursor has found and not yet decoded.
 
-use crate::error::SqlResult;
-use crate::exec::table_code::TableCode;
+use crate::table_code::TableCode;
 use catalog::keys::{IndexKeys, RowKeys};
 use catalog::rows::RowView;
 use core_domain::{Key, PackedRows, Value};
 use datum::{Datum, SqlType, memcmp};
+use sql_base::SqlResult;
 
 /// One page.
 #[derive(Default)]
-pub(crate) struct Hits {
+pub struct Hits {
     rows: PackedRows,
     /// They are entries of this covering index, by its position in `TableCode::indexes`; except the displaced ones.
     covering: Option<usize>,
@@ -21,7 +21,7 @@ pub(crate) struct Hits {
     taken: usize,
 }
 
-pub(crate) struct Hit<'h> {
+pub struct Hit<'h> {
     code: &'h TableCode,
     key: &'h [u8],
     value: &'h [u8],

@@ -1,20 +1,18 @@
 //! All that execution may ask of the session and the server that run it.
 
-use super::columns::ColumnCache;
-use super::context::ExecContext;
-use super::current_rows::CurrentRows;
-use super::limits::{Deadline, Limits};
-use super::nearest::Backlog;
-use super::nested::TriggerCall;
-use super::number_blocks::NumberBlocks;
-use super::outcome::Row;
-use super::relational::distributed::Runs;
-use super::statistics::Statistics;
-use super::statistics::uncommitted::Uncommitted;
-use super::table_code::TableCodes;
-use super::write::deferred::Deferred;
-use crate::error::{Notice, SqlResult};
-use crate::settings::{Delegate, Effective, Restriction, Settings};
+use crate::columns::ColumnCache;
+use crate::context::ExecContext;
+use crate::current_rows::CurrentRows;
+use crate::limits::{Deadline, Limits};
+use crate::nearest::Backlog;
+use crate::nested::TriggerCall;
+use crate::number_blocks::NumberBlocks;
+use crate::outcome::Row;
+use crate::relational::distributed::Runs;
+use crate::statistics::Statistics;
+use crate::statistics::uncommitted::Uncommitted;
+use crate::table_code::TableCodes;
+use crate::write::deferred::Deferred;
 use async_trait::async_trait;
 use catalog::virtual_tables::{RangeInfo, Sought, VirtualTable};
 use catalog::{Catalog, Rights, TableDescriptor, VirtualContext};
@@ -22,10 +20,12 @@ use core_domain::{Feature, KvStore, KvTransaction, NodeId};
 use datum::Datum;
 use expr::{BoundRoutine, SessionFacts};
 use parking_lot::Mutex;
+use settings::{Delegate, Effective, Restriction, Settings};
+use sql_base::{Notice, SqlResult};
 use std::sync::Arc;
 
 /// What all executions of a process share.
-pub(crate) struct Shared {
+pub struct Shared {
     pub kv: Arc<dyn KvStore>,
     pub codes: TableCodes,
     pub columns: Arc<ColumnCache>,
@@ -55,7 +55,7 @@ impl Shared {
 
 /// The session as one execution sees it. SQL functions see the [`SessionFacts`] part.
 #[async_trait]
-pub(crate) trait Host: SessionFacts {
+pub trait Host: SessionFacts {
     fn shared(&self) -> &Shared;
 
     /// Those of the role that the statement runs as.

@@ -6,14 +6,14 @@ use tokio::time::Instant;
 
 /// Times of one statement.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Limits {
+pub struct Limits {
     pub statement: Option<Instant>,
     pub transaction: Option<Instant>,
     pub lock: Option<Duration>,
 }
 
 /// When `statement_timeout` ends a statement. A client's pauses between the rows of one put it off.
-pub(crate) struct Deadline(Mutex<Option<Instant>>);
+pub struct Deadline(Mutex<Option<Instant>>);
 
 impl Deadline {
     pub fn at(end: Option<Instant>) -> Self {

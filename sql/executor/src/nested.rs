@@ -7,31 +7,31 @@
 //! A nested statement is an ordinary statement of the caller's transaction. The session applies what the routine's
 //! definition says before the body starts: its role, its settings, and whether it may write.
 
-use super::outcome::{ColumnDesc, Row};
-use super::relational::Kept;
-use super::suspended::Suspended;
-use crate::error::{Notice, SqlResult};
+use crate::outcome::{ColumnDesc, Row};
+use crate::relational::Kept;
+use crate::suspended::Suspended;
 use catalog::{Catalog, Oid};
 use datum::{ColumnType, Datum};
 use expr::EvalContext;
 use futures::future::BoxFuture;
 use planner::{FetchPlan, Planned, Variables};
+use sql_base::{Notice, SqlResult};
 use std::any::Any;
 use std::sync::Arc;
 
 /// A planned statement of a routine. It belongs to one session, and plans itself again when the catalog, the role or
 /// the search path has changed.
 #[derive(Clone)]
-pub(crate) struct NestedPlan(pub Arc<dyn CachedPlan>);
+pub struct NestedPlan(pub Arc<dyn CachedPlan>);
 
-pub(crate) trait CachedPlan: Any + Send + Sync {
+pub trait CachedPlan: Any + Send + Sync {
     /// The first plan. Its kind, its tag and its variables are those of all later ones.
     fn planned(&self) -> &Planned;
 }
 
 /// The whole result of a nested statement.
 #[derive(Default)]
-pub(crate) struct Executed {
+pub struct Executed {
     /// `None` for a statement that returns no rows.
     pub columns: Option<Arc<[ColumnDesc]>>,
     pub rows: Vec<Row>,
@@ -47,7 +47,7 @@ pub(crate) struct Executed {
 ///
 /// It does without `async_trait`, whose lifetime bounds make the compiler check all of the session's futures again for
 /// each method. That takes minutes.
-pub(crate) trait Nested: Send {
+pub trait Nested: Send {
     /// Parses text that may be long.
     fn parse(&self, sql: &str) -> SqlResult<Vec<planner::Statement>>;
 
@@ -150,7 +150,7 @@ pub(crate) trait Nested: Send {
 
 /// One firing of a trigger.
 #[derive(Clone)]
-pub(crate) struct TriggerCall {
+pub struct TriggerCall {
     pub function: Oid,
     pub name: Arc<str>,
     pub arguments: Arc<[String]>,

@@ -4,18 +4,18 @@
 //! twice in a cluster, whatever crashes; what is left of a block at a restart is lost, and nobody
 //! can tell.
 
-use crate::error::{SqlError, SqlResult};
 use core_domain::{
     Key, KvStore, KvTransaction, LockMode, LockedValue, StatementMode, TxnOptions, Value,
     WaitPolicy,
 };
 use parking_lot::Mutex;
+use sql_base::{SqlError, SqlResult};
 use std::ops::Range;
 use std::sync::Arc;
 
 const BLOCK: i64 = 1 << 20;
 
-pub(crate) struct NumberBlocks {
+pub struct NumberBlocks {
     kv: Arc<dyn KvStore>,
     block: Mutex<Range<i64>>,
     filling: tokio::sync::Mutex<()>,
@@ -67,12 +67,12 @@ impl NumberBlocks {
     }
 }
 
-pub(crate) fn key() -> Key {
+pub fn key() -> Key {
     Key::system("row_ids")
 }
 
 /// The next row id, by the value of [`key`].
-pub(crate) fn decode(stored: Option<&Value>) -> SqlResult<i64> {
+pub fn decode(stored: Option<&Value>) -> SqlResult<i64> {
     let Some(stored) = stored else { return Ok(1) };
     let bytes = stored
         .as_ref()
@@ -82,10 +82,7 @@ pub(crate) fn decode(stored: Option<&Value>) -> SqlResult<i64> {
 }
 
 /// Moves the counter within `txn`. Returns its value from before.
-pub(crate) async fn advance(
-    txn: &dyn KvTransaction,
-    to: impl FnOnce(i64) -> i64,
-) -> SqlResult<i64> {
+pub async fn advance(txn: &dyn KvTransaction, to: impl FnOnce(i64) -> i64) -> SqlResult<i64> {
     let locked = txn.lock(&[key()], LockMode::Exclusive, WaitPolicy::Wait(None)).await?;
     let Some(LockedValue::Locked { value, .. }) = locked.first() else {
         return Err(SqlError::internal("a lock was neither taken nor refused"));

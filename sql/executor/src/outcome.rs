@@ -1,12 +1,12 @@
 //! What a statement answers: rows as a stream, a tag, or the start of a COPY.
 
-use crate::error::{SqlError, SqlResult};
-use crate::exec::parts::Tables;
-use crate::exec::relational::Kept;
-use crate::exec::stored_row::StoredRow;
-use crate::exec::suspended::Suspended;
+use crate::parts::Tables;
+use crate::relational::Kept;
+use crate::stored_row::StoredRow;
+use crate::suspended::Suspended;
 use async_trait::async_trait;
 use datum::{ColumnType, Datum};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -54,16 +54,16 @@ pub trait RowSource: Send {
 pub struct RowStream {
     source: Source,
     returned: u64,
-    pub(crate) tag: TagKind,
+    pub tag: TagKind,
     /// Set when the stream fails, so that the session's transaction is known to have failed.
     failed: Option<Arc<AtomicBool>>,
     /// Counts the rows that are in memory.
     _kept: Option<Kept>,
     _active: Option<Box<dyn Send + Sync>>,
     /// Of a portal that locks rows.
-    pub(crate) tables: Tables,
+    pub tables: Tables,
     /// Makes the rows after those that are ready, by [`refill`](Self::refill).
-    pub(crate) rest: Option<Suspended>,
+    pub rest: Option<Suspended>,
 }
 
 enum Source {
@@ -76,7 +76,7 @@ enum Source {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum TagKind {
+pub enum TagKind {
     /// "SELECT n", n the rows returned.
     Counted(&'static str),
     /// Known before: "INSERT 0 3", "SHOW".
@@ -90,7 +90,7 @@ impl RowStream {
     }
 
     /// Rows that are there already, not decoded ("SELECT n").
-    pub(crate) fn stored(rows: Vec<StoredRow>) -> Self {
+    pub fn stored(rows: Vec<StoredRow>) -> Self {
         Self::with_tag(Source::Stored(rows.into_iter()), TagKind::Counted("SELECT "))
     }
 
@@ -118,39 +118,39 @@ impl RowStream {
         }
     }
 
-    pub(crate) fn counted(mut self, word: &'static str) -> Self {
+    pub fn counted(mut self, word: &'static str) -> Self {
         self.tag = TagKind::Counted(word);
         self
     }
 
     /// What has counted the rows that are ready.
-    pub(crate) fn keeping(mut self, kept: Kept) -> Self {
+    pub fn keeping(mut self, kept: Kept) -> Self {
         self._kept = Some(kept);
         self
     }
 
     /// The suspended query, if all rows that it has made so far have been read.
-    pub(crate) fn awaited(&self) -> Option<Suspended> {
+    pub fn awaited(&self) -> Option<Suspended> {
         let has_rows = matches!(&self.source, Source::Ready(rows) if rows.len() > 0);
         self.rest.clone().filter(|_| !has_rows)
     }
 
     /// With the next rows of the [`awaited`](Self::awaited) query.
-    pub(crate) fn refill(&mut self, rows: Vec<Row>, kept: Kept) {
+    pub fn refill(&mut self, rows: Vec<Row>, kept: Kept) {
         (self.source, self._kept) = (Source::Ready(rows.into_iter()), Some(kept));
     }
 
     /// Its session is shown as active until the rows are read, or given up.
-    pub(crate) fn keep_active(&mut self, active: impl Send + Sync + 'static) {
+    pub fn keep_active(&mut self, active: impl Send + Sync + 'static) {
         self._active = Some(Box::new(active));
     }
 
-    pub(crate) fn note_failure_in(&mut self, failed: Arc<AtomicBool>) {
+    pub fn note_failure_in(&mut self, failed: Arc<AtomicBool>) {
         self.failed = Some(failed);
     }
 
     /// Lets the rows come through another source.
-    pub(crate) fn wrap(&mut self, source: impl FnOnce(RowStream) -> Box<dyn RowSource>) {
+    pub fn wrap(&mut self, source: impl FnOnce(RowStream) -> Box<dyn RowSource>) {
         let tag = self.tag.clone();
         let inner = std::mem::replace(self, Self::ready(Vec::new()));
         *self = Self { tag, ..Self::pull(source(inner)) };
@@ -234,7 +234,7 @@ impl RowStream {
         Ok(self.collect_kept().await?.0)
     }
 
-    pub(crate) async fn collect_kept(&mut self) -> SqlResult<(Vec<Row>, Kept)> {
+    pub async fn collect_kept(&mut self) -> SqlResult<(Vec<Row>, Kept)> {
         let kept = Kept::new();
         let mut all = Vec::new();
         while let Some(mut rows) = self.next(usize::MAX).await? {
@@ -248,7 +248,7 @@ impl RowStream {
     ///
     /// # Errors
     /// As [`RowStream::collect`].
-    pub(crate) async fn find_rest(&mut self) -> SqlResult<bool> {
+    pub async fn find_rest(&mut self) -> SqlResult<bool> {
         match &mut self.source {
             Source::Pull(source) => source.find_rest().await,
             Source::Ready(_) | Source::Stored(_) | Source::Failed(_) | Source::Done => Ok(true),
@@ -259,7 +259,7 @@ impl RowStream {
     ///
     /// # Errors
     /// As [`RowStream::collect`].
-    pub(crate) async fn read_ahead(&mut self) -> SqlResult<()> {
+    pub async fn read_ahead(&mut self) -> SqlResult<()> {
         if self.is_ready() {
             return Ok(());
         }
@@ -275,7 +275,7 @@ impl RowStream {
     ///
     /// # Errors
     /// As [`RowStream::collect`].
-    pub(crate) async fn read_ahead_at_most(&mut self, rows_max: usize) -> SqlResult<bool> {
+    pub async fn read_ahead_at_most(&mut self, rows_max: usize) -> SqlResult<bool> {
         if self.is_ready() {
             return Ok(true);
         }
@@ -318,17 +318,17 @@ impl CopyFormat {
 pub struct CopyIn {
     pub format: CopyFormat,
     pub columns: usize,
-    pub(crate) state: crate::exec::copy::CopyInState,
+    pub state: crate::copy::CopyInState,
 }
 
 /// A COPY TO STDOUT under way.
 pub struct CopyOut {
     pub format: CopyFormat,
     pub columns: usize,
-    pub(crate) rows: RowStream,
-    pub(crate) encoder: crate::exec::copy::Encoder,
-    pub(crate) copied: u64,
-    pub(crate) stage: CopyOutStage,
+    pub rows: RowStream,
+    pub encoder: crate::copy::Encoder,
+    pub copied: u64,
+    pub stage: CopyOutStage,
 }
 
 /// Payloads of CopyData, one for each row: clients count on that.
@@ -346,7 +346,7 @@ impl CopyChunk {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum CopyOutStage {
+pub enum CopyOutStage {
     Header,
     Rows,
     Done,

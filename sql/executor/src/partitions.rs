@@ -1,21 +1,21 @@
 //! From a row of a partitioned table to the row that its partition stores, and rows that move between partitions.
 
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::outcome::Row;
-use crate::exec::table_code::TableCode;
-use crate::exec::write::targets::row_key;
+use crate::context::ExecContext;
+use crate::outcome::Row;
+use crate::table_code::TableCode;
+use crate::write::targets::row_key;
 use catalog::{RowKey, TableDescriptor};
 use core_domain::key::TABLE_KEY_HEADER;
 use core_domain::{Key, LockMode, LockedValue};
 use datum::{Datum, SqlType, tid};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// An index number that no index has.
 const MOVE_MARKS: u32 = u32::MAX;
 
 /// The table and key of a [located row](planner::PartitionTree) of `parent`. Other columns may follow it.
-pub(crate) fn locate(
+pub fn locate(
     parent: &TableDescriptor,
     row: &[Datum],
     ctx: &ExecContext,
@@ -43,18 +43,14 @@ pub(crate) fn locate(
 }
 
 /// A row of `from` in the column order of `to`, all of whose columns it has.
-pub(crate) fn reordered(row: &[Datum], from: &TableDescriptor, to: &TableDescriptor) -> Row {
+pub fn reordered(row: &[Datum], from: &TableDescriptor, to: &TableDescriptor) -> Row {
     to.ordinals_in(from).into_iter().map(|ordinal| row[ordinal].clone()).collect()
 }
 
 /// Records that the locked row at `key` leaves `partition` for another one.
 ///
 /// The mark is the deletion of a key that never holds a value, so garbage collection removes it once no snapshot is older.
-pub(crate) fn mark_moved(
-    ctx: &ExecContext,
-    partition: &TableDescriptor,
-    key: &Key,
-) -> SqlResult<()> {
+pub fn mark_moved(ctx: &ExecContext, partition: &TableDescriptor, key: &Key) -> SqlResult<()> {
     Ok(ctx.txn.delete(move_mark(partition, key))?)
 }
 
@@ -62,7 +58,7 @@ pub(crate) fn mark_moved(
 ///
 /// # Errors
 /// 40001 if one has moved to another partition, where the statement would miss it.
-pub(crate) async fn refuse_moved(
+pub async fn refuse_moved(
     ctx: &ExecContext,
     partition: &TableDescriptor,
     gone: &[Key],

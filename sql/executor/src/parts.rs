@@ -4,30 +4,30 @@
 //! The first part is locked while the statement runs, which may so be executed again if it loses a race. Other
 //! statements may come between the parts. What sorts or groups rows after they are locked needs them all, and locks them.
 //!
-//! A query that locks nothing but calls volatile functions is [suspended](super::suspended) after its first part.
+//! A query that locks nothing but calls volatile functions is [suspended](crate::suspended) after its first part.
 
-use super::dispatch::{Produced, run_rows, with_values};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::oltp::ToFetch;
-use crate::exec::outcome::{Row, RowSource, RowStream};
-use crate::exec::relational::Kept;
-use crate::exec::rows::ToLock;
-use crate::exec::suspended::Query;
+use crate::context::ExecContext;
+use crate::dispatch::{Produced, run_rows, with_values};
+use crate::oltp::ToFetch;
+use crate::outcome::{Row, RowSource, RowStream};
+use crate::relational::Kept;
+use crate::rows::ToLock;
+use crate::suspended::Query;
 use async_trait::async_trait;
 use catalog::{Catalog, TableDescriptor};
 use planner::{Plan, RelationUse, Tag};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// Rows that are locked and handed on at once, however many are asked for.
 const BATCH_ROWS: usize = 1000;
 
 /// Rows that a suspended query makes at once for a portal, however many are asked for.
-pub(crate) const PART_ROWS_MAX: usize = 10_000;
+pub const PART_ROWS_MAX: usize = 10_000;
 
 /// What the client asks for when the statement is executed.
 #[derive(Clone, Copy)]
-pub(crate) struct FirstPart {
+pub struct FirstPart {
     pub rows: usize,
     /// The transaction ends after it, and the portal with that.
     pub is_last: bool,
@@ -35,11 +35,11 @@ pub(crate) struct FirstPart {
 
 /// The tables of a cursor or a portal that locks rows, as they were when it began.
 #[derive(Default)]
-pub(crate) struct Tables(Vec<Arc<TableDescriptor>>);
+pub struct Tables(Vec<Arc<TableDescriptor>>);
 
 impl Tables {
     /// None if `query` locks nothing: its snapshot stays what it is.
-    pub(crate) fn of(query: &Plan, uses: &[RelationUse], catalog: &Catalog) -> Self {
+    pub fn of(query: &Plan, uses: &[RelationUse], catalog: &Catalog) -> Self {
         let uses = uses.iter().filter(|_| locks_rows(query));
         Self(uses.filter_map(|used| catalog.table(used.relation).cloned()).collect())
     }
@@ -48,7 +48,7 @@ impl Tables {
     ///
     /// # Errors
     /// 55006.
-    pub(crate) fn refuse_changed(&self, cursor: &str, changed: Option<&Catalog>) -> SqlResult<()> {
+    pub fn refuse_changed(&self, cursor: &str, changed: Option<&Catalog>) -> SqlResult<()> {
         match changed {
             Some(catalog) if self.0.iter().any(|table| catalog.table(table.oid) != Some(table)) => {
                 let message = format!("a table of cursor \"{cursor}\" has been changed since");
@@ -60,7 +60,7 @@ impl Tables {
 }
 
 /// Whether `plan` is a query that locks the rows that are fetched.
-pub(crate) fn locks_rows(plan: &Plan) -> bool {
+pub fn locks_rows(plan: &Plan) -> bool {
     match plan {
         Plan::WithValues { body, .. } => locks_rows(body),
         Plan::Oltp(_) | Plan::Query(_) => plan.writes(),
@@ -69,7 +69,7 @@ pub(crate) fn locks_rows(plan: &Plan) -> bool {
 }
 
 /// As [`run_rows`], locking and computing no more than `first`.
-pub(crate) async fn run(
+pub async fn run(
     plan: &Plan,
     tag: Tag,
     ctx: &Arc<ExecContext>,

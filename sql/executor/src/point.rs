@@ -1,7 +1,7 @@
 //! What statements on a single row need when they run without an `ExecContext`: the row's key, and which expressions
 //! can be evaluated.
 
-use crate::exec::table_code::TableCode;
+use crate::table_code::TableCode;
 use core_domain::Key;
 use datum::{ColumnType, Datum, SqlType};
 use expr::{BoundFunction, EvalContext, Expr, Volatility};
@@ -13,7 +13,7 @@ const CLOCK_FUNCTIONS: [&str; 5] =
     ["now", "current_timestamp", "transaction_timestamp", "localtimestamp", "current_date"];
 
 /// Where a value comes from.
-pub(crate) enum Source {
+pub enum Source {
     Constant(Datum),
     Parameter(usize),
     /// Of the row; never in a key.
@@ -36,7 +36,7 @@ impl Source {
 }
 
 /// The primary key that a statement names.
-pub(crate) enum PointKey {
+pub enum PointKey {
     /// By constants and parameters, which need no evaluator.
     Given(Box<[Source]>),
     Computed(Vec<Expr>),
@@ -62,12 +62,12 @@ impl PointKey {
 }
 
 /// Whether a value depends only on parameters, the row, and the transaction's time and formats.
-pub(crate) fn is_self_contained(value: &Expr) -> bool {
+pub fn is_self_contained(value: &Expr) -> bool {
     !value.any(&mut needs_session)
 }
 
 /// The same for a value of a new row, which may also be the next of a sequence or a random UUID.
-pub(crate) fn is_self_contained_or_generated(value: &Expr) -> bool {
+pub fn is_self_contained_or_generated(value: &Expr) -> bool {
     !value.any(&mut |part| match part {
         Expr::Call { func, .. } if matches!(func.def.name, "nextval" | "gen_random_uuid") => false,
         _ => needs_session(part),
@@ -109,7 +109,7 @@ fn may_name_objects(ty: &ColumnType) -> bool {
 
 impl TableCode {
     /// `None` if a part is NULL or does not fit its column.
-    pub(crate) fn key_of<'v>(&self, sources: &'v [Source], params: &'v [Datum]) -> Option<Key> {
+    pub fn key_of<'v>(&self, sources: &'v [Source], params: &'v [Datum]) -> Option<Key> {
         let value = |source: &'v Source| {
             let value = match source {
                 Source::Constant(value) => value,

@@ -3,10 +3,10 @@
 //! A correlated subquery runs once per row, which costs a call each time if its table is on another node. So the reads of
 //! a batch of rows are first made together and recorded here, and each execution then finds its keys without a call.
 
-use crate::error::SqlResult;
-use crate::exec::relational::Kept;
+use crate::relational::Kept;
 use core_domain::{Key, PageBuilder, ScanOptions, Span, SpansPage, Value};
 use parking_lot::Mutex;
+use sql_base::SqlResult;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
@@ -14,7 +14,7 @@ use std::ops::Bound;
 const ENTRY_BYTES: usize = 128;
 
 #[derive(Default)]
-pub(crate) struct Prefetched {
+pub struct Prefetched {
     state: Mutex<State>,
     kept: Kept,
 }

@@ -2,21 +2,21 @@
 //!
 //! docs/design/security.md lists all such places.
 
-use super::context::ExecContext;
-use crate::error::{SqlError, SqlResult};
-use crate::settings::{Delegate, Restriction, restricted};
+use crate::context::ExecContext;
 use catalog::trigger::TriggerDescriptor;
 use catalog::{Oid, Rights, TableDescriptor};
+use settings::{Delegate, Restriction, restricted};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 impl ExecContext {
     /// The role that its expressions run as.
-    pub(crate) fn role(&self) -> Oid {
+    pub fn role(&self) -> Oid {
         self.host.rights().role()
     }
 
     /// Whether `role` can do everything anyway, so that its code need not be kept from other roles' privileges.
-    pub(crate) fn is_all_powerful(&self, role: Oid) -> bool {
+    pub fn is_all_powerful(&self, role: Oid) -> bool {
         !self.are_privileges_enforced()
             || self.catalog.role(role).is_some_and(|role| role.superuser)
     }
@@ -25,14 +25,14 @@ impl ExecContext {
     ///
     /// A partition has expressions of its ancestors, and the owner of an ancestor can add more. So the role is no
     /// stronger than any of these owners, nor than the role that changes the schema.
-    pub(crate) fn maintaining(&self, table: Oid) -> Arc<Self> {
+    pub fn maintaining(&self, table: Oid) -> Arc<Self> {
         let own = self.catalog.table(table);
         let owners = own.into_iter().chain(self.catalog.ancestors(table)).map(|own| own.owner);
         self.maintaining_for(owners, own.map(|own| own.schema))
     }
 
     /// The same for code that one of `owners` has chosen, for an object in `schema`.
-    pub(crate) fn maintaining_for(
+    pub fn maintaining_for(
         &self,
         owners: impl IntoIterator<Item = Oid>,
         schema: Option<Oid>,
@@ -42,7 +42,7 @@ impl ExecContext {
     }
 
     /// For writes to `table` and checks of its rows that no statement of a client names.
-    pub(crate) fn owner_of(&self, table: &TableDescriptor) -> Delegate {
+    pub fn owner_of(&self, table: &TableDescriptor) -> Delegate {
         let role = match table.is_partitioned() || table.parent().is_some() {
             true => {
                 let below = self.catalog.partition_tree(table.oid).into_iter();
@@ -56,7 +56,7 @@ impl ExecContext {
 
     /// The owner of a domain can attach checks and defaults to other roles' columns. An internal session runs those
     /// that may have effects with no more privileges than that owner has.
-    pub(crate) fn weakened_by_domains(&self, role: Oid, table: &TableDescriptor) -> Oid {
+    pub fn weakened_by_domains(&self, role: Oid, table: &TableDescriptor) -> Oid {
         let (effective, catalog) = (self.host.effective(), &self.catalog);
         if !effective.identity.is_confined() {
             return role;
@@ -77,7 +77,7 @@ impl ExecContext {
     ///
     /// # Errors
     /// 42501 in an internal session, for a trigger that a role without its privileges has attached.
-    pub(crate) fn for_trigger(
+    pub fn for_trigger(
         &self,
         table: &TableDescriptor,
         trigger: &TriggerDescriptor,
@@ -97,7 +97,7 @@ impl ExecContext {
     }
 
     /// [`for_trigger`](Self::for_trigger), unless the condition needs no privileges.
-    pub(crate) fn for_trigger_condition(
+    pub fn for_trigger_condition(
         &self,
         table: &TableDescriptor,
         trigger: &TriggerDescriptor,
@@ -155,7 +155,7 @@ impl ExecContext {
     ///
     /// # Errors
     /// 42501 if the running code is restricted to at least this degree.
-    pub(crate) fn refuse_if_restricted(&self, degree: Restriction, action: &str) -> SqlResult<()> {
+    pub fn refuse_if_restricted(&self, degree: Restriction, action: &str) -> SqlResult<()> {
         match self.host.restriction() >= degree && self.are_privileges_enforced() {
             true => restricted(action),
             false => Ok(()),

@@ -11,18 +11,18 @@
 //! B  SELECT … WHERE id = 1 FOR KEY SHARE, by an older snapshot       40001, or the new version
 //! ```
 
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::partitions::refuse_moved;
-use crate::exec::table_code::TableCode;
+use crate::context::ExecContext;
+use crate::partitions::refuse_moved;
+use crate::table_code::TableCode;
 use catalog::TableDescriptor;
 use catalog::rows::Lineage;
 use core_domain::{IsolationLevel, Key, KvError, LockMode, LockedValue, ReadAt, Unlock, Value};
 use planner::RowLock;
+use sql_base::{SqlError, SqlResult};
 use std::slice::from_ref;
 
 /// Locks rows that a query has found, and lets those go that are deleted.
-pub(crate) async fn lock(
+pub async fn lock(
     ctx: &ExecContext,
     code: &TableCode,
     keys: &[Key],
@@ -46,7 +46,7 @@ pub(crate) async fn lock(
 ///
 /// # Errors
 /// 40001 if their keys have changed since a snapshot that is kept.
-pub(crate) async fn refuse_changed_keys(
+pub async fn refuse_changed_keys(
     ctx: &ExecContext,
     code: &TableCode,
     rows: &[Key],
@@ -70,7 +70,7 @@ pub(crate) async fn refuse_changed_keys(
 
 /// As [`refuse_changed_keys`], before `rows` are locked: who has them now need not be waited for. Not under
 /// SERIALIZABLE, where this look at whole rows would count.
-pub(crate) async fn refuse_without_a_wait(
+pub async fn refuse_without_a_wait(
     ctx: &ExecContext,
     code: &TableCode,
     rows: &[Key],
@@ -98,7 +98,7 @@ async fn refuse(ctx: &ExecContext, row: &Key) -> SqlResult<()> {
 }
 
 /// What to tell of rows of `table` that could not be locked; `to_write`: for UPDATE or DELETE.
-pub(crate) async fn refused(
+pub async fn refused(
     ctx: &ExecContext,
     table: &TableDescriptor,
     to_write: bool,
@@ -134,7 +134,7 @@ async fn is_gone(ctx: &ExecContext, key: &Key) -> SqlResult<bool> {
 
 /// Frees those of the `keys` just `locked` whose rows were deleted since the snapshot: whoever inserts such a row anew
 /// need not wait. If somebody has done so already, that is not the row which was found: it is answered as none.
-pub(crate) async fn let_go(
+pub async fn let_go(
     ctx: &ExecContext,
     table: &TableDescriptor,
     keys: &[Key],
@@ -187,7 +187,7 @@ async fn forget_successors(
 
 /// Whether a row that is locked FOR KEY SHARE is answered as the snapshot shows it, though there is a `newest` version:
 /// who only keeps its key from changing is in nobody's way who changes the rest, nor they in its.
-pub(crate) async fn keeps_snapshot(
+pub async fn keeps_snapshot(
     ctx: &ExecContext,
     code: &TableCode,
     key: &Key,

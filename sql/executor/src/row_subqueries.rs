@@ -1,16 +1,16 @@
 //! Subqueries that the writer evaluates for each row: those of policies, of views WITH CHECK OPTION, of RETURNING and
 //! of ON CONFLICT. Like every query of a statement, they do not see that statement's writes.
 
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::outcome::Row;
-use crate::exec::rows;
+use crate::context::ExecContext;
+use crate::outcome::Row;
+use crate::rows;
 use datum::Datum;
 use planner::{RowCheck, Subqueries, WritePlan};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 #[derive(Clone, Copy)]
-pub(crate) struct RowEvaluator<'a> {
+pub struct RowEvaluator<'a> {
     ctx: &'a ExecContext,
 }
 

@@ -3,8 +3,8 @@
 //! A runtime filter drops only rows that its operator would drop later, so a scan may apply it or not. It tests one column whose
 //! values are 64-bit integers in the sense of `vector::Exact`.
 
-use crate::exec::relational::Kept;
-use crate::exec::vector::{Exact, bits};
+use crate::relational::Kept;
+use crate::vector::{Exact, bits};
 use arrow::array::ArrayRef;
 use arrow::buffer::{BooleanBuffer, NullBuffer};
 use parking_lot::Mutex;
@@ -21,14 +21,14 @@ const HASH_FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
 /// So many words of an exact set are searched for a key in a range, before its values are tested one by one.
 const SEARCHED_WORDS_MAX: usize = 1024;
 
-pub(crate) enum RuntimeFilter {
+pub enum RuntimeFilter {
     /// The keys in a join's hash table, once that is complete.
     Keys(OnceLock<KeySet>),
     Threshold(Threshold),
 }
 
 /// May also contain values that it was not given.
-pub(crate) struct KeySet {
+pub struct KeySet {
     min: i64,
     max: i64,
     /// The bit of a value is its distance from `min`, times `factor`, shifted right.
@@ -39,7 +39,7 @@ pub(crate) struct KeySet {
 }
 
 /// The worst first key that the rows of a top-N can have. It only ever gets stricter.
-pub(crate) struct Threshold {
+pub struct Threshold {
     pub is_descending: bool,
     pub nulls_first: bool,
     /// As a [rank](Self::rank). `i64::MAX` until enough rows have come.
@@ -48,7 +48,7 @@ pub(crate) struct Threshold {
 
 /// The runtime filters of one operator's output, each with the position of its column. They are added before it starts.
 #[derive(Default)]
-pub(crate) struct RuntimeFilters(Mutex<Vec<(usize, Arc<RuntimeFilter>)>>);
+pub struct RuntimeFilters(Mutex<Vec<(usize, Arc<RuntimeFilter>)>>);
 
 impl RuntimeFilter {
     /// Whether it drops every value from `min` to `max`. False if that is costly to know.

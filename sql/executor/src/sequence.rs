@@ -8,9 +8,8 @@
 //! A block is good up to a schema epoch. A restart or `setval` advances the epoch, so a node that knows of a later one checks
 //! the sequence's [`resets`] before it goes on with the block.
 
-pub(crate) mod resets;
+pub mod resets;
 
-use crate::error::{SqlError, SqlResult};
 use catalog::keys::SequenceState;
 use catalog::{Catalog, SequenceDescriptor};
 use core_domain::limits::Limit;
@@ -21,6 +20,7 @@ use core_domain::{
 };
 use parking_lot::Mutex;
 use resets::{LockedSequence, Reset, Resets};
+use sql_base::{SqlError, SqlResult};
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -37,7 +37,7 @@ const PROVISIONAL_WAIT_MAX: Duration = Duration::from_millis(100);
 /// After such a wait in vain, provisional writes check no block for so long.
 const PROVISIONAL_PAUSE: Duration = Duration::from_secs(2);
 
-pub(crate) struct Sequences {
+pub struct Sequences {
     kv: Arc<dyn KvStore>,
     blocks: Mutex<HashMap<u32, Block>>,
     blocks_fetched: AtomicU64,
@@ -49,7 +49,7 @@ pub(crate) struct Sequences {
 
 /// A value from memory, and the number of its block.
 #[derive(Clone, Copy)]
-pub(crate) struct Taken {
+pub struct Taken {
     pub value: i64,
     pub origin: Origin,
     block: u64,
@@ -57,7 +57,7 @@ pub(crate) struct Taken {
 
 /// The sequence's resets when a block was fetched, which were still the same in `epoch`.
 #[derive(Clone, Copy)]
-pub(crate) struct Origin {
+pub struct Origin {
     pub resets: Resets,
     pub epoch: Timestamp,
 }
@@ -75,7 +75,7 @@ struct Block {
 
 /// # Errors
 /// 42809 for an OID that is no sequence's.
-pub(crate) fn expect(catalog: &Catalog, oid: u32) -> SqlResult<&Arc<SequenceDescriptor>> {
+pub fn expect(catalog: &Catalog, oid: u32) -> SqlResult<&Arc<SequenceDescriptor>> {
     catalog.sequence(oid).ok_or_else(|| match catalog.relation_by_oid(oid) {
         Some(relation) => {
             SqlError::new("42809", format!("\"{}\" is not a sequence", relation.name()))

@@ -66,12 +66,12 @@ pub enum FilePurpose {
 }
 
 /// Only the first call counts, and only before any statement. Without it, files go to the system's temporary directory.
-pub(crate) fn spill_to(space: &SpillSpace) {
+pub fn spill_to(space: &SpillSpace) {
     SPACE.get_or_init(|| space.clone());
 }
 
 /// Whether a statement that could do without may spill `bytes` more. It leaves half of the limit to those that cannot.
-pub(crate) fn may_spill_by_choice(bytes: u64) -> bool {
+pub fn may_spill_by_choice(bytes: u64) -> bool {
     DISK.used_disk_space() + bytes <= DISK.max_temp_directory_size() / 2
         && has_room(FilePurpose::OptionalSpill, bytes)
 }
@@ -82,7 +82,7 @@ fn has_room(purpose: FilePurpose, bytes: u64) -> bool {
 }
 
 /// How DataFusion's operators get their files.
-pub(crate) fn disk_mode() -> DiskManagerMode {
+pub fn disk_mode() -> DiskManagerMode {
     if DISK.tmp_files_enabled() {
         DiskManagerMode::Custom(Arc::new(Factory))
     } else {
@@ -91,7 +91,7 @@ pub(crate) fn disk_mode() -> DiskManagerMode {
 }
 
 /// A spill file that can be read at any offset while it grows. It is deleted when it is dropped.
-pub(crate) struct SeekableSpill {
+pub struct SeekableSpill {
     spill: Spill,
     reader: File,
 }

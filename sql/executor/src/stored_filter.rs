@@ -5,8 +5,8 @@
 
 mod columns;
 
-use crate::exec::table_code::TableCode;
-use crate::exec::vector::{Like, unpadded};
+use crate::table_code::TableCode;
+use crate::vector::{Like, unpadded};
 use bytes::Bytes;
 use catalog::rows::{RowView, Slot};
 use core_domain::Pushdown;
@@ -22,7 +22,7 @@ const DEPTH_MAX: usize = 4;
 const BRANCHES_MAX: usize = 32;
 
 #[derive(Default, Serialize, Deserialize)]
-pub(crate) struct StoredFilter {
+pub struct StoredFilter {
     tests: Vec<Test>,
     /// The slots that the reader needs, ascending; `None` for all.
     slots: Option<Vec<usize>>,

@@ -10,23 +10,23 @@
 //!
 //! Whoever wants rows of values gets them: [`StoredRow::decode`].
 
-use crate::error::SqlResult;
-use crate::exec::outcome::Row;
-use crate::exec::table_code::TableCode;
+use crate::outcome::Row;
+use crate::table_code::TableCode;
 use core_domain::Value;
 use datum::{Datum, SqlType};
+use sql_base::SqlResult;
 use std::sync::Arc;
 
 /// The columns that a statement picks of a table's rows, by ordinal.
-pub(crate) struct Picked {
+pub struct Picked {
     pub code: Arc<TableCode>,
     pub ordinals: Vec<usize>,
 }
 
 /// One row, which is in memory.
 pub struct StoredRow {
-    pub(crate) value: Value,
-    pub(crate) picked: Arc<Picked>,
+    pub value: Value,
+    pub picked: Arc<Picked>,
 }
 
 pub enum Field<'a> {
@@ -58,7 +58,7 @@ impl StoredRow {
 
     /// # Errors
     /// XX001: the stored bytes are damaged.
-    pub(crate) fn decode(&self) -> SqlResult<Row> {
+    pub fn decode(&self) -> SqlResult<Row> {
         let code = &self.picked.code;
         let view = code.view(&self.value)?;
         self.picked.ordinals.iter().map(|ordinal| code.column(&view, *ordinal)).collect()

@@ -14,16 +14,16 @@
 //! Writes that a large transaction has sent to disk cannot be hidden. So before a statement that may write many rows of
 //! its tables, the query reads the rest of its input into memory. If it cannot do that without calls, it runs to its end.
 
-use super::context::ExecContext;
-use super::limits::Limits;
-use super::oltp::ToFetch;
-use super::outcome::Row;
-use super::relational::{Kept, memory};
-use super::rows::Stepwise;
-use crate::error::{SqlError, SqlResult};
+use crate::context::ExecContext;
+use crate::limits::Limits;
+use crate::oltp::ToFetch;
+use crate::outcome::Row;
+use crate::relational::{Kept, memory};
+use crate::rows::Stepwise;
 use catalog::Oid;
 use core_domain::{KvTransaction, SavepointId, StatementState};
 use planner::Plan;
+use sql_base::{SqlError, SqlResult};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use tokio::sync::Mutex;
@@ -38,7 +38,7 @@ pub(super) fn has_room(kept: &Kept) -> bool {
 
 /// The rows that are still to come. Clones share them.
 #[derive(Clone)]
-pub(crate) struct Suspended(Arc<Shared>);
+pub struct Suspended(Arc<Shared>);
 
 struct Shared {
     /// Locked while the query runs.
@@ -56,7 +56,7 @@ enum State {
 }
 
 /// A query that makes no more rows than are asked for.
-pub(crate) struct Query {
+pub struct Query {
     source: Source,
     ctx: Arc<ExecContext>,
     /// Counts the input that operators have read ahead.
@@ -213,7 +213,7 @@ impl Suspended {
 
 /// The suspended queries of one transaction. Dropping it abandons those that have not finished.
 #[derive(Default)]
-pub(crate) struct SuspendedQueries(Vec<Entry>);
+pub struct SuspendedQueries(Vec<Entry>);
 
 struct Entry {
     query: Weak<Shared>,

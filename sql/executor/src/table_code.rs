@@ -5,10 +5,9 @@
 //! the table, `INSERT INTO t DEFAULT VALUES` and `SELECT (predicate) FROM t`: the planner is the
 //! only binder there is.
 
-use crate::error::{SqlError, SqlResult};
-use crate::exec::nearest::VectorCode;
-use crate::exec::usage::{Counters, Usage};
-use crate::exec::write::Bindings;
+use crate::nearest::VectorCode;
+use crate::usage::{Counters, Usage};
+use crate::write::Bindings;
 use catalog::keys::{IndexEntry, IndexKeys, RowKeys};
 use catalog::routine::Routines;
 use catalog::rows::{RowEncoder, RowView, Slot, decode_missing};
@@ -21,10 +20,11 @@ use datum::{Datum, TypeContext, codec};
 use expr::{EvalContext, Expr};
 use parking_lot::RwLock;
 use planner::{Check, InsertSource, OltpPlan, Plan, WriteOp};
+use sql_base::{SqlError, SqlResult};
 use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
 
-pub(crate) struct TableCode {
+pub struct TableCode {
     pub table: Arc<TableDescriptor>,
     pub schema_name: String,
     pub row_keys: RowKeys,
@@ -47,7 +47,7 @@ pub(crate) struct TableCode {
 
 datum::thread_safe!(TableCode);
 
-pub(crate) struct IndexCode {
+pub struct IndexCode {
     pub index: IndexDescriptor,
     pub keys: IndexKeys,
     pub ordinals: Vec<usize>,
@@ -65,7 +65,7 @@ pub(crate) struct IndexCode {
 
 /// The expressions behind a table's text, over its row.
 #[derive(Default)]
-pub(crate) struct TableParts {
+pub struct TableParts {
     /// Per ordinal; NULL where there is no default.
     pub defaults: Vec<Expr>,
     pub checks: Vec<Check>,
@@ -359,7 +359,7 @@ fn bind_keys(
 }
 
 /// An expression over the table's whole row, from its text.
-pub(crate) fn bind_over_row(
+pub fn bind_over_row(
     table: &TableDescriptor,
     schema: &str,
     catalog: &Catalog,
@@ -384,7 +384,7 @@ fn plan_text(sql: &str, catalog: &Catalog, table: &TableDescriptor) -> SqlResult
 }
 
 /// Binds stored text of `table`, which depends on no session.
-pub(crate) fn with_bind_context<T>(
+pub fn with_bind_context<T>(
     catalog: &Catalog,
     table: &TableDescriptor,
     bind: impl FnOnce(&planner::BindContext<'_>) -> SqlResult<T>,
@@ -410,7 +410,7 @@ pub(crate) fn with_bind_context<T>(
 
 /// Code by table, for the descriptor versions in use.
 #[derive(Default)]
-pub(crate) struct TableCodes {
+pub struct TableCodes {
     codes: RwLock<HashMap<u32, Arc<TableCode>>>,
     /// For [`TableDescriptor::with_xmin`], of which each plan has its own copy.
     with_xmin: RwLock<HashMap<u32, Arc<TableCode>>>,

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// The counters of one table or index; see [`RelationUsage`].
 #[derive(Default)]
-pub(crate) struct Counters {
+pub struct Counters {
     scans: AtomicU64,
     rows_read: AtomicU64,
     rows_fetched: AtomicU64,
@@ -21,7 +21,7 @@ pub(crate) struct Counters {
 }
 
 #[derive(Default)]
-pub(crate) struct Usage(Mutex<HashMap<Oid, Arc<Counters>>>);
+pub struct Usage(Mutex<HashMap<Oid, Arc<Counters>>>);
 
 fn add(counter: &AtomicU64, count: u64) {
     if count > 0 {

@@ -1,9 +1,9 @@
 //! The syntax tree of a function body. Variables are numbered, and embedded SQL is parsed but not yet bound.
 
-use super::conditions::Condition;
-use super::names::Scope;
-use crate::error::{Severity, SqlError, SqlResult};
+use crate::conditions::Condition;
+use crate::names::Scope;
 use datum::ColumnType;
+use sql_base::{Severity, SqlError, SqlResult};
 use std::sync::Arc;
 
 /// An index into the function's variables.

@@ -1,9 +1,9 @@
 //! The settings whose names begin with `plpgsql.`, which turn optional checks on and off.
 
-use crate::error::{SqlError, SqlResult};
-use crate::exec::nested::Nested;
 use datum::SqlType;
 use datum::blanks::TrimBlanks;
+use executor::nested::Nested;
+use sql_base::{SqlError, SqlResult};
 
 /// How `plpgsql.extra_errors` and `plpgsql.extra_warnings` treat a doubtful construct.
 #[derive(Clone, Copy, PartialEq, Eq)]

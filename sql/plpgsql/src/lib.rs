@@ -23,20 +23,20 @@ mod run;
 mod signature;
 mod trigger;
 
-use crate::error::{SqlError, SqlResult};
-use crate::exec::nested::{Nested, TriggerCall};
-use crate::exec::outcome::Row;
 use ast::{Block, Variable, VariableId};
 use catalog::Oid;
 use catalog::routine::RoutineDescriptor;
 use datum::Datum;
+use executor::nested::{Nested, TriggerCall};
+use executor::outcome::Row;
 use planner::stack::with_stack;
 use run::Frame;
 use signature::{Kind, Signature};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// A routine's body, parsed for one session and one set of argument types. Recursive calls share it.
-pub(crate) struct Program {
+pub struct Program {
     signature: Signature,
     /// The parameters come first.
     variables: Vec<Variable>,
@@ -48,7 +48,7 @@ pub(crate) struct Program {
     plans: run::PlanCache,
 }
 
-pub(crate) fn compile(
+pub fn compile(
     routine: &RoutineDescriptor,
     bound: &expr::BoundRoutine,
     trigger_relation: Option<Oid>,
@@ -62,7 +62,7 @@ pub(crate) fn compile(
 }
 
 /// Checks what CREATE FUNCTION can know: the syntax, the types of variables, labels and condition names.
-pub(crate) fn validate(routine: &RoutineDescriptor, host: &mut dyn Nested) -> SqlResult<()> {
+pub fn validate(routine: &RoutineDescriptor, host: &mut dyn Nested) -> SqlResult<()> {
     if routine.returns_trigger() && !routine.parameters.is_empty() {
         return Err(SqlError::new("42P13", "trigger functions cannot have declared arguments")
             .with_hint("Read the trigger's arguments from TG_NARGS and TG_ARGV."));
@@ -71,7 +71,7 @@ pub(crate) fn validate(routine: &RoutineDescriptor, host: &mut dyn Nested) -> Sq
 }
 
 /// Runs a function or procedure on its input arguments. Returns one value for each row of the result.
-pub(crate) async fn call(
+pub async fn call(
     program: &Program,
     args: &[Datum],
     host: &mut dyn Nested,
@@ -84,7 +84,7 @@ pub(crate) async fn call(
 }
 
 /// Runs a trigger function. `None` if it returns NULL.
-pub(crate) async fn fire(
+pub async fn fire(
     program: &Program,
     mut call: TriggerCall,
     host: &mut dyn Nested,
@@ -101,7 +101,7 @@ pub(crate) async fn fire(
 }
 
 /// Runs the body of DO.
-pub(crate) async fn run_block(body: &str, host: &mut dyn Nested) -> SqlResult<()> {
+pub async fn run_block(body: &str, host: &mut dyn Nested) -> SqlResult<()> {
     let program = parse::parse(body, Signature::inline_block(), false, host)?;
     call(&program, &[], host).await.map(drop)
 }

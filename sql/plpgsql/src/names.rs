@@ -4,7 +4,7 @@
 //! A [`Scope`] is one entry, and sees everything on the way to the root. Embedded SQL keeps its scope, because it is
 //! bound only when it first runs.
 
-use super::ast::{Variable, VariableId};
+use crate::ast::{Variable, VariableId};
 use planner::VariableName;
 use std::sync::Arc;
 

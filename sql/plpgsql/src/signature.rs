@@ -1,11 +1,11 @@
 //! What a body needs to know about its routine: the parameters and the result, with polymorphic types resolved.
 
-use super::ast::VariableId;
-use crate::exec::nested::Nested;
+use crate::ast::VariableId;
 use catalog::Oid;
 use catalog::deparse::Names;
 use catalog::routine::{ParameterMode, RoutineDescriptor, RoutineType};
 use datum::{ColumnType, SqlType};
+use executor::nested::Nested;
 use expr::RecordShape;
 use std::sync::Arc;
 

@@ -1,9 +1,9 @@
 //! The variables that tell a trigger function why it was called.
 
-use crate::exec::nested::TriggerCall;
-use crate::exec::outcome::Row;
 use catalog::Catalog;
 use datum::{ArrayValue, ColumnType, Datum, SqlType};
+use executor::nested::TriggerCall;
+use executor::outcome::Row;
 use std::sync::Arc;
 
 /// Computes a variable's value from the call and the relation's row type.

@@ -4,19 +4,19 @@
 //! The two roles need not trust each other. A [`Restriction`] protects the session from the code, and
 //! [`Settings::guarded_path`] protects the code from the session.
 
-use super::registry::{at, position};
-use super::{Settings, domain};
-use crate::error::{SqlError, SqlResult};
+use crate::registry::{at, position};
+use crate::{Settings, domain};
 use catalog::search_guard::SearchGuard;
 use catalog::temporary::is_temporary;
 use catalog::{Catalog, Oid, Privileges, Rights, Securable};
+use sql_base::{SqlError, SqlResult};
 
 /// `current_user` of code that has only the privileges of PUBLIC. No role can have this name.
-pub(crate) const UNPRIVILEGED: &str = "pg_unprivileged";
+pub const UNPRIVILEGED: &str = "pg_unprivileged";
 
 /// The role that some code runs as.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Delegate {
+pub struct Delegate {
     /// Zero has only the privileges of PUBLIC.
     pub role: Oid,
     pub restriction: Restriction,
@@ -40,7 +40,7 @@ impl Settings {
     ///
     /// It loses the schemas in which the caller may create objects, except the schema of the code and those that the
     /// delegate's own sessions start with. It also loses `pg_catalog`, which is then searched first.
-    pub(crate) fn guarded_path(
+    pub fn guarded_path(
         &self,
         delegate: Delegate,
         caller: &Rights,
@@ -75,6 +75,6 @@ impl Settings {
 }
 
 /// `action` completes "cannot".
-pub(crate) fn restricted<T>(action: &str) -> SqlResult<T> {
+pub fn restricted<T>(action: &str) -> SqlResult<T> {
     Err(SqlError::new("42501", format!("cannot {action} within security-restricted operation")))
 }

@@ -1,10 +1,10 @@
 //! What values a setting accepts, how they are kept, and how they are shown.
 
-use super::registry::{Domain, Spec, Unit};
-use crate::error::{SqlError, SqlResult};
+use crate::registry::{Domain, Spec, Unit};
 use core_domain::IsolationLevel;
 use datum::blanks::TrimBlanks;
 use datum::{DateOrder, DateStyle, DateStyleFormat, TimeZone};
+use sql_base::{SqlError, SqlResult};
 use tracing_subscriber::filter::{EnvFilter, LevelFilter};
 
 /// Checks `value` and answers the form that is kept.
@@ -306,7 +306,7 @@ pub(super) fn identifiers(text: &str, separator: char) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::settings::Settings;
+    use crate::Settings;
 
     #[test]
     fn search_paths_are_split_as_postgresql_does() {

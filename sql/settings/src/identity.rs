@@ -3,8 +3,8 @@
 //! The settings hold names, so that transactions undo them like any other. Each name is tied to the OID that it had when
 //! the session took it. So a session follows a renamed role, and gains nothing from a new role with its name.
 
-use super::registry::{at, position};
-use super::{Name, Restriction, Settings, UNPRIVILEGED};
+use crate::registry::{at, position};
+use crate::{Name, Restriction, Settings, UNPRIVILEGED};
 use catalog::{Catalog, Oid, Rights, RoleDescriptor};
 use std::sync::Arc;
 
@@ -52,7 +52,7 @@ pub struct Identity {
     pub session_actor: Actor,
     pub restriction: Restriction,
     /// `None` in a client's session.
-    pub(crate) internal: Option<super::internal::Internal>,
+    pub internal: Option<crate::internal::Internal>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -63,19 +63,14 @@ pub(super) struct KnownRole {
 
 impl Settings {
     /// Ties a role's name to its OID, for the setting at `setting`. The caller has checked that the session may take it.
-    pub(crate) fn know_role(&mut self, setting: usize, role: &RoleDescriptor) {
+    pub fn know_role(&mut self, setting: usize, role: &RoleDescriptor) {
         let known = KnownRole { oid: role.oid, is_superuser: role.superuser };
         self.roles.insert((setting, role.name.as_str().into()), known);
         self.recompute();
     }
 
     /// SET SESSION AUTHORIZATION, which also ends SET ROLE. `None` returns to the login role.
-    pub(crate) fn set_session_user(
-        &mut self,
-        user: Option<&str>,
-        local: bool,
-        in_transaction: bool,
-    ) {
+    pub fn set_session_user(&mut self, user: Option<&str>, local: bool, in_transaction: bool) {
         let login = self.slots[at::SESSION_AUTHORIZATION].reset.clone().unwrap_or_default();
         let user = user.map_or(login, Arc::from);
         for (setting, value) in [(at::SESSION_AUTHORIZATION, user), (at::ROLE, "none".into())] {

@@ -3,28 +3,28 @@
 //! A client decides when it runs a statement, and on which tables. A job runs unattended, so another role could leave code
 //! for it to find.
 
-use super::{Delegate, Identity, Restriction, Settings};
+use crate::{Delegate, Identity, Restriction, Settings};
 use catalog::routine::RoutineDescriptor;
 use catalog::search_guard::SearchGuard;
 use catalog::shadowing::NameScope;
 use catalog::{Catalog, FIRST_NORMAL_OID, Oid, Rights};
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Internal {
+pub struct Internal {
     /// The roles whose code the session's role has agreed to run as its own.
     trusted: Vec<Oid>,
 }
 
 impl Settings {
     /// Nothing undoes this.
-    pub(crate) fn make_internal(&mut self) {
+    pub fn make_internal(&mut self) {
         (self.internal, self.restriction) =
             (Some(Internal::default()), Restriction::AllowsDeferral);
         self.recompute();
     }
 
     /// For a subscription with `run_as_owner`.
-    pub(crate) fn trust_table_owner(&mut self, owner: Oid) {
+    pub fn trust_table_owner(&mut self, owner: Oid) {
         if let Some(internal) = self.internal.as_mut().filter(|own| !own.trusted.contains(&owner)) {
             internal.trusted.push(owner);
             self.recompute();
@@ -34,12 +34,12 @@ impl Settings {
 
 impl Identity {
     /// Whether the session is internal, and privileges are enforced.
-    pub(crate) fn is_confined(&self) -> bool {
+    pub fn is_confined(&self) -> bool {
         self.internal.is_some() && self.actor.is_enforced
     }
 
     /// Whether code of `author` may run as `role`: it gains nothing by that, or was allowed to.
-    pub(crate) fn trusts(&self, role: Oid, author: Oid, database: Oid, catalog: &Catalog) -> bool {
+    pub fn trusts(&self, role: Oid, author: Oid, database: Oid, catalog: &Catalog) -> bool {
         let internal = self.internal.iter().filter(|_| role == self.session_actor.role);
         let mut roles = internal.flat_map(|own| &own.trusted).chain([&role]);
         if roles.any(|own| SearchGuard::new(*own, database, catalog).trusts(author)) {
@@ -52,7 +52,7 @@ impl Identity {
     /// What `routine` runs as in a confined session, if its statement runs as `delegate`.
     ///
     /// The owner of a routine can replace its body at any time. So the routine of a less privileged role runs as that role.
-    pub(crate) fn confine(
+    pub fn confine(
         &self,
         routine: &RoutineDescriptor,
         delegate: Option<Delegate>,

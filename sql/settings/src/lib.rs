@@ -23,20 +23,20 @@ mod internal;
 pub mod registry;
 mod routine;
 pub mod system;
-pub(crate) mod version;
+pub mod version;
 mod view;
 
 pub use delegate::Restriction;
-pub(crate) use delegate::{Delegate, UNPRIVILEGED, restricted};
+pub use delegate::{Delegate, UNPRIVILEGED, restricted};
 pub use identity::{Actor, Identity};
-pub(crate) use routine::RoutineSettings;
+pub use routine::RoutineSettings;
 
-use crate::error::{SqlError, SqlResult};
 use core_domain::{ConsistencyLevel, IsolationLevel};
 use datum::keywords::quote_identifier;
 use datum::{ByteaOutput, Encoding, IntervalStyle, PgVersion, TypeContext};
 use planner::optimize::{Executor, Options, VectorIndexes};
 use registry::{Domain, SPECS, Scope, Spec, at, position};
+use sql_base::{SqlError, SqlResult};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -613,7 +613,7 @@ impl Settings {
 }
 
 /// The warning for a value that asks for something that does not happen.
-pub(crate) fn ignored(at: usize, value: &str) -> Option<String> {
+pub fn ignored(at: usize, value: &str) -> Option<String> {
     let Spec { name, default, ignored, .. } = SPECS[at];
     let is_plain_locale =
         name.starts_with("lc_") && matches!(value, "POSIX" | "C.UTF-8" | "C.utf8");
@@ -622,7 +622,7 @@ pub(crate) fn ignored(at: usize, value: &str) -> Option<String> {
 }
 
 /// What SET gives as one text: names of schemas are quoted where they must be.
-pub(crate) fn join_values(name: &str, values: &[String]) -> String {
+pub fn join_values(name: &str, values: &[String]) -> String {
     if name.eq_ignore_ascii_case(catalog::placement::LEADER_LOCALITIES) {
         // Each value is one choice of locality.
         return values.join("; ");

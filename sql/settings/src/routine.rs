@@ -1,12 +1,12 @@
 //! The role and the settings of a routine, which last until it returns.
 
-use super::{Actor, Name, Restriction, Settings};
-use crate::error::{SqlError, SqlResult};
+use crate::{Actor, Name, Restriction, Settings};
 use catalog::Catalog;
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// What the session returns to.
-pub(crate) struct RoutineSettings {
+pub struct RoutineSettings {
     acting: Option<(Actor, Arc<str>)>,
     restriction: Restriction,
     /// The local value of each setting that the routine has a SET clause for.
@@ -18,7 +18,7 @@ pub(crate) struct RoutineSettings {
 
 impl Settings {
     /// With an `actor`, that is `current_user` until [`leave_routine`](Self::leave_routine). A `restriction` needs one.
-    pub(crate) fn enter_routine(
+    pub fn enter_routine(
         &mut self,
         actor: Option<Actor>,
         restriction: Restriction,
@@ -42,7 +42,7 @@ impl Settings {
 
     /// # Errors
     /// As [`set`](Self::set).
-    pub(crate) fn set_for_routine(
+    pub fn set_for_routine(
         &mut self,
         name: &str,
         value: &str,
@@ -55,7 +55,7 @@ impl Settings {
         Ok(())
     }
 
-    pub(crate) fn leave_routine(&mut self, saved: RoutineSettings) {
+    pub fn leave_routine(&mut self, saved: RoutineSettings) {
         (self.acting, self.restriction) = (saved.acting, saved.restriction);
         if saved.is_restricted || self.mark() == saved.mark + saved.locals.len() {
             self.rollback_to(saved.mark);
@@ -70,14 +70,14 @@ impl Settings {
 
     /// # Errors
     /// 42501 while a routine runs as another role than its caller, and in an internal session.
-    pub(crate) fn check_role_change(&self, name: &str) -> SqlResult<()> {
+    pub fn check_role_change(&self, name: &str) -> SqlResult<()> {
         match self.acting {
             Some(_) => Err(SqlError::new(
                 "42501",
                 format!("cannot set parameter \"{name}\" within security-definer function"),
             )),
             None if self.effective.identity.is_confined() => {
-                super::restricted(&format!("set parameter \"{name}\""))
+                crate::restricted(&format!("set parameter \"{name}\""))
             }
             None => Ok(()),
         }

@@ -6,12 +6,12 @@
 //!
 //! The first of these that has a value wins. Values are text in the form that `domain::normalise` gives.
 
-use super::registry::{SPECS, Scope, at, position};
-use super::{domain, not_changeable, unrecognized};
-use crate::error::{SqlError, SqlResult};
+use crate::registry::{SPECS, Scope, at, position};
+use crate::{domain, not_changeable, unrecognized};
 use core_domain::Key;
 use datum::TypeContext;
 use serde::{Deserialize, Serialize};
+use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -200,7 +200,7 @@ impl SystemSettings {
         &self.values[setting].0
     }
 
-    pub(crate) fn source(&self, setting: usize) -> Source {
+    pub fn source(&self, setting: usize) -> Source {
         self.values[setting].1
     }
 }
@@ -213,7 +213,7 @@ fn known(name: &str) -> usize {
 ///
 /// # Errors
 /// 42704 unknown, 55P02 fixed or of one session or transaction only.
-pub(crate) fn changeable(name: &str) -> SqlResult<usize> {
+pub fn changeable(name: &str) -> SqlResult<usize> {
     let setting = position(name).ok_or_else(|| unrecognized(name))?;
     let is_of_one_session = matches!(
         setting,
@@ -231,7 +231,7 @@ pub(crate) fn changeable(name: &str) -> SqlResult<usize> {
 
 /// # Errors
 /// 22023 outside the setting's domain.
-pub(crate) fn normalise(setting: usize, value: &str) -> SqlResult<String> {
+pub fn normalise(setting: usize, value: &str) -> SqlResult<String> {
     domain::normalise(&SPECS[setting], value, TypeContext::default().date_style)
 }
 

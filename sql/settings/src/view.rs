@@ -1,12 +1,12 @@
 //! The rows of `pg_settings`.
 
-use super::Settings;
-use super::registry::{Domain, SPECS, Scope, Unit, is_for_superusers};
+use crate::Settings;
+use crate::registry::{Domain, SPECS, Scope, Unit, is_for_superusers};
 use catalog::virtual_tables::SettingInfo;
 
 impl Settings {
     /// By name.
-    pub(crate) fn infos(&self) -> Vec<SettingInfo> {
+    pub fn infos(&self) -> Vec<SettingInfo> {
         let infos = SPECS.iter().enumerate().map(|(at, spec)| SettingInfo {
             name: spec.name.to_owned(),
             value: self.get(at).to_string(),

@@ -4,7 +4,6 @@
 //! full, and clears the record when it succeeds.
 
 use super::{is_about_a_file, schedule};
-use crate::error::{SqlError, SqlResult};
 use crate::jobs::{Run, store};
 use crate::server::Server;
 use backup::{Chain, Checker, Destination, Finding, Pace};
@@ -12,6 +11,7 @@ use core_domain::Timestamp;
 use core_domain::history::hold_key;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use sql_base::{SqlError, SqlResult};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;

@@ -9,7 +9,6 @@
 //! increment to the same timestamp, which leaves no moment between the two chains uncovered.
 
 use super::{chains, schedule, snapshot, unreadable};
-use crate::error::{SqlError, SqlResult};
 use crate::jobs::{Run, Task, persistently, store};
 use crate::server::Server;
 use backup::{BackupError, Chain, DataWriter, Destination, Link, Manifest, format_time};
@@ -20,6 +19,7 @@ use core_domain::{
 };
 use encryption::KeyId;
 use serde::{Deserialize, Serialize};
+use sql_base::{SqlError, SqlResult};
 use std::time::{Duration, Instant};
 
 const ESTIMATE_INTERVAL: Duration = Duration::from_secs(1);

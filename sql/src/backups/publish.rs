@@ -6,9 +6,6 @@
 use super::restore::{RestoreTask, relocate};
 use super::sequences;
 use super::snapshot::Snapshot;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::{ddl, number_blocks};
 use crate::handoff::record;
 use crate::jobs::{Run, store};
 use crate::server::connect::{InternalRole, InternalSession};
@@ -19,6 +16,9 @@ use catalog::keys::sequence_key;
 use catalog::private::SchemaLocks;
 use catalog::{Catalog, CatalogUpdate, Oid, Validation};
 use core_domain::{Key, KvTransaction, ReadAt, WaitPolicy};
+use executor::context::ExecContext;
+use executor::{ddl, number_blocks};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 pub(super) struct Publication<'a> {

@@ -11,7 +11,6 @@
 use super::publish::Publication;
 use super::snapshot::Snapshot;
 use super::{chains, export};
-use crate::error::{SqlError, SqlResult};
 use crate::jobs::store::{self, write};
 use crate::jobs::{Run, Task};
 use backup::{BackupError, Chain, Destination, Part, Rows};
@@ -24,6 +23,7 @@ use core_domain::{
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use serde::{Deserialize, Serialize};
+use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeMap;
 use std::time::Instant;
 

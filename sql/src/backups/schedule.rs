@@ -4,7 +4,6 @@
 //! when a backup is overdue.
 
 use super::BackupTask;
-use crate::error::{SqlError, SqlResult};
 use crate::jobs::{Job, TAKEOVER_TIMEOUT, Task, store};
 use crate::server::Server;
 use crate::session::now_micros;
@@ -12,6 +11,7 @@ use backup::Link;
 use core_domain::history::hold_key;
 use core_domain::{Key, KvTransaction, NodeId, Timestamp};
 use serde::{Deserialize, Serialize};
+use sql_base::{SqlError, SqlResult};
 use std::time::Duration;
 
 /// Below cluster version 8, the error of a schedule ends with this and the reason while its chain is broken.

@@ -5,14 +5,14 @@
 //! it. No sequence ever moves back.
 
 use super::snapshot::Snapshot;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::sequence::resets::{LockedSequence, Reset};
 use catalog::change::restore::{NumberedColumn, Restored};
 use catalog::keys::{SequenceState, sequence_key};
 use catalog::{Oid, RowKey, SequenceDescriptor};
 use core_domain::{ReadAt, ScanOptions};
 use datum::{Datum, SqlType};
+use executor::context::ExecContext;
+use executor::sequence::resets::{LockedSequence, Reset};
+use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeSet;
 
 /// Numbers in the last of so many parts of a sequence's range are taken for placeholders.

@@ -2,14 +2,14 @@
 //!
 //! Left out is what belongs to one cluster's life: its nodes, ranges, jobs and notifications, and statistics, which are gathered anew.
 
-use crate::error::{SqlError, SqlResult};
-use crate::exec::number_blocks;
 use crate::handoff::record;
 use crate::server::cluster_settings;
 use backup::{Chain, Destination, Link, Manifest, Part, Rows};
 use catalog::{Catalog, keys, persistence};
 use core_domain::{Key, Span, Timestamp, Value};
+use executor::number_blocks;
 use futures::{StreamExt, TryStreamExt, stream};
+use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeMap;
 
 const FILES_AT_ONCE: usize = 8;

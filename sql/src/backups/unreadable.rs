@@ -8,7 +8,6 @@
 //!
 //! Keys that were dropped before the last backup are not asked for.
 
-use crate::error::{About, SqlError, SqlResult};
 use crate::jobs::{Run, Task, persistently, store};
 use crate::server::{Server, catalog_cache};
 use core_domain::dropped::{dropped_rows, dropped_span};
@@ -16,6 +15,7 @@ use core_domain::history::{Export, ExportPage};
 use core_domain::{
     Key, KvStore, KvTransaction, RangeId, ReadAt, Span, StatementMode, Timestamp, TxnOptions,
 };
+use sql_base::{About, SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

@@ -1,12 +1,12 @@
 //! Reports the tables whose last job has left expired rows. Each job may run on another node, so every node follows their history.
 
-use crate::error::SqlResult;
 use crate::jobs::{Job, Status, Task, store};
 use crate::server::Server;
 use crate::session::now_micros;
 use catalog::Oid;
 use core_domain::KvTransaction;
 use core_domain::services::{Blocker, Service, Subject, ToBlocker, Tracker, Waiting};
+use sql_base::SqlResult;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

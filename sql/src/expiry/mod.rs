@@ -15,11 +15,11 @@ mod sweep;
 
 pub(crate) use backlog::Backlog;
 
-use crate::error::SqlResult;
 use crate::jobs::{Run, store};
 use catalog::Oid;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
+use sql_base::SqlResult;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct ExpiryTask {

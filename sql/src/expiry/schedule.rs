@@ -1,13 +1,13 @@
 //! Starts the jobs. `/system/expiry` has [`Starts`] as a record, and any node that finds a table due changes it.
 
 use super::ExpiryTask;
-use crate::error::SqlResult;
 use crate::jobs::{Job, Task, store};
 use crate::server::Server;
 use catalog::deparse::qualified;
 use catalog::{Catalog, Oid, TableDescriptor};
 use core_domain::kv::KvTransaction;
 use core_domain::{Key, Timestamp};
+use sql_base::SqlResult;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

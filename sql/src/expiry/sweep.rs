@@ -3,16 +3,15 @@
 //! The DELETE evaluates the expression again on the locked row, so a row whose life was extended meanwhile stays.
 
 use crate::Session;
-use crate::error::{About, SqlError, SqlResult};
-use crate::exec::outcome::Row;
-use crate::exec::table_code::{IndexCode, TableCode};
 use crate::jobs::Run;
 use crate::session::now_micros;
-use catalog::BoundSql;
 use catalog::deparse::qualified;
-use catalog::{Catalog, Oid, TableDescriptor};
+use catalog::{BoundSql, Catalog, Oid, TableDescriptor};
 use datum::keywords::quote_identifier;
 use datum::{ColumnType, Datum};
+use executor::outcome::Row;
+use executor::table_code::{IndexCode, TableCode};
+use sql_base::{About, SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Instant;
 

@@ -3,7 +3,6 @@
 //! Each write of the slot checks the claim under the row's lock. So a session that has lost it confirms nothing more.
 
 use super::{position, slots};
-use crate::error::{SqlError, SqlResult};
 use crate::jobs::store;
 use crate::server::Server;
 use crate::session::SessionCore;
@@ -11,6 +10,7 @@ use catalog::feeds::{Slot, SlotHolder, StreamState};
 use core_domain::{TableId, Timestamp};
 use datum::Lsn;
 use parking_lot::Mutex;
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;

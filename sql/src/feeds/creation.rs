@@ -7,7 +7,6 @@
 
 use super::claim::Claim;
 use super::{position, slots};
-use crate::error::{SqlError, SqlResult};
 use crate::jobs::store;
 use crate::online_index::older_writers;
 use crate::server::Server;
@@ -15,6 +14,7 @@ use crate::session::SessionCore;
 use catalog::feeds::Slot;
 use core_domain::history::{encode_hold, slot_hold_key};
 use core_domain::{AuditKind, TableId, Timestamp};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// What `max_replication_slots` shows.

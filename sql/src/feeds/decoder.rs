@@ -9,8 +9,6 @@ use super::options::StreamOptions;
 use super::output::{TableOutput, logged_table};
 use super::reader::{Entry, Exported, LogReader};
 use super::{position, slots};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::change_log::{LoggedRoute, Record};
 use crate::server::Server;
 use crate::session::SessionCore;
 use bytes::Bytes;
@@ -20,7 +18,9 @@ use core_domain::history::Export;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{Key, TableId, Timestamp, Value};
 use datum::{Lsn, TypeContext};
+use executor::change_log::{LoggedRoute, Record};
 use pgstream::pgoutput::Message;
+use sql_base::{SqlError, SqlResult};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 

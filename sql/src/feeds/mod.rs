@@ -25,11 +25,3 @@ mod reader;
 pub(crate) mod slots;
 pub(crate) mod stream;
 pub(crate) mod upkeep;
-
-use crate::error::SqlError;
-
-impl From<pgstream::Error> for SqlError {
-    fn from(error: pgstream::Error) -> Self {
-        Self::new(error.sqlstate, error.message)
-    }
-}

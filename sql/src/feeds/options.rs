@@ -1,7 +1,7 @@
 //! The options of `pgoutput` (manual, 54.5.1).
 
-use crate::error::{SqlError, SqlResult};
 use catalog::change::boolean_option;
+use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeSet;
 
 pub(crate) const PUBLICATIONS_MAX: usize = 1000;
@@ -26,7 +26,7 @@ impl StreamOptions {
                     return Err(SqlError::unsupported("a proto_version other than 1 to 4"));
                 }
                 ("publication_names", _) => {
-                    parsed.publications.extend(crate::settings::identifiers(value, ','))
+                    parsed.publications.extend(settings::identifiers(value, ','))
                 }
                 ("binary", _) => parsed.is_binary = boolean_option(name, value)?,
                 ("messages", _) => parsed.has_messages = boolean_option(name, value)?,

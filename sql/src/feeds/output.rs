@@ -1,17 +1,17 @@
 //! What a consumer's publications send of one table: under which name, which columns, and which rows.
 
 use super::options::StreamOptions;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::change_log::LoggedRoute;
-use crate::exec::outcome::Row;
 use crate::session::reg_name_in;
 use catalog::publication::{Action, ReplicaIdentity};
 use catalog::rows::RowDecoder;
 use catalog::{Catalog, TableDescriptor};
 use core_domain::Value;
 use datum::{Datum, SqlType, TypeContext};
+use executor::change_log::LoggedRoute;
+use executor::outcome::Row;
 use expr::{EvalContext, Expr, NoSession};
 use pgstream::pgoutput::{Column, Field, Message, OldRow, Relation, Tuple};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 pub(super) struct TableOutput {

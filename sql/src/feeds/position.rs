@@ -11,9 +11,9 @@
 //! The changes of a large transaction do not fit there. They take the lower halves, back into earlier milliseconds if need be. As
 //! in PostgreSQL, they then lie before the commits of some earlier transactions.
 
-use crate::error::{SqlError, SqlResult};
 use core_domain::{KvStore, Timestamp};
 use datum::Lsn;
+use sql_base::{SqlError, SqlResult};
 use std::time::Duration;
 
 /// Positions stay below 2^63 until the year 2109.

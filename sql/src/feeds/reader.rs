@@ -6,12 +6,12 @@
 //! A call that fails can be repeated.
 
 use super::position::{Numbering, Positions};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::change_log::Record;
 use bytes::{Bytes, BytesMut};
 use core_domain::change_log::{entries, writer_of};
 use core_domain::history::{Export, ExportedVersion, Versions};
 use core_domain::{KvStore, TableId, Timestamp, TxnId};
+use executor::change_log::Record;
+use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeMap;
 
 /// A larger entry is only counted at first, and read again when its turn comes.

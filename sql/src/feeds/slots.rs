@@ -7,8 +7,6 @@
 //! ```
 
 use super::position;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::change_log::log_of;
 use crate::jobs::store;
 use crate::server::Server;
 use catalog::bootstrap::BOOTSTRAP_ROLE;
@@ -18,6 +16,8 @@ use core_domain::history::{encode_hold, slot_hold_key};
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{Key, KvTransaction, Span, TableId, Timestamp};
 use datum::Lsn;
+use executor::change_log::log_of;
+use sql_base::{SqlError, SqlResult};
 use std::time::Duration;
 
 /// Another session may claim a slot whose holder has been silent for so long.

@@ -4,13 +4,13 @@
 use super::claim::Claim;
 use super::decoder::{Batch, Decoder, Step};
 use super::position;
-use crate::error::{About, SqlError, SqlResult};
 use crate::server::Server;
 use crate::session::now_micros;
 use catalog::feeds::StreamState;
 use core_domain::services::Service;
 use datum::Lsn;
 use pgstream::{Feedback, Frame};
+use sql_base::{About, SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;

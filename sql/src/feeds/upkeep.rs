@@ -3,7 +3,6 @@
 
 use super::reader::LogReader;
 use super::{position, slots};
-use crate::error::SqlResult;
 use crate::jobs::store;
 use crate::server::Server;
 use crate::session::now_micros;
@@ -16,6 +15,7 @@ use core_domain::services::{Blocker, Service, Tracker, Waiting};
 use core_domain::{NodeState, ScanOptions, TableId, Timestamp, TxnId};
 use datum::Lsn;
 use serde::Serialize;
+use sql_base::SqlResult;
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;

@@ -14,13 +14,6 @@
 //! A row is as its writer saw it if it has the same values, and its version is either of the writer's snapshot or
 //! was drained from a hint that the writer knew: who has written the same values since has written later.
 
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::limits::Limits;
-use crate::exec::outcome::Row;
-use crate::exec::table_code::TableCode;
-use crate::exec::write::provisional::refuse_unmergeable;
-use crate::exec::write::{Effects, Rules, Writer};
 use crate::handoff::failures::{Attempt, Failures};
 use crate::handoff::record::{ConflictId, ConflictRecord, Sides};
 use crate::handoff::{Mark, Progress, forget_old, is_row};
@@ -40,7 +33,14 @@ use core_domain::{
     DomainEvent, HandOff, Hint, HintChange, Key, KvLocks, KvReads, KvTransaction, LockMode,
     LockedValue, NodeId, ReadAt, Timeline, Timestamp, Value, WaitPolicy,
 };
+use executor::context::ExecContext;
+use executor::limits::Limits;
+use executor::outcome::Row;
+use executor::table_code::TableCode;
+use executor::write::provisional::refuse_unmergeable;
+use executor::write::{Effects, Rules, Writer};
 use expr::{Expr, Volatility};
+use sql_base::{SqlError, SqlResult};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::{Arc, Weak};
@@ -601,7 +601,7 @@ pub(crate) async fn lock(kv: &dyn KvLocks, key: &Key) -> SqlResult<(Option<Value
 fn there(locked: LockedValue) -> SqlResult<(Option<Value>, Timestamp)> {
     match locked {
         LockedValue::Locked { value, committed_at, .. } => Ok((value, committed_at)),
-        LockedValue::Skipped => Err(crate::exec::write::lock_refused()),
+        LockedValue::Skipped => Err(executor::write::lock_refused()),
     }
 }
 

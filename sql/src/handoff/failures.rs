@@ -3,8 +3,8 @@
 //! The later writes of its node wait for it. So it may wait without limit for locks and for other nodes, but not for
 //! anything that the owner of its table controls.
 
-use crate::error::SqlError;
 use core_domain::token::Dot;
+use sql_base::SqlError;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 

@@ -18,7 +18,6 @@ mod failures;
 pub(crate) mod record;
 mod resolve;
 
-use crate::error::{SqlError, SqlResult};
 use catalog::table::ROWS_INDEX;
 use core_domain::time::cluster_micros;
 use core_domain::token::Dot;
@@ -28,6 +27,7 @@ use core_domain::{
 };
 use record::{CONFLICTS, ConflictRecord};
 use serde::{Deserialize, Serialize};
+use sql_base::{SqlError, SqlResult};
 use std::time::Duration;
 
 const FORMAT: u8 = 1;

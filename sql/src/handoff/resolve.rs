@@ -9,15 +9,15 @@
 //! Whoever chooses a side has seen both: if the table has a third row by now, only the last two are possible.
 
 use super::drain::{RowChange, lock, same, write_rows};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::write::Effects;
 use crate::handoff::record::{ConflictId, ConflictRecord, Sides, row_text};
 use crate::server::Server;
 use crate::session::Session;
-use crate::settings::Actor;
 use catalog::conflict::{Conflict, Verdict, merge_columns};
 use catalog::{Catalog, CatalogError, Oid, Privileges, Resolution, Securable};
 use core_domain::{Key, ReadAt, StatementMode, Timestamp, TxnOptions, Value};
+use executor::write::Effects;
+use settings::Actor;
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

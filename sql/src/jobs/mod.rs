@@ -25,7 +25,6 @@ pub(crate) use run::{Run, persistently};
 pub(crate) use runner::{Jobs, TAKEOVER_TIMEOUT};
 
 use crate::backups::{BackupTask, RestoreTask};
-use crate::error::{SqlError, SqlResult};
 use crate::online_index::IndexTask;
 use crate::server::Server;
 use catalog::Rights;
@@ -34,6 +33,7 @@ use catalog::virtual_tables::JobInfo;
 use core_domain::services::Service;
 use core_domain::{KvTransaction, NodeId, Timeline, Timestamp};
 use serde::{Deserialize, Serialize};
+use sql_base::{SqlError, SqlResult};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Job {

@@ -2,7 +2,7 @@
 
 use crate::server::Server;
 use crate::server::peers::Question;
-use crate::settings::system::SystemSettings;
+use settings::system::SystemSettings;
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};

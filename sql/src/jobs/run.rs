@@ -2,12 +2,12 @@
 
 use super::pacer::Pacer;
 use super::{Failure, Job, Progress, Status, cancelled, store};
-use crate::error::{About, SqlError, SqlResult};
 use crate::server::Server;
 use core_domain::blocking::suspendable;
 use core_domain::services::{Subject, Tracker};
 use core_domain::{DomainEvent, KvTransaction};
 use parking_lot::Mutex;
+use sql_base::{About, SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

@@ -5,13 +5,13 @@
 use super::{Job, Run, Status, Task, store};
 use crate::backups::chains::Chains;
 use crate::backups::schedule::{self, BackupStatus};
-use crate::error::{SqlError, SqlResult};
 use crate::server::Server;
 use crate::server::console::Viewer;
 use catalog::virtual_tables::JobInfo;
 use core_domain::services::{Blocker, Service, Subject, Tracker};
 use core_domain::{NodeId, TxnId};
 use parking_lot::Mutex;
+use sql_base::{SqlError, SqlResult};
 use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};

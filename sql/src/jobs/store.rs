@@ -8,7 +8,6 @@
 //! ```
 
 use super::{Job, Progress, Status, Task};
-use crate::error::{SqlError, SqlResult};
 use crate::server::Server;
 use crate::session::now_micros;
 use core_domain::{
@@ -17,6 +16,7 @@ use core_domain::{
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use sql_base::{SqlError, SqlResult};
 use std::cmp::Reverse;
 use std::sync::Arc;
 

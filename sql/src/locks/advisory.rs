@@ -15,7 +15,6 @@
 //! What it does not do: hold a lock that is held both exclusively and shared more weakly when only
 //! the shared part is left.
 
-use crate::error::{SqlError, SqlResult};
 use async_trait::async_trait;
 use core_domain::{
     CommitCheck, Key, KvCommitConditions, KvError, KvResult, KvStore, KvTransaction, LockMode,
@@ -24,6 +23,7 @@ use core_domain::{
 use expr::session_facts::AdvisoryKey;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

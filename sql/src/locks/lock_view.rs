@@ -12,7 +12,6 @@
 //! Every node reports a strong table lock, which is listed once. A prepared transaction has its `transactionid` and
 //! its `relation` locks, under the process id 0.
 
-use crate::error::SqlResult;
 use crate::locks::prepared::{self, PreparedTransaction};
 use crate::locks::table_queue::{Blocked, TableWait};
 use crate::server::Server;
@@ -22,6 +21,7 @@ use catalog::Catalog;
 use catalog::virtual_tables::LockInfo;
 use core_domain::services::Blocker;
 use core_domain::{LockMode, LockWait, TxnId};
+use sql_base::SqlResult;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 use tokio::sync::OnceCell;

@@ -10,15 +10,15 @@
 //! So either the strong lock finds the entry, or PREPARE TRANSACTION fails.
 
 use super::table_records::TableLock;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::limits::Limits;
 use crate::jobs::store;
 use crate::session::SessionCore;
 use core_domain::prepared::names_span;
 use core_domain::services::{Blocker, Tracker};
 use core_domain::{KvStore, StatementMode, Timestamp, TxnId, TxnOptions, record};
+use executor::limits::Limits;
 use planner::TableLockMode;
 use serde::{Deserialize, Serialize};
+use sql_base::{SqlError, SqlResult};
 use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

@@ -29,15 +29,15 @@ use super::table_proofs::{Proofs, Requester, TableCheck};
 use super::table_queue::{Blocked, Table, TableWait};
 use super::table_records::LockRecords;
 use super::table_request::Request;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::limits::Limits;
 use crate::server::Server;
 use crate::session::SessionCore;
 use catalog::temporary::is_temporary;
 use core_domain::hash::{HashMap, HashSet};
 use core_domain::{ReadSpan, Timestamp, TxnId};
+use executor::limits::Limits;
 use parking_lot::Mutex;
 use planner::TableLockMode;
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 

@@ -11,18 +11,18 @@
 
 use super::table_claims::{Announcement, LEASE, Standing};
 use super::table_deadlocks::WaitList;
-use crate::error::SqlResult;
-use crate::exec::limits::Limits;
 use crate::server::Server;
 use crate::server::peers::{Question, decode, encode};
 use crate::session::SessionCore;
 use bytes::Bytes;
 use core_domain::fail_points::FailPoint;
 use core_domain::{ConsistencyLevel, NodeId, NodeState};
+use executor::limits::Limits;
 use futures::future::join_all;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use sql_base::SqlResult;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};

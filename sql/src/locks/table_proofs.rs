@@ -9,8 +9,6 @@
 
 use super::prepared;
 use super::table_records::{self, Grant, GrantId, Grants, TableLock};
-use crate::error::SqlResult;
-use crate::exec::limits::Limits;
 use crate::server::Server;
 use crate::session::SessionCore;
 use async_trait::async_trait;
@@ -18,6 +16,8 @@ use catalog::temporary::is_temporary;
 use core_domain::{
     CommitCheck, KvError, KvResult, KvTransaction, LockMode, Timestamp, TxnId, Unlock, WaitPolicy,
 };
+use executor::limits::Limits;
+use sql_base::SqlResult;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;

@@ -12,7 +12,6 @@
 //! A grant is removed only under the lock on its holder's key. By then the holder has ended, or has lost that lock and cannot
 //! commit (rule 3). So any transaction may remove a grant, and the grants of a crashed node need no timer of their own.
 
-use crate::error::{SqlError, SqlResult};
 use core_domain::hash::HashMap;
 use core_domain::history::{Export, Versions};
 use core_domain::key::EPOCH_PATH;
@@ -23,6 +22,7 @@ use core_domain::{
 use parking_lot::RwLock;
 use planner::TableLockMode;
 use serde::{Deserialize, Serialize};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 

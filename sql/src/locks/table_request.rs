@@ -12,10 +12,10 @@
 use super::table_claims::{Claim, Phase};
 use super::table_deadlocks::Finding;
 use super::table_queue::{TableWait, Waiter, front_rank};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::limits::Limits;
 use crate::server::Server;
 use crate::session::{SessionCore, now_micros};
+use executor::limits::Limits;
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;

@@ -1,8 +1,8 @@
 //! Prometheus metrics of statements and sessions. Every label value is a constant.
 
-use crate::error::SqlError;
 use core_domain::ConsistencyLevel;
 use planner::{Plan, Planned};
+use sql_base::SqlError;
 use std::sync::OnceLock;
 use std::time::Duration;
 use telemetry::metrics::{

@@ -5,8 +5,8 @@
 //! the session ends with an error instead of a gap.
 
 use super::Notification;
-use crate::error::{SqlError, SqlResult};
 use parking_lot::Mutex;
+use sql_base::{SqlError, SqlResult};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

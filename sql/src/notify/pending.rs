@@ -7,7 +7,7 @@
 
 use super::Message;
 use super::events::is_of_cluster;
-use crate::error::{SqlError, SqlResult};
+use sql_base::{SqlError, SqlResult};
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 

@@ -15,12 +15,12 @@
 
 use super::Message;
 use super::readers::Readers;
-use crate::error::{SqlError, SqlResult};
 use core_domain::{
     Key, KvError, KvReads, KvStore, KvTransaction, LockMode, LockedValue, ScanOptions, ScanPage,
     Span, StatementMode, Timestamp, TxnId, TxnOptions, Value, WaitPolicy,
 };
 use serde::{Deserialize, Serialize};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

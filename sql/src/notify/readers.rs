@@ -14,12 +14,12 @@
 //! kept at most. Whatever goes wrong here, a node notices a gap in the numbers of the entries, so no loss is silent.
 
 use super::queue::KEPT;
-use crate::error::{SqlError, SqlResult};
 use core_domain::{
     Key, KvReads, KvResult, KvStore, KvTransaction, LockMode, NodeId, ScanOptions, Span,
     StatementMode, Timestamp, TxnOptions, WaitPolicy, record,
 };
 use serde::{Deserialize, Serialize};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
 

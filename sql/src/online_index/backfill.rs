@@ -7,17 +7,17 @@
 //! It skips what others hold, and a later transaction waits for one skipped key at a time.
 
 use super::{IndexTask, Target, bytes_of, scan};
-use crate::cpu::supervised;
-use crate::error::SqlResult;
-use crate::exec::nearest::QueueState;
-use crate::exec::write::violation;
 use crate::jobs::{Progress, Run, Task, persistently, store};
 use catalog::keys::IndexEntry;
 use core_domain::limits::Limit;
 use core_domain::{
     Key, KvError, KvTransaction, LockMode, LockedValue, ScanOptions, Span, Value, WaitPolicy,
 };
+use executor::nearest::QueueState;
+use executor::write::violation;
 use serde::{Deserialize, Serialize};
+use sql_base::SqlResult;
+use sql_base::cpu::supervised;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 

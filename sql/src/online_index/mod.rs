@@ -21,8 +21,6 @@ mod backfill;
 pub(crate) mod older_writers;
 mod validate;
 
-use crate::error::{SqlError, SqlResult};
-use crate::exec::table_code::{IndexCode, TableCode};
 use crate::jobs::{Run, store};
 use crate::server::Server;
 use backfill::Checkpoint;
@@ -31,8 +29,10 @@ use catalog::keys::IndexEntry;
 use catalog::{Catalog, CatalogChange, IndexDescriptor, IndexId, IndexState, Oid};
 use core_domain::{Key, KvReads, KvTransaction, ScanOptions, Span, TxnId, Value};
 use datum::TypeContext;
+use executor::table_code::{IndexCode, TableCode};
 use expr::{EvalContext, NoSession};
 use serde::{Deserialize, Serialize};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

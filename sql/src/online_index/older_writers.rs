@@ -13,7 +13,6 @@
 //! Only the last two are needed for correctness. Waiting and exempting spare transactions its 40001.
 
 use super::{Goal, IndexTask};
-use crate::error::{SqlError, SqlResult};
 use crate::jobs::Run;
 use crate::locks::prepared;
 use crate::server::Server;
@@ -23,6 +22,7 @@ use core_domain::services::Blocker;
 use core_domain::{Cutoff, Key, NodeState, Span, Timestamp, TxnId};
 use planner::TableLockMode;
 use serde::{Deserialize, Serialize};
+use sql_base::{SqlError, SqlResult};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};

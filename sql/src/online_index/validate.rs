@@ -6,11 +6,11 @@
 //! Of a vector index, the rows in the tree are compared, apart from those in the queue. Its keys come before the tree's.
 
 use super::{IndexTask, scan};
-use crate::error::{SqlError, SqlResult};
 use crate::jobs::{Run, store};
 use catalog::keys::RowKeys;
 use core_domain::hash::HashSet;
 use core_domain::key::TABLE_KEY_HEADER;
+use sql_base::{SqlError, SqlResult};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 
 #[derive(Default, PartialEq, Eq)]

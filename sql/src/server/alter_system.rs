@@ -1,10 +1,10 @@
 //! Changes a cluster setting, for ALTER SYSTEM and the dashboard.
 
 use super::Server;
-use crate::error::{SqlError, SqlResult};
-use crate::settings::registry::{SPECS, position};
-use crate::settings::system::{self, ClusterSettings, Source, SystemSettings};
 use core_domain::{DomainEvent, Feature};
+use settings::registry::{SPECS, position};
+use settings::system::{self, ClusterSettings, Source, SystemSettings};
+use sql_base::{SqlError, SqlResult};
 
 impl Server {
     /// Sets `name` to `value`. Without a value it is reset; without a name all are. `by` names the actor for the event.
@@ -67,8 +67,7 @@ impl Server {
         let names = name.map_or_else(|| before.into_keys().collect(), |name| vec![name.to_owned()]);
         let set = setting.zip(value.as_deref());
         let shown = set.map(|(at, value)| system::display(at, value));
-        let mut warnings =
-            Vec::from_iter(set.and_then(|(at, value)| crate::settings::ignored(at, value)));
+        let mut warnings = Vec::from_iter(set.and_then(|(at, value)| settings::ignored(at, value)));
         if name == Some(login::RULES)
             && self.has_login_rules()
             && self.settings.current().text("privileges") != "enforced"

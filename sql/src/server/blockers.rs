@@ -4,12 +4,12 @@
 //! the data behind `pg_locks`. Work that goes on costs no request.
 
 use super::Server;
-use crate::error::{About, SqlError};
 use crate::locks::lock_view::Locks;
 use crate::session::{Session, SessionCore};
 use core_domain::KvTransaction;
 use core_domain::services::{Blocker, ToBlocker, Tracker};
 use parking_lot::Mutex;
+use sql_base::{About, SqlError};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 

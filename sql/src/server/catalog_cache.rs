@@ -14,7 +14,6 @@
 //! A catalog that only replicas vouch for is good enough to read what they have. Whoever asks leaders by it has drawn a
 //! timestamp first, and so looks again.
 
-use crate::error::{SqlError, SqlResult};
 use crate::server::catalog_copy::CatalogCopy;
 use crate::server::change_times::ChangeTimes;
 use catalog::{Catalog, Oid, bootstrap, persistence};
@@ -24,6 +23,7 @@ use core_domain::{
     ReadWish, ScanOptions, Span, StatementMode, Timestamp, TxnOptions, WaitPolicy,
 };
 use parking_lot::{Mutex, RwLock};
+use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

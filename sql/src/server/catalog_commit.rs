@@ -3,11 +3,11 @@
 //! A transaction takes that lock last, after the [`SchemaLocks`] of its changes, and waits for no other DDL while it has it.
 
 use super::{Server, catalog_cache};
-use crate::error::{SqlError, SqlResult};
 use crate::jobs::store;
 use catalog::private::SchemaLocks;
 use catalog::{Catalog, CatalogUpdate, persistence};
 use core_domain::{KvLocks, KvTransaction, LockMode, LockedValue, Unlock, WaitPolicy};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 impl Server {

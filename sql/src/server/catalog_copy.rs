@@ -3,13 +3,13 @@
 //! The node knows nothing of later schema changes then. So a copy counts as outdated until a leader has been
 //! asked, and causal and eventual sessions read at the last timestamp at which it was the newest.
 
-use crate::error::SqlResult;
 use crate::server::Server;
 use catalog::persistence;
 use core_domain::{
     Key, KvStore, ReadWish, ScanOptions, StatementMode, Timestamp, TxnOptions, Value,
 };
 use serde::{Deserialize, Serialize};
+use sql_base::SqlResult;
 
 /// The catalog's stored records.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -3,14 +3,14 @@
 //! The node that changes it publishes an event, and the others then read it again. Events can be lost, so each node also
 //! reads it every [`RECHECK_INTERVAL`].
 
-use crate::error::{SqlError, SqlResult};
-use crate::exec::relational::memory;
-use crate::settings::system::{ClusterSettings, NodeSettings, REQUIRE_ENCRYPTION, SystemSettings};
 use core_domain::services::Tracker;
 use core_domain::{
     DomainEvent, EventBus, Key, KvStore, KvTransaction, LockMode, LockedValue, ReadAt, SeenEvent,
     StatementMode, TxnOptions, Value, WaitPolicy, record,
 };
+use executor::relational::memory;
+use settings::system::{ClusterSettings, NodeSettings, REQUIRE_ENCRYPTION, SystemSettings};
+use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

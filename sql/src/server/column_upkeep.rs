@@ -1,10 +1,10 @@
 //! Keeps the column cache within its setting, frees the tables that are no longer scanned, and runs its background task.
 
-use crate::cpu::supervised;
-use crate::exec::columns::{ColumnCache, Upkeep};
-use crate::settings::system::SystemSettings;
 use core_domain::KvStore;
 use core_domain::services::Tracker;
+use executor::columns::{ColumnCache, Upkeep};
+use settings::system::SystemSettings;
+use sql_base::cpu::supervised;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;

@@ -4,12 +4,12 @@
 //! otherwise. `exec/roles.rs` decides which user code runs in it.
 
 use super::{ConnectParams, Server, login};
-use crate::error::{SqlError, SqlResult};
 use crate::session::{Session, SessionCore};
-use crate::settings::registry::{at, position};
-use crate::settings::{Settings, UNPRIVILEGED};
 use catalog::{Catalog, DatabaseDescriptor, RoleDescriptor};
 use datum::PgVersion;
+use settings::registry::{at, position};
+use settings::{Settings, UNPRIVILEGED};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// What an internal session starts with, whatever its role and its database were given.
@@ -184,7 +184,7 @@ fn apply_stored_settings(core: &SessionCore, catalog: &Catalog) {
 }
 
 fn fatal(mut error: SqlError) -> SqlError {
-    error.severity = crate::error::Severity::Fatal;
+    error.severity = sql_base::Severity::Fatal;
     error
 }
 

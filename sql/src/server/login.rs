@@ -3,18 +3,18 @@
 //! A connection limit counts the client sessions of this node. Counting those of the cluster would
 //! keep a node that is cut off from admitting anybody.
 
-use crate::error::{SqlError, SqlResult};
-use crate::exec::ddl::role::{is_password_of, mac, verifier};
 use crate::server::connect::{InternalRole, InternalSession};
 use crate::server::{ConnectParams, Server};
-use crate::settings::Actor;
-use crate::settings::system::SystemSettings;
 use catalog::bootstrap::{self, BOOTSTRAP_ROLE};
 use catalog::{Catalog, DatabaseDescriptor, Oid, Privileges, RoleDescriptor, Securable};
 use core_domain::blocking::spawn_blocking;
 use datum::keywords::quote_identifier;
+use executor::ddl::role::{is_password_of, mac, verifier};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use settings::Actor;
+use settings::system::SystemSettings;
+use sql_base::{SqlError, SqlResult};
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;

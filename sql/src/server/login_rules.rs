@@ -2,9 +2,9 @@
 
 use super::Server;
 use super::login::current_verifier;
-use crate::error::{SqlError, SqlResult};
 use catalog::Catalog;
 use login::{Client, Denial, Ldap, Method, OAuth, Policy, Role, Rule, Transport};
+use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -18,12 +18,6 @@ pub struct RuledLogin {
     policy: Arc<Policy>,
     role: Role,
     transport: Transport,
-}
-
-impl From<login::Error> for SqlError {
-    fn from(error: login::Error) -> Self {
-        Self::new(if error.is_unsupported { "0A000" } else { "22023" }, error.message)
-    }
 }
 
 impl Server {

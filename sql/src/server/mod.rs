@@ -56,12 +56,6 @@ mod worker;
 
 pub use login_rules::RuledLogin;
 
-use crate::error::SqlResult;
-use crate::exec::host::Shared;
-use crate::exec::relational::distributed::Runs;
-use crate::exec::relational::memory;
-use crate::exec::sequence::Sequences;
-use crate::exec::spill::{self, SpillSpace};
 use crate::jobs::Jobs;
 use crate::locks::table_locks::TableLocks;
 use crate::monitor::{Metrics, Monitor, TraceSink};
@@ -77,7 +71,6 @@ use crate::server::plan_cache::PlanCache;
 use crate::server::statistics::StatisticsService;
 use crate::session::SessionCore;
 use crate::session::prepared::Prepared;
-use crate::settings::system::{NodeSettings, SystemSettings};
 use async_trait::async_trait;
 use bytes::Bytes;
 use catalog::virtual_tables::{NodeInfo, ProvisionalInfo, RangeCheckInfo, RangeInfo};
@@ -86,8 +79,15 @@ use core_domain::{
     ClusterId, EventBus, KvStore, KvTransaction, LocalEvents, NodeId, RangeId, SystemClock,
     Timestamp, TokenKey,
 };
+use executor::host::Shared;
+use executor::relational::distributed::Runs;
+use executor::relational::memory;
+use executor::sequence::Sequences;
+use executor::spill::{self, SpillSpace};
 use futures::FutureExt;
 use parking_lot::Mutex;
+use settings::system::{NodeSettings, SystemSettings};
+use sql_base::SqlResult;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering};
@@ -394,7 +394,7 @@ impl Server {
         server.maintain_table_locks();
         server.find_lock_holders();
         server.maintain_vector_indexes();
-        server.kv.decode_pushdowns_with(crate::exec::stored_filter::StoredFilter::decode);
+        server.kv.decode_pushdowns_with(executor::stored_filter::StoredFilter::decode);
         let told = Arc::downgrade(&server);
         server.kv.watch_waits(Arc::new(move || match told.upgrade() {
             Some(server) => server.other_waits(),

@@ -4,13 +4,13 @@
 //! uses its block only until another node leases one. Blocks start small, and grow while one node does all the creating.
 
 use super::Server;
-use crate::error::{SqlError, SqlResult};
 use crate::jobs::store;
 use catalog::bootstrap::BOOTSTRAP_ROLE;
 use catalog::temporary::TEMPORARY_SCHEMA;
 use catalog::{Catalog, Oid, persistence};
 use core_domain::{KvLocks, LockMode, WaitPolicy};
 use parking_lot::Mutex;
+use sql_base::{SqlError, SqlResult};
 use std::ops::Range;
 use std::time::Duration;
 

@@ -16,7 +16,6 @@
 //!
 //! A message is `version byte, postcard`. [`ClusterView::ask`](crate::ClusterView::ask) brings it there.
 
-use crate::error::{SqlError, SqlResult};
 use crate::locks::advisory::AdvisoryInfo;
 use crate::locks::table_peers::LockQuestion;
 use crate::locks::table_queue::{Blocked, TableWait};
@@ -31,6 +30,7 @@ use core_domain::{NodeId, NodeState, Span};
 use futures::future::join_all;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use sql_base::{SqlError, SqlResult};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::net::SocketAddr;

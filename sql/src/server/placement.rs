@@ -1,11 +1,11 @@
 //! The placement rules that SQL has stored, for the layer that obeys them.
 
 use super::Server;
-use crate::error::{SqlError, SqlResult};
 use catalog::Catalog;
 use catalog::placement::{LEADER_LOCALITIES, REPLICATION_FACTOR};
 use core_domain::placement::{Rule, Rules};
 use core_domain::{Feature, Key, Span};
+use sql_base::{SqlError, SqlResult};
 
 /// Each table that is confined costs two ranges, so a database with more tables is left whole.
 const CONFINED_TABLES_MAX: usize = 256;

@@ -1,13 +1,13 @@
 //! What SQL contributes to the repair of replicas and of clusters.
 
 use super::{Server, catalog_cache};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::number_blocks;
 use crate::jobs::store;
 use catalog::bootstrap::{BOOTSTRAP_ROLE, SHANGHAI_DATABASE};
 use catalog::virtual_tables::RangeCheckInfo;
 use core_domain::{Key, NodeId, RangeId, ReadAt, Span, WaitPolicy};
+use executor::number_blocks;
 use futures::{StreamExt, stream};
+use sql_base::{SqlError, SqlResult};
 use std::time::Duration;
 
 const CHECKED_AT_ONCE: usize = 4;

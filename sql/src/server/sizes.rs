@@ -10,12 +10,12 @@
 //! Rows are stored under their primary key. The keys count as the primary index, and the values as
 //! the table, so that a table and its indexes add up to what is stored.
 
-use crate::error::SqlResult;
 use crate::server::Server;
 use catalog::keys::{IndexKeys, RowKeys};
 use catalog::{IndexDescriptor, Relation, TableDescriptor, persistence};
 use core_domain::{IsolationLevel, KvTransaction, ScanOptions, Span, StatementMode, TxnOptions};
 use expr::session_facts::RelationSize;
+use sql_base::SqlResult;
 use std::sync::Arc;
 
 /// So much of a span is read before the engine is asked about the rest.

@@ -9,12 +9,12 @@
 //! crash leaves no rows behind.
 
 use super::Server;
-use crate::error::{SqlError, SqlResult};
 use crate::jobs::store;
 use catalog::temporary::{FIRST_TEMPORARY_GROUP, TemporaryIds};
 use core_domain::services::{Service, Tracker};
 use core_domain::{Key, KvStore, NodeId, Span, TableId};
 use parking_lot::Mutex;
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;

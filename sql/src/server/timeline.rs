@@ -4,9 +4,9 @@
 //! timestamp whose time this node knows. If it does not fit, that observation is all there is.
 
 use super::Server;
-use crate::error::SqlResult;
 use crate::session::now_micros;
 use core_domain::{CLOCK_OFFSET_MAX, Timeline, Timestamp};
+use sql_base::SqlResult;
 use std::sync::Arc;
 use std::time::Duration;
 

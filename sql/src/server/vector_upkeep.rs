@@ -3,16 +3,16 @@
 //! It holds no table lock. Storage that a schema change drops meanwhile is erased only after this transaction's snapshot.
 
 use super::Server;
-use crate::cpu::supervised;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::nearest::{Backlog, QueueState, Snapshot};
-use crate::exec::table_code::TableCode;
 use crate::jobs::store;
 use admission::Priority;
 use catalog::{IndexId, Oid};
 use core_domain::services::{Service, ToBlocker, Tracker};
 use core_domain::{KvTransaction, LockMode, LockedValue, ReadAt, StatementMode, WaitPolicy};
+use executor::nearest::{Backlog, QueueState, Snapshot};
+use executor::table_code::TableCode;
 use futures::FutureExt;
+use sql_base::cpu::supervised;
+use sql_base::{SqlError, SqlResult};
 use std::panic::AssertUnwindSafe;
 use std::slice::from_ref;
 use std::sync::{Arc, Weak};

@@ -1,11 +1,11 @@
 //! This node as a participant of the distributed queries that other nodes coordinate.
 
 use super::Server;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::relational::distributed::messages::{self, Answer, Request, Start};
 use crate::session::worker::stand_in;
 use bytes::Bytes;
+use executor::relational::distributed::messages::{self, Answer, Request, Start};
 use futures::future::BoxFuture;
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 impl Server {

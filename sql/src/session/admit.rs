@@ -1,9 +1,9 @@
 //! A session's part in admission control: new transactions wait for a turn, and the session's limits end its waits for slow leaders.
 
 use super::{Session, SessionCore};
-use crate::error::SqlResult;
 use admission::Priority;
 use admission::wait_limit::{self, Interrupt};
+use sql_base::SqlResult;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -23,8 +23,8 @@ impl Session {
     /// Whether a transaction that begins now must call [`await_admission`](Self::await_admission).
     pub fn needs_admission(&mut self) -> bool {
         self.forget_admission_wait();
-        crate::cpu::begin_short_work();
-        admission::controller().is_overloaded(crate::cpu::poll_began())
+        sql_base::cpu::begin_short_work();
+        admission::controller().is_overloaded(sql_base::cpu::poll_began())
     }
 
     /// The statement that waited is over, so the wait must not count toward the next one's `statement_timeout`.

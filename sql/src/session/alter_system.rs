@@ -3,10 +3,10 @@
 use super::Session;
 use super::command::setting_text;
 use super::transaction::Block;
-use crate::error::{SqlError, SqlResult};
-use crate::settings::registry::SPECS;
-use crate::settings::{Identity, system};
 use planner::SettingValue;
+use settings::registry::SPECS;
+use settings::{Identity, system};
+use sql_base::{SqlError, SqlResult};
 
 impl Session {
     /// `name`: `None` resets all.

@@ -2,13 +2,13 @@
 
 use super::Session;
 use crate::Outcome;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::outcome::Row;
 use crate::server::Server;
 use crate::server::connect::{InternalRole, InternalSession};
 use catalog::Oid;
 use datum::Datum;
+use executor::outcome::Row;
 use futures::future::BoxFuture;
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// Whatever the role and the database were given.

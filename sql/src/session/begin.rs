@@ -16,10 +16,6 @@ use super::facts::Facts;
 use super::tables::mode_of_reading;
 use super::transaction::Block;
 use super::{Session, now_micros};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::limits::{Deadline, Limits};
-use crate::exec::write::provisional::resolves;
 use crate::locks::table_locks::TableGuards;
 use crate::session::prepared::{Prepared, VersionedPlan};
 use catalog::FIRST_NORMAL_OID;
@@ -29,8 +25,12 @@ use core_domain::{
     ReplicationMode, Span, StatementMode, Timestamp, TxnId, TxnSettings,
 };
 use datum::{Datum, TypeContext};
+use executor::context::ExecContext;
+use executor::limits::{Deadline, Limits};
+use executor::write::provisional::resolves;
 use planner::{Access, Plan};
 use snapshot_schema::concurrent_schema_change;
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;

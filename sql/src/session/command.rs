@@ -3,20 +3,19 @@
 use super::Session;
 use super::facts::Facts;
 use super::identity::Authority;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::limits::Deadline;
-use crate::exec::outcome::ColumnDesc;
-use crate::exec::outcome::{Outcome, RowStream};
 use crate::session::prepared::{Prepared, Statement, VersionedPlan};
-use crate::settings::registry::{at, is_for_superusers, position};
-use crate::settings::{Settings, is_causal_token, join_values};
 use core_domain::TxnOptions;
 use datum::{Datum, SqlType};
+use executor::limits::Deadline;
+use executor::outcome::{ColumnDesc, Outcome, RowStream};
 use expr::{BoundCast, CoercionContext};
 use planner::{
     DiscardTarget, ExecutePlan, ExplainPlan, Plan, PreparePlan, SessionPlan, SettingScope,
     SettingValue,
 };
+use settings::registry::{at, is_for_superusers, position};
+use settings::{Settings, is_causal_token, join_values};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 

@@ -17,15 +17,15 @@
 //! ```
 
 use super::Session;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
 use crate::locks::table_proofs::{Requester, TableCheck};
 use crate::session::prepared::VersionedPlan;
 use catalog::Catalog;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::probes::CodeProbe;
 use core_domain::{CommitCheck, ConsistencyLevel, IsolationLevel, KvTransaction, Timestamp};
+use executor::context::ExecContext;
 use planner::Plan;
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 

@@ -2,10 +2,10 @@
 
 use super::Session;
 use super::transaction::Block;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::write::{deferred, deferred_unique, exclusion, fire_deferred};
 use catalog::{Catalog, TableDescriptor};
+use executor::context::ExecContext;
+use executor::write::{deferred, deferred_unique, exclusion, fire_deferred};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 impl Session {

@@ -1,22 +1,21 @@
 //! BEGIN, COMMIT, ROLLBACK, SAVEPOINT: the transaction's state machine.
 
-use super::schema;
 use super::statement::failed_block;
 use super::transaction::{Block, Savepoint, Transaction};
 use super::two_phase::name_in_use;
-use super::{Session, now_micros};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::ddl::AtCommit;
-use crate::exec::outcome::Outcome;
-use crate::exec::statistics::uncommitted::Uncommitted;
-use crate::exec::write::deferred::Deferred;
+use super::{Session, now_micros, schema};
 use crate::locks::table_locks::TableGuards;
 use crate::locks::table_proofs::explain_lost_grant;
-use crate::settings::isolation_level;
-use crate::settings::registry::at;
 use core_domain::prepared::{Verdict, name_key};
 use core_domain::{KvError, SavepointKind, Timestamp, TxnId, TxnSettings, record};
+use executor::ddl::AtCommit;
+use executor::outcome::Outcome;
+use executor::statistics::uncommitted::Uncommitted;
+use executor::write::deferred::Deferred;
 use planner::{TxnModes, TxnPlan};
+use settings::isolation_level;
+use settings::registry::at;
+use sql_base::{SqlError, SqlResult};
 use std::sync::atomic::Ordering;
 use tokio::time::Instant;
 

@@ -2,15 +2,15 @@
 
 use super::Session;
 use super::transaction::Block;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::copy;
-use crate::exec::outcome::{CopyIn, Outcome};
 use crate::session::prepared::{Prepared, VersionedPlan};
 use bytes::Bytes;
 use catalog::{Catalog, TableDescriptor};
 use core_domain::Guarantee;
+use executor::copy;
+use executor::outcome::{CopyIn, Outcome};
 use futures::future::BoxFuture;
 use planner::{CopyDirection, Plan};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use tokio::task::coop::unconstrained;
 

@@ -1,21 +1,21 @@
 //! The part of a session that others see: functions that ask for settings, cancel requests,
 //! pg_stat_activity.
 
-use crate::error::{Notice, SqlError, SqlResult};
-use crate::exec::current_rows::CurrentRows;
-use crate::exec::limits::Deadline;
-use crate::exec::relational::Kept;
-use crate::exec::statistics::uncommitted::Uncommitted;
-use crate::exec::write::deferred::Deferred;
 use crate::locks::advisory::Advisory;
 use crate::notify::mailbox::Mailbox;
 use crate::notify::pending::Pending;
 use crate::server::ConnectParams;
-use crate::settings::registry::at;
-use crate::settings::{Effective, Settings};
 use core_domain::Timestamp;
 use core_domain::round_trips::RoundTripCounter;
+use executor::current_rows::CurrentRows;
+use executor::limits::Deadline;
+use executor::relational::Kept;
+use executor::statistics::uncommitted::Uncommitted;
+use executor::write::deferred::Deferred;
 use parking_lot::Mutex;
+use settings::registry::at;
+use settings::{Effective, Settings};
+use sql_base::{Notice, SqlError, SqlResult};
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -142,7 +142,7 @@ pub(crate) struct SessionSequences {
     pub current: HashMap<u32, i64>,
     pub last: Option<u32>,
     /// Values that a short path has taken before it gave up, in their order.
-    pub unused: Vec<(u32, crate::exec::sequence::Taken)>,
+    pub unused: Vec<(u32, executor::sequence::Taken)>,
 }
 
 impl SessionCore {

@@ -6,18 +6,17 @@
 use super::found::{Found, Next, Rows};
 use super::transaction::Block;
 use super::{Session, now_micros};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::current_rows::CurrentRow;
-use crate::exec::outcome::ColumnDesc;
-use crate::exec::outcome::{Outcome, RowStream};
-use crate::exec::parts::Tables;
-use crate::exec::relational::Kept;
 use crate::session::prepared::{Prepared, VersionedPlan};
 use catalog::Oid;
 use catalog::virtual_tables::CursorInfo;
 use core_domain::Guarantee;
 use datum::Datum;
+use executor::current_rows::CurrentRow;
+use executor::outcome::{ColumnDesc, Outcome, RowStream};
+use executor::parts::Tables;
+use executor::relational::Kept;
 use planner::{CursorPlan, FetchDirection, FetchPlan, Plan, TargetSource, WriteOp};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Instant;
 

@@ -1,11 +1,11 @@
 //! Catalog objects as a session sees them: their definitions, their comments, and whether its search path finds them.
 
 use super::facts::Facts;
-use crate::error::SqlResult;
 use catalog::deparse::{partition, routine, statistics, trigger};
 use datum::TypeContext;
 use expr::SessionFacts;
 use expr::session_facts::{DefinitionOf, ObjectKind};
+use sql_base::SqlResult;
 
 impl Facts {
     /// `None` if the catalog has no such object, or the object has no such part.
@@ -53,7 +53,8 @@ impl Facts {
             key.object == object && key.sub == 0 && class.is_none_or(|class| class == key.class)
         });
         let of_type = || {
-            use catalog::virtual_tables::{class::TYPE, type_comments::type_comments};
+            use catalog::virtual_tables::class::TYPE;
+            use catalog::virtual_tables::type_comments::type_comments;
             type_comments()
                 .find(|(oid, _)| *oid == object && class.is_none_or(|class| class == TYPE))
         };

@@ -5,26 +5,26 @@ use super::identity::{Authority, role_name};
 use super::limits::{cancelled, timed_out, transaction_timed_out};
 use super::lost_race::describe;
 use super::privileges::PG_GLOBAL;
-use crate::error::{About, SqlError, SqlResult};
-use crate::exec::limits::{Deadline, Limits};
-use crate::exec::sequence;
 use crate::locks::advisory::Wanted;
 use crate::locks::lock_view::LocksSeen;
 use crate::monitor::statements::StatementKey;
 use crate::server::Server;
 use crate::server::peers::{Question, Signal};
 use crate::server::sizes::Sizes;
-use crate::settings::registry::{at, position};
 use catalog::keys::SequenceState;
 use catalog::privileges::predefined::READ_ALL_STATS;
 use catalog::virtual_tables::partitions;
 use catalog::{Catalog, CommentKey, Privileges, Relation, Securable, deparse};
 use core_domain::{ConsistencyLevel, KvTransaction, TxnId, TxnStatus, WaitPolicy};
 use datum::{Datum, TypeContext};
+use executor::limits::{Deadline, Limits};
+use executor::sequence;
 use expr::session_facts::{
     AdvisoryKey, DefinitionOf, ObjectKind, ObjectName, RelationSize, StatisticsReset,
 };
 use expr::{ExprError, SessionFacts};
+use settings::registry::{at, position};
+use sql_base::{About, SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -49,25 +49,16 @@ pub(crate) struct Facts {
     pub changed_sequences: Vec<u32>,
 }
 
-impl From<SqlError> for ExprError {
-    fn from(error: SqlError) -> Self {
-        let mut own = ExprError::new(error.sqlstate.clone(), error.message.clone());
-        own.detail.clone_from(&error.detail);
-        own.hint.clone_from(&error.hint);
-        own
-    }
-}
-
 /// Runs a future to its end on this worker thread, which the runtime replaces meanwhile.
 pub(super) fn block_on<T>(future: impl Future<Output = T>) -> T {
     let output = core_domain::blocking::block_on(future);
-    crate::cpu::end_wait();
+    sql_base::cpu::end_wait();
     output
 }
 
 impl Facts {
     fn names(&self, text: &str) -> Option<(Option<String>, String)> {
-        let mut parts = crate::settings::identifiers(text, '.');
+        let mut parts = settings::identifiers(text, '.');
         let name = parts.pop()?;
         Some((parts.pop(), name))
     }
@@ -158,7 +149,7 @@ impl SessionFacts for Facts {
     }
 
     fn version(&self) -> String {
-        crate::settings::version::text(self.core.effective().types.version)
+        settings::version::text(self.core.effective().types.version)
     }
 
     fn backend_pid(&self) -> i32 {
@@ -404,7 +395,7 @@ impl SessionFacts for Facts {
     }
 
     fn routines_named(&self, name: &str) -> Vec<(u32, Vec<u32>)> {
-        self.spelling().overloads(&self.catalog, &crate::settings::identifiers(name, '.'))
+        self.spelling().overloads(&self.catalog, &settings::identifiers(name, '.'))
     }
 
     fn routine_name(&self, oid: u32, with_arguments: bool) -> Option<String> {
@@ -745,14 +736,14 @@ impl SessionFacts for Facts {
     }
 
     fn expect_long_computation(&self) {
-        crate::cpu::release_worker();
+        sql_base::cpu::release_worker();
     }
 
     fn check_cancel(&self) -> expr::Result<()> {
         let now = Instant::now();
         self.check_limits(now)?;
         metering::check()?;
-        crate::cpu::checkpoint(now.into_std(), || self.check_limits(Instant::now()).is_err());
+        sql_base::cpu::checkpoint(now.into_std(), || self.check_limits(Instant::now()).is_err());
         Ok(())
     }
 }

@@ -11,23 +11,23 @@
 //! Rows may be fetched both ways, unless NO SCROLL is said, the others only forward. What the transaction itself has
 //! written is in no other snapshot: a cursor that it declares later has its rows in memory, however many.
 
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::dispatch::{Produced, run_rows, with_values};
-use crate::exec::limits::{Deadline, Limits};
-use crate::exec::oltp::ToFetch;
-use crate::exec::outcome::{Row, RowStream};
-use crate::exec::parts;
-use crate::exec::relational::Kept;
-use crate::exec::rows::ToLock;
-use crate::exec::suspended::{Query, Suspended};
 use crate::server::Server;
 use catalog::Oid;
 use core_domain::{
     ConsistencyLevel, Guarantee, IsolationLevel, Key, StatementMode, Timestamp, TxnOptions,
 };
+use executor::context::ExecContext;
+use executor::dispatch::{Produced, run_rows, with_values};
+use executor::limits::{Deadline, Limits};
+use executor::oltp::ToFetch;
+use executor::outcome::{Row, RowStream};
+use executor::parts;
+use executor::relational::Kept;
+use executor::rows::ToLock;
+use executor::suspended::{Query, Suspended};
 use parking_lot::Mutex;
 use planner::{CursorPlan, FetchDirection, FetchPlan, Plan};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
 

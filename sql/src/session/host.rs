@@ -2,25 +2,25 @@
 
 use super::facts::Facts;
 use super::identity::{Authority, authorize_setting};
-use crate::error::{Notice, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::current_rows::CurrentRows;
-use crate::exec::host::{Host, Shared};
-use crate::exec::limits::{Deadline, Limits};
-use crate::exec::nested::TriggerCall;
-use crate::exec::outcome::Row;
-use crate::exec::statistics::uncommitted::Uncommitted;
-use crate::exec::write::deferred::Deferred;
 use crate::server::peers::authorize_signal_to;
-use crate::settings::registry::position;
-use crate::settings::{Delegate, Restriction, Settings};
 use async_trait::async_trait;
 use catalog::virtual_tables::{RangeInfo, Sought, VirtualTable};
 use catalog::{Catalog, Rights, TableDescriptor, VirtualContext};
 use core_domain::{Feature, KvTransaction, NodeId};
 use datum::Datum;
+use executor::context::ExecContext;
+use executor::current_rows::CurrentRows;
+use executor::host::{Host, Shared};
+use executor::limits::{Deadline, Limits};
+use executor::nested::TriggerCall;
+use executor::outcome::Row;
+use executor::statistics::uncommitted::Uncommitted;
+use executor::write::deferred::Deferred;
 use expr::BoundRoutine;
 use parking_lot::Mutex;
+use settings::registry::position;
+use settings::{Delegate, Restriction, Settings};
+use sql_base::{Notice, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -99,7 +99,7 @@ impl Host for Facts {
 
     fn membership_rules(&self) -> catalog::MembershipRules {
         use catalog::MembershipRules::{Postgres15, Postgres18, Upgrading};
-        match crate::settings::version::of_cluster(&self.server.settings.current()) {
+        match settings::version::of_cluster(&self.server.settings.current()) {
             datum::PgVersion::V15 => Postgres15,
             datum::PgVersion::V18 if self.has_feature(Feature::Grantors) => Postgres18,
             datum::PgVersion::V18 => Upgrading,

@@ -2,13 +2,13 @@
 
 use super::facts::Facts;
 use super::{Session, SessionCore};
-use crate::error::{SqlError, SqlResult};
-use crate::settings::registry::{SPECS, at, is_for_superusers, position};
-use crate::settings::{Actor, Delegate, Effective, Restriction};
 use catalog::routine::{PseudoType, RoutineDescriptor, RoutineType};
 use catalog::shadowing::NameScope;
 use catalog::{Catalog, Oid, Privileges, Rights, Securable};
 use planner::TableLockMode;
+use settings::registry::{SPECS, at, is_for_superusers, position};
+use settings::{Actor, Delegate, Effective, Restriction};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 

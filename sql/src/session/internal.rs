@@ -4,12 +4,12 @@
 
 use super::prepared::{Statement, VersionedPlan};
 use super::{Session, now_micros};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::table_code::TableCode;
-use crate::settings::Effective;
 use core_domain::{KvTransaction, StatementMode};
+use executor::context::ExecContext;
+use executor::table_code::TableCode;
 use futures::future::BoxFuture;
+use settings::Effective;
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -3,10 +3,9 @@
 
 use super::limits::{cancelled, timed_out};
 use super::{Session, SessionCore};
-use crate::cpu;
-use crate::error::SqlError;
 use expr::{ExprError, SessionFacts};
 use planner::PlanError;
+use sql_base::{SqlError, cpu};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 

@@ -3,8 +3,6 @@
 use super::transaction::Block;
 use super::{Session, now_micros};
 use crate::backups::{BackupTask, RestoreTask, chains};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::outcome::{ColumnDesc, Outcome, Row, RowStream};
 use crate::jobs::{Job, Task, persistently, store};
 use crate::server::Server;
 use backup::{BackupError, Chain, Checker, Finding, Unpaced, format_time};
@@ -12,7 +10,9 @@ use catalog::bootstrap::BOOTSTRAP_ROLE;
 use catalog::change::restore::Selection;
 use core_domain::{AuditKind, Timestamp};
 use datum::Datum;
+use executor::outcome::{ColumnDesc, Outcome, Row, RowStream};
 use planner::{JobPlan, Tag};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

@@ -4,10 +4,10 @@
 //! Nothing here makes a timer where none is asked for.
 
 use super::{Session, SessionCore};
-use crate::error::SqlError;
-use crate::exec::limits::Limits;
 use admission::wait_limit::Interrupt;
 use core_domain::WaitLimit;
+use executor::limits::Limits;
+use sql_base::SqlError;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};

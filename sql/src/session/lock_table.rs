@@ -6,9 +6,6 @@
 
 use super::Session;
 use super::transaction::Block;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::outcome::Outcome;
 use crate::locks::prepared;
 use crate::locks::table_proofs::Requester;
 use crate::session::prepared::{Prepared, VersionedPlan};
@@ -18,7 +15,10 @@ use core_domain::{
     ConsistencyLevel, Key, KvTransaction, ReadSpan, ReplicationMode, Span, StatementState,
     Timestamp,
 };
+use executor::context::ExecContext;
+use executor::outcome::Outcome;
 use planner::{Plan, TableLockMode, UtilityPlan};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 impl Session {

@@ -9,13 +9,13 @@
 
 use super::Session;
 use super::provisional::name_full_table;
-use crate::error::{About, Loss, LostRace, READ_WRITE_DEPENDENCIES, SqlError};
-use crate::exec::limits::Limits;
 use catalog::keys::{IndexKeys, RowKeys};
 use catalog::table::ROWS_INDEX;
 use catalog::{Catalog, TableDescriptor};
 use core_domain::{IsolationLevel, Key, TxnId};
 use datum::{Datum, TypeContext};
+use executor::limits::Limits;
+use sql_base::{About, Loss, LostRace, READ_WRITE_DEPENDENCIES, SqlError};
 use std::sync::Arc;
 
 /// Stands for whoever could not be found out.

@@ -9,12 +9,12 @@
 
 use super::Session;
 use super::transaction::Block;
-use crate::error::SqlError;
 use crate::monitor::samples::Example;
 use crate::monitor::statements::{Execution, StatementKey};
 use crate::monitor::{StatementKind, milliseconds};
 use crate::session::prepared::Prepared;
 use datum::{Datum, TypeContext};
+use sql_base::SqlError;
 use std::ops::Range;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};

@@ -125,12 +125,9 @@ pub(crate) use point::PointPlan;
 pub(crate) use point_write::PointWrite;
 pub(crate) use recent::RecentPlan;
 
-use crate::error::{Notice, SqlError, SqlResult};
 use crate::monitor::databases::DatabaseCounters;
 use crate::server::Server;
 use crate::server::connect::Admitted;
-use crate::settings::registry::at;
-use crate::settings::{Actor, Effective};
 use catalog::DatabaseDescriptor;
 use core_domain::hash::HashMap;
 use core_domain::{CausalToken, Guarantee, Timestamp};
@@ -138,6 +135,9 @@ use datum::{SqlType, TypeContext};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use portal::Portal;
+use settings::registry::at;
+use settings::{Actor, Effective};
+use sql_base::{Notice, SqlError, SqlResult};
 use std::borrow::Cow;
 
 use std::sync::Arc;

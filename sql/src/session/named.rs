@@ -1,11 +1,11 @@
 //! What a session has given names to: prepared statements, shared by PREPARE and the protocol, and cursors.
 
 use super::{Session, now_micros};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::Named;
-use crate::exec::outcome::Outcome;
 use crate::session::prepared::Prepared;
 use catalog::virtual_tables::PreparedInfo;
+use executor::context::Named;
+use executor::outcome::Outcome;
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 pub(super) struct NamedStatement {

@@ -10,15 +10,15 @@
 
 use super::Session;
 use super::transaction::Block;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::outcome::Outcome;
 use crate::notify::Notification;
 use crate::notify::events::message;
 use crate::notify::pending::Pending;
 use crate::server::Server;
 use core_domain::services::Service;
 use core_domain::{DomainEvent, KvTransaction, ReplicationMode, SeenEvent, TxnOptions};
+use executor::outcome::Outcome;
 use planner::Plan;
+use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

@@ -2,17 +2,17 @@
 
 use super::Session;
 use super::jobs::goes_on;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::ddl::{self, SchemaChange};
-use crate::exec::outcome::Outcome;
-use crate::exec::table_code::TableCode;
 use crate::jobs::{Task, store};
 use crate::online_index::{Goal, IndexTask};
 use crate::session::prepared::{Prepared, VersionedPlan};
 use catalog::Catalog;
 use datum::Datum;
+use executor::context::ExecContext;
+use executor::ddl::{self, SchemaChange};
+use executor::outcome::Outcome;
+use executor::table_code::TableCode;
 use planner::DdlPlan;
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
 

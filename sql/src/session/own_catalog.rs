@@ -1,12 +1,12 @@
 //! The catalog of a transaction that has changed the schema. It follows what other transactions commit, until its own COMMIT.
 
 use super::Session;
-use crate::error::{SqlError, SqlResult};
 use crate::jobs::store;
 use catalog::Catalog;
 use catalog::private::PrivateCatalog;
 use core_domain::WaitPolicy;
 use parking_lot::Mutex;
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// One state of a transaction's changes. A savepoint keeps an earlier one.

@@ -18,12 +18,12 @@
 use super::control::begin_conflict;
 use super::transaction::Block;
 use super::{Session, now_micros};
-use crate::error::{SqlError, SqlResult};
 use backup::{BackupError, Chain, Destination};
 use core_domain::{CLOCK_OFFSET_MAX, Moment, Timeline, Timestamp};
 use datum::blanks::TrimBlanks;
 use datum::datetime::{parse_interval, parse_timestamptz};
 use planner::TxnModes;
+use sql_base::{SqlError, SqlResult};
 
 /// A point in the past, as a statement names it. Times are in microseconds.
 #[derive(Clone, Copy)]

@@ -8,8 +8,6 @@ use super::point_write::PointWrite;
 use super::recent::RecentPlan;
 use super::statement::failed_block;
 use super::tables::{read_tables, written_tables};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::outcome::ColumnDesc;
 use crate::server::plan_cache::CacheKey;
 use crate::session::prepared::{PlanKey, Prepared, Statement, VersionedPlan};
 use catalog::Catalog;
@@ -17,7 +15,9 @@ use catalog::deparse::Names;
 use core_domain::ConsistencyLevel;
 use datum::keywords::quote_identifier;
 use datum::{Datum, SqlType};
+use executor::outcome::ColumnDesc;
 use planner::{Plan, Planned};
+use sql_base::{SqlError, SqlResult};
 use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -348,7 +348,7 @@ impl Session {
             session_user: role_name(identity.session_actor, &identity.session_user, catalog),
             rights: &rights,
             row_security: self.effective.row_security,
-            privilege_rules: crate::settings::version::of_cluster(&self.server.settings.current()),
+            privilege_rules: settings::version::of_cluster(&self.server.settings.current()),
             interrupt: &|| limits.check(),
         })
     }

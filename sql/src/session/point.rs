@@ -20,18 +20,18 @@
 use super::interrupt::ShortWorkOnly;
 use super::transaction::Block;
 use super::{Session, now_micros};
-use crate::error::SqlResult;
-use crate::exec::limits::Limits;
-use crate::exec::oltp::{passes, project};
-use crate::exec::outcome::{Outcome, Row, RowStream};
-use crate::exec::point::{PointKey, Source, is_self_contained};
-use crate::exec::table_code::TableCode;
 use crate::session::prepared::{Prepared, VersionedPlan};
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{ConsistencyLevel, Guarantee, Key, PointRead, ReadWish};
 use datum::{Datum, TypeContext};
+use executor::limits::Limits;
+use executor::oltp::{passes, project};
+use executor::outcome::{Outcome, Row, RowStream};
+use executor::point::{PointKey, Source, is_self_contained};
+use executor::table_code::TableCode;
 use expr::EvalContext;
 use planner::{Access, OltpPlan, Plan, Planned, TableLockMode};
+use sql_base::SqlResult;
 use std::sync::{Arc, OnceLock};
 use tokio::time::Instant;
 

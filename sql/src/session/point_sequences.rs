@@ -7,8 +7,8 @@
 use super::interrupt::ShortWorkOnly;
 use super::prepared::VersionedPlan;
 use super::{Session, SessionCore};
-use crate::exec::sequence::{self, Sequences, Taken};
 use catalog::{Oid, SequenceDescriptor};
+use executor::sequence::{self, Sequences, Taken};
 use expr::{ExprError, SessionFacts};
 use parking_lot::Mutex;
 use std::sync::Arc;

@@ -9,14 +9,13 @@ pub use pipeline::PipelineStart;
 
 use super::Session;
 use super::cursor::no_cursor;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::outcome::ColumnDesc;
-use crate::exec::outcome::{Outcome, Row, RowStream};
-use crate::exec::relational::Kept;
 use crate::session::prepared::Prepared;
 use datum::Datum;
+use executor::outcome::{ColumnDesc, Outcome, Row, RowStream};
+use executor::relational::Kept;
 use parking_lot::Mutex;
 use planner::{FetchDirection, FetchPlan};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -4,16 +4,16 @@
 //! plans the text again and swaps the plan inside; if the columns then differ from those that the
 //! client was told, it is 0A000, as in PostgreSQL.
 
-use crate::exec::outcome::ColumnDesc;
 use crate::monitor::StatementKind;
 use crate::session::identity::Authority;
 use crate::session::{PointPlan, PointWrite, RecentPlan};
-use crate::settings::{Actor, Effective};
 use catalog::Catalog;
 use core_domain::Timestamp;
 use datum::SqlType;
+use executor::outcome::ColumnDesc;
 use parking_lot::RwLock;
 use planner::{Plan, Planned, TableLockMode, Tag};
+use settings::{Actor, Effective};
 use std::sync::{Arc, OnceLock};
 
 /// One statement of a simple query's text.

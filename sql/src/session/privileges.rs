@@ -3,13 +3,13 @@
 //! They say what would be allowed, so while privileges are open every role has every privilege on every object.
 
 use super::facts::Facts;
-use crate::error::{SqlError, SqlResult};
-use crate::settings::Actor;
 use catalog::virtual_tables::{LANGUAGES, types};
 use catalog::{Oid, Privileges, Relation, Rights, Securable};
 use datum::blanks::TrimBlanks;
 use expr::SessionFacts;
 use expr::session_facts::{ObjectKind, ObjectName};
+use settings::Actor;
+use sql_base::{SqlError, SqlResult};
 
 pub(super) const PG_GLOBAL: Oid = 1664;
 const TABLESPACES: [(Oid, &str); 2] = [(1663, "pg_default"), (PG_GLOBAL, "pg_global")];
@@ -49,7 +49,7 @@ impl Facts {
         let found = self.find(kind, object)?;
         let wanted = parse_privileges(privileges, &Vec::from_iter(known.split(' ')))?;
         if let (ObjectKind::Sequence, Some(oid)) = (kind, found) {
-            crate::exec::sequence::expect(&self.catalog, oid)?;
+            executor::sequence::expect(&self.catalog, oid)?;
         }
         Ok(found.map(|oid| {
             wanted.iter().any(|(word, with_option)| {

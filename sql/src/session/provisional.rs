@@ -4,8 +4,6 @@
 //! A transaction is wholly provisional or not at all: its first writing statement decides.
 
 use super::Session;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::write::provisional::takes_hints;
 use crate::handoff::Progress;
 use crate::session::prepared::VersionedPlan;
 use catalog::Catalog;
@@ -14,6 +12,8 @@ use core_domain::{
     ConsistencyLevel, IsolationLevel, KvError, KvWrites, LeftHint, ReadAt, ReplicationMode,
     StatementMode, TableId, Timestamp, TxnOptions,
 };
+use executor::write::provisional::takes_hints;
+use sql_base::{SqlError, SqlResult};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 

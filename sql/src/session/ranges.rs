@@ -2,10 +2,10 @@
 
 use super::Session;
 use super::transaction::Block;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::outcome::Outcome;
 use core_domain::RangeAdmin;
+use executor::outcome::Outcome;
 use planner::{RangesPlan, Tag};
+use sql_base::{SqlError, SqlResult};
 
 impl Session {
     /// Done at once, and not undone by anything: so not in a transaction block.

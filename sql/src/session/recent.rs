@@ -10,18 +10,18 @@
 use super::Session;
 use super::prepared::VersionedPlan;
 use super::transaction::Block;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::outcome::Outcome;
-use crate::exec::point::{is_self_contained, is_self_contained_or_generated};
 use catalog::{Catalog, FIRST_NORMAL_OID, IndexKind};
 use core_domain::{
     ConsistencyLevel, KvError, KvTransaction, RecentStatement, RecentUse, RoundTrips, Timestamp,
 };
+use executor::context::ExecContext;
+use executor::outcome::Outcome;
+use executor::point::{is_self_contained, is_self_contained_or_generated};
 use planner::{
     Access, DeleteOp, InsertOp, InsertSource, Plan, Planned, TargetSource, UpdateOp, WriteOp,
     WritePlan,
 };
+use sql_base::{SqlError, SqlResult};
 use std::sync::atomic::{AtomicU32, Ordering};
 
 /// A query with a larger result begins again, and streams it.

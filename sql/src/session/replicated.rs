@@ -4,18 +4,18 @@
 
 use super::Session;
 use super::transaction::Block;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::change_log::{Record, log_of};
-use crate::exec::context::ExecContext;
 use crate::server::Server;
-use crate::settings::Delegate;
 use catalog::deparse::qualified;
 use catalog::feeds::Subscription;
 use catalog::{Catalog, Oid, Privileges, Rights, Securable, TableDescriptor};
 use core_domain::KvTransaction;
+use executor::change_log::{Record, log_of};
+use executor::context::ExecContext;
 use expr::Expr;
 use futures::future::BoxFuture;
 use planner::{CopyDirection, CopyPlan, Plan};
+use settings::Delegate;
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 const SETTINGS: [(&str, &str); 3] =

@@ -2,8 +2,6 @@
 
 use super::Session;
 use super::transaction::Block;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::outcome::{ColumnDesc, Row};
 use crate::feeds::claim::Claim;
 use crate::feeds::decoder::Decoder;
 use crate::feeds::options::StreamOptions;
@@ -12,8 +10,10 @@ use crate::feeds::{creation, position};
 use catalog::{Catalog, Rights};
 use core_domain::TxnOptions;
 use datum::{Datum, SqlType};
+use executor::outcome::{ColumnDesc, Row};
 use futures::future::BoxFuture;
 use pgstream::{Command, Snapshot};
+use sql_base::{SqlError, SqlResult};
 use std::time::Duration;
 
 pub enum Reply {
@@ -44,7 +44,7 @@ impl Session {
 
     /// `wal_sender_timeout`.
     pub fn consumer_timeout(&self) -> Option<Duration> {
-        let setting = crate::settings::registry::position("wal_sender_timeout")?;
+        let setting = settings::registry::position("wal_sender_timeout")?;
         self.core
             .settings
             .lock()

@@ -3,10 +3,6 @@
 
 use super::facts::Facts;
 use super::replication::require_replication;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::change_log::{Record, log_of};
-use crate::exec::outcome::Row;
-use crate::exec::relational::memory::Kept;
 use crate::feeds::claim::Claim;
 use crate::feeds::decoder::{Batch, Decoder, Step};
 use crate::feeds::options::StreamOptions;
@@ -15,7 +11,11 @@ use crate::jobs::store;
 use catalog::virtual_tables::column_numbers;
 use core_domain::Timestamp;
 use datum::{Datum, Lsn};
+use executor::change_log::{Record, log_of};
+use executor::outcome::Row;
+use executor::relational::memory::Kept;
 use expr::{ReplicationCall, SessionFacts};
+use sql_base::{SqlError, SqlResult};
 use std::sync::atomic::Ordering;
 
 /// Of a message with its prefix, like the limit of a row.
@@ -23,7 +23,6 @@ const MESSAGE_BYTES_MAX: usize = 3 << 20;
 
 impl Facts {
     pub(super) fn call_replication(&self, call: ReplicationCall<'_>) -> SqlResult<Vec<Row>> {
-        use ReplicationCall as C;
         let (server, core, catalog) = (&self.server, &self.core, &self.catalog);
         if matches!(
             call,

@@ -8,11 +8,11 @@ use super::core::NoticeMark;
 use super::prepared::{Prepared, VersionedPlan};
 use super::recent::Bets;
 use super::transaction::Block;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::outcome::Outcome;
-use crate::exec::write::deferred;
 use crate::locks::advisory::{SessionLocks, are_waited_for};
 use datum::Datum;
+use executor::outcome::Outcome;
+use executor::write::deferred;
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -15,16 +15,16 @@ use super::prepared::{Prepared, VersionedPlan};
 use super::tables::mode_of_reading;
 use super::transaction::Block;
 use super::{Session, now_micros, schema};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::ddl::{self, SchemaChange};
 use crate::locks::table_locks::{TableGuards, changed_despite_lock};
 use crate::server::catalog_commit;
 use catalog::Catalog;
 use catalog::private::{PrivateCatalog, SchemaLocks};
 use core_domain::{Feature, KvTransaction, LockMode, StatementMode, Timestamp};
 use datum::Datum;
+use executor::context::ExecContext;
+use executor::ddl::{self, SchemaChange};
 use planner::{DdlPlan, Plan, TableLockMode};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// What a DDL statement is planned from.

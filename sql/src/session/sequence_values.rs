@@ -9,9 +9,6 @@
 
 use super::facts::Facts;
 use super::{Session, SessionCore};
-use crate::error::SqlResult;
-use crate::exec::sequence::resets::{self, Reset};
-use crate::exec::sequence::{Origin, Taken};
 use crate::locks::prepared;
 use crate::server::Server;
 use async_trait::async_trait;
@@ -21,6 +18,9 @@ use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{
     CommitCheck, ConsistencyLevel, KvError, KvResult, KvTransaction, Timestamp, TxnId,
 };
+use executor::sequence::resets::{self, Reset};
+use executor::sequence::{Origin, Taken};
+use sql_base::SqlResult;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;

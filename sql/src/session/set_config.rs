@@ -6,13 +6,13 @@
 
 use super::Session;
 use super::facts::Facts;
-use crate::error::{SqlError, SqlResult};
 use crate::server::Server;
-use crate::settings::registry::{at, position};
-use crate::settings::{Restriction, restricted};
 use core_domain::{
     CausalToken, ConsistencyLevel, ReadWish, StatementMode, Timestamp, TokenError, TxnOptions,
 };
+use settings::registry::{at, position};
+use settings::{Restriction, restricted};
+use sql_base::{SqlError, SqlResult};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 

@@ -1,9 +1,9 @@
 //! What a commit does for statistics: it stores the results of the transaction's ANALYZE statements.
 
 use super::Session;
-use crate::error::SqlError;
-use crate::exec::statistics::Preview;
+use executor::statistics::Preview;
 use futures::future::try_join_all;
+use sql_base::SqlError;
 
 /// So many tables are stored at a time, to share Raft rounds.
 const PARALLEL_WRITES: usize = 32;

@@ -3,7 +3,6 @@
 
 use super::Session;
 use super::transaction::Block;
-use crate::error::{SqlError, SqlResult};
 use crate::feeds::options::PUBLICATIONS_MAX;
 use crate::jobs::{self, Job, Status, Task};
 use crate::subscriptions::options::Options;
@@ -19,6 +18,7 @@ use datum::Lsn;
 use futures::future::BoxFuture;
 use pgstream::Mode;
 use planner::{SubscriptionAction, Tag};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 const SUBSCRIPTIONS_MAX: usize = 50;
@@ -188,7 +188,6 @@ impl Command<'_> {
         action: &SubscriptionAction,
         mut options: Options,
     ) -> SqlResult<()> {
-        use SubscriptionAction as A;
         // A superuser has allowed this login or trusted this publisher, and no other.
         if !own.options.requires_password || own.options.is_mirror {
             self.check_login(&own)?;

@@ -1,14 +1,14 @@
-//! Goes on with [suspended queries](crate::exec::suspended), whose functions need the session.
+//! Goes on with [suspended queries](executor::suspended), whose functions need the session.
 
 use super::Session;
 use super::prepared::VersionedPlan;
-use crate::error::SqlResult;
-use crate::exec::outcome::{Row, RowStream};
-use crate::exec::parts::PART_ROWS_MAX;
-use crate::exec::relational::Kept;
-use crate::exec::suspended::Suspended;
 use core_domain::SavepointKind;
+use executor::outcome::{Row, RowStream};
+use executor::parts::PART_ROWS_MAX;
+use executor::relational::Kept;
+use executor::suspended::Suspended;
 use planner::TableLockMode;
+use sql_base::SqlResult;
 use tokio::task::coop::unconstrained;
 
 /// A transaction that has buffered more than this share of `transaction_memory` may soon write to disk. Its memory

@@ -13,11 +13,11 @@ use super::interrupt::before_scanning;
 use super::literals::{Lifted, Literal, Strings, lift};
 use super::planning::describe;
 use super::prepared::{Prepared, VersionedPlan};
-use crate::error::SqlResult;
 use catalog::{Catalog, TableDescriptor};
 use datum::{ColumnType, Datum, SqlType};
 use expr::ParamModifier;
 use planner::Plan;
+use sql_base::SqlResult;
 use std::sync::Arc;
 
 impl Session {

@@ -1,11 +1,11 @@
 //! A session's temporary objects: the catalog that it sees with them, ON COMMIT, and their end.
 
 use super::Session;
-use crate::error::{SqlError, SqlResult};
 use catalog::temporary::OnCommit;
 use catalog::{Catalog, Oid};
 use core_domain::{Key, Span, TableId};
 use parking_lot::Mutex;
+use sql_base::{SqlError, SqlResult};
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -49,7 +49,7 @@ impl Session {
             let mut change = catalog.change(self.database.oid, 0, &[]);
             change.keep_in_session(None);
             // A definition that another session's rename has broken reports its error when it is used.
-            drop(crate::exec::ddl::respell(&mut change, &merged.1, self.database.oid, true));
+            drop(executor::ddl::respell(&mut change, &merged.1, self.database.oid, true));
             *merged = (shared, change.finish().catalog);
         }
         Ok(merged.1.clone())

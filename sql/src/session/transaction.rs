@@ -13,10 +13,6 @@
 use super::idle::Idle;
 use super::own_catalog::OwnCatalog;
 use super::temporary::TemporaryObjects;
-use crate::exec::ddl::AtCommit;
-use crate::exec::displaced::Displaced;
-use crate::exec::suspended::SuspendedQueries;
-use crate::exec::write::deferred;
 use crate::locks::table_locks::TableGuards;
 use crate::server::Server;
 use admission::wait_limit;
@@ -26,6 +22,10 @@ use core_domain::{
     Timestamp, TxnOptions,
 };
 use datum::TypeContext;
+use executor::ddl::AtCommit;
+use executor::displaced::Displaced;
+use executor::suspended::SuspendedQueries;
+use executor::write::deferred;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;

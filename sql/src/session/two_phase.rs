@@ -5,8 +5,6 @@
 
 use super::transaction::Block;
 use super::{Session, now_micros};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
 use crate::locks::prepared::{self, PreparedTransaction};
 use crate::locks::table_locks::TableGuards;
 use catalog::Catalog;
@@ -17,7 +15,9 @@ use core_domain::{
     IsolationLevel, Key, KvStore, KvTransaction, LockMode, LockedValue, ReplicationMode, Span,
     TxnOptions, WaitPolicy,
 };
+use executor::context::ExecContext;
 use planner::{DdlPlan, TableLockMode};
+use sql_base::{SqlError, SqlResult};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 

@@ -2,10 +2,10 @@
 //! Also damage that no replica can make up for.
 
 use super::Session;
-use crate::error::{About, SqlError};
 use crate::session::prepared::{Prepared, VersionedPlan};
 use catalog::TableDescriptor;
 use core_domain::{ConsistencyLevel, Key, Span};
+use sql_base::{About, SqlError};
 use std::sync::Arc;
 
 impl Session {

@@ -5,7 +5,6 @@
 //! validation would look at storage that a truncated table has left.
 
 use super::Session;
-use crate::error::SqlResult;
 use crate::server::Server;
 use async_trait::async_trait;
 use catalog::temporary::is_temporary;
@@ -13,6 +12,7 @@ use catalog::types::TypeKind;
 use catalog::{Catalog, Oid};
 use core_domain::{CommitCheck, IsolationLevel, KvError, KvResult, KvTransaction, Timestamp};
 use planner::Planned;
+use sql_base::SqlResult;
 use std::sync::Arc;
 
 impl Session {

@@ -2,8 +2,6 @@
 
 use super::built_ins;
 use super::facts::Facts;
-use crate::error::SqlResult;
-use crate::exec::context::ExecContext;
 use crate::handoff::record::conflicts;
 use crate::locks::lock_view::Locks;
 use crate::locks::prepared;
@@ -17,6 +15,8 @@ use catalog::statistics::Analysis;
 use catalog::virtual_tables::{
     PreparedTransactionInfo, SessionInfo, Sought, SpanInfo, StatementsInfo, UsageInfo, VirtualTable,
 };
+use executor::context::ExecContext;
+use sql_base::SqlResult;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -5,14 +5,14 @@
 
 use super::core::SessionCore;
 use super::facts::Facts;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::limits::{Deadline, Limits};
-use crate::exec::relational::distributed::messages::Start;
 use crate::server::{ConnectParams, Server};
-use crate::settings::Settings;
 use catalog::Catalog;
 use core_domain::ReadAt;
+use executor::context::ExecContext;
+use executor::limits::{Deadline, Limits};
+use executor::relational::distributed::messages::Start;
+use settings::Settings;
+use sql_base::{SqlError, SqlResult};
 use std::collections::HashMap;
 use std::sync::Arc;
 

@@ -4,16 +4,16 @@
 //! tables they keep it if a trigger or a publication could notice; foreign keys are not checked.
 
 use super::publisher::{local_table, name_list};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::write::replicated::{Destination, MISSING_ROW, RowChange};
 use crate::session::Session;
 use catalog::Oid;
 use catalog::feeds::{SubscribedTable, Subscription};
 use catalog::trigger::TriggerEvent;
 use core_domain::services::Tracker;
 use datum::Lsn;
+use executor::write::replicated::{Destination, MISSING_ROW, RowChange};
 use pgstream::pgoutput::{Message, Relation};
 use planner::CopyDirection;
+use sql_base::{SqlError, SqlResult};
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 

@@ -6,7 +6,6 @@
 
 use super::publisher::{PublishedTable, Publisher, name_list};
 use super::{done_already, lock_own, store};
-use crate::error::{SqlError, SqlResult};
 use crate::jobs::{self, Run};
 use crate::session::Session;
 use bytes::BytesMut;
@@ -15,6 +14,7 @@ use core_domain::services::Blocker;
 use datum::Lsn;
 use parking_lot::Mutex;
 use pgstream::{Mode, literal};
+use sql_base::{SqlError, SqlResult};
 use std::collections::HashMap;
 use std::sync::Arc;
 use tokio::task::JoinSet;
@@ -162,7 +162,7 @@ impl Round {
             return session.commit_replicated().await.map(|()| false);
         }
         let (mut copy, mut chunk) =
-            (Box::new(crate::exec::copy::begin_in(&plan, ctx, false, false)?), BytesMut::new());
+            (Box::new(executor::copy::begin_in(&plan, ctx, false, false)?), BytesMut::new());
         loop {
             let row = publisher.client.copy_data().await?;
             self.run.tracker.begin_step();

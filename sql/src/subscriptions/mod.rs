@@ -20,7 +20,6 @@ pub(crate) mod publisher;
 pub(crate) mod store;
 mod stream;
 
-use crate::error::{SqlError, SqlResult};
 use crate::jobs::{self, Run};
 use catalog::Oid;
 use catalog::feeds::Subscription;
@@ -29,6 +28,7 @@ use core_domain::services::{Blocker, ToBlocker};
 use datum::Lsn;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;

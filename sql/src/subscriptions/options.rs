@@ -1,11 +1,11 @@
 //! The options of CREATE and ALTER SUBSCRIPTION.
 
-use crate::error::{SqlError, SqlResult};
 use crate::feeds::options::{check_streaming, is_origin_none, refuse_two_phase};
 use crate::feeds::slots::check_name;
 use catalog::change::boolean_option;
 use catalog::feeds::Subscription;
 use datum::Lsn;
+use sql_base::{SqlError, SqlResult};
 
 /// Those that have not been used yet.
 pub(crate) struct Options(pub Vec<(String, String)>);

@@ -1,11 +1,11 @@
 //! A subscription's connection to its publisher. What the publisher says is quoted before it goes into a local statement.
 
-use crate::error::{SqlError, SqlResult};
 use crate::server::Server;
 use catalog::feeds::Subscription;
 use catalog::{Catalog, Relation, Rights, TableDescriptor};
 use datum::Lsn;
 use pgstream::{Client, ConnInfo, Mode, TextRow, identifier, literal};
+use sql_base::{SqlError, SqlResult};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 

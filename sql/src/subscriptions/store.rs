@@ -5,13 +5,13 @@
 //! /system/feeds/tables/<oid>/<table oid>    catalog::feeds::SubscribedTable
 //! ```
 
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
 use crate::jobs::store;
 use catalog::Oid;
 use catalog::feeds::{SubscribedTable, Subscription};
 use core_domain::{Key, KvStore, KvTransaction, Span};
+use executor::context::ExecContext;
 use planner::DdlPlan;
+use sql_base::{SqlError, SqlResult};
 
 const SUBSCRIPTIONS: &str = "feeds/subscriptions/";
 

@@ -3,7 +3,6 @@
 use super::apply::Applier;
 use super::publisher::Publisher;
 use super::{Attempts, done_already, lock_own, store};
-use crate::error::{SqlError, SqlResult};
 use crate::jobs::Run;
 use crate::session::{Session, now_micros};
 use catalog::feeds::{SubscribedTable, Subscription, SubscriptionActivity};
@@ -11,6 +10,7 @@ use core_domain::services::Blocker;
 use datum::Lsn;
 use pgstream::pgoutput::Message;
 use pgstream::{Feedback, Frame, Mode};
+use sql_base::{SqlError, SqlResult};
 use std::convert::Infallible;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};

@@ -1,7 +1,7 @@
 //! docs/reference/settings.md is generated from the registry. `make bless` rewrites it.
 
-use sql::settings::registry::{Domain, SPECS, Spec};
-use sql::settings::system::display;
+use settings::registry::{Domain, SPECS, Spec};
+use settings::system::display;
 use std::fmt::Write;
 
 const HEAD: &str = "# Settings

@@ -58,8 +58,8 @@ fn fenced_libraries_stay_in_their_crates() {
     let fences = [
         ("pgwire", vec!["wire"]),
         ("sqlparser", vec!["planner"]),
-        ("arrow", vec!["sql"]),
-        ("datafusion-common", vec!["sql"]),
+        ("arrow", vec!["executor"]),
+        ("datafusion-common", vec!["executor"]),
         ("openraft", vec!["replication"]),
         ("rocksdb", vec!["storage"]),
     ];

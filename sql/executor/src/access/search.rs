@@ -1,15 +1,15 @@
 //! A cursor over the rows that a search of inverted indexes or of a vector index finds. If terms cannot narrow them, it rechecks every row.
 
 use super::{Cursor, PAGE_ROWS, Source};
-use crate::error::SqlResult;
-use crate::exec::context::ExecContext;
-use crate::exec::hits::Hits;
-use crate::exec::inverted::{self, Merge};
-use crate::exec::table_code::TableCode;
+use crate::context::ExecContext;
+use crate::hits::Hits;
+use crate::inverted::{self, Merge};
+use crate::table_code::TableCode;
 use core_domain::{Key, ReadAt};
 use datum::Datum;
 use expr::EvalContext;
 use planner::access::inverted::{InvertedScan, Postings};
+use sql_base::SqlResult;
 use std::sync::Arc;
 
 impl Cursor {

@@ -8,11 +8,11 @@
 //! As in PostgreSQL, the names are pieces of SQL, and become part of the query as they are.
 
 use super::{invalid_columns, query, row_from_texts, text_of};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::nested::Nested;
-use crate::exec::outcome::Row;
-use crate::exec::relational::{Kept, row_bytes};
+use crate::nested::Nested;
+use crate::outcome::Row;
+use crate::relational::{Kept, row_bytes};
 use datum::{ColumnType, Datum, SqlType};
+use sql_base::{SqlError, SqlResult};
 
 /// A row of the table that has not been visited yet.
 struct Node {

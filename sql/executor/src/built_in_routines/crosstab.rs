@@ -2,11 +2,11 @@
 //! <https://www.postgresql.org/docs/18/tablefunc.html>
 
 use super::{invalid_columns, query, row_from_texts, text_of};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::nested::Nested;
-use crate::exec::outcome::Row;
-use crate::exec::relational::{Kept, row_bytes};
+use crate::nested::Nested;
+use crate::outcome::Row;
+use crate::relational::{Kept, row_bytes};
 use datum::ColumnType;
+use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeMap;
 
 /// The source has a name, a category and a value. The values fill the columns from the left, whatever their categories.

@@ -7,9 +7,8 @@ mod connect_by;
 mod crosstab;
 mod input;
 
-use super::nested::{Executed, Nested};
-use super::outcome::Row;
-use crate::error::{SqlError, SqlResult};
+use crate::nested::{Executed, Nested};
+use crate::outcome::Row;
 use catalog::Oid;
 use catalog::routine::{
     Language, Parallel, RoutineDescriptor, RoutineKind, RoutineType, Volatility,
@@ -17,10 +16,11 @@ use catalog::routine::{
 use datum::{ColumnType, Datum, SqlType};
 use expr::BoundRoutine;
 use planner::Variables;
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// What the session enters a call with, in place of a definition from the catalog.
-pub(crate) fn descriptor(bound: &BoundRoutine, database: Oid) -> RoutineDescriptor {
+pub fn descriptor(bound: &BoundRoutine, database: Oid) -> RoutineDescriptor {
     RoutineDescriptor {
         oid: bound.oid,
         database,
@@ -47,7 +47,7 @@ pub(crate) fn descriptor(bound: &BoundRoutine, database: Oid) -> RoutineDescript
 }
 
 /// Returns one value for each row.
-pub(crate) async fn call(
+pub async fn call(
     bound: &BoundRoutine,
     args: &[Datum],
     host: &mut dyn Nested,

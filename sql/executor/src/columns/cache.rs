@@ -4,7 +4,7 @@
 //! displacing it.
 
 use super::segment::Segment;
-use crate::exec::table_code::TableCode;
+use crate::table_code::TableCode;
 use core_domain::{Key, Span, TableId, Timestamp};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -26,7 +26,7 @@ const ACTIVE_MAX: Duration = Duration::from_mins(1);
 const RUN_SEGMENTS_MAX: usize = 256;
 
 #[derive(Default)]
-pub(crate) struct ColumnCache {
+pub struct ColumnCache {
     state: Mutex<State>,
     /// A copy of the state's `bytes_max`, which every statement reads.
     capacity: AtomicUsize,

@@ -1,8 +1,8 @@
 //! One column of a segment: compressed, tested in that form, and decoded only for the rows that pass.
 
 use super::integers::Integers;
-use crate::exec::vector::bits::{narrowed, passing};
-use crate::exec::vector::{Exact, Payloads, decimals};
+use crate::vector::bits::{narrowed, passing};
+use crate::vector::{Exact, Payloads, decimals};
 use arrow::array::{
     Array, ArrayRef, AsArray, BooleanArray, PrimitiveArray, UInt8Array, UInt32Array,
 };
@@ -16,7 +16,7 @@ use core_domain::hash::HashMap;
 use datum::{Numeric, codec};
 use std::sync::Arc;
 
-pub(crate) struct Column {
+pub struct Column {
     data_type: DataType,
     len: usize,
     nulls: Option<NullBuffer>,

@@ -1,10 +1,10 @@
 //! A column of integers, each stored as its distance from the minimum, in the narrowest width that fits.
 
-use crate::exec::vector::Exact;
-use crate::exec::vector::bits::passing;
+use crate::vector::Exact;
+use crate::vector::bits::passing;
 use arrow::buffer::BooleanBuffer;
 
-pub(crate) struct Integers {
+pub struct Integers {
     pub min: i64,
     pub max: i64,
     /// Of numerics, whose mantissas it holds.

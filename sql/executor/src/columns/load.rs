@@ -1,14 +1,13 @@
 //! Reads from the row store what segments need: their changed rows, or all their rows.
 
 use super::segment::{Segment, SegmentBuilder, segment_rows};
-use crate::cpu;
-use crate::error::SqlResult;
-use crate::exec::context::ExecContext;
-use crate::exec::relational::batch_bytes_max;
-use crate::exec::rows::profile::ReadCounts;
-use crate::exec::table_code::TableCode;
+use crate::context::ExecContext;
+use crate::relational::batch_bytes_max;
+use crate::rows::profile::ReadCounts;
+use crate::table_code::TableCode;
 use core_domain::probes::CodeProbe;
 use core_domain::{KvCommitted, PackedRows, RangeVersion, ScanOptions, Span, Timestamp};
+use sql_base::{SqlResult, cpu};
 use std::sync::Arc;
 use std::time::Instant;
 

@@ -30,9 +30,9 @@ mod select;
 mod upkeep;
 
 pub use cache::COLUMN_BYTES_DEFAULT;
-pub(crate) use cache::ColumnCache;
-pub(crate) use column::Column;
-pub(crate) use integers::Integers;
-pub(crate) use scan::{ColumnScan, Step};
-pub(crate) use select::{Columns, Query};
-pub(crate) use upkeep::Upkeep;
+pub use cache::ColumnCache;
+pub use column::Column;
+pub use integers::Integers;
+pub use scan::{ColumnScan, Step};
+pub use select::{Columns, Query};
+pub use upkeep::Upkeep;

@@ -17,14 +17,14 @@ use super::fold::fold;
 use super::load::{Loader, Outdated};
 use super::segment::{Segment, segment_rows};
 use super::select::{Columns, Query};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::relational::batch_bytes_max;
-use crate::exec::rows::QueryContext;
-use crate::exec::rows::profile::ReadCounts;
+use crate::context::ExecContext;
+use crate::relational::batch_bytes_max;
+use crate::rows::QueryContext;
+use crate::rows::profile::ReadCounts;
 use core_domain::probes::CodeProbe;
 use core_domain::{ChangeList, Changes, Key, KvCommitted, RangeVersion, Span, TableId, Timestamp};
 use expr::work::STEP;
+use sql_base::{SqlError, SqlResult};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -38,14 +38,14 @@ const FOLDS_MAX: usize = 2;
 const SPARE_COLUMNS_MAX: usize = 24;
 const SPARE_BYTES_MAX: usize = 32;
 
-pub(crate) enum Step {
+pub enum Step {
     Columns(Columns),
     /// The caller must read this span as rows.
     Rows(Span),
     End,
 }
 
-pub(crate) struct ColumnScan {
+pub struct ColumnScan {
     pub query: Query,
     /// The ordinals that the query reads.
     needed: Vec<usize>,

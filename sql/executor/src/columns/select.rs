@@ -2,19 +2,19 @@
 
 use super::delta::{Change, Slots, spliced};
 use super::segment::{Segment, arrow_error};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::outcome::Row;
-use crate::exec::relational::read_rows;
-use crate::exec::runtime_filter::RuntimeFilter;
-use crate::exec::stored_filter::StoredFilter;
-use crate::exec::table_code::TableCode;
-use crate::exec::vector::Program;
+use crate::outcome::Row;
+use crate::relational::read_rows;
+use crate::runtime_filter::RuntimeFilter;
+use crate::stored_filter::StoredFilter;
+use crate::table_code::TableCode;
+use crate::vector::Program;
 use arrow::array::{Array, ArrayRef, BooleanArray, BooleanBufferBuilder, UInt32Array};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::filter;
 use catalog::rows::{RowView, Slot};
 use core_domain::Span;
 use expr::{EvalContext, Expr};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// A runtime filter that has dropped less than a quarter of a segment's rows is left out for so many segments.
@@ -23,7 +23,7 @@ const RESTING_SEGMENTS: usize = 7;
 const GAP_SHARE: usize = 128;
 
 /// What a scan wants of each row.
-pub(crate) struct Query {
+pub struct Query {
     pub code: Arc<TableCode>,
     /// The ordinals of the result's columns.
     pub output: Vec<usize>,
@@ -48,7 +48,7 @@ pub(super) struct Examined {
 }
 
 /// The result's columns for some rows.
-pub(crate) struct Columns {
+pub struct Columns {
     pub arrays: Vec<ArrayRef>,
     pub rows: usize,
 }

@@ -17,15 +17,15 @@ use super::cache::{ActiveTable, ColumnCache};
 use super::fold::fold;
 use super::load::{Loader, Outdated};
 use super::segment::Segment;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::rows::profile::ReadCounts;
-use crate::exec::table_code::TableCode;
+use crate::rows::profile::ReadCounts;
+use crate::table_code::TableCode;
 use admission::Priority;
 use core_domain::probes::CodeProbe;
 use core_domain::services::Tracker;
 use core_domain::{
     ChangeList, Changes, Key, KvStore, ReadAt, Span, StatementMode, TableId, Timestamp, TxnOptions,
 };
+use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -41,7 +41,7 @@ const SLICE: Duration = Duration::from_millis(2);
 /// A step that takes longer has mostly waited, as for an election. It is charged this much.
 const STEP_CHARGE_MAX: Duration = Duration::from_millis(250);
 
-pub(crate) struct Upkeep {
+pub struct Upkeep {
     cache: Arc<ColumnCache>,
     kv: Arc<dyn KvStore>,
     polls: BTreeMap<TableId, Poll>,

@@ -13,17 +13,16 @@
 
 mod fields;
 
-pub(crate) use copy_format::Encoder;
+pub use copy_format::Encoder;
 
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::dispatch::{Produced, run_rows};
-use crate::exec::oltp::{passes, project};
-use crate::exec::outcome::{CopyFormat, CopyIn, CopyOut, CopyOutStage, Outcome, Row};
-use crate::exec::relational::row_bytes;
-use crate::exec::table_code::TableCode;
-use crate::exec::write::lines::{self, KeyLines};
-use crate::exec::write::{Effects, Modifier, Rules, Writer, volatile};
+use crate::context::ExecContext;
+use crate::dispatch::{Produced, run_rows};
+use crate::oltp::{passes, project};
+use crate::outcome::{CopyFormat, CopyIn, CopyOut, CopyOutStage, Outcome, Row};
+use crate::relational::row_bytes;
+use crate::table_code::TableCode;
+use crate::write::lines::{self, KeyLines};
+use crate::write::{Effects, Modifier, Rules, Writer, volatile};
 use catalog::rows::Lineage;
 use catalog::trigger::TriggerEvent;
 use copy_format::{CopyOptions, Records, excerpt};
@@ -32,12 +31,13 @@ use expr::Expr;
 use fields::Skipped;
 use futures::FutureExt;
 use planner::{CopyDirection, CopyFrom, CopyPlan, CopyTarget};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// Bytes of rows that are written with one round of locks.
 const BATCH_BYTES: usize = 16 << 20;
 
-pub(crate) struct CopyInState {
+pub struct CopyInState {
     ctx: Arc<ExecContext>,
     /// Says what to do with each row.
     plan: Arc<CopyFrom>,
@@ -67,7 +67,7 @@ pub(crate) struct CopyInState {
     lineage: Lineage,
 }
 
-pub(crate) fn begin_in(
+pub fn begin_in(
     plan: &CopyPlan,
     ctx: Arc<ExecContext>,
     alone: bool,
@@ -308,7 +308,7 @@ fn rules(from: &CopyFrom) -> Rules<'_> {
     Rules { checks: &from.checks, generated: &from.generated }
 }
 
-pub(crate) async fn begin_out(plan: &CopyPlan, ctx: &Arc<ExecContext>) -> SqlResult<Outcome> {
+pub async fn begin_out(plan: &CopyPlan, ctx: &Arc<ExecContext>) -> SqlResult<Outcome> {
     client_only(&plan.target)?;
     let CopyDirection::To { query } = &plan.direction else {
         return Err(SqlError::internal("COPY FROM does not write"));

@@ -1,22 +1,20 @@
 //! A DDL plan in the words of `catalog::CatalogChange`.
 
 use super::{programs, role};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use catalog::change::DatabaseCopy;
-use catalog::change::TypeChange;
+use crate::context::ExecContext;
+use catalog::change::{DatabaseCopy, TypeChange};
 use catalog::keys::SequenceState;
 use catalog::partition::PartitionBound;
-use catalog::placement;
 use catalog::shadowing::{TRUSTED_OWNER, trust_mark};
 use catalog::temporary::TEMPORARY_SCHEMA;
 use catalog::virtual_tables::{VirtualTable, constraint_row};
-use catalog::{Catalog, CatalogChange, CommentKey, DropBehavior, PrimaryKeyPlacement};
+use catalog::{Catalog, CatalogChange, CommentKey, DropBehavior, PrimaryKeyPlacement, placement};
 use expr::Expr;
 use planner::{
     AlterDatabase, AlterRelation, AlterSchema, AlterSequence, AlterTable, CommentTarget, DdlPlan,
     NewConstraint, ObjectKind, SettingValue,
 };
+use sql_base::{SqlError, SqlResult};
 use std::collections::HashMap;
 
 /// What the executor must know besides the catalog's own update.
@@ -283,7 +281,7 @@ fn invalidate_constraints(
     for table in ctx.catalog.tables_of(ctx.database) {
         for constraint in &table.constraints {
             let row = constraint_row(pg_constraint, &ctx.catalog, table, constraint);
-            if crate::exec::oltp::passes(filter, &row, &eval)? {
+            if crate::oltp::passes(filter, &row, &eval)? {
                 change.invalidate_constraint(table.oid, constraint.oid)?;
                 count += 1;
             }
@@ -591,7 +589,7 @@ fn alter_settings(
         return alter_placement(role, database, &name.to_ascii_lowercase(), value, change);
     }
     let value = stored_value(name, value, ctx)?;
-    let name = crate::settings::Settings::canonical_name(name);
+    let name = settings::Settings::canonical_name(name);
     change.set_setting(database, role, &name, value);
     Ok(())
 }
@@ -603,13 +601,13 @@ pub(super) fn stored_value(
     ctx: &ExecContext,
 ) -> SqlResult<Option<String>> {
     let SettingValue::Values(values) = value else { return Ok(None) };
-    if crate::settings::is_causal_token(name) {
+    if settings::is_causal_token(name) {
         return Err(SqlError::new("55P02", "parameter \"causal_token\" cannot be stored"));
     }
-    let text = crate::settings::join_values(name, values);
+    let text = settings::join_values(name, values);
     let (_, value) = ctx.host.settings().lock().check(name, &text)?;
-    let setting = crate::settings::registry::position(name);
-    if let Some(warning) = setting.and_then(|at| crate::settings::ignored(at, &value)) {
+    let setting = settings::registry::position(name);
+    if let Some(warning) = setting.and_then(|at| settings::ignored(at, &value)) {
         ctx.host.warn_once(&warning);
     }
     Ok(Some(value))

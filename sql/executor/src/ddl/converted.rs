@@ -2,17 +2,17 @@
 
 use super::data::insert;
 use super::{code_of, index_build};
-use crate::error::SqlResult;
-use crate::exec::access::Cursor;
-use crate::exec::context::ExecContext;
-use crate::exec::table_code::TableCode;
+use crate::access::Cursor;
+use crate::context::ExecContext;
+use crate::table_code::TableCode;
 use catalog::TableDescriptor;
 use catalog::change::restore::{Conversion, Identifiers};
 use core_domain::{Key, ReadAt};
+use sql_base::SqlResult;
 use std::sync::Arc;
 
 /// Its generated columns and its indexes are computed anew, as its owner.
-pub(crate) async fn convert_rows(
+pub async fn convert_rows(
     conversion: &Conversion,
     identifiers: &mut Identifiers,
     read_at: ReadAt,

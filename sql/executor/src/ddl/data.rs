@@ -3,15 +3,15 @@
 //! All of it reads the newest rows, the transaction's own included: nobody writes to the table, but for VALIDATE.
 
 use super::code_of;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::access::Cursor;
-use crate::exec::context::ExecContext;
-use crate::exec::table_code::TableCode;
-use crate::exec::write::{check_old_rows, check_partition_rows, violation};
+use crate::access::Cursor;
+use crate::context::ExecContext;
+use crate::table_code::TableCode;
+use crate::write::{check_old_rows, check_partition_rows, violation};
 use catalog::ConstraintKind;
 use catalog::change::Validation;
 use core_domain::{PackedRows, ReadAt};
 use datum::Datum;
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// Writes what must be new. A duplicate may be found late, at the latest by a call without rows.
@@ -33,7 +33,7 @@ pub(super) fn contains_nulls(code: &TableCode, ordinal: usize) -> SqlError {
 }
 
 /// Checks what a new constraint says about rows that are there.
-pub(crate) async fn validate(validation: &Validation, ctx: &Arc<ExecContext>) -> SqlResult<()> {
+pub async fn validate(validation: &Validation, ctx: &Arc<ExecContext>) -> SqlResult<()> {
     match *validation {
         Validation::NotNull { table, column } => {
             let code = code_of(table, ctx)?;

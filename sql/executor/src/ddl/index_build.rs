@@ -3,18 +3,18 @@
 use super::code_of;
 use super::loader::Loader;
 use super::sorter::{Run, Sorter};
-use crate::cpu::supervised;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::access::Cursor;
-use crate::exec::context::ExecContext;
-use crate::exec::nearest;
-use crate::exec::rows::{cut_span, readers_max};
-use crate::exec::table_code::TableCode;
-use crate::exec::write::exclusion;
+use crate::access::Cursor;
+use crate::context::ExecContext;
+use crate::nearest;
+use crate::rows::{cut_span, readers_max};
+use crate::table_code::TableCode;
+use crate::write::exclusion;
 use catalog::IndexId;
 use core_domain::{ReadAt, Span};
 use datum::Datum;
 use parking_lot::Mutex;
+use sql_base::cpu::supervised;
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use tokio::task::JoinSet;
 

@@ -5,10 +5,10 @@
 
 use super::data::insert;
 use super::sorter::{Merge, Run};
-use crate::error::SqlResult;
-use crate::exec::context::ExecContext;
-use crate::exec::table_code::TableCode;
+use crate::context::ExecContext;
+use crate::table_code::TableCode;
 use core_domain::PackedRows;
+use sql_base::SqlResult;
 
 /// The first chunk is large enough to be written without a lock for each key.
 const FIRST_CHUNK_BYTES: usize = 1 << 20;

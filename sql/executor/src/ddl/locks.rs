@@ -11,7 +11,7 @@ type TableLock = (u32, TableLockMode);
 
 /// The weak locks on tables that a statement consults besides those of its query: the sources of LIKE, of a view and of
 /// a database, and the tables that a foreign key is validated against.
-pub(crate) fn sources_of(plan: &DdlPlan, planned: &Planned, catalog: &Catalog) -> Vec<TableLock> {
+pub fn sources_of(plan: &DdlPlan, planned: &Planned, catalog: &Catalog) -> Vec<TableLock> {
     match plan {
         DdlPlan::CreateTable { .. } | DdlPlan::CreateView { .. } => {
             let tables = planned.uses.iter().filter_map(|used| catalog.table(used.relation));
@@ -39,7 +39,7 @@ pub(crate) fn sources_of(plan: &DdlPlan, planned: &Planned, catalog: &Catalog) -
 
 /// The strong locks that `update` needs on tables and views of `before`, besides the `named` ones. They follow from the descriptors
 /// that differ, so they cover CASCADE, partitions and the users of a type alike.
-pub(crate) fn tables_reached(
+pub fn tables_reached(
     named: &[TableLock],
     before: &Catalog,
     update: &CatalogUpdate,
@@ -126,7 +126,7 @@ fn referenced_tables(
 }
 
 /// How existing tables must be held while the plan is carried out.
-pub(crate) fn tables_of(plan: &DdlPlan, catalog: &Catalog) -> Vec<(u32, TableLockMode)> {
+pub fn tables_of(plan: &DdlPlan, catalog: &Catalog) -> Vec<(u32, TableLockMode)> {
     // A child that already has a new column or check stays as it is, but must not drop it meanwhile.
     let with_descendants = match plan {
         DdlPlan::AlterTable { table, actions, only: false } => {

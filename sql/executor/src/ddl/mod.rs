@@ -27,21 +27,20 @@ mod locks;
 mod pages;
 mod programs;
 mod rewrite;
-pub(crate) mod role;
+pub mod role;
 mod sorter;
 mod template;
 
-pub(crate) use converted::convert_rows;
-pub(crate) use data::validate;
-pub(crate) use locks::{sources_of, tables_of, tables_reached};
+pub use converted::convert_rows;
+pub use data::validate;
+pub use locks::{sources_of, tables_of, tables_reached};
 
-use crate::error::{Severity, SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::dispatch::{Produced, run_rows};
-use crate::exec::outcome::RowStream;
-use crate::exec::sequence::resets::{LockedSequence, Reset};
-use crate::exec::table_code::{IndexCode, TableCode};
-use crate::exec::write::{CHUNK_ROWS, Effects, Rules, Writer};
+use crate::context::ExecContext;
+use crate::dispatch::{Produced, run_rows};
+use crate::outcome::RowStream;
+use crate::sequence::resets::{LockedSequence, Reset};
+use crate::table_code::{IndexCode, TableCode};
+use crate::write::{CHUNK_ROWS, Effects, Rules, Writer};
 use catalog::change::Validation;
 use catalog::keys::{SequenceState, sequence_key};
 use catalog::persistence::ObjectKey;
@@ -51,11 +50,12 @@ use catalog::{Catalog, CatalogChange, CatalogUpdate, IndexState, TableDescriptor
 use core_domain::{AuditKind, Feature, Timestamp};
 use expr::Volatility;
 use planner::{DdlPlan, Planned, TableLockMode};
+use sql_base::{Severity, SqlError, SqlResult};
 use std::sync::Arc;
 
 /// What remains to be done once the transaction has committed.
 #[derive(Clone, Default)]
-pub(crate) struct AtCommit {
+pub struct AtCommit {
     /// Table groups that want a range of their own.
     pub new_groups: Vec<u32>,
     /// Sequences whose cached blocks are void.
@@ -72,7 +72,7 @@ impl AtCommit {
 }
 
 /// A schema change that is worked out, and not yet written.
-pub(crate) struct SchemaChange {
+pub struct SchemaChange {
     update: CatalogUpdate,
     more: change::More,
     job_index: Option<u32>,
@@ -247,7 +247,7 @@ fn in_progress(message: String, index: &str) -> SqlError {
 ///
 /// # Errors
 /// 0A000 if one no longer binds. The others are renewed all the same.
-pub(crate) fn respell(
+pub fn respell(
     change: &mut CatalogChange,
     before: &Catalog,
     database: u32,
@@ -288,7 +288,7 @@ fn check_immutable(old: &TableCode, new: &TableCode) -> SqlResult<()> {
 }
 
 /// A change must not leave behind expressions, kept as text, that nobody can read any more: the table could not be used.
-pub(crate) fn check_texts(table: &Arc<TableDescriptor>, catalog: &Catalog) -> SqlResult<()> {
+pub fn check_texts(table: &Arc<TableDescriptor>, catalog: &Catalog) -> SqlResult<()> {
     let code = TableCode::new(table, catalog)?;
     // The transactions that maintain such an index have no session.
     if let Some(own) = code.inverted.iter().find(|own| own.vector.is_some() && own.calls_routine())
@@ -386,7 +386,7 @@ async fn write_sequence(
 }
 
 /// CREATE TABLE AS: the query's rows into the new table.
-pub(crate) async fn fill_table(
+pub async fn fill_table(
     table: u32,
     query: &Planned,
     catalog: &Arc<catalog::Catalog>,

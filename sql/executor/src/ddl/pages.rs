@@ -1,13 +1,13 @@
 //! All rows of a table in key order, read by another task while the caller works on the page before.
 
-use crate::cpu::supervised;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::access::Cursor;
-use crate::exec::context::ExecContext;
-use crate::exec::hits::Hits;
-use crate::exec::rows::readers_max;
-use crate::exec::table_code::TableCode;
+use crate::access::Cursor;
+use crate::context::ExecContext;
+use crate::hits::Hits;
+use crate::rows::readers_max;
+use crate::table_code::TableCode;
 use core_domain::ReadAt;
+use sql_base::cpu::supervised;
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;

@@ -1,12 +1,12 @@
 //! Changes of routines, triggers and policies in the words of `catalog::CatalogChange`.
 
 use super::change::{behavior, stored_value};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::settings::Settings;
+use crate::context::ExecContext;
 use catalog::routine::RoutineDescriptor;
 use catalog::{CatalogChange, Oid};
 use planner::{AlterRoutine, PolicyChange, RoutineChange, RoutineOption, TriggerChange};
+use settings::Settings;
+use sql_base::{SqlError, SqlResult};
 
 /// Returns the routine that was created or replaced, unless it is an operator or a cast.
 pub(super) fn change_routine(

@@ -2,8 +2,7 @@
 
 mod saslprep;
 
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
+use crate::context::ExecContext;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use catalog::bootstrap::BOOTSTRAP_ROLE;
@@ -13,6 +12,7 @@ use hmac::{Hmac, KeyInit, Mac};
 use planner::{DdlPlan, RoleOptions};
 use saslprep::{prepared, prepared_formerly};
 use sha2::{Digest, Sha256};
+use sql_base::{SqlError, SqlResult};
 
 /// PostgreSQL's default number of rounds.
 const SCRAM_ITERATIONS: u32 = 4096;
@@ -158,7 +158,7 @@ fn is_empty(password: &str) -> bool {
 }
 
 /// What is stored for a password: RFC 5803's form, as PostgreSQL spells it.
-pub(crate) fn verifier(password: &str) -> SqlResult<String> {
+pub fn verifier(password: &str) -> SqlResult<String> {
     if verifier_parameters(password).is_some() {
         return Ok(password.to_owned());
     }
@@ -178,7 +178,7 @@ fn verifier_parameters(text: &str) -> Option<(u32, Vec<u8>)> {
 }
 
 /// Whether `verifier` was made from `password`. It takes as long as making one, or two for a few rare characters.
-pub(crate) fn is_password_of(password: &str, verifier: &str) -> bool {
+pub fn is_password_of(password: &str, verifier: &str) -> bool {
     let Some((iterations, salt)) = verifier_parameters(verifier) else { return false };
     let fits = |prepared: &str| {
         let made = verifier_with(prepared, &salt, iterations.min(ITERATIONS_MAX));
@@ -208,7 +208,7 @@ fn verifier_with(password: &str, salt: &[u8], iterations: u32) -> String {
     )
 }
 
-pub(crate) fn mac(key: &[u8], message: &[u8]) -> [u8; 32] {
+pub fn mac(key: &[u8], message: &[u8]) -> [u8; 32] {
     let mut mac = Hmac::<Sha256>::new_from_slice(key).expect("HMAC takes keys of any length");
     mac.update(message);
     mac.finalize().into_bytes().into()

@@ -10,12 +10,12 @@
 //! It never fails for lack of room. If it cannot spill, or has as many runs as one merge can hold, it reports that it is full. The
 //! caller then merges what there is, and begins again with a new sorter.
 
-use crate::cpu::release_worker;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::relational::{Kept, memory};
-use crate::exec::spill::{SeekableSpill, may_spill_by_choice};
+use crate::relational::{Kept, memory};
+use crate::spill::{SeekableSpill, may_spill_by_choice};
 use core_domain::PackedRows;
 use core_domain::key::TABLE_KEY_HEADER;
+use sql_base::cpu::release_worker;
+use sql_base::{SqlError, SqlResult};
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 use std::collections::binary_heap::PeekMut;

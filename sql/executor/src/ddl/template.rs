@@ -5,14 +5,14 @@
 use super::code_of;
 use super::converted::convert_rows;
 use super::data::insert;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::table_code::TableCode;
+use crate::context::ExecContext;
+use crate::table_code::TableCode;
 use catalog::change::DatabaseCopy;
 use catalog::change::restore::Conversion;
 use catalog::keys::{SequenceState, sequence_key};
 use catalog::table::ROWS_INDEX;
 use core_domain::{Key, PackedRows, ReadAt, ScanOptions, Span, TableId, Timestamp};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// The catalog of `ctx` has the new database. The template's tables had the same definitions at `at`.

@@ -3,11 +3,11 @@
 use super::entry::{Entry, Relationship};
 use super::operators::{Described, Describer};
 use super::statement::Part;
-use crate::error::SqlResult;
-use crate::exec::context::ExecContext;
-use crate::exec::relational::distributed;
-use crate::exec::rows::QueryContext;
+use crate::context::ExecContext;
+use crate::relational::distributed;
+use crate::rows::QueryContext;
 use planner::physical::{Exchange, Node, Op, Routing};
+use sql_base::SqlResult;
 use std::collections::HashMap;
 use std::sync::Arc;
 

@@ -3,11 +3,11 @@
 use super::entry::{Columns, Entry, Relationship, Run};
 use super::operators::{Described, Describer, reference, shared};
 use super::scans::key_ordinals;
-use crate::error::SqlResult;
 use catalog::table::ROWS_INDEX;
 use expr::Expr;
 use planner::physical::{Apply, Join, JoinMethod, JoinType, Op, Read};
 use planner::{Access, ApplyKind, KeyPart};
+use sql_base::SqlResult;
 use std::sync::Arc;
 
 impl Describer<'_> {

@@ -26,18 +26,17 @@ mod scans;
 mod searches;
 mod statement;
 
-use crate::error::SqlResult;
-use crate::exec::context::ExecContext;
-use crate::exec::dispatch::{Produced, run_rows, with_values};
-use crate::exec::rows::profile::{Actual, Profile};
-use crate::exec::write::provisional::takes_hints;
-use core_domain::RoundTrips;
-use core_domain::{ConsistencyLevel, Guarantee, Key, NodeId, Span};
+use crate::context::ExecContext;
+use crate::dispatch::{Produced, run_rows, with_values};
+use crate::rows::profile::{Actual, Profile};
+use crate::write::provisional::takes_hints;
+use core_domain::{ConsistencyLevel, Guarantee, Key, NodeId, RoundTrips, Span};
 use operators::Describer;
 use output::Report;
 use planner::{
     DdlPlan, ExplainFormat, ExplainOptions, ExplainPlan, Plan, Planned, RelationUse, Tag,
 };
+use sql_base::SqlResult;
 use statement::Part;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -45,7 +44,7 @@ use std::time::{Duration, Instant};
 /// Returns the lines of the TEXT format, or the one document of another format.
 ///
 /// `uses`: the relations that the explained statement names.
-pub(crate) async fn execute(
+pub async fn execute(
     plan: &ExplainPlan,
     uses: &[RelationUse],
     ctx: &Arc<ExecContext>,

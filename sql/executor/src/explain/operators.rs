@@ -5,13 +5,13 @@
 
 use super::calls;
 use super::entry::{Columns, Entry, Relationship, Run, with_stack};
-use crate::error::SqlResult;
-use crate::exec::context::ExecContext;
-use crate::exec::rows::profile::Profile;
+use crate::context::ExecContext;
+use crate::rows::profile::Profile;
 use expr::Expr;
 use expr::print::Printer;
 use planner::physical::{Aggregate, Node, Op, Recursion, Sort, Step, WithQuery};
 use planner::{CteId, Field, ProjectItem};
+use sql_base::SqlResult;
 use std::collections::HashMap;
 use std::sync::Arc;
 

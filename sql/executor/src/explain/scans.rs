@@ -4,7 +4,6 @@ use super::calls;
 use super::entry::{Columns, Entry, Relationship, Run};
 use super::operators::{Described, Describer, shared};
 use super::searches::{SearchDescriber, bitmap_index_scan};
-use crate::error::SqlResult;
 use catalog::table::ROWS_INDEX;
 use catalog::{IndexId, TableDescriptor};
 use datum::keywords::quote_identifier;
@@ -15,6 +14,7 @@ use planner::{
     Access, CteId, Field, KeyBound, KeyPart, KeyRange, PatternKind, Sample, TableFunctionCall,
     TableFunctionSource,
 };
+use sql_base::SqlResult;
 use std::sync::Arc;
 
 /// The name shown for the hidden key of a table without a primary key.

@@ -4,10 +4,9 @@
 use super::entry::{Columns, Entry, Relationship};
 use super::operators::{Described, Describer, reference, shared, width};
 use super::scans::{index_name, table_columns};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::rows;
-use crate::exec::write::targets::access_of;
+use crate::context::ExecContext;
+use crate::rows;
+use crate::write::targets::access_of;
 use datum::keywords::quote_identifier;
 use expr::Expr;
 use planner::physical::{Estimate, Node, Op};
@@ -15,6 +14,7 @@ use planner::{
     Access, ConflictAction, CteId, InsertSource, OltpPlan, OnConflict, Plan, TargetSource,
     WithPart, WriteOp, WritePlan,
 };
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// A `Plan` with the physical plans that it would run now.

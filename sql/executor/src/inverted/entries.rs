@@ -3,21 +3,21 @@
 //! The index of an exclusion constraint has one more entry for each row that can conflict, under key number 255. Its
 //! term is the fingerprint of the `=` keys, the row's *group*, followed by the interval of the first `&&` key.
 
-use crate::error::SqlResult;
-use crate::exec::table_code::{IndexCode, TableCode};
+use crate::table_code::{IndexCode, TableCode};
 use catalog::ExclusionOperator;
 use catalog::keys::IndexEntry;
 use core_domain::{Key, Span, TxnId, Value};
 use datum::{Datum, RangeSet, memcmp};
 use expr::EvalContext;
 use planner::access::inverted::{Interval, TermKeys, fingerprint, terms_of};
+use sql_base::SqlResult;
 
 /// Key numbers that no index has: for the entries of exclusion constraints, and for their locks, which hold no values.
 const EXCLUSION_ENTRIES: u8 = 255;
 const EXCLUSION_LOCKS: u8 = 254;
 
 /// What an exclusion constraint compares of one row.
-pub(crate) struct ExclusionKey {
+pub struct ExclusionKey {
     /// One for each key of the index.
     pub values: Vec<Datum>,
     /// The `=` keys, encoded.
@@ -71,7 +71,7 @@ impl IndexCode {
             let message = format!(
                 "empty WITHOUT OVERLAPS value found in column \"{column}\" in relation \"{table}\""
             );
-            return Err(crate::error::SqlError::new("23514", message));
+            return Err(sql_base::SqlError::new("23514", message));
         }
         let mut entries = Vec::new();
         for (at, (value, class)) in values.iter().zip(self.index.kind.term_classes()).enumerate() {

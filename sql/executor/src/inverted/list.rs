@@ -4,13 +4,13 @@
 //! most of a page, the next request *probes*: it asks only for the rows that a rarer list has. An ordinary page follows each
 //! probe, since the terms may be spread differently further on.
 
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::relational::Kept;
-use crate::exec::rows::profile::ReadCounts;
+use crate::context::ExecContext;
+use crate::relational::Kept;
+use crate::rows::profile::ReadCounts;
 use core_domain::{Key, PackedRows, ReadAt, ScanOptions, Span};
 use planner::access::inverted::row_suffix;
 use planner::access::spans;
+use sql_base::{SqlError, SqlResult};
 
 const FIRST_PAGE_ENTRIES: usize = 32;
 const PAGE_ENTRIES_MAX: usize = 8192;
@@ -194,7 +194,7 @@ impl List {
 ///
 /// # Errors
 /// 53200 if they do not fit into `kept`.
-pub(crate) async fn rows_in(
+pub async fn rows_in(
     mut spans: Vec<Span>,
     read_at: ReadAt,
     kept: &Kept,

@@ -9,16 +9,16 @@
 //! ```
 
 use super::list::List;
-use crate::error::SqlResult;
-use crate::exec::context::ExecContext;
-use crate::exec::relational::Kept;
-use crate::exec::rows::profile::ReadCounts;
-use crate::exec::table_code::TableCode;
+use crate::context::ExecContext;
+use crate::relational::Kept;
+use crate::rows::profile::ReadCounts;
+use crate::table_code::TableCode;
 use core_domain::{Key, PackedRows, ReadAt};
 use expr::work::STEP;
 use planner::access::inverted::Postings;
+use sql_base::SqlResult;
 
-pub(crate) struct Merge {
+pub struct Merge {
     lists: Vec<List>,
     root: Set,
     /// The lists that have every row of the result.

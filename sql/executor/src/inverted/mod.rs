@@ -10,26 +10,26 @@ mod entries;
 mod list;
 mod merge;
 
-pub(crate) use entries::ExclusionKey;
-pub(crate) use list::rows_in;
-pub(crate) use merge::Merge;
+pub use entries::ExclusionKey;
+pub use list::rows_in;
+pub use merge::Merge;
 
-use super::hits::Hits;
-use super::table_code::TableCode;
-use crate::error::SqlResult;
+use crate::hits::Hits;
+use crate::table_code::TableCode;
 use datum::Datum;
 use expr::{EvalContext, Expr};
 use planner::access::inverted::{Postings, Search, TermQuery};
+use sql_base::SqlResult;
 
 /// The condition of a search, for the rows that its terms do not decide.
-pub(crate) struct Recheck {
+pub struct Recheck {
     /// Over the table's row.
     pub condition: Expr,
     pub is_needed: bool,
 }
 
 /// Evaluates the values of `search` for each left row of a lookup join. The result finds the partners of any of them.
-pub(crate) fn evaluate<'r>(
+pub fn evaluate<'r>(
     search: &Search,
     code: &TableCode,
     rows: impl Iterator<Item = &'r [Datum]>,

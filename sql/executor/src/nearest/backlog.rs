@@ -3,11 +3,11 @@
 //! A write is noted before its commit, so an empty queue is polled again, with growing pauses. Only speed depends on any of this: if
 //! no node drains a queue, the next search or write notes it.
 
-use crate::error::SqlResult;
-use crate::exec::context::ExecContext;
+use crate::context::ExecContext;
 use catalog::Oid;
 use core_domain::services::{Service, Subject, Tracker};
 use parking_lot::Mutex;
+use sql_base::SqlResult;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
@@ -21,7 +21,7 @@ const IDLE_TIME_MAX: Duration = Duration::from_mins(10);
 const DELAY_PER_ROW: Duration = Duration::from_millis(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum QueueState {
+pub enum QueueState {
     Empty,
     Short,
     /// One transaction does not drain it.
@@ -33,7 +33,7 @@ pub(crate) enum QueueState {
 }
 
 #[derive(Default)]
-pub(crate) struct Backlog {
+pub struct Backlog {
     indexes: Mutex<BTreeMap<Oid, Poll>>,
     noted: Notify,
 }

@@ -7,7 +7,7 @@ use core_domain::Key;
 use datum::Datum;
 use vector_tree::{Measure, Position, Space, records};
 
-pub(crate) struct VectorCode {
+pub struct VectorCode {
     pub queue: Queue,
     pub(super) space: Space,
     metric: Metric,

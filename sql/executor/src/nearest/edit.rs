@@ -2,15 +2,15 @@
 
 use super::queue::member_of;
 use super::{QueueState, Snapshot};
-use crate::error::SqlResult;
-use crate::exec::access::Cursor;
-use crate::exec::context::ExecContext;
-use crate::exec::relational::memory;
-use crate::exec::table_code::TableCode;
+use crate::access::Cursor;
+use crate::context::ExecContext;
+use crate::relational::memory;
+use crate::table_code::TableCode;
 use catalog::IndexId;
 use core_domain::limits::Limit;
 use core_domain::probes::CodeProbe;
 use core_domain::{Key, ReadAt};
+use sql_base::SqlResult;
 use std::sync::Arc;
 use vector_tree::{Editor, MEMBERS_MAX};
 
@@ -25,11 +25,7 @@ const BUILD_MEMORY_SHARE: usize = 8;
 ///
 /// # Errors
 /// Those of the index's expressions; 54000 for a long primary key.
-pub(crate) async fn build(
-    code: &Arc<TableCode>,
-    index: IndexId,
-    ctx: &ExecContext,
-) -> SqlResult<()> {
+pub async fn build(code: &Arc<TableCode>, index: IndexId, ctx: &ExecContext) -> SqlResult<()> {
     let snapshot = Snapshot::of_statement(
         code,
         index,

@@ -19,8 +19,8 @@ mod queue;
 mod scan;
 mod snapshot;
 
-pub(crate) use backlog::{Backlog, QueueState};
-pub(crate) use code::VectorCode;
-pub(crate) use edit::build;
-pub(crate) use scan::{Scan, is_searchable};
-pub(crate) use snapshot::Snapshot;
+pub use backlog::{Backlog, QueueState};
+pub use code::VectorCode;
+pub use edit::build;
+pub use scan::{Scan, is_searchable};
+pub use snapshot::Snapshot;

@@ -9,13 +9,13 @@
 //! Removed entries leave tombstones at the start of the queue, until garbage collection. So a node remembers where the first entry
 //! was at some timestamp, and asks the ranges only what has been written since.
 
-use crate::error::{SqlError, SqlResult};
 use catalog::keys::RowKeys;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{
     Changes, Key, KvTransaction, RangeVersion, ReadAt, ScanOptions, Span, Timestamp, TxnId,
 };
 use parking_lot::Mutex;
+use sql_base::{SqlError, SqlResult};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ const MARK_INTERVAL_MS: u64 = 100;
 /// A leaf holds the keys of all its rows in one value.
 const MEMBER_BYTES_MAX: usize = 4096;
 
-pub(crate) struct Queue {
+pub struct Queue {
     span: Span,
     /// The oldest first.
     marks: Mutex<VecDeque<Arc<Mark>>>,

@@ -14,13 +14,11 @@
 mod ranking;
 
 use super::Snapshot;
-use crate::error::SqlResult;
-use crate::exec::context::ExecContext;
-use crate::exec::hits::Hits;
-use crate::exec::relational::{Kept, memory};
-use crate::exec::rows::profile::ReadCounts;
-use crate::exec::table_code::TableCode;
-use crate::settings::Effective;
+use crate::context::ExecContext;
+use crate::hits::Hits;
+use crate::relational::{Kept, memory};
+use crate::rows::profile::ReadCounts;
+use crate::table_code::TableCode;
 use catalog::{IndexDescriptor, IndexId};
 use core_domain::hash::HashMap;
 use core_domain::key::TABLE_KEY_HEADER;
@@ -29,6 +27,8 @@ use datum::Datum;
 use expr::{EvalContext, Expr};
 use planner::access::nearest::NearestScan;
 use ranking::{Rank, Ranking};
+use settings::Effective;
+use sql_base::SqlResult;
 use std::sync::atomic::Ordering::Relaxed;
 use vector_tree::{Damaged, Position, Search, records};
 
@@ -58,7 +58,7 @@ const ROW_BYTES: usize = 200;
 const BYTES_MAX: usize = 64 << 20;
 const MEMORY_SHARE: usize = 8;
 
-pub(crate) struct Scan {
+pub struct Scan {
     pub index: IndexId,
     target: Target,
     /// `None` before the first page.
@@ -92,7 +92,7 @@ struct Target {
 }
 
 /// Whether the statement may search vector indexes. They lack the rows that its transaction has displaced.
-pub(crate) fn is_searchable(ctx: &ExecContext) -> bool {
+pub fn is_searchable(ctx: &ExecContext) -> bool {
     ctx.displaced_in(&Span::all(), ReadAt::Snapshot).is_none()
         && (!is_serializable(ctx) || ctx.txn.committed().is_some())
 }

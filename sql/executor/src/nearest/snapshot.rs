@@ -2,26 +2,25 @@
 
 use super::VectorCode;
 use super::queue::QueueReader;
-use crate::cpu;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::host::Shared;
-use crate::exec::rows::profile::ReadCounts;
-use crate::exec::table_code::{IndexCode, TableCode};
+use crate::context::ExecContext;
+use crate::host::Shared;
+use crate::rows::profile::ReadCounts;
+use crate::table_code::{IndexCode, TableCode};
 use async_trait::async_trait;
 use catalog::IndexId;
 use core_domain::{Key, KvTransaction, ReadAt, Timestamp, Value};
 use datum::{Datum, PgVersion, TypeContext};
 use expr::{EvalContext, NoSession};
 use parking_lot::Mutex;
+use sql_base::{SqlError, SqlResult, cpu};
 use std::time::Instant;
-use vector_tree::{Damaged, Position, Store, Tree};
+use vector_tree::{Position, Store, Tree};
 
 /// Rows are fetched in groups of about so many bytes. The store cannot end such a request by size, so the first group is small.
 const FETCHED_BYTES: usize = 4 << 20;
 const FIRST_FETCHED_ROWS: usize = 64;
 
-pub(crate) struct Snapshot<'a> {
+pub struct Snapshot<'a> {
     pub(super) shared: &'a Shared,
     pub(super) txn: &'a dyn KvTransaction,
     /// How the rows are read, and how the index is.
@@ -187,12 +186,5 @@ impl Store for Snapshot<'_> {
             None => cpu::checkpoint(Instant::now(), || false),
         }
         Ok(())
-    }
-}
-
-impl From<Damaged> for SqlError {
-    fn from(_: Damaged) -> Self {
-        Self::new("XX002", "a vector index is damaged")
-            .with_hint("Drop the index, and create it again.")
     }
 }

@@ -11,23 +11,22 @@
 
 mod to_fetch;
 
-pub(crate) use to_fetch::ToFetch;
+pub use to_fetch::ToFetch;
 
-use crate::error::{SqlError, SqlResult};
-use crate::exec::access::{Cursor, Found};
-use crate::exec::calls;
-use crate::exec::context::ExecContext;
-use crate::exec::outcome::{Row, RowSource, RowStream};
-use crate::exec::relational::{Computed, Kept, batch_bytes_max, row_bytes};
-use crate::exec::row_locks;
-use crate::exec::rows::compare_keys;
-use crate::exec::stored_row::{Picked, StoredRow};
-use crate::exec::table_code::TableCode;
+use crate::access::{Cursor, Found};
+use crate::context::ExecContext;
+use crate::outcome::{Row, RowSource, RowStream};
+use crate::relational::{Computed, Kept, batch_bytes_max, row_bytes};
+use crate::rows::compare_keys;
+use crate::stored_row::{Picked, StoredRow};
+use crate::table_code::TableCode;
+use crate::{calls, row_locks};
 use async_trait::async_trait;
 use core_domain::{LockMode, LockedValue};
 use datum::Datum;
 use expr::{EvalContext, Expr};
 use planner::{Access, OltpPlan, SortKey};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// Bytes that one row's computed values may take; they are in memory at once.
@@ -36,7 +35,7 @@ const ROW_BYTES_MAX: usize = 1 << 30;
 const FIRST_PAGE_ROWS_MAX: usize = 1000;
 
 /// Runs the plan. Short results come ready; long ones as a stream.
-pub(crate) async fn execute(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> SqlResult<RowStream> {
+pub async fn execute(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> SqlResult<RowStream> {
     let eval = ctx.eval();
     let mut window = Window::of(plan, &eval)?;
     let Some(table) = &plan.table else {
@@ -322,7 +321,7 @@ async fn project_all<T>(
     Ok(out)
 }
 
-pub(crate) fn project(exprs: &[Expr], row: &[Datum], eval: &EvalContext<'_>) -> SqlResult<Row> {
+pub fn project(exprs: &[Expr], row: &[Datum], eval: &EvalContext<'_>) -> SqlResult<Row> {
     let mut out = Vec::with_capacity(exprs.len());
     let mut bytes = 0;
     for expr in exprs {
@@ -342,11 +341,7 @@ pub(crate) fn project(exprs: &[Expr], row: &[Datum], eval: &EvalContext<'_>) -> 
 }
 
 /// NULL does not pass.
-pub(crate) fn passes(
-    filter: Option<&Expr>,
-    row: &[Datum],
-    eval: &EvalContext<'_>,
-) -> SqlResult<bool> {
+pub fn passes(filter: Option<&Expr>, row: &[Datum], eval: &EvalContext<'_>) -> SqlResult<bool> {
     match filter {
         None => Ok(true),
         Some(filter) => Ok(matches!(filter.eval(row, eval)?, Datum::Bool(true))),

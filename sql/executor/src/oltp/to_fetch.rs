@@ -9,25 +9,25 @@
 //!
 //! No more are found than a LIMIT takes. If some of them drop out, the scan goes on at its snapshot.
 //!
-//! A [suspended](crate::exec::suspended) query, which locks nothing, is read in the same way.
+//! A [suspended](crate::suspended) query, which locks nothing, is read in the same way.
 
 use super::{Window, holds, lock, passes};
-use crate::error::SqlResult;
-use crate::exec::access::{Cursor, Found};
-use crate::exec::calls;
-use crate::exec::context::ExecContext;
-use crate::exec::limits::Limits;
-use crate::exec::outcome::Row;
-use crate::exec::relational::{Kept, row_bytes};
-use crate::exec::suspended::has_room;
-use crate::exec::table_code::TableCode;
+use crate::access::{Cursor, Found};
+use crate::calls;
+use crate::context::ExecContext;
+use crate::limits::Limits;
+use crate::outcome::Row;
+use crate::relational::{Kept, row_bytes};
+use crate::suspended::has_room;
+use crate::table_code::TableCode;
 use catalog::Oid;
 use core_domain::Key;
 use planner::OltpPlan;
+use sql_base::SqlResult;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-pub(crate) struct ToFetch {
+pub struct ToFetch {
     plan: OltpPlan,
     code: Arc<TableCode>,
     cursor: Cursor,

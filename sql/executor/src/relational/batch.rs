@@ -14,10 +14,9 @@
 //! A type that does not compare natively goes through [`sort_key`]: bytes whose order and equality
 //! are the SQL type's.
 
-use crate::error::{SqlError, SqlResult};
-use crate::exec::outcome::Row;
-use crate::exec::table_code::TableCode;
-use crate::exec::vector::decimals;
+use crate::outcome::Row;
+use crate::table_code::TableCode;
+use crate::vector::decimals;
 use arrow::array::{
     Array, ArrayRef, AsArray, BinaryBuilder, BinaryViewBuilder, BooleanBuilder,
     FixedSizeBinaryBuilder, Float32Builder, Float64Builder, Int16Builder, Int32Builder,
@@ -28,6 +27,7 @@ use arrow::datatypes::{
 };
 use catalog::rows::{RowView, Slot};
 use datum::{Datum, SqlType, codec, memcmp};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// The Arrow type that carries a SQL type.

@@ -119,7 +119,7 @@ impl Run {
                     Err(error) => report(Arc::new(error), &senders).await,
                 }
             };
-            let task = telemetry::trace::inherit(crate::cpu::supervised(task));
+            let task = telemetry::trace::inherit(sql_base::cpu::supervised(task));
             self.tasks.lock().push(SpawnedTask::spawn(task));
         }
         Ok(())

@@ -1,8 +1,8 @@
 //! Errors across the border: ours travel through DataFusion as external errors and come out whole.
 
-use crate::error::{SqlError, SqlResult};
 use arrow::error::ArrowError;
 use datafusion_common::DataFusionError;
+use sql_base::{SqlError, SqlResult};
 use std::io;
 
 /// Ours, on its way through DataFusion.

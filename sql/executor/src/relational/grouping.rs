@@ -13,7 +13,7 @@ use super::keys::KeyForm;
 use super::lower::{Lowered, Lowering, Slot, forget_targets, may_widen, reading};
 use super::stage::{Plan, checked, partitions};
 use super::{memory, source, widths};
-use crate::exec::runtime_filter::RuntimeFilters;
+use crate::runtime_filter::RuntimeFilters;
 use datafusion_common::Result;
 use datafusion_expr::AggregateUDF;
 use datafusion_functions_aggregate::count::count_udaf;

@@ -8,7 +8,7 @@ use super::keys::KeyForm;
 use super::lower::{Lowered, Lowering, Needed, Slot, compacted, forget_targets, reading};
 use super::memory;
 use super::stage::{checked, schema_of};
-use crate::exec::runtime_filter::RuntimeFilter;
+use crate::runtime_filter::RuntimeFilter;
 
 use arrow::datatypes::DataType;
 

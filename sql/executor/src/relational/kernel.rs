@@ -3,7 +3,7 @@
 use super::batch::arrow_type;
 use super::fault::from_sql;
 use super::keys::KeyForm;
-use crate::exec::vector::Program;
+use crate::vector::Program;
 use arrow::array::ArrayRef;
 use arrow::datatypes::{DataType, Schema};
 use arrow::record_batch::RecordBatch;

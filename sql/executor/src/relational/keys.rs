@@ -1,11 +1,11 @@
 //! Values as keys of DataFusion's sorts and hash tables, which know only Arrow's order and equality.
 
 use super::batch::{ColumnBuilder, compares_natively, read, sort_key};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::vector::{Exact, Payloads, ordered_bits, unpadded};
+use crate::vector::{Exact, Payloads, ordered_bits, unpadded};
 use arrow::array::{Array, ArrayRef, AsArray, BinaryBuilder, Int64Array};
 use arrow::datatypes::{DataType, Float32Type, Float64Type, Int64Type};
 use datum::{ColumnType, Datum, SqlType};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// Numerics with more digits may not fit 64 bits.

@@ -3,9 +3,8 @@
 //! ends with 53200; sorts, aggregates, windows and large hash joins spill to temporary files before that.
 
 use super::fault::into_sql;
-use crate::error::SqlResult;
-use crate::exec::outcome::Row;
-use crate::exec::spill;
+use crate::outcome::Row;
+use crate::spill;
 use datafusion_common::{DataFusionError, human_readable_size};
 use datafusion_execution::TaskContext;
 use datafusion_execution::config::SessionConfig;
@@ -15,6 +14,7 @@ use datafusion_execution::memory_pool::{
 };
 use datafusion_execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datum::Datum;
+use sql_base::SqlResult;
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering};

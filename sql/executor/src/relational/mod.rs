@@ -27,7 +27,7 @@
 
 mod aggregate;
 mod batch;
-pub(crate) mod distributed;
+pub mod distributed;
 mod exchange;
 mod fault;
 mod group_state;
@@ -37,12 +37,12 @@ mod join;
 mod kernel;
 mod keys;
 mod lower;
-pub(crate) mod memory;
+pub mod memory;
 mod packed_states;
 mod partitioner;
 mod picks;
 mod row_groups;
-pub(crate) mod sharing;
+pub mod sharing;
 mod sorting;
 mod source;
 mod spilled_join;
@@ -54,16 +54,14 @@ mod top;
 mod wide_runs;
 mod widths;
 
-pub(crate) use batch::{
-    ColumnBuilder, arrow_type, read as read_value, rows as read_rows, sort_key,
-};
-pub(crate) use fault::spill_failed;
-pub(crate) use group_state::{CallShape, GroupState};
-pub(crate) use grouping::shape_of;
+pub use batch::{ColumnBuilder, arrow_type, read as read_value, rows as read_rows, sort_key};
+pub use fault::spill_failed;
+pub use group_state::{CallShape, GroupState};
+pub use grouping::shape_of;
 pub use memory::QUERY_BYTES_DEFAULT;
-pub(crate) use memory::{Computed, Kept, batch_bytes_max, row_bytes};
+pub use memory::{Computed, Kept, batch_bytes_max, row_bytes};
 
-use crate::exec::rows::{Batch, Input, Operator, QueryContext};
+use crate::rows::{Batch, Input, Operator, QueryContext};
 use async_trait::async_trait;
 use datafusion_execution::SendableRecordBatchStream;
 use futures::StreamExt;
@@ -74,7 +72,7 @@ use planner::stack::Deep;
 use std::sync::Arc;
 
 /// A subplan on DataFusion, as an operator of the row executor.
-pub(crate) struct Vectorized {
+pub struct Vectorized {
     node: Arc<Node>,
     /// The rest of the input of `node`, if that has begun to run.
     resumed: Option<Input>,

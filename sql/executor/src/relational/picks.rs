@@ -4,7 +4,7 @@
 use super::aggregate::for_counted_rows;
 use super::batch::{ColumnBuilder, read};
 use super::fault::from_sql;
-use crate::exec::vector::{decimals, ordered_bits};
+use crate::vector::{decimals, ordered_bits};
 use arrow::array::{ArrayRef, AsArray, BooleanArray};
 use arrow::datatypes::Float64Type;
 use datafusion_common::{Result, internal_err};

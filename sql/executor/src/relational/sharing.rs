@@ -3,12 +3,12 @@
 //! Copies of a large value share one allocation. A function that passes its argument down through a thousand calls uses
 //! that memory once, so only the holder that has the value first counts it.
 
-use crate::exec::outcome::Row;
+use crate::outcome::Row;
 use datum::Datum;
 use std::sync::Arc;
 
 /// The bytes that are freed when `value` is dropped, roughly. Takes constant time for a shared value.
-pub(crate) fn own_bytes(value: &Datum) -> usize {
+pub fn own_bytes(value: &Datum) -> usize {
     match shared_address(value) {
         Some(_) => 0,
         None => value.size_bytes(),
@@ -17,7 +17,7 @@ pub(crate) fn own_bytes(value: &Datum) -> usize {
 
 /// The bytes of the rows of a set-returning function. A value that a row shares with the row before it counts once, as the
 /// parent of nested items in JSON_TABLE does.
-pub(crate) fn set_bytes(rows: &[Row]) -> usize {
+pub fn set_bytes(rows: &[Row]) -> usize {
     let (mut bytes, mut previous): (usize, &[Datum]) = (size_of_val(rows), &[]);
     for row in rows {
         for (at, value) in row.iter().enumerate() {
@@ -31,7 +31,7 @@ pub(crate) fn set_bytes(rows: &[Row]) -> usize {
 }
 
 /// The address of the value's allocation, if another `Datum` refers to it too.
-pub(crate) fn shared_address(value: &Datum) -> Option<usize> {
+pub fn shared_address(value: &Datum) -> Option<usize> {
     fn of<T: ?Sized>(allocation: &Arc<T>) -> Option<usize> {
         (Arc::strong_count(allocation) > 1).then(|| Arc::as_ptr(allocation).addr())
     }

@@ -3,7 +3,7 @@
 use super::memory::Kept;
 use super::stage::{Batches, batch_of};
 use super::widths::batch_bytes;
-use crate::exec::spill::SeekableSpill;
+use crate::spill::SeekableSpill;
 use arrow::array::{ArrayRef, AsArray};
 use arrow::buffer::Buffer;
 use arrow::compute::concat_batches;

@@ -5,13 +5,13 @@
 use super::aggregate::for_counted_rows;
 use super::batch::{ColumnBuilder, read};
 use super::fault::from_sql;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::vector::{Exact, decimals};
+use crate::vector::{Exact, decimals};
 use arrow::array::{ArrayRef, AsArray, BooleanArray, Int64Array};
 use arrow::datatypes::{Float64Type, Int64Type};
 use datafusion_common::{Result, internal_err};
 use datafusion_expr::{EmitTo, GroupsAccumulator};
 use datum::{Datum, Numeric, SqlType};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 pub(super) trait Sum: Default + Send + Sync + 'static {

@@ -6,13 +6,13 @@
 use super::context::QueryContext;
 use super::keys::{self, ENTRY_BYTES, KeyMap, values};
 use super::operator::{ALL, Batch, Demand, Held, Input, Operator};
-use crate::error::SqlResult;
-use crate::exec::outcome::Row;
-use crate::exec::relational::{CallShape, GroupState, Kept, Vectorized, row_bytes, shape_of};
+use crate::outcome::Row;
+use crate::relational::{CallShape, GroupState, Kept, Vectorized, row_bytes, shape_of};
 use async_trait::async_trait;
 use datum::Datum;
 use planner::optimize::Executor;
 use planner::physical::{self, Node};
+use sql_base::SqlResult;
 use std::sync::Arc;
 
 pub(super) struct Aggregate {

@@ -3,20 +3,20 @@
 use super::context::QueryContext;
 use super::keys::{self, KeySet};
 use super::operator::{ALL, Demand, Input};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::outcome::Row;
-use crate::exec::relational::{Kept, row_bytes};
+use crate::outcome::Row;
+use crate::relational::{Kept, row_bytes};
 use datum::{ColumnType, Datum};
 use expr::work::STEP;
 use expr::{EvalContext, Expr};
 use planner::ApplyKind;
 use planner::physical::Apply;
+use sql_base::{SqlError, SqlResult};
 
 /// ANY and ALL over fewer rows compare them one by one.
 const HASHED_ROWS_MIN: usize = 8;
 
 #[derive(Default)]
-pub(crate) struct Answer {
+pub struct Answer {
     /// As far as they are needed. If it is hashed, those with a NULL in their key come first.
     rows: Vec<Row>,
     hashed: Option<Hashed>,

@@ -7,14 +7,14 @@ use super::context::QueryContext;
 use super::keys::{ENTRY_BYTES, KeyMap, values};
 use super::operator::{BATCH_ROWS, Batch, Demand, Input, Operator};
 use super::read_ahead::{keyed_reads, read_ahead};
-use crate::error::SqlResult;
-use crate::exec::outcome::Row;
-use crate::exec::prefetch::Prefetched;
-use crate::exec::relational::{Kept, memory, row_bytes};
+use crate::outcome::Row;
+use crate::prefetch::Prefetched;
+use crate::relational::{Kept, memory, row_bytes};
 use async_trait::async_trait;
 use datum::{Datum, codec};
 use planner::ApplyKind;
 use planner::physical::{self, Read};
+use sql_base::SqlResult;
 use std::sync::Arc;
 
 /// Remembered results are forgotten when they take more than this, or than this share of the node's memory for queries.

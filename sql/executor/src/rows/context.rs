@@ -3,9 +3,9 @@
 use super::shared_scan::SharedScan;
 use super::to_lock::Unfetched;
 use super::with::Frame;
-use crate::exec::context::ExecContext;
-use crate::exec::prefetch::Prefetched;
-use crate::exec::relational::distributed::Participant;
+use crate::context::ExecContext;
+use crate::prefetch::Prefetched;
+use crate::relational::distributed::Participant;
 use datum::Datum;
 use expr::OwnedContext;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 const REMOTE_ROWS_MIN: usize = 64;
 
 #[derive(Clone)]
-pub(crate) struct QueryContext {
+pub struct QueryContext {
     pub exec: Arc<ExecContext>,
     /// Its `subqueries` are the correlation variables of the nearest Apply.
     pub eval: OwnedContext,

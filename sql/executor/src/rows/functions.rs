@@ -2,15 +2,15 @@
 
 use super::context::QueryContext;
 use super::operator::{BATCH_ROWS, Batch, Input, Operator};
-use crate::error::SqlResult;
-use crate::exec::calls;
-use crate::exec::outcome::Row;
-use crate::exec::relational::sharing::set_bytes;
-use crate::exec::relational::{Kept, batch_bytes_max, row_bytes};
+use crate::calls;
+use crate::outcome::Row;
+use crate::relational::sharing::set_bytes;
+use crate::relational::{Kept, batch_bytes_max, row_bytes};
 use async_trait::async_trait;
 use datum::{Datum, SqlType};
 use expr::{Expr, Integers};
 use planner::plan::{ProjectItem, SetCall, TableFunctionCall, TableFunctionSource};
+use sql_base::SqlResult;
 use std::sync::Arc;
 
 pub(super) struct Values {

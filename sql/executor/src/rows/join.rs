@@ -5,14 +5,14 @@
 use super::context::QueryContext;
 use super::keys::{self, ENTRY_BYTES, KeyMap};
 use super::operator::{ALL, BATCH_ROWS, Batch, Demand, Input, Operator};
-use crate::error::SqlResult;
-use crate::exec::outcome::Row;
-use crate::exec::relational::{Kept, row_bytes};
+use crate::outcome::Row;
+use crate::relational::{Kept, row_bytes};
 use async_trait::async_trait;
 use datum::Datum;
 use expr::work::STEP;
 use expr::{EvalContext, Expr};
 use planner::physical::{Join, JoinMethod, JoinType};
+use sql_base::SqlResult;
 use std::collections::VecDeque;
 use std::sync::Arc;
 

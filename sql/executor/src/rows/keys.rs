@@ -1,10 +1,10 @@
 //! Values as keys of hash tables, and their order.
 
-use crate::error::SqlResult;
-use crate::exec::relational::sort_key;
+use crate::relational::sort_key;
 use datum::{Datum, SqlType};
 use expr::{EvalContext, Expr};
 use planner::SortKey;
+use sql_base::SqlResult;
 use std::cmp::Ordering;
 
 pub(super) type KeyMap<V> = core_domain::hash::HashMap<Vec<u8>, V>;
@@ -74,7 +74,7 @@ pub(super) fn compare(key: &SortKey, a: &Datum, b: &Datum) -> Ordering {
 }
 
 /// The same of two rows of sort-key values.
-pub(crate) fn compare_keys(keys: &[SortKey], a: &[Datum], b: &[Datum]) -> Ordering {
+pub fn compare_keys(keys: &[SortKey], a: &[Datum], b: &[Datum]) -> Ordering {
     let mut orders = keys.iter().zip(a.iter().zip(b)).map(|(key, (a, b))| compare(key, a, b));
     orders.find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
 }

@@ -17,14 +17,12 @@
 use super::context::QueryContext;
 use super::operator::{ALL, Batch, Demand, Input, Operator};
 use super::to_lock::{Pending, SelectList};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::displaced;
-use crate::exec::outcome::Row;
-use crate::exec::partitions::{locate, reordered};
-use crate::exec::relational::Kept;
-use crate::exec::row_locks;
-use crate::exec::table_code::TableCode;
+use crate::context::ExecContext;
+use crate::outcome::Row;
+use crate::partitions::{locate, reordered};
+use crate::relational::Kept;
+use crate::table_code::TableCode;
+use crate::{displaced, row_locks};
 use async_trait::async_trait;
 use catalog::TableDescriptor;
 use core_domain::{Key, LockMode, LockedValue};
@@ -33,6 +31,7 @@ use expr::Expr;
 use parking_lot::Mutex;
 use planner::plan::{Rel, RelNode, RowSource, SourceId, SourceRows};
 use planner::{RowLock, physical};
+use sql_base::{SqlError, SqlResult};
 use std::collections::HashMap;
 use std::sync::Arc;
 

@@ -8,12 +8,12 @@ use super::join::{Probes, Table};
 use super::operator::{ALL, BATCH_ROWS, Batch, Demand, Input, Operator};
 use super::read::Reader;
 use super::read_sizes::ReadSizes;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::outcome::Row;
-use crate::exec::relational::row_bytes;
+use crate::outcome::Row;
+use crate::relational::row_bytes;
 use async_trait::async_trait;
 use planner::Access;
 use planner::physical::{Join, JoinType, Op};
+use sql_base::{SqlError, SqlResult};
 use std::collections::VecDeque;
 use std::sync::Arc;
 

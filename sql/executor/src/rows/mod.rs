@@ -34,7 +34,7 @@ mod lookup;
 mod operator;
 mod paged_rows;
 mod planning;
-pub(crate) mod profile;
+pub mod profile;
 mod range_frame;
 mod read;
 mod read_ahead;
@@ -52,25 +52,25 @@ mod window_frames;
 mod window_stream;
 mod with;
 
-pub(crate) use answer::Answer;
-pub(crate) use context::QueryContext;
-pub(crate) use keys::compare_keys;
-pub(crate) use operator::{Batch, Demand, Input, Operator};
-pub(crate) use planning::{choose_access, plan, plan_once, table_plan};
-pub(crate) use read::{Reader, Use};
-pub(crate) use shared_scan::{SharedScan, between, cut_at, cut_span, readers_max};
-pub(crate) use streaming::counts;
-pub(crate) use to_lock::ToLock;
-pub(crate) use with::Frame;
+pub use answer::Answer;
+pub use context::QueryContext;
+pub use keys::compare_keys;
+pub use operator::{Batch, Demand, Input, Operator};
+pub use planning::{choose_access, plan, plan_once, table_plan};
+pub use read::{Reader, Use};
+pub use shared_scan::{SharedScan, between, cut_at, cut_span, readers_max};
+pub use streaming::counts;
+pub use to_lock::ToLock;
+pub use with::Frame;
 
-use crate::error::SqlResult;
-use crate::exec::context::ExecContext;
-use crate::exec::outcome::{Row, RowSource, RowStream};
-use crate::exec::relational::{Kept, distributed, row_bytes};
+use crate::context::ExecContext;
+use crate::outcome::{Row, RowSource, RowStream};
+use crate::relational::{Kept, distributed, row_bytes};
 use async_trait::async_trait;
 use operator::ALL;
 use planner::physical::Node;
 use planner::{QueryPlan, Rel};
+use sql_base::SqlResult;
 use std::sync::Arc;
 
 /// A result that ends within so many rows and bytes is answered whole.
@@ -81,7 +81,7 @@ const READY_BYTES_MAX: usize = 1 << 20;
 ///
 /// # Errors
 /// What the statement's expressions, reads and locks meet; 53200 beyond the memory budget.
-pub(crate) async fn execute(query: &QueryPlan, ctx: &Arc<ExecContext>) -> SqlResult<RowStream> {
+pub async fn execute(query: &QueryPlan, ctx: &Arc<ExecContext>) -> SqlResult<RowStream> {
     let node = plan(&query.rel, &query.plans, ctx)?;
     if !query.locks_rows {
         return stream(&node, ctx).await;
@@ -96,7 +96,7 @@ pub(crate) async fn execute(query: &QueryPlan, ctx: &Arc<ExecContext>) -> SqlRes
 ///
 /// # Errors
 /// As [`execute`].
-pub(crate) async fn stream(node: &Arc<Node>, ctx: &Arc<ExecContext>) -> SqlResult<RowStream> {
+pub async fn stream(node: &Arc<Node>, ctx: &Arc<ExecContext>) -> SqlResult<RowStream> {
     let context = QueryContext::new(ctx.clone());
     let mut input = match distributed::may_place(node, &context) {
         true => Input::open(&Box::pin(distributed::place(node, &context)).await, Demand::All),
@@ -118,13 +118,13 @@ pub(crate) async fn stream(node: &Arc<Node>, ctx: &Arc<ExecContext>) -> SqlResul
 ///
 /// # Errors
 /// As [`execute`].
-pub(crate) async fn collect(rel: &Rel, context: &QueryContext) -> SqlResult<Vec<Row>> {
+pub async fn collect(rel: &Rel, context: &QueryContext) -> SqlResult<Vec<Row>> {
     let node = plan_once(rel, &context.exec)?;
     Input::open(&node, Demand::All).collect(context, &Kept::new()).await
 }
 
 /// A query whose operators do no more than the rows that are asked for take.
-pub(crate) struct Stepwise(Input);
+pub struct Stepwise(Input);
 
 impl Stepwise {
     pub fn open(query: &QueryPlan, ctx: &ExecContext) -> SqlResult<Self> {

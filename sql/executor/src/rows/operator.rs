@@ -5,23 +5,23 @@ use super::{
     Stepwise, aggregate, apply, functions, join, lock, lookup, read, sets, sort, streaming,
     window_stream, with,
 };
-use crate::error::SqlResult;
-use crate::exec::context::ExecContext;
-use crate::exec::outcome::Row;
-use crate::exec::relational::{self, Kept, memory, row_bytes};
-use crate::exec::suspended::has_room;
+use crate::context::ExecContext;
+use crate::outcome::Row;
+use crate::relational::{self, Kept, memory, row_bytes};
+use crate::suspended::has_room;
 use async_trait::async_trait;
 use expr::Expr;
 use expr::work::STEP;
 use planner::optimize::Executor;
 use planner::physical::{JoinMethod, Node, Op};
 use planner::stack::{Deep, with_stack};
+use sql_base::SqlResult;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Instant;
 
 /// The reader will read to the end.
-pub(crate) const ALL: usize = usize::MAX;
+pub const ALL: usize = usize::MAX;
 
 /// Rows that an operator makes in one call, if it could make any number.
 pub(super) const BATCH_ROWS: usize = 1024;
@@ -33,10 +33,10 @@ const IN_MEMORY_BYTES_MAX: usize = 32 << 20;
 const IN_MEMORY_SHARE: usize = 16;
 
 /// Some rows, or `None` at the end.
-pub(crate) type Batch = SqlResult<Option<Vec<Row>>>;
+pub type Batch = SqlResult<Option<Vec<Row>>>;
 
 #[async_trait]
-pub(crate) trait Operator: Send + Sync {
+pub trait Operator: Send + Sync {
     /// The next rows; none means that it is to be called again. It is not called after the end.
     ///
     /// An operator that calls functions or locks rows does so for no more rows than it takes to give `wanted`. Others
@@ -67,7 +67,7 @@ pub(crate) trait Operator: Send + Sync {
 
 /// How many of the rows that an operator finds may be locked.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Demand {
+pub enum Demand {
     /// All at once, in one order.
     All,
     /// Only those that are asked for: a LIMIT, EXISTS or a cursor reads them one by one.
@@ -75,7 +75,7 @@ pub(crate) enum Demand {
 }
 
 /// A running operator.
-pub(crate) struct Input {
+pub struct Input {
     pub node: Arc<Node>,
     /// `None` after the end, which frees what it has kept.
     operator: Option<Deep<Box<dyn Operator>>>,

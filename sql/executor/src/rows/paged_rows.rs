@@ -12,12 +12,12 @@
 //! Until the list spills, the tail holds every row. Afterwards a reader that moves steadily, forward or backward, reads each
 //! page once. Only the process that wrote a file reads it, so the format has no version.
 
-use crate::error::{SqlError, SqlResult};
-use crate::exec::outcome::Row;
-use crate::exec::relational::{Kept, memory, row_bytes};
-use crate::exec::spill::{SeekableSpill, may_spill_by_choice};
+use crate::outcome::Row;
+use crate::relational::{Kept, memory, row_bytes};
+use crate::spill::{SeekableSpill, may_spill_by_choice};
 use datum::{Datum, SqlType, codec};
 use expr::EvalContext;
+use sql_base::{SqlError, SqlResult};
 use std::io::{self, Write};
 
 /// A list grows in memory while the statements of the node hold less than this share of `query_memory`. The rest is left
@@ -265,5 +265,5 @@ fn read_number(page: &mut &[u8]) -> Option<usize> {
 }
 
 fn file_error(error: io::Error) -> SqlError {
-    crate::exec::relational::spill_failed(&error)
+    crate::relational::spill_failed(&error)
 }

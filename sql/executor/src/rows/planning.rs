@@ -1,10 +1,8 @@
 //! The optimizer's view of a running statement: statistics, parameter values and settings.
 
-use crate::error::SqlResult;
-use crate::exec::context::ExecContext;
-use crate::exec::nearest;
-use crate::exec::relational::memory;
-use crate::settings::ColumnCacheMode;
+use crate::context::ExecContext;
+use crate::nearest;
+use crate::relational::memory;
 use catalog::statistics::TableStatistics;
 use catalog::{IndexId, TableDescriptor};
 use expr::Expr;
@@ -13,6 +11,8 @@ use planner::optimize::{
 };
 use planner::physical::{Division, Node, Op, Read};
 use planner::{Access, Field, Rel};
+use settings::ColumnCacheMode;
+use sql_base::SqlResult;
 use std::sync::Arc;
 
 /// The transient indexes of a plan may take this share of the memory for queries.
@@ -38,7 +38,7 @@ impl Tables for ExecContext {
 
 impl ExecContext {
     /// The average bytes of some columns of a table together; zero without statistics.
-    pub(crate) fn average_bytes(
+    pub fn average_bytes(
         &self,
         table: &TableDescriptor,
         ordinals: impl Iterator<Item = usize>,
@@ -67,7 +67,7 @@ fn in_environment<T>(ctx: &ExecContext, work: impl FnOnce(Environment<'_>) -> T)
 }
 
 /// The plan of a statement's query for this execution, from `plans` if it has one.
-pub(crate) fn plan(rel: &Rel, plans: &Plans, ctx: &ExecContext) -> SqlResult<Arc<Node>> {
+pub fn plan(rel: &Rel, plans: &Plans, ctx: &ExecContext) -> SqlResult<Arc<Node>> {
     Ok(in_environment(ctx, |env| plans.get(rel, env))?)
 }
 
@@ -79,12 +79,12 @@ pub(super) fn plan_for_rows(rel: &Rel, plans: &Plans, ctx: &ExecContext) -> SqlR
     })?)
 }
 
-pub(crate) fn plan_once(rel: &Rel, ctx: &ExecContext) -> SqlResult<Arc<Node>> {
+pub fn plan_once(rel: &Rel, ctx: &ExecContext) -> SqlResult<Arc<Node>> {
     Ok(in_environment(ctx, |env| optimize::optimize(rel, env))?)
 }
 
 /// The cheapest way to the rows for which `condition` holds.
-pub(crate) fn choose_access(
+pub fn choose_access(
     table: &Arc<TableDescriptor>,
     condition: Option<&Expr>,
     ctx: &ExecContext,
@@ -94,7 +94,7 @@ pub(crate) fn choose_access(
 }
 
 /// An access that is already chosen as a node, for EXPLAIN.
-pub(crate) fn table_plan(
+pub fn table_plan(
     table: &Arc<TableDescriptor>,
     access: &Access,
     filter: Option<&Expr>,

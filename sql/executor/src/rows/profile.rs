@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// Sums over all executions of one operator.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Actual {
+pub struct Actual {
     pub loops: u64,
     pub rows: u64,
     /// Until the first row. Both times include the inputs'.
@@ -22,7 +22,7 @@ pub(crate) struct Actual {
 
 /// What the read of a table did.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct ReadCounts {
+pub struct ReadCounts {
     /// The index entries and rows that the store read.
     pub keys: u64,
     /// Requests to the store, and the calls to other nodes that they made.
@@ -65,7 +65,7 @@ impl std::ops::AddAssign for ReadCounts {
 
 /// Nodes are told apart by their address, so the plan must outlive the profile's use.
 #[derive(Default)]
-pub(crate) struct Profile {
+pub struct Profile {
     nodes: Mutex<HashMap<usize, Actual>>,
     /// The transaction's count of calls to other nodes when it was last looked at.
     remote_calls: AtomicU64,

@@ -1,10 +1,10 @@
 //! RANGE frames with an offset: how an order key compares with the current row's key, moved by that offset.
 
-use crate::error::{SqlError, SqlResult};
 use datum::datetime::{
     date_to_timestamp, timestamp_add, timestamp_sub, timestamptz_add, timestamptz_sub,
 };
 use datum::{Datum, Numeric, TimeZone};
+use sql_base::{SqlError, SqlResult};
 use std::cmp::Ordering;
 
 /// The value at which a frame starts or ends. It may lie outside the key's type.

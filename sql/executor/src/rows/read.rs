@@ -2,25 +2,25 @@
 
 mod cached;
 
-pub(crate) use cached::Use;
+pub use cached::Use;
 
 use super::context::QueryContext;
 use super::operator::{Batch, Operator};
 use super::read_sizes::ReadSizes;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::access::Cursor;
-use crate::exec::calls;
-use crate::exec::columns::{ColumnScan, Columns};
-use crate::exec::hits::{Hit, Hits};
-use crate::exec::outcome::Row;
-use crate::exec::relational::batch_bytes_max;
-use crate::exec::stored_filter::StoredFilter;
-use crate::exec::table_code::TableCode;
+use crate::access::Cursor;
+use crate::calls;
+use crate::columns::{ColumnScan, Columns};
+use crate::hits::{Hit, Hits};
+use crate::outcome::Row;
+use crate::relational::batch_bytes_max;
+use crate::stored_filter::StoredFilter;
+use crate::table_code::TableCode;
 use async_trait::async_trait;
 use datum::Datum;
 use expr::Expr;
 use expr::work::STEP;
 use planner::physical::{Division, Node, Read};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// The first page has as many rows as are wanted; each further one at most this many times more.
@@ -28,7 +28,7 @@ const PAGE_GROWTH: usize = 4;
 const FIRST_PAGE_ROWS_MAX: usize = 1024;
 const PAGE_ROWS_MAX: usize = 8192;
 
-pub(crate) struct Reader {
+pub struct Reader {
     node: Arc<Node>,
     plan: Arc<Read>,
     /// Both `None` until it is positioned.

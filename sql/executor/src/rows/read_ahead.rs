@@ -1,12 +1,12 @@
 //! Reads ahead for a batch of executions of a subquery: see `exec::prefetch`.
 
 use super::context::QueryContext;
-use crate::error::SqlResult;
-use crate::exec::access::Cursor;
-use crate::exec::prefetch::Prefetched;
+use crate::access::Cursor;
+use crate::prefetch::Prefetched;
 use datum::Datum;
 use expr::Expr;
 use planner::physical::{JoinMethod, Node, Op, Read};
+use sql_base::SqlResult;
 use std::sync::Arc;
 
 /// Reading ahead stops beyond so many rows for each execution, or so many bytes in all. A subquery with a LIMIT needs

@@ -3,7 +3,7 @@
 use super::context::QueryContext;
 use super::keys::{self, ENTRY_BYTES, KeyMap};
 use super::operator::{ALL, Batch, Input, Operator};
-use crate::exec::relational::Kept;
+use crate::relational::Kept;
 use async_trait::async_trait;
 use expr::Expr;
 use std::sync::Arc;

@@ -4,11 +4,11 @@
 //! ranges are therefore read in parallel, as are those within one range. While short transactions need some of the cores, as many
 //! readers pause between two pieces.
 
-use crate::error::SqlResult;
-use crate::exec::access::Cursor;
-use crate::exec::context::ExecContext;
+use crate::access::Cursor;
+use crate::context::ExecContext;
 use core_domain::{Key, KvReads, ReadAt, ScanOptions, Span};
 use planner::physical::Node;
+use sql_base::SqlResult;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
@@ -22,7 +22,7 @@ const PAUSE: Duration = Duration::from_millis(5);
 /// Then a reader takes a piece anyway, so that it does not depend on the progress of the others.
 const PAUSES_MAX: usize = 200;
 
-pub(crate) struct SharedScan {
+pub struct SharedScan {
     node: Arc<Node>,
     readers: usize,
     paused: AtomicUsize,
@@ -33,7 +33,7 @@ pub(crate) struct SharedScan {
 impl SharedScan {
     /// `node` is a read.
     pub fn new(node: &Arc<Node>, readers: usize) -> Self {
-        crate::cpu::end_short_work();
+        sql_base::cpu::end_short_work();
         Self { node: node.clone(), readers, paused: AtomicUsize::new(0), pieces: Mutex::default() }
     }
 
@@ -90,14 +90,14 @@ impl SharedScan {
 }
 
 /// How many readers may share a scan: one for each core, and two even on one core, if the session allows it.
-pub(crate) fn readers_max(ctx: &ExecContext) -> usize {
+pub fn readers_max(ctx: &ExecContext) -> usize {
     static CORES: LazyLock<usize> =
         LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));
     CORES.max(2).min(ctx.host.effective().parallel_workers.saturating_add(1))
 }
 
 /// Adjacent spans that make up `span`, enough of them to keep so many `readers` busy.
-pub(crate) async fn cut_span(
+pub async fn cut_span(
     span: &Span,
     readers: usize,
     read_at: ReadAt,
@@ -117,14 +117,14 @@ pub(crate) async fn cut_span(
 }
 
 /// `cuts` ascend within `span`.
-pub(crate) fn cut_at(span: &Span, cuts: &[Key]) -> Vec<Span> {
+pub fn cut_at(span: &Span, cuts: &[Key]) -> Vec<Span> {
     let starts = std::iter::once(&span.start).chain(cuts);
     let ends = cuts.iter().chain([&span.end]);
     starts.zip(ends).map(|(start, end)| Span::new(start.clone(), end.clone())).collect()
 }
 
 /// Keys at equal distances that cut the way from `first` to `last` into at most `count` parts.
-pub(crate) fn between(first: &[u8], last: &[u8], count: usize) -> Vec<Key> {
+pub fn between(first: &[u8], last: &[u8], count: usize) -> Vec<Key> {
     let common = first.iter().zip(last).take_while(|(a, b)| a == b).count();
     let number = |key: &[u8]| {
         u64::from_be_bytes(std::array::from_fn(|at| key.get(common + at).copied().unwrap_or(0)))

@@ -10,11 +10,11 @@
 //! The front has a state for each row of the frame, so it may spill. It is then read backward, page by page.
 
 use super::paged_rows::PagedRows;
-use crate::error::SqlResult;
-use crate::exec::relational::{CallShape, GroupState};
+use crate::relational::{CallShape, GroupState};
 use datum::Datum;
 use expr::work::STEP;
 use expr::{EvalContext, Frame};
+use sql_base::SqlResult;
 use std::sync::Arc;
 
 pub(super) struct Sliding {

@@ -3,14 +3,14 @@
 use super::context::QueryContext;
 use super::keys::{compare_keys, values};
 use super::operator::{ALL, Batch, Demand, Input, Operator};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::calls;
-use crate::exec::oltp::project;
-use crate::exec::outcome::Row;
-use crate::exec::relational::{Computed, Kept, batch_bytes_max, row_bytes};
+use crate::calls;
+use crate::oltp::project;
+use crate::outcome::Row;
+use crate::relational::{Computed, Kept, batch_bytes_max, row_bytes};
 use async_trait::async_trait;
 use expr::Expr;
 use planner::physical::{self, Node};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 pub(super) struct Filter {
@@ -199,7 +199,7 @@ impl Limit {
 }
 
 /// The values of OFFSET and LIMIT.
-pub(crate) fn counts(
+pub fn counts(
     limit: Option<&Expr>,
     offset: Option<&Expr>,
     context: &QueryContext,

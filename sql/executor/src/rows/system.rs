@@ -2,13 +2,13 @@
 
 use super::context::QueryContext;
 use super::operator::{Batch, Operator};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::outcome::Row;
+use crate::outcome::Row;
 use async_trait::async_trait;
 use catalog::virtual_tables::Sought;
 use datum::Datum;
 use planner::VirtualTableRef;
 use planner::physical::{Node, Op, SystemKey};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 pub(super) struct SystemRead {

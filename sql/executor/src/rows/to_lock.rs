@@ -12,12 +12,11 @@ use super::context::QueryContext;
 use super::lock::{key_of, watch};
 use super::operator::{ALL, Demand, Input};
 use super::streaming::counts;
-use crate::error::SqlResult;
-use crate::exec::calls;
-use crate::exec::context::ExecContext;
-use crate::exec::limits::Limits;
-use crate::exec::outcome::Row;
-use crate::exec::relational::{Kept, row_bytes};
+use crate::calls;
+use crate::context::ExecContext;
+use crate::limits::Limits;
+use crate::outcome::Row;
+use crate::relational::{Kept, row_bytes};
 use catalog::Oid;
 use core_domain::Key;
 use datum::Datum;
@@ -25,6 +24,7 @@ use expr::Expr;
 use parking_lot::Mutex;
 use planner::QueryPlan;
 use planner::physical::{Lock, Node, Op, WithQuery};
+use sql_base::SqlResult;
 use std::sync::{Arc, Weak};
 
 /// The rows that one operator has found and not locked yet.
@@ -168,7 +168,7 @@ impl ToLock {
     ///
     /// # Errors
     /// What the query meets.
-    pub(crate) async fn find(
+    pub async fn find(
         query: &QueryPlan,
         first_part: usize,
         exec: &Arc<ExecContext>,
@@ -206,7 +206,7 @@ impl ToLock {
     }
 
     /// Another statement goes on with it.
-    pub(crate) fn limit_by(&mut self, limits: Limits) {
+    pub fn limit_by(&mut self, limits: Limits) {
         self.go_on_with(self.context.exec.with_limits(limits));
     }
 

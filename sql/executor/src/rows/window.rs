@@ -8,12 +8,12 @@ use super::keys::values;
 use super::paged_rows::PagedRows;
 use super::window_aggregate::FrameAggregate;
 use super::window_frames::{Framing, PeerGroups};
-use crate::error::{SqlError, SqlResult};
 use datum::Datum;
 use expr::{
     EvalContext, Expr, Frame, FunctionKind, WindowFunction as Builtin, WindowInput, WindowValue,
 };
 use planner::plan::{FrameExclude, WindowCall, WindowFunction};
+use sql_base::{SqlError, SqlResult};
 use std::ops::Range;
 
 /// Where lag and lead have their default, which is evaluated only for the rows that use it.

@@ -6,11 +6,11 @@ use super::context::QueryContext;
 use super::keys::values;
 use super::paged_rows::PagedRows;
 use super::sliding::Sliding;
-use crate::error::SqlResult;
-use crate::exec::relational::{CallShape, GroupState, Kept, shape_of};
+use crate::relational::{CallShape, GroupState, Kept, shape_of};
 use datum::Datum;
 use expr::{EvalContext, Frame as Rows, FunctionKind, WindowInput};
 use planner::plan::{AggregateCall, FrameExclude};
+use sql_base::SqlResult;
 use std::sync::Arc;
 
 /// Frames with fewer rows are computed anew for each row.

@@ -10,11 +10,11 @@
 
 use super::paged_rows::PagedRows;
 use super::range_frame::Edge;
-use crate::error::{SqlError, SqlResult};
 use datum::Datum;
 use expr::work::STEP;
 use expr::{EvalContext, Frame as Rows, WindowInput};
 use planner::plan::{FrameBound, FrameMode, WindowCall};
+use sql_base::{SqlError, SqlResult};
 
 /// The peer groups of one partition.
 pub(super) struct PeerGroups {

@@ -11,15 +11,15 @@ use super::paged_rows::PagedRows;
 use super::window::{Evaluator, builtin};
 use super::window_aggregate::CountedState;
 use super::window_frames::PeerGroups;
-use crate::error::SqlResult;
-use crate::exec::outcome::Row;
-use crate::exec::relational::{Computed, batch_bytes_max, row_bytes, shape_of};
+use crate::outcome::Row;
+use crate::relational::{Computed, batch_bytes_max, row_bytes, shape_of};
 use async_trait::async_trait;
 use datum::Datum;
 use expr::WindowFunction as Builtin;
 use planner::plan::{
     AggregateCall, FrameBound, FrameExclude, FrameMode, WindowCall, WindowFunction,
 };
+use sql_base::SqlResult;
 use std::collections::VecDeque;
 use std::sync::Arc;
 

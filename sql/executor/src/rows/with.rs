@@ -4,20 +4,20 @@
 use super::context::QueryContext;
 use super::keys::{self, ENTRY_BYTES, KeyMap, KeySet};
 use super::operator::{ALL, BATCH_ROWS, Batch, Demand, Input, Operator};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::outcome::Row;
-use crate::exec::relational::Kept;
+use crate::context::ExecContext;
+use crate::outcome::Row;
+use crate::relational::Kept;
 use async_trait::async_trait;
 use datum::Datum;
 use expr::Expr;
 use planner::physical::{self, WithQuery};
 use planner::{CteId, QueryPlan};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use tokio::sync::Mutex;
 
 /// One WITH query, and through `outer` those that were defined before it.
-pub(crate) struct Frame {
+pub struct Frame {
     id: CteId,
     outer: Option<Arc<Frame>>,
     /// The correlation variables where it is defined.
@@ -55,11 +55,7 @@ impl Frame {
     }
 
     /// A query for the later parts of the statement. It does no work until one of them reads it.
-    pub(crate) fn shared(
-        id: CteId,
-        query: &QueryPlan,
-        ctx: &Arc<ExecContext>,
-    ) -> SqlResult<Arc<Self>> {
+    pub fn shared(id: CteId, query: &QueryPlan, ctx: &Arc<ExecContext>) -> SqlResult<Arc<Self>> {
         let rest = Input::open(&super::plan(&query.rel, &query.plans, ctx)?, Demand::Part);
         let context = QueryContext::new(ctx.clone());
         Ok(Arc::new(Self {

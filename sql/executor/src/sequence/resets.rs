@@ -7,7 +7,6 @@
 //! The key is locked together with the sequence's state. A commit that writes it advances the schema epoch, so a node
 //! reads it again only after the epoch has moved.
 
-use crate::error::{SqlError, SqlResult};
 use catalog::keys::SequenceState;
 use catalog::temporary::is_temporary;
 use core_domain::key::EPOCH_PATH;
@@ -16,16 +15,17 @@ use core_domain::{
     TxnOptions, Value, WaitPolicy, record,
 };
 use serde::{Deserialize, Serialize};
+use sql_base::{SqlError, SqlResult};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Resets {
+pub struct Resets {
     /// Restarts, and calls of `setval`.
     pub all: u64,
     pub restarts: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Reset {
+pub enum Reset {
     /// Transactions that have taken values may still commit.
     Setval,
     /// Part of a schema change, for which PostgreSQL waits until they have ended.
@@ -33,7 +33,7 @@ pub(crate) enum Reset {
 }
 
 /// A sequence whose stored state a transaction has locked.
-pub(crate) struct LockedSequence<'t> {
+pub struct LockedSequence<'t> {
     txn: &'t dyn KvTransaction,
     oid: u32,
     key: Key,
@@ -89,7 +89,7 @@ impl<'t> LockedSequence<'t> {
 }
 
 /// The committed counts, as of now.
-pub(crate) async fn read(kv: &dyn KvStore, oid: u32) -> KvResult<Resets> {
+pub async fn read(kv: &dyn KvStore, oid: u32) -> KvResult<Resets> {
     let key = resets_key(oid);
     if let Some(read) = kv.get(&key, &ReadWish::default()).await? {
         return decode(read.value);
@@ -99,7 +99,7 @@ pub(crate) async fn read(kv: &dyn KvStore, oid: u32) -> KvResult<Resets> {
 }
 
 /// As [`read`], if that takes no waiting and succeeds.
-pub(crate) fn try_read(kv: &dyn KvStore, oid: u32) -> Option<Resets> {
+pub fn try_read(kv: &dyn KvStore, oid: u32) -> Option<Resets> {
     decode(kv.try_get(&resets_key(oid), &ReadWish::default())?.value).ok()
 }
 

@@ -15,7 +15,7 @@ const THRESHOLD_ROWS: f64 = 50.0;
 const THRESHOLD_FRACTION: f64 = 0.1;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Changes {
+pub struct Changes {
     /// Inserted, updated or deleted.
     rows: u64,
     /// Inserted less deleted.
@@ -50,7 +50,7 @@ impl Changes {
 
 /// Each priority has its own background task, so that a new table does not wait for a large one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Priority {
+pub enum Priority {
     /// The table has no statistics, or has doubled since.
     Urgent,
     Routine,
@@ -68,7 +68,7 @@ impl Priority {
 
 /// What a background task should do next.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Next {
+pub enum Next {
     /// Analyze this table, then call [`Activity::finish`].
     Analyze(Claim),
     /// A table is due, but was analyzed too recently.
@@ -77,7 +77,7 @@ pub(crate) enum Next {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Claim {
+pub struct Claim {
     pub table: TableId,
     /// What had been counted when the analysis began.
     changes: Changes,
@@ -85,7 +85,7 @@ pub(crate) struct Claim {
 }
 
 #[derive(Default)]
-pub(crate) struct Activity {
+pub struct Activity {
     tables: Mutex<HashMap<TableId, Table>>,
     /// The tables that statements are sampling, once for each statement.
     sampled: Mutex<Vec<TableId>>,
@@ -94,7 +94,7 @@ pub(crate) struct Activity {
 }
 
 /// While it lasts, the background tasks leave a table to the statement that samples it.
-pub(crate) struct Sampling<'a> {
+pub struct Sampling<'a> {
     activity: &'a Activity,
     table: TableId,
 }

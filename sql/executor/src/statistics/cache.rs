@@ -15,7 +15,7 @@ const MATERIAL_FACTOR: f64 = 1.2;
 const MATERIAL_FRACTION: f64 = 0.05;
 
 #[derive(Default)]
-pub(crate) struct Statistics {
+pub struct Statistics {
     tables: RwLock<Tables>,
     version: AtomicU64,
     pub activity: Activity,
@@ -117,7 +117,7 @@ impl Statistics {
 }
 
 /// An analysis that is not stored yet. The planner uses it until this is dropped.
-pub(crate) struct Preview {
+pub struct Preview {
     cache: Arc<Statistics>,
     analysis: Arc<Analysis>,
 }

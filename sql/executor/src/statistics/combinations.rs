@@ -4,10 +4,10 @@
 //! 16 bytes for each sampled row however wide its values are. Only the common combinations are decoded again.
 
 use super::summary::{ENTRIES_MAX, estimate_distinct, significant};
-use crate::error::SqlResult;
 use catalog::ColumnId;
 use catalog::statistics::GroupStatistics;
 use datum::Datum;
+use sql_base::SqlResult;
 use std::cmp::Reverse;
 
 /// What a sample holds of one group.

@@ -2,15 +2,15 @@
 //! SERIALIZABLE transaction does not validate these reads. COMMIT stores the results.
 
 use super::sample::{Request, Sample};
-use crate::cpu::supervised;
-use crate::error::{Severity, SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::relational::memory::Kept;
-use crate::exec::rows::{cut_span, readers_max};
+use crate::context::ExecContext;
+use crate::relational::memory::Kept;
+use crate::rows::{cut_span, readers_max};
 use catalog::keys::RowKeys;
 use catalog::{ColumnId, Oid, Securable, TableDescriptor};
 use core_domain::{KvTransaction, ReadAt, ScanOptions, TxnOptions};
 use planner::MaintainedTable;
+use sql_base::cpu::supervised;
+use sql_base::{Severity, SqlError, SqlResult};
 use std::sync::Arc;
 use tokio::task::JoinSet;
 
@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 const ORDERED_ROWS_MAX: u64 = 100_000;
 
 /// Analyzes `tables`, or all of the database if there are none. System relations are skipped.
-pub(crate) async fn analyze(
+pub async fn analyze(
     tables: &[MaintainedTable],
     verbose: bool,
     ctx: &ExecContext,
@@ -53,7 +53,7 @@ pub(crate) async fn analyze(
 }
 
 /// Whether the role has MAINTAIN on the table, or owns the database. If not, the client is warned that the table is skipped.
-pub(crate) fn may_maintain(table: Oid, action: &str, ctx: &ExecContext) -> bool {
+pub fn may_maintain(table: Oid, action: &str, ctx: &ExecContext) -> bool {
     let (table, rights) = (Securable::Relation(table), ctx.host.rights());
     let may = rights.has(catalog::Privileges::MAINTAIN, table, &ctx.catalog)
         || rights.owns(Securable::Database(ctx.database), &ctx.catalog);

@@ -18,13 +18,13 @@
 //!
 //! The background tasks, and all reads and writes of stored statistics, are in `server/statistics`.
 
-pub(crate) mod activity;
+pub mod activity;
 mod cache;
 mod combinations;
-pub(crate) mod command;
-pub(crate) mod rewritten;
-pub(crate) mod sample;
+pub mod command;
+pub mod rewritten;
+pub mod sample;
 mod summary;
-pub(crate) mod uncommitted;
+pub mod uncommitted;
 
-pub(crate) use cache::{Preview, Statistics};
+pub use cache::{Preview, Statistics};

@@ -5,22 +5,17 @@
 
 use super::activity::Changes;
 use super::sample::{Request, Sample};
-use crate::error::SqlResult;
-use crate::exec::context::ExecContext;
-use crate::exec::table_code::TableCode;
+use crate::context::ExecContext;
+use crate::table_code::TableCode;
 use core_domain::TableId;
+use sql_base::SqlResult;
 
 /// The background analysis of a table with fewer rows takes only a moment.
 const LARGE_ROWS_MIN: u64 = 30_000;
 
 /// Gives the table the statistics of `sample`, if it had some in its `old` storage or is large. Otherwise its rows count toward
 /// a background analysis.
-pub(crate) fn analyze(
-    code: &TableCode,
-    old: TableId,
-    sample: Sample,
-    ctx: &ExecContext,
-) -> SqlResult<()> {
+pub fn analyze(code: &TableCode, old: TableId, sample: Sample, ctx: &ExecContext) -> SqlResult<()> {
     let statistics = &ctx.host.shared().statistics;
     let previous = ctx.host.uncommitted().lock().visible(statistics, old);
     let rows = sample.offered_rows();

@@ -7,8 +7,7 @@
 
 use super::combinations::GroupSample;
 use super::summary::{Column, ColumnSample, summarize};
-use crate::error::SqlResult;
-use crate::exec::relational::memory;
+use crate::relational::memory;
 use catalog::rows::{RowEncoder, RowView, Slot, decode_missing};
 use catalog::statistics::{Analysis, ColumnStatistics, GroupStatistics, TableStatistics};
 use catalog::{ColumnId, IndexDescriptor, IndexState, TableDescriptor};
@@ -16,6 +15,7 @@ use core_domain::{Span, SpansPage, Timestamp};
 use datum::{Datum, codec, hash_as};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
+use sql_base::SqlResult;
 use std::hash::{DefaultHasher, Hasher};
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ const LISTS_BYTES_MAX: usize = 1 << 20;
 /// Besides those, the common combinations of all its groups of columns.
 const COMBINATIONS_BYTES_MAX: usize = 256 << 10;
 
-pub(crate) struct Sample {
+pub struct Sample {
     table: Arc<TableDescriptor>,
     /// Allocated before the first row was read.
     pub started_at: Timestamp,
@@ -43,7 +43,7 @@ pub(crate) struct Sample {
 }
 
 /// Which analysis is wanted.
-pub(crate) struct Request<'a> {
+pub struct Request<'a> {
     /// Empty: all.
     pub columns: &'a [ColumnId],
     pub is_automatic: bool,

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 #[derive(Default)]
-pub(crate) struct Uncommitted {
+pub struct Uncommitted {
     /// A rollback to a savepoint subtracts nothing: counting too much only brings an analysis forward.
     pub changes: BTreeMap<TableId, Changes>,
     /// Oldest first. A savepoint remembers how many there were.

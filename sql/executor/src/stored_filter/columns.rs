@@ -1,9 +1,9 @@
 //! The same tests on a segment of the column cache, a column at a time.
 
 use super::{Accepts, Order, StoredFilter, Test};
-use crate::exec::columns::{Column, Integers};
-use crate::exec::vector::Exact;
-use crate::exec::vector::bits::{is_sparse, narrowed};
+use crate::columns::{Column, Integers};
+use crate::vector::Exact;
+use crate::vector::bits::{is_sparse, narrowed};
 use arrow::buffer::BooleanBuffer;
 use datum::Numeric;
 use datum::codec::{read_int, read_numeric};

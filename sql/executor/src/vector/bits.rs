@@ -4,14 +4,14 @@ use arrow::buffer::BooleanBuffer;
 
 /// The values that pass `test`. The compiler vectorizes simple tests here, which it does not in `BooleanBuffer::collect_bool`.
 #[inline]
-pub(crate) fn passing<T: Copy>(values: &[T], test: impl Fn(T) -> bool) -> BooleanBuffer {
+pub fn passing<T: Copy>(values: &[T], test: impl Fn(T) -> bool) -> BooleanBuffer {
     let words = values.chunks(64).map(|chunk| word(chunk.iter().map(|value| test(*value))));
     from_words(words, values.len())
 }
 
 /// The same for pairs.
 #[inline]
-pub(crate) fn passing_pairs<T: Copy>(
+pub fn passing_pairs<T: Copy>(
     left: &[T],
     right: &[T],
     test: impl Fn(T, T) -> bool,
@@ -22,7 +22,7 @@ pub(crate) fn passing_pairs<T: Copy>(
 
 /// Those of `among` that pass `test`, which sees no other row. `None` if it gives that for one.
 #[inline]
-pub(crate) fn narrowed(
+pub fn narrowed(
     among: &BooleanBuffer,
     mut test: impl FnMut(usize) -> Option<bool>,
 ) -> Option<BooleanBuffer> {
@@ -34,11 +34,11 @@ pub(crate) fn narrowed(
 }
 
 /// Whether testing its rows one by one is faster than testing all rows.
-pub(crate) fn is_sparse(among: &BooleanBuffer) -> bool {
+pub fn is_sparse(among: &BooleanBuffer) -> bool {
     among.count_set_bits() < among.len() / 4
 }
 
-pub(crate) fn filled(len: usize, value: bool) -> BooleanBuffer {
+pub fn filled(len: usize, value: bool) -> BooleanBuffer {
     if value { BooleanBuffer::new_set(len) } else { BooleanBuffer::new_unset(len) }
 }
 

@@ -5,7 +5,7 @@ use super::like::Like;
 use super::program::ByRows;
 use super::texts::Edit;
 use super::times::Period;
-use crate::exec::relational::arrow_type;
+use crate::relational::arrow_type;
 use datum::datetime::MICROS_PER_DAY;
 use datum::{Datum, SqlType};
 use expr::{BoolTest, BoundFunction, Comparison, Ctype, EvalContext, Expr};

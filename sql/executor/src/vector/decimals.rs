@@ -17,11 +17,11 @@ use std::sync::Arc;
 const PACKED_BYTES: usize = 9;
 
 /// The stored form gives first bytes that are not much larger another meaning.
-pub(crate) const SCALE_MAX: u8 = 250;
+pub const SCALE_MAX: u8 = 250;
 
 /// Appends a numeric in its stored form.
 #[inline]
-pub(crate) fn append(builder: &mut BinaryViewBuilder, stored: &[u8]) {
+pub fn append(builder: &mut BinaryViewBuilder, stored: &[u8]) {
     match stored {
         [scale @ ..=SCALE_MAX, mantissa @ ..] if let Some(mantissa) = codec::read_int(mantissa) => {
             builder.append_value(payload(mantissa, *scale));
@@ -32,7 +32,7 @@ pub(crate) fn append(builder: &mut BinaryViewBuilder, stored: &[u8]) {
 
 /// The bytes of a packed number, which `codec::read_numeric` reads.
 #[inline]
-pub(crate) fn payload(mantissa: i64, scale: u8) -> [u8; PACKED_BYTES] {
+pub fn payload(mantissa: i64, scale: u8) -> [u8; PACKED_BYTES] {
     let mut bytes = [scale; PACKED_BYTES];
     bytes[1..].copy_from_slice(&mantissa.to_le_bytes());
     bytes
@@ -40,13 +40,13 @@ pub(crate) fn payload(mantissa: i64, scale: u8) -> [u8; PACKED_BYTES] {
 
 /// The mantissa and scale of a packed view.
 #[inline]
-pub(crate) fn unpacked(view: u128) -> Option<(i64, u8)> {
+pub fn unpacked(view: u128) -> Option<(i64, u8)> {
     let scale = (view >> 32) as u8;
     (view as u32 == PACKED_BYTES as u32 && scale <= SCALE_MAX).then_some((mantissa(view), scale))
 }
 
 /// The mantissas and their scale, if all numbers are packed and have the same. Those of NULLs mean nothing.
-pub(crate) fn uniform(array: &BinaryViewArray) -> Option<(Vec<i64>, u8)> {
+pub fn uniform(array: &BinaryViewArray) -> Option<(Vec<i64>, u8)> {
     let views = array.views();
     let Some(first) = (0..views.len()).find(|row| array.is_valid(*row)) else {
         return Some((vec![0; views.len()], 0));
@@ -61,10 +61,7 @@ pub(crate) fn uniform(array: &BinaryViewArray) -> Option<(Vec<i64>, u8)> {
 /// An array of numbers with these mantissas and scales, none of which exceeds [`SCALE_MAX`].
 #[allow(unsafe_code)]
 #[inline]
-pub(crate) fn array(
-    numbers: impl Iterator<Item = (i64, u8)>,
-    nulls: Option<NullBuffer>,
-) -> ArrayRef {
+pub fn array(numbers: impl Iterator<Item = (i64, u8)>, nulls: Option<NullBuffer>) -> ArrayRef {
     let view = |(mantissa, scale): (i64, u8)| {
         PACKED_BYTES as u128 | u128::from(scale) << 32 | u128::from(mantissa.cast_unsigned()) << 40
     };

@@ -8,7 +8,7 @@ use super::choose::chosen;
 use super::compile::{Domain, Kernel};
 use super::value::{Truth, Value};
 use super::{floats, texts};
-use crate::exec::relational::Computed;
+use crate::relational::Computed;
 use arrow::array::ArrayRef;
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::take;

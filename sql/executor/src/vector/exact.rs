@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 /// Each number is `value × 10^-scale`. Only numerics have a scale. The values of NULLs mean nothing.
 #[derive(Clone)]
-pub(crate) struct Exact {
+pub struct Exact {
     pub values: ScalarBuffer<i64>,
     pub scale: u8,
     pub nulls: Option<NullBuffer>,

@@ -8,7 +8,7 @@ use expr::Comparison;
 
 /// An integer that orders as PostgreSQL orders the number: -0 equals 0, and NaN equals itself and is above all others.
 #[inline]
-pub(crate) fn ordered_bits(value: f64) -> i64 {
+pub fn ordered_bits(value: f64) -> i64 {
     let bits = if value.is_nan() { i64::MAX } else { (value + 0.0).to_bits().cast_signed() };
     if bits < 0 { bits ^ i64::MAX } else { bits }
 }

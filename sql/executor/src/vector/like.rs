@@ -9,7 +9,7 @@ const PARTS_MAX: usize = 32;
 /// Is sent as its parts.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(from = "Vec<Vec<u8>>", into = "Vec<Vec<u8>>")]
-pub(crate) struct Like {
+pub struct Like {
     /// The literal parts, between which the pattern has `%`.
     parts: Vec<Finder<'static>>,
 }

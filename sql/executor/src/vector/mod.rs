@@ -13,10 +13,10 @@
 //! Invariant: a kernel gives exactly what `Expr::eval` gives, or gives up. It reports no error. After a kernel has given up, as on
 //! an overflow or a NaN, the batch is evaluated row by row.
 
-pub(crate) mod bits;
+pub mod bits;
 mod choose;
 mod compile;
-pub(crate) mod decimals;
+pub mod decimals;
 mod evaluate;
 mod exact;
 mod floats;
@@ -27,8 +27,8 @@ mod texts;
 mod times;
 mod value;
 
-pub(crate) use exact::Exact;
-pub(crate) use floats::ordered_bits;
-pub(crate) use like::Like;
-pub(crate) use payloads::{Payloads, unpadded};
-pub(crate) use program::Program;
+pub use exact::Exact;
+pub use floats::ordered_bits;
+pub use like::Like;
+pub use payloads::{Payloads, unpadded};
+pub use program::Program;

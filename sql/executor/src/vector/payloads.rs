@@ -5,7 +5,7 @@ use arrow::datatypes::DataType;
 
 /// An array whose values are the bytes that a row stores.
 #[derive(Clone, Copy)]
-pub(crate) enum Payloads<'a> {
+pub enum Payloads<'a> {
     Variable {
         ends: &'a [i32],
         bytes: &'a [u8],
@@ -52,6 +52,6 @@ impl<'a> Payloads<'a> {
 
 /// Without the trailing spaces, which do not count in `char(n)`.
 #[inline]
-pub(crate) fn unpadded(text: &[u8]) -> &[u8] {
+pub fn unpadded(text: &[u8]) -> &[u8] {
     &text[..text.iter().rposition(|byte| *byte != b' ').map_or(0, |at| at + 1)]
 }

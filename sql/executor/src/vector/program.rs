@@ -2,14 +2,14 @@
 
 use super::compile::Kernel;
 use super::evaluate::Evaluator;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::relational::{ColumnBuilder, Computed, read_value};
+use crate::relational::{ColumnBuilder, Computed, read_value};
 use arrow::array::{ArrayRef, AsArray, BooleanArray};
 use arrow::compute::concat;
 use arrow::error::ArrowError;
 use datum::{Datum, SqlType};
 use expr::{EvalContext, Expr};
 use parking_lot::Mutex;
+use sql_base::{SqlError, SqlResult};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// Larger expressions run row by row: compiling takes time with the square of their depth.
@@ -24,7 +24,7 @@ const SLICE_ROWS: usize = 16_384;
 /// The work of a kernel for one row, in the units of `EvalContext::charge`.
 const ROW_UNITS: usize = 4;
 
-pub(crate) struct Program {
+pub struct Program {
     kernel: Option<Kernel>,
     by_rows: ByRows,
     failures: AtomicUsize,

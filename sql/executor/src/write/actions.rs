@@ -6,16 +6,16 @@ use super::children::Children;
 use super::deferred::Reference;
 use super::referential::{Changed, assigned, counterpart, keeps_key, parent_key, same};
 use super::{Change, Effects, Modifier, Rules, routing, violation};
-use crate::error::SqlResult;
-use crate::exec::access::Found;
-use crate::exec::context::ExecContext;
+use crate::access::Found;
+use crate::context::ExecContext;
+use sql_base::SqlResult;
 
-use crate::exec::table_code::TableCode;
-use crate::settings::{Delegate, Restriction};
+use crate::table_code::TableCode;
 use catalog::trigger::TriggerEvent;
 use catalog::{ConstraintDescriptor, ForeignKey, ForeignKeyAction, TableDescriptor};
 use core_domain::{LockMode, ReadAt};
 use datum::{Datum, PgVersion};
+use settings::{Delegate, Restriction};
 use std::sync::Arc;
 
 impl Effects {

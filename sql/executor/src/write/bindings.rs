@@ -2,16 +2,16 @@
 //!
 //! These depend on other tables and on routines, so each is cached for one catalog snapshot.
 
-use crate::error::SqlResult;
-use crate::exec::table_code::{TableCode, with_bind_context};
+use crate::table_code::{TableCode, with_bind_context};
 use catalog::Catalog;
 use expr::Expr;
 use parking_lot::Mutex;
 use planner::{BindContext, PartitionConstraint, PartitionTree};
+use sql_base::SqlResult;
 use std::sync::{Arc, Weak};
 
 #[derive(Default)]
-pub(crate) struct Bindings {
+pub struct Bindings {
     tree: Cached<PartitionTree>,
     constraint: Cached<PartitionConstraint>,
     conditions: Cached<[Option<Expr>]>,

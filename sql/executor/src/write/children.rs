@@ -2,14 +2,14 @@
 
 use super::referential::row_with;
 use super::{CHUNK_ROWS, exclusion, lock_refused};
-use crate::error::SqlResult;
-use crate::exec::access::{Cursor, Found};
-use crate::exec::context::ExecContext;
-use crate::exec::relational::{Kept, row_bytes};
-use crate::exec::table_code::{IndexCode, TableCode};
+use crate::access::{Cursor, Found};
+use crate::context::ExecContext;
+use crate::relational::{Kept, row_bytes};
+use crate::table_code::{IndexCode, TableCode};
 use catalog::rows::Lineage;
 use core_domain::{Key, LockMode, LockedValue, ReadAt};
 use datum::{Datum, RangeSet, eq_as};
+use sql_base::SqlResult;
 use std::collections::HashSet;
 use std::sync::Arc;
 

@@ -7,17 +7,17 @@ use super::triggers::Event;
 use super::unique::{Occupied, exclusive_keys};
 use super::writer::{Change, ReadMark, Writer};
 use super::{assign, holds, lock_refused};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::oltp::passes;
-use crate::exec::outcome::Row;
-use crate::exec::relational::Kept;
-use crate::exec::row_subqueries::RowEvaluator;
+use crate::oltp::passes;
+use crate::outcome::Row;
+use crate::relational::Kept;
+use crate::row_subqueries::RowEvaluator;
 use catalog::rows::Lineage;
 use catalog::table::{IndexId, ROWS_INDEX};
 use core_domain::{
     Key, KvError, LockMode, LockedValue, ReadAt, SavepointKind, Unlock, Value, WaitPolicy,
 };
 use planner::{ConflictAction, OnConflict, WritePlan};
+use sql_base::{SqlError, SqlResult};
 use std::collections::{HashMap, HashSet};
 
 /// How often others may come first before a place counts as taken.

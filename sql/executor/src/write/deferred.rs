@@ -7,30 +7,31 @@ use super::children::Children;
 use super::parents::{self, Parent};
 use super::periods::Coverage;
 use super::referential::{parent_key, parent_of, row_with};
-use super::triggers::deferred::{self as triggers, DeferredTriggers};
+use super::triggers::deferred as triggers;
+use super::triggers::deferred::DeferredTriggers;
 use super::{CHUNK_ROWS, exclusion, violation};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::outcome::Row;
-use crate::exec::relational::{Kept, row_bytes};
+use crate::context::ExecContext;
+use crate::outcome::Row;
+use crate::relational::{Kept, row_bytes};
 use catalog::ConstraintDescriptor;
 use catalog::keys::IndexEntry;
 use catalog::trigger::TriggerConstraint;
 use core_domain::{Key, LockMode};
+use sql_base::{SqlError, SqlResult};
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 /// What SET CONSTRAINTS has said in a transaction: of all, and of some since.
 #[derive(Clone, Default)]
-pub(crate) struct Timing {
+pub struct Timing {
     all: Option<bool>,
     some: HashMap<u32, bool>,
 }
 
 /// Rows that refer to a parent, which has to be there in the end.
 #[derive(Clone)]
-pub(crate) struct Reference {
+pub struct Reference {
     /// The rows' table.
     pub table: u32,
     /// What they have in the constraint's columns.
@@ -41,7 +42,7 @@ pub(crate) struct Reference {
 
 /// What a transaction has put off.
 #[derive(Default)]
-pub(crate) struct Deferred {
+pub struct Deferred {
     pub timing: Timing,
     pub triggers: DeferredTriggers,
     pub exclusions: exclusion::Unchecked,
@@ -56,7 +57,7 @@ pub(crate) struct Deferred {
 }
 
 /// What is put off at a savepoint.
-pub(crate) struct Mark {
+pub struct Mark {
     timing: Timing,
     references: usize,
     entries: usize,
@@ -183,7 +184,7 @@ impl Deferred {
 ///
 /// # Errors
 /// 23503.
-pub(crate) async fn check(
+pub async fn check(
     ctx: &Arc<ExecContext>,
     (table, constraint): (u32, u32),
     references: Vec<Reference>,
@@ -235,7 +236,7 @@ pub(crate) async fn check(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::exec::relational::memory::QUERY_BYTES_DEFAULT;
+    use crate::relational::memory::QUERY_BYTES_DEFAULT;
     use datum::Datum;
 
     #[test]

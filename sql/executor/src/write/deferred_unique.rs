@@ -15,11 +15,11 @@ use super::CHUNK_ROWS;
 use super::postponed::Postponed;
 use super::row::Placed;
 use super::writer::Writer;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::table_code::IndexCode;
+use crate::context::ExecContext;
+use crate::table_code::IndexCode;
 use catalog::keys::IndexEntry;
 use core_domain::{Key, ReadAt, Value};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 impl Writer<'_> {
@@ -112,7 +112,7 @@ impl Writer<'_> {
 ///
 /// # Errors
 /// 23505, and what ends a wait.
-pub(crate) async fn check(
+pub async fn check(
     ctx: &Arc<ExecContext>,
     table: u32,
     mut entries: Vec<IndexEntry>,

@@ -1,12 +1,12 @@
 //! Maintains inverted and vector indexes. An update writes only the entries of the terms that it adds or removes.
 
 use super::writer::Writer;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::table_code::IndexCode;
+use crate::table_code::IndexCode;
 use catalog::IndexState;
 use core_domain::{Key, Value};
 use datum::Datum;
 use expr::is_identical;
+use sql_base::{SqlError, SqlResult};
 
 /// A version of a row, with its key.
 type Version<'r> = (&'r Key, &'r [Datum]);

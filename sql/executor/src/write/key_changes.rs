@@ -10,7 +10,7 @@
 
 use super::CHUNK_ROWS;
 use super::referential::is_same;
-use crate::exec::table_code::TableCode;
+use crate::table_code::TableCode;
 use core_domain::{Key, LockMode};
 use datum::Datum;
 use expr::{EvalContext, Expr};

@@ -5,15 +5,15 @@
 //! until the store has confirmed them.
 
 use super::Writer;
-use crate::error::SqlError;
 use core_domain::Key;
+use sql_base::SqlError;
 use std::hash::{BuildHasher, RandomState};
 
 /// COPY waits for the store when this many keys are unconfirmed: 8 MB.
 const KEYS_MAX: usize = 512 << 10;
 
 /// The CONTEXT of an error in one line.
-pub(crate) fn context(table: &str, line: u64) -> String {
+pub fn context(table: &str, line: u64) -> String {
     format!("COPY {table}, line {line}")
 }
 
@@ -33,7 +33,7 @@ impl Writer<'_> {
 
 /// Hashes of unique keys with their lines, in the order of the input.
 #[derive(Default)]
-pub(crate) struct KeyLines {
+pub struct KeyLines {
     hasher: RandomState,
     entries: Vec<(u64, u64)>,
 }

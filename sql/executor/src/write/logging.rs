@@ -3,19 +3,19 @@
 use super::referential::same;
 use super::row::Placed;
 use super::writer::Writer;
-use crate::error::SqlResult;
-use crate::exec::change_log::TableLog;
-use crate::exec::outcome::Row;
+use crate::change_log::TableLog;
+use crate::outcome::Row;
 use catalog::publication::Action;
 use core_domain::Key;
 use core_domain::planted::{PlantedBug, is_planted};
 use datum::Datum;
+use sql_base::SqlResult;
 use std::collections::HashMap;
 use std::sync::OnceLock;
 
 /// A writer's [`TableLog`] for each action, from its first such row on.
 #[derive(Default)]
-pub(crate) struct Logs([OnceLock<Option<Box<TableLog>>>; Action::ALL.len()]);
+pub struct Logs([OnceLock<Option<Box<TableLog>>>; Action::ALL.len()]);
 
 impl Writer<'_> {
     /// A provisional write is logged when it is merged.

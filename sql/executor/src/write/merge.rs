@@ -8,16 +8,16 @@
 use super::modifier::{Modifier, Stored};
 use super::targets::{self, Target, row_key};
 use super::{CHUNK_ROWS, Change, Written, assign, project};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::outcome::Row;
-use crate::exec::partitions::locate;
-use crate::exec::relational::{Kept, row_bytes};
-use crate::exec::rows::{self, QueryContext};
-use crate::exec::table_code::TableCode;
+use crate::outcome::Row;
+use crate::partitions::locate;
+use crate::relational::{Kept, row_bytes};
+use crate::rows::{self, QueryContext};
+use crate::table_code::TableCode;
 use core_domain::{Key, LockMode, Unlock};
 use datum::Datum;
 use planner::plan::SourceRows;
 use planner::{MergeAction, MergeOp, WritePlan};
+use sql_base::{SqlError, SqlResult};
 use std::collections::HashMap;
 use std::sync::Arc;
 

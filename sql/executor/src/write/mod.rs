@@ -26,13 +26,13 @@ mod actions;
 mod bindings;
 mod children;
 mod conflict;
-pub(crate) mod deferred;
-pub(crate) mod deferred_unique;
-pub(crate) mod exclusion;
+pub mod deferred;
+pub mod deferred_unique;
+pub mod exclusion;
 mod footprint;
 mod inverted;
 mod key_changes;
-pub(crate) mod lines;
+pub mod lines;
 mod logging;
 mod merge;
 mod modifier;
@@ -40,26 +40,25 @@ mod new_rows;
 mod parents;
 mod periods;
 mod postponed;
-pub(crate) mod provisional;
+pub mod provisional;
 mod referential;
-pub(crate) mod replicated;
+pub mod replicated;
 mod routing;
 mod row;
-pub(crate) mod single_row;
-pub(crate) mod targets;
+pub mod single_row;
+pub mod targets;
 mod triggers;
 mod unique;
 mod unseen;
-pub(crate) mod violation;
-pub(crate) mod volatile;
+pub mod violation;
+pub mod volatile;
 mod writer;
 
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::outcome::Row;
-use crate::exec::relational::{Kept, row_bytes};
-use crate::exec::row_subqueries::RowEvaluator;
-use crate::exec::{calls, oltp, rows};
+use crate::context::ExecContext;
+use crate::outcome::Row;
+use crate::relational::{Kept, row_bytes};
+use crate::row_subqueries::RowEvaluator;
+use crate::{calls, oltp, rows};
 use catalog::trigger::TriggerEvent;
 use datum::Datum;
 use expr::Expr;
@@ -69,25 +68,26 @@ use new_rows::NewRows;
 use planner::{
     ConflictAction, InsertOp, MergeAction, OnConflict, TargetSource, UpdateOp, WriteOp, WritePlan,
 };
+use sql_base::{SqlError, SqlResult};
 use std::borrow::Cow;
 use std::sync::Arc;
 use triggers::Event;
 
-pub(crate) use bindings::Bindings;
-pub(crate) use modifier::Modifier;
-pub(crate) use referential::{Effects, check_old_rows};
-pub(crate) use routing::check_partition_rows;
-pub(crate) use row::Rules;
-pub(crate) use triggers::deferred::fire_deferred;
-pub(crate) use triggers::fire_truncate;
-pub(crate) use unseen::Unseen;
-pub(crate) use writer::{Change, Writer};
+pub use bindings::Bindings;
+pub use modifier::Modifier;
+pub use referential::{Effects, check_old_rows};
+pub use routing::check_partition_rows;
+pub use row::Rules;
+pub use triggers::deferred::fire_deferred;
+pub use triggers::fire_truncate;
+pub use unseen::Unseen;
+pub use writer::{Change, Writer};
 
 /// Rows handled between two rounds of locks.
-pub(crate) const CHUNK_ROWS: usize = 1000;
+pub const CHUNK_ROWS: usize = 1000;
 
 /// What a write did.
-pub(crate) struct Written {
+pub struct Written {
     pub count: u64,
     /// RETURNING.
     pub rows: Vec<Row>,
@@ -142,7 +142,7 @@ impl Written {
 }
 
 /// The future's type is erased, because it is too deep for the compiler's check of `Send` in callers.
-pub(crate) fn execute<'a>(
+pub fn execute<'a>(
     plan: &'a WritePlan,
     ctx: &'a Arc<ExecContext>,
 ) -> BoxFuture<'a, SqlResult<Written>> {
@@ -393,6 +393,6 @@ async fn holds(condition: Option<&Expr>, row: &[Datum], ctx: &ExecContext) -> Sq
     }
 }
 
-pub(crate) fn lock_refused() -> SqlError {
+pub fn lock_refused() -> SqlError {
     SqlError::internal("a lock was neither taken nor refused")
 }

@@ -4,15 +4,15 @@
 //! those rows, since it reads the same table, is read to its end first (53200).
 
 use super::{CHUNK_ROWS, project, volatile};
-use crate::error::SqlResult;
-use crate::exec::context::ExecContext;
-use crate::exec::outcome::Row;
-use crate::exec::relational::{Kept, row_bytes};
-use crate::exec::rows::{self, Demand, Input, QueryContext};
+use crate::context::ExecContext;
+use crate::outcome::Row;
+use crate::relational::{Kept, row_bytes};
+use crate::rows::{self, Demand, Input, QueryContext};
 use catalog::TableDescriptor;
 use expr::Expr;
 use planner::InsertSource;
 use planner::plan::Rel;
+use sql_base::SqlResult;
 use std::sync::Arc;
 
 pub(super) struct NewRows<'p> {

@@ -14,14 +14,14 @@ use super::children::Children;
 use super::deferred::Reference;
 use super::referential::{counterpart, needs_parent, parent_of};
 use super::{Effects, violation};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::access::Found;
-use crate::exec::context::ExecContext;
-use crate::exec::outcome::Row;
-use crate::exec::table_code::TableCode;
+use crate::access::Found;
+use crate::context::ExecContext;
+use crate::outcome::Row;
+use crate::table_code::TableCode;
 use catalog::{ConstraintDescriptor, ForeignKey, TableDescriptor};
 use core_domain::LockMode;
 use datum::{Datum, RangeSet, memcmp};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 impl Effects {

@@ -11,10 +11,10 @@
 
 use super::CHUNK_ROWS;
 use super::writer::Writer;
-use crate::error::SqlResult;
-use crate::exec::relational::Kept;
+use crate::relational::Kept;
 use catalog::keys::IndexEntry;
 use core_domain::{Key, Unlock};
+use sql_base::SqlResult;
 use std::collections::HashSet;
 
 /// Index entries of rows that are written already.

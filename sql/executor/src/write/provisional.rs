@@ -1,12 +1,12 @@
 //! Which statements may write provisionally.
 
-use crate::error::{SqlError, SqlResult};
 use catalog::{Catalog, Resolution, TableDescriptor};
 use planner::{Plan, Planned, WriteOp, WritePlan};
+use sql_base::{SqlError, SqlResult};
 
 /// Whether every table whose rows `plan` changes has a way to resolve conflicts, it sends no notification, and no
 /// row is locked by FOR UPDATE: provisional transactions lock nothing.
-pub(crate) fn takes_hints(planned: &Planned, catalog: &Catalog) -> SqlResult<bool> {
+pub fn takes_hints(planned: &Planned, catalog: &Catalog) -> SqlResult<bool> {
     if planned.notifies {
         return Ok(false);
     }
@@ -53,7 +53,7 @@ pub(crate) fn takes_hints(planned: &Planned, catalog: &Catalog) -> SqlResult<boo
     Ok(true)
 }
 
-pub(crate) fn resolves(catalog: &Catalog, table: u32) -> SqlResult<bool> {
+pub fn resolves(catalog: &Catalog, table: u32) -> SqlResult<bool> {
     let resolution = catalog.table(table).map(|table| Resolution::of(table)).transpose()?;
     Ok(resolution.flatten().is_some())
 }
@@ -63,7 +63,7 @@ pub(crate) fn resolves(catalog: &Catalog, table: u32) -> SqlResult<bool> {
 ///
 /// # Errors
 /// 0A000, which names the feature.
-pub(crate) fn refuse_unmergeable(table: &TableDescriptor) -> SqlResult<()> {
+pub fn refuse_unmergeable(table: &TableDescriptor) -> SqlResult<()> {
     let kind = if !table.triggers.is_empty() {
         "a table with triggers"
     } else if table.row_security.enabled {

@@ -20,14 +20,12 @@ use super::periods::Coverage;
 use super::triggers::queue::{Command, Firing};
 use super::writer::Writer;
 use super::{exclusion, violation};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::access::Cursor;
-use crate::exec::context::ExecContext;
-use crate::exec::outcome::Row;
-use crate::exec::partitions::reordered;
-use crate::exec::relational::{Kept, row_bytes};
-use crate::exec::table_code::TableCode;
-use crate::settings::Delegate;
+use crate::access::Cursor;
+use crate::context::ExecContext;
+use crate::outcome::Row;
+use crate::partitions::reordered;
+use crate::relational::{Kept, row_bytes};
+use crate::table_code::TableCode;
 use catalog::table::ROWS_INDEX;
 use catalog::{
     ConstraintDescriptor, ForeignKey, ForeignKeyAction, ForeignKeyMatch, TableDescriptor,
@@ -37,6 +35,8 @@ use datum::{ColumnType, Datum, SqlType, eq_as};
 use expr::{BoundCast, CoercionContext};
 use futures::FutureExt;
 use planner::Route;
+use settings::Delegate;
+use sql_base::{SqlError, SqlResult};
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
@@ -46,7 +46,7 @@ const PARENTS_MET_MAX: usize = 100_000;
 
 /// What a statement's row changes demand of other tables.
 #[derive(Default)]
-pub(crate) struct Effects {
+pub struct Effects {
     /// Parents' keys that were not there, by the constraint that wants them.
     missing: HashMap<(u32, Key), Missing>,
     pub(super) queue: VecDeque<Step>,
@@ -473,7 +473,7 @@ fn no_parent(
 ///
 /// # Errors
 /// 23503.
-pub(crate) async fn check_old_rows(
+pub async fn check_old_rows(
     ctx: &Arc<ExecContext>,
     child: &Arc<TableCode>,
     constraint: &ConstraintDescriptor,
@@ -510,7 +510,7 @@ pub(crate) async fn check_old_rows(
 }
 
 /// The parent's code by the constraint that points at it.
-pub(crate) fn parent_of(ctx: &ExecContext, key: &ForeignKey) -> SqlResult<Arc<TableCode>> {
+pub fn parent_of(ctx: &ExecContext, key: &ForeignKey) -> SqlResult<Arc<TableCode>> {
     let table = ctx.catalog.table(key.referenced_table).ok_or_else(|| {
         SqlError::internal(format!("a foreign key points at table {}", key.referenced_table))
     })?;
@@ -519,7 +519,7 @@ pub(crate) fn parent_of(ctx: &ExecContext, key: &ForeignKey) -> SqlResult<Arc<Ta
 
 /// The key under which the parent of `row` is found; `None` if its type cannot hold the value, or no partition
 /// would.
-pub(crate) fn parent_key(
+pub fn parent_key(
     ctx: &ExecContext,
     key: &ForeignKey,
     child: &TableDescriptor,

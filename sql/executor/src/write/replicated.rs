@@ -4,11 +4,10 @@
 use super::modifier::Modifier;
 use super::referential::{Effects, is_same, row_with};
 use super::{Change, Rules, routing};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::access::Cursor;
-use crate::exec::context::ExecContext;
-use crate::exec::outcome::Row;
-use crate::exec::table_code::TableCode;
+use crate::access::Cursor;
+use crate::context::ExecContext;
+use crate::outcome::Row;
+use crate::table_code::TableCode;
 use catalog::rows::Lineage;
 use catalog::trigger::TriggerEvent;
 use core_domain::planted::{PlantedBug, is_planted};
@@ -18,14 +17,15 @@ use datum::Datum;
 use futures::future::BoxFuture;
 use pgstream::pgoutput::{Field, Relation, Tuple};
 use planner::CopyFrom;
+use sql_base::{SqlError, SqlResult};
 use std::collections::HashSet;
 use std::sync::Arc;
 
 /// The SQLSTATE of an update or a deletion whose row is not there.
-pub(crate) const MISSING_ROW: &str = "P0002";
+pub const MISSING_ROW: &str = "P0002";
 
 /// A subscribed table, which the transaction holds.
-pub(crate) struct Destination {
+pub struct Destination {
     ctx: Arc<ExecContext>,
     root: Arc<TableCode>,
     /// Of a COPY with the publisher's columns. It has the defaults of the others, and the checks.
@@ -35,7 +35,7 @@ pub(crate) struct Destination {
     is_identity_full: bool,
 }
 
-pub(crate) struct RowChange {
+pub struct RowChange {
     pub operation: TriggerEvent,
     /// If it is missing, `new` has the row's identity.
     pub old: Option<Tuple>,

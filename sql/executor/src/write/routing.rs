@@ -1,23 +1,20 @@
 //! Which partition stores a row. A table that is not partitioned is its own only leaf.
 
 use super::violation;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::access::Cursor;
-use crate::exec::context::ExecContext;
-use crate::exec::outcome::Row;
-use crate::exec::partitions::reordered;
-use crate::exec::table_code::TableCode;
+use crate::access::Cursor;
+use crate::context::ExecContext;
+use crate::outcome::Row;
+use crate::partitions::reordered;
+use crate::table_code::TableCode;
 use catalog::TableDescriptor;
 use core_domain::Key;
 use datum::Datum;
 use planner::Route;
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// Whether all rows of `table`, or of its partitions, satisfy their partition constraints.
-pub(crate) async fn check_partition_rows(
-    ctx: &ExecContext,
-    table: &TableDescriptor,
-) -> SqlResult<bool> {
+pub async fn check_partition_rows(ctx: &ExecContext, table: &TableDescriptor) -> SqlResult<bool> {
     let now = ctx.read_at_now().await?;
     for leaf in ctx.catalog.leaf_partitions(table.oid) {
         let code = ctx.code(leaf)?;

@@ -4,19 +4,19 @@
 //! `single_row.rs` applies them to one row and gives up instead of waiting.
 
 use super::violation;
-use crate::error::SqlResult;
-use crate::exec::outcome::Row;
-use crate::exec::table_code::{IndexCode, TableCode};
+use crate::outcome::Row;
+use crate::table_code::{IndexCode, TableCode};
 use catalog::keys::IndexEntry;
 use catalog::rows::Lineage;
 use core_domain::{Key, KvTransaction};
 use datum::Datum;
 use expr::{EvalContext, Expr};
 use planner::Check;
+use sql_base::SqlResult;
 
 /// What new rows must satisfy besides NOT NULL and keys.
 #[derive(Clone, Copy)]
-pub(crate) struct Rules<'a> {
+pub struct Rules<'a> {
     pub checks: &'a [Check],
     pub generated: &'a [(usize, Expr)],
 }

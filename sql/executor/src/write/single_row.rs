@@ -7,15 +7,14 @@
 
 use super::footprint;
 use super::row::{self, EntryChange, Placed, Rules};
-use crate::exec::change_log::TableLog;
-use crate::exec::oltp::project;
-use crate::exec::outcome::Row;
-use crate::exec::point::{PointKey, is_self_contained_or_generated};
-use crate::exec::statistics::activity::Changes;
-use crate::exec::table_code::TableCode;
-use catalog::publication;
+use crate::change_log::TableLog;
+use crate::oltp::project;
+use crate::outcome::Row;
+use crate::point::{PointKey, is_self_contained_or_generated};
+use crate::statistics::activity::Changes;
+use crate::table_code::TableCode;
 use catalog::rows::Lineage;
-use catalog::{Catalog, TableDescriptor};
+use catalog::{Catalog, TableDescriptor, publication};
 use core_domain::{Key, KvTransaction, LockMode, Timestamp, Value};
 use expr::{EvalContext, Expr};
 use planner::{
@@ -24,7 +23,7 @@ use planner::{
 use std::sync::Arc;
 
 /// A statement on one row that involves no other table.
-pub(crate) struct SingleRow {
+pub struct SingleRow {
     pub table: Arc<TableDescriptor>,
     action: Action,
     /// RETURNING, or the select list.
@@ -43,7 +42,7 @@ enum Action {
 }
 
 /// What one execution works with.
-pub(crate) struct Execution<'a> {
+pub struct Execution<'a> {
     pub txn: &'a dyn KvTransaction,
     pub code: &'a TableCode,
     pub eval: &'a EvalContext<'a>,

@@ -16,16 +16,15 @@
 use super::key_changes::KeyChanges;
 use super::modifier::{Modifier, Stored};
 use super::{CHUNK_ROWS, holds, lock_refused, routing, triggers};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::access::{Cursor, pinned_key};
-use crate::exec::context::ExecContext;
-use crate::exec::oltp::passes;
-use crate::exec::outcome::Row;
-use crate::exec::partitions::locate;
-use crate::exec::relational::{Kept, row_bytes};
-use crate::exec::row_locks::{let_go, refused};
-use crate::exec::rows::{self, QueryContext};
-use crate::exec::table_code::TableCode;
+use crate::access::{Cursor, pinned_key};
+use crate::context::ExecContext;
+use crate::oltp::passes;
+use crate::outcome::Row;
+use crate::partitions::locate;
+use crate::relational::{Kept, row_bytes};
+use crate::row_locks::{let_go, refused};
+use crate::rows::{self, QueryContext};
+use crate::table_code::TableCode;
 use catalog::TableDescriptor;
 use catalog::rows::Lineage;
 use core_domain::{Key, KvError, KvResult, LockMode, LockedValue, ReadAt, Unlock};
@@ -34,6 +33,7 @@ use expr::Expr;
 use planner::optimize::Plans;
 use planner::plan::{Rel, SourceId, SourceRows};
 use planner::{Access, MergeAction, TargetSource, WriteOp, WritePlan};
+use sql_base::{SqlError, SqlResult};
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -186,7 +186,7 @@ pub(super) fn of_keys<'p>(
 }
 
 /// The access and the filter of a `Keys` source: the binder's, unless statistics may know better.
-pub(crate) fn access_of<'p>(
+pub fn access_of<'p>(
     table: &Arc<TableDescriptor>,
     source: &'p TargetSource,
     ctx: &ExecContext,
@@ -277,7 +277,7 @@ impl<'p> Scan<'p> {
     }
 }
 
-pub(crate) fn row_key(code: &TableCode, key: &[Datum]) -> SqlResult<Key> {
+pub fn row_key(code: &TableCode, key: &[Datum]) -> SqlResult<Key> {
     if !code.row_keys.is_hidden() {
         return Ok(code.row_keys.of_values(key)?);
     }

@@ -14,13 +14,13 @@
 use super::lock_refused;
 use super::row::Placed;
 use super::writer::Writer;
-use crate::error::{READ_WRITE_DEPENDENCIES, SqlError, SqlResult};
-use crate::exec::displaced::{self, Displaced, OldRow};
-use crate::exec::table_code::TableCode;
+use crate::displaced::{self, Displaced, OldRow};
+use crate::table_code::TableCode;
 use core_domain::{
     IsolationLevel, Key, KvError, LockMode, LockedValue, ReadAt, Timestamp, TxnId, Unlock, Value,
     WaitPolicy,
 };
+use sql_base::{READ_WRITE_DEPENDENCIES, SqlError, SqlResult};
 use std::collections::{HashMap, HashSet};
 use std::slice::from_ref;
 

@@ -19,7 +19,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 /// A transaction as one statement with writing WITH queries sees it.
-pub(crate) struct Unseen {
+pub struct Unseen {
     inner: Arc<dyn KvTransaction>,
     state: Mutex<State>,
 }

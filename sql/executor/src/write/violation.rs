@@ -1,14 +1,14 @@
 //! Broken constraints in PostgreSQL's words, with the fields that drivers read.
 
-use crate::error::{SqlError, SqlResult};
-use crate::exec::outcome::Row;
-use crate::exec::table_code::{IndexCode, TableCode};
+use crate::outcome::Row;
+use crate::table_code::{IndexCode, TableCode};
 use catalog::keys::IndexKeys;
 use catalog::partition::KeySource;
 use catalog::{ForeignKey, TableDescriptor};
 use core_domain::Key;
 use datum::{Datum, TypeContext};
 use expr::EvalContext;
+use sql_base::{SqlError, SqlResult};
 use std::borrow::Cow;
 
 /// Characters of one value that "Failing row contains" shows.
@@ -196,11 +196,7 @@ fn duplicate_with_keys(
 }
 
 /// A duplicate met while rows are keyed anew, or an index is built: something is under `key` already.
-pub(crate) fn duplicate_in_new(
-    code: &TableCode,
-    key: &Key,
-    types: &TypeContext,
-) -> SqlResult<SqlError> {
+pub fn duplicate_in_new(code: &TableCode, key: &Key, types: &TypeContext) -> SqlResult<SqlError> {
     let index = code.indexes.iter().find(|index| index.keys.all().contains(key));
     let (name, ordinals, keys) = match index {
         Some(index) => (code.constraint_name(&index.index), index.ordinals.clone(), &index.keys),
@@ -241,7 +237,7 @@ fn duplicate(code: &TableCode, name: &str, key: String, shown: Vec<usize>) -> Sq
 }
 
 /// A row without its parent.
-pub(crate) fn no_parent(
+pub fn no_parent(
     child: &TableCode,
     constraint: &str,
     key: &ForeignKey,

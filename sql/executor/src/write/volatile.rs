@@ -4,7 +4,7 @@ use expr::Expr;
 use planner::plan::Rel;
 use planner::{ConflictAction, InsertSource, MergeAction, WriteOp, WritePlan};
 
-pub(crate) fn may_write(expr: &Expr) -> bool {
+pub fn may_write(expr: &Expr) -> bool {
     expr.calls_routine() && expr.is_volatile()
 }
 

@@ -7,23 +7,23 @@ use super::referential::Effects;
 use super::row::{self, EntryChange, Placed, Rules};
 use super::unique::Occupied;
 use super::{exclusion, routing, violation};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::outcome::Row;
-use crate::exec::statistics::activity::Changes;
-use crate::exec::table_code::{IndexCode, TableCode};
+use crate::context::ExecContext;
+use crate::outcome::Row;
+use crate::statistics::activity::Changes;
+use crate::table_code::{IndexCode, TableCode};
 use catalog::keys::IndexEntry;
 use catalog::rows::Lineage;
 use core_domain::{Key, PackedRows, ReadAt, SavepointKind, Value};
 use datum::Datum;
 use parking_lot::Mutex;
+use sql_base::{SqlError, SqlResult};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 /// A larger row without a primary key goes through the write buffer, which enforces the limit on its size.
 const UNBUFFERED_BYTES_MAX: usize = 1 << 20;
 
-pub(crate) struct Writer<'a> {
+pub struct Writer<'a> {
     pub ctx: &'a Arc<ExecContext>,
     pub code: Arc<TableCode>,
     /// COPY's line for each row of the batch; empty for other statements.
@@ -39,7 +39,7 @@ pub(crate) struct Writer<'a> {
 }
 
 #[derive(Clone, Copy)]
-pub(crate) struct ReadMark {
+pub struct ReadMark {
     /// In the transaction's writes.
     pub place: u64,
     nested_writes: u64,
@@ -55,7 +55,7 @@ impl ReadMark {
 }
 
 /// A row to be replaced. Its key is locked.
-pub(crate) struct Change {
+pub struct Change {
     pub key: Key,
     pub old: Row,
     /// That of `old`.

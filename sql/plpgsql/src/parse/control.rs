@@ -2,13 +2,13 @@
 
 use super::Parser;
 use super::tokens::syntax;
-use crate::error::{SqlError, SqlResult};
-use crate::plpgsql::ast::{
+use crate::ast::{
     Action, Block, Branches, Exceptions, IntegerRange, Loop, LoopKind, SqlKind, Statement, Targets,
 };
-use crate::plpgsql::conditions::{Condition, is_sqlstate, sqlstates_named};
+use crate::conditions::{Condition, is_sqlstate, sqlstates_named};
 use datum::SqlType;
 use planner::Tok;
+use sql_base::{SqlError, SqlResult};
 
 impl Parser<'_> {
     pub(super) fn label(&mut self) -> SqlResult<Option<String>> {

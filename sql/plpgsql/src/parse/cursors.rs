@@ -3,15 +3,15 @@
 use super::Parser;
 use super::embedded::unknown_variable;
 use super::tokens::syntax;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::nested::Nested;
-use crate::plpgsql::ast::{Action, CursorCall, Direction, Query, Sql, VariableId};
+use crate::ast::{Action, CursorCall, Direction, Query, Sql, VariableId};
 use datum::SqlType;
+use executor::nested::Nested;
 use planner::FetchDirection::{self, Absolute, Backward, First, Forward, Last, Relative};
 use planner::{Statement, Tok};
+use sql_base::{SqlError, SqlResult};
 
 /// The DECLARE statement that opens a cursor for `query`. The session replaces the cursor's name.
-pub(in crate::plpgsql) fn declare_cursor(
+pub(crate) fn declare_cursor(
     query: &Statement,
     scroll: Option<bool>,
     host: &dyn Nested,

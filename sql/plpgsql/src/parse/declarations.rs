@@ -2,11 +2,11 @@
 
 use super::Parser;
 use super::tokens::syntax;
-use crate::error::{SqlError, SqlResult};
-use crate::plpgsql::ast::{BoundCursor, Declaration, SqlKind, VariableId};
+use crate::ast::{BoundCursor, Declaration, SqlKind, VariableId};
 use catalog::Relation;
 use datum::keywords::quote_identifier;
 use datum::{ColumnType, SqlType};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 impl Parser<'_> {
@@ -128,7 +128,7 @@ impl Parser<'_> {
                 })?
             };
             if self.accept("[") || self.accept("array") {
-                return Err(crate::error::SqlError::unsupported("an array of %TYPE or %ROWTYPE"));
+                return Err(sql_base::SqlError::unsupported("an array of %TYPE or %ROWTYPE"));
             }
             return Ok(ty);
         }

@@ -2,12 +2,12 @@
 
 use super::Parser;
 use super::tokens::syntax;
-use crate::error::{SqlError, SqlResult};
-use crate::plpgsql::ast::{
+use crate::ast::{
     Action, Dynamic, IntoClause, Query, Sql, SqlKind, Step, Subscript, Target, Targets,
 };
 use datum::blanks::TrimBlanks;
 use planner::Tok;
+use sql_base::{SqlError, SqlResult};
 
 impl<'a> Parser<'a> {
     pub(super) fn sql(&mut self, kind: SqlKind, text: &str) -> SqlResult<Sql> {

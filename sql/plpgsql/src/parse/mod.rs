@@ -13,17 +13,16 @@ mod tokens;
 
 pub(super) use cursors::declare_cursor;
 
-use super::Program;
-use super::ast::{Block, Variable, VariableId};
-use super::checks::{ExtraCheck, setting, switch};
-use super::names::{Entry, Names, Scope};
-use super::run::PlanCache;
-use super::signature::{Kind, Signature};
-use super::trigger;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::nested::Nested;
+use crate::ast::{Block, Variable, VariableId};
+use crate::checks::{ExtraCheck, setting, switch};
+use crate::names::{Entry, Names, Scope};
+use crate::run::PlanCache;
+use crate::signature::{Kind, Signature};
+use crate::{Program, trigger};
 use datum::{ColumnType, SqlType};
+use executor::nested::Nested;
 use planner::{Tok, Token, VariableConflict};
+use sql_base::{SqlError, SqlResult};
 
 const CONFLICT_RULES: [(&str, VariableConflict); 3] = [
     ("error", VariableConflict::Error),

@@ -2,13 +2,13 @@
 
 use super::Parser;
 use super::tokens::{spelling, syntax};
-use crate::error::{Severity, SqlError, SqlResult};
-use crate::plpgsql::ast::{Action, Diagnostic, ErrorField, Raise, SqlKind, Statement};
-use crate::plpgsql::conditions::sqlstates_named;
-use crate::plpgsql::signature::Kind;
-use crate::plpgsql::with_stack;
+use crate::ast::{Action, Diagnostic, ErrorField, Raise, SqlKind, Statement};
+use crate::conditions::sqlstates_named;
+use crate::signature::Kind;
+use crate::with_stack;
 use datum::SqlType;
 use planner::Tok;
+use sql_base::{Severity, SqlError, SqlResult};
 
 /// How deep blocks, loops and conditionals may nest.
 const NESTING_MAX: usize = 200;

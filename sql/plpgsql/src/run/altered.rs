@@ -8,9 +8,9 @@
 //! current one where they differ. This file covers the rows that no statement reads.
 
 use super::{Frame, Typed};
-use crate::error::SqlResult;
-use crate::plpgsql::ast::VariableId;
+use crate::ast::VariableId;
 use datum::{ColumnType, SqlType};
+use sql_base::SqlResult;
 use std::sync::Arc;
 
 impl Frame<'_> {

@@ -4,11 +4,11 @@
 //! to variables.
 
 use super::{Flow, Frame};
-use crate::error::{Severity, SqlError, SqlResult};
-use crate::exec::relational::Kept;
-use crate::plpgsql::ast::{Block, Declaration, Exceptions};
-use crate::plpgsql::checks::setting;
+use crate::ast::{Block, Declaration, Exceptions};
+use crate::checks::setting;
 use datum::{Datum, SqlType};
+use executor::relational::Kept;
+use sql_base::{Severity, SqlError, SqlResult};
 
 impl<'a> Frame<'a> {
     pub(super) async fn block(&mut self, block: &'a Block) -> SqlResult<Flow> {

@@ -4,8 +4,8 @@
 //! still running, so each frame also has an entry on the session's call stack, which it updates before it runs SQL.
 
 use super::Frame;
-use crate::error::SqlError;
 use parking_lot::Mutex;
+use sql_base::SqlError;
 use std::fmt;
 use std::sync::Arc;
 

@@ -2,12 +2,12 @@
 
 use super::Frame;
 use super::context::within;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::nested::{Executed, NestedPlan};
-use crate::plpgsql::ast::{CursorCall, Direction, Query, Sql, Targets, VariableId};
-use crate::plpgsql::parse::declare_cursor;
+use crate::ast::{CursorCall, Direction, Query, Sql, Targets, VariableId};
+use crate::parse::declare_cursor;
 use datum::{Datum, SqlType};
+use executor::nested::{Executed, NestedPlan};
 use planner::{FetchDirection, FetchPlan};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// The cursor of a running FOR loop.

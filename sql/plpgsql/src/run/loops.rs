@@ -1,12 +1,12 @@
 //! LOOP, WHILE, FOR and FOREACH. Each kind of loop is an [`Iteration`], which sets the loop's variables.
 
 use super::{Flow, Frame};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::nested::Executed;
-use crate::exec::relational::Kept;
-use crate::exec::relational::sharing::own_bytes;
-use crate::plpgsql::ast::{IntegerRange, Loop, LoopKind, Sql, Targets, VariableId};
+use crate::ast::{IntegerRange, Loop, LoopKind, Sql, Targets, VariableId};
 use datum::{ArrayValue, ColumnType, Datum, SqlType};
+use executor::nested::Executed;
+use executor::relational::Kept;
+use executor::relational::sharing::own_bytes;
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 enum Iteration<'a> {

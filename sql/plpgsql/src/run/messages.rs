@@ -1,11 +1,11 @@
 //! RAISE and ASSERT, which make errors and notices, and GET DIAGNOSTICS, which reads them.
 
 use super::Frame;
-use crate::error::{Severity, SqlError, SqlResult};
-use crate::plpgsql::ast::{Diagnostic, ErrorField, Raise, Sql, Target};
-use crate::plpgsql::checks::switch;
-use crate::plpgsql::conditions::sqlstate_of;
+use crate::ast::{Diagnostic, ErrorField, Raise, Sql, Target};
+use crate::checks::switch;
+use crate::conditions::sqlstate_of;
 use datum::Datum;
+use sql_base::{Severity, SqlError, SqlResult};
 use std::collections::BTreeMap;
 
 impl Frame<'_> {

@@ -24,18 +24,18 @@ mod variables;
 
 pub(super) use plans::PlanCache;
 
-use super::Program;
-use super::ast::{Action, Branches, Statement, VariableId};
-use super::checks::ExtraCheck;
-use super::names::Scope;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::nested::Nested;
-use crate::exec::relational::Kept;
+use crate::Program;
+use crate::ast::{Action, Branches, Statement, VariableId};
+use crate::checks::ExtraCheck;
+use crate::names::Scope;
 use catalog::Catalog;
 use context::{Location, StackEntry};
 use datum::{ColumnType, Datum};
+use executor::nested::Nested;
+use executor::relational::Kept;
 use futures::future::BoxFuture;
 use planner::stack::Deep;
+use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use values::Values;

@@ -5,10 +5,10 @@
 //! place, so that filling an array in a loop takes linear time.
 
 use super::{Frame, Typed};
-use crate::error::{SqlError, SqlResult};
-use crate::plpgsql::ast::{Sql, Step, Subscript, VariableId};
+use crate::ast::{Sql, Step, Subscript, VariableId};
 use datum::{ArrayValue, ColumnType, Datum, SqlType};
 use expr::{Expr, ParamTypes, Resolver};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// A [`Step`] with its subscripts evaluated.

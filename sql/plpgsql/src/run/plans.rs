@@ -5,17 +5,17 @@
 
 use super::context::within;
 use super::{Frame, Typed};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::nested::{Executed, NestedPlan};
-use crate::plpgsql::ast::{Sql, SqlKind, VariableId};
+use crate::ast::{Sql, SqlKind, VariableId};
 use datum::{Datum, SqlType};
+use executor::nested::{Executed, NestedPlan};
 use expr::RecordShape;
 use parking_lot::Mutex;
 use planner::{VariableType, Variables};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// By [`Sql::id`].
-pub(in crate::plpgsql) struct PlanCache(Vec<Mutex<Option<Entry>>>);
+pub(crate) struct PlanCache(Vec<Mutex<Option<Entry>>>);
 
 struct Entry {
     plan: NestedPlan,

@@ -3,14 +3,14 @@
 use super::Frame;
 use super::context::within;
 use super::plans::described;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::nested::Executed;
-use crate::exec::relational::Kept;
-use crate::exec::relational::sharing::own_bytes;
-use crate::plpgsql::ast::{Dynamic, IntoClause, Query, Sql};
-use crate::plpgsql::checks::ExtraCheck;
+use crate::ast::{Dynamic, IntoClause, Query, Sql};
+use crate::checks::ExtraCheck;
 use datum::Datum;
+use executor::nested::Executed;
+use executor::relational::Kept;
+use executor::relational::sharing::own_bytes;
 use planner::{Plan, Statement, Variables};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// The parsed text of EXECUTE, with the values of USING.

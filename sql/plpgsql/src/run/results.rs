@@ -3,11 +3,11 @@
 //! A scalar result is converted to the declared type. A row is not: its columns must have the declared types already.
 
 use super::{Frame, Typed};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::outcome::Row;
-use crate::plpgsql::ast::{Query, Sql, VariableId};
-use crate::plpgsql::signature::Kind;
+use crate::ast::{Query, Sql, VariableId};
+use crate::signature::Kind;
 use datum::{Datum, SqlType};
+use executor::outcome::Row;
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 impl Frame<'_> {

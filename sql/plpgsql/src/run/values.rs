@@ -2,11 +2,11 @@
 //!
 //! Variables that share a value count it once. Arguments belong to the caller, which counts them.
 
-use crate::error::SqlResult;
-use crate::exec::relational::Kept;
-use crate::exec::relational::sharing::{own_bytes, shared_address};
-use crate::plpgsql::ast::VariableId;
+use crate::ast::VariableId;
 use datum::{ArrayValue, Datum};
+use executor::relational::Kept;
+use executor::relational::sharing::{own_bytes, shared_address};
+use sql_base::SqlResult;
 use std::sync::Arc;
 
 /// The reservation changes in steps of this size, so that most calls and assignments leave the node's budget alone.

@@ -3,13 +3,13 @@
 //! Rows are assigned by position. Extra columns are dropped, and missing ones are NULL.
 
 use super::Frame;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::nested::Executed;
-use crate::exec::outcome::{ColumnDesc, Row};
-use crate::plpgsql::ast::{Sql, Step, Target, Targets, VariableId};
-use crate::plpgsql::checks::ExtraCheck;
-use crate::plpgsql::signature::shape_of;
+use crate::ast::{Sql, Step, Target, Targets, VariableId};
+use crate::checks::ExtraCheck;
+use crate::signature::shape_of;
 use datum::{ColumnType, Datum, RecordValue, SqlType};
+use executor::nested::Executed;
+use executor::outcome::{ColumnDesc, Row};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// How deep rows and arrays may nest in a `record` variable. A loop could otherwise build a value that overflows the

@@ -1,7 +1,6 @@
 //! Provisional writes that wait for their tables, and their conflicts.
 
 use super::{READ_TIMEOUT, Viewer, table_name};
-use crate::error::{SqlError, SqlResult};
 use crate::handoff::record::{self, ConflictId, Sides};
 use crate::server::Server;
 use crate::server::peers::Question;
@@ -13,6 +12,7 @@ use core_domain::{
 use datum::TypeContext;
 use futures::future::BoxFuture;
 use serde::Serialize;
+use sql_base::{SqlError, SqlResult};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;

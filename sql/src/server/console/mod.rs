@@ -26,14 +26,14 @@ pub use viewer::{Credential, Viewer};
 
 use super::Server;
 use super::peers::Signal;
-use crate::error::{SqlError, SqlResult};
 use crate::locks::lock_view::Locks;
-use crate::settings::registry::{SPECS, position};
-use crate::settings::{Settings, system};
 use catalog::virtual_tables::HIDDEN_TEXT;
 use catalog::{Catalog, Rights, TableDescriptor};
 use core_domain::{Key, Span};
 use serde::Serialize;
+use settings::registry::{SPECS, position};
+use settings::{Settings, system};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
 

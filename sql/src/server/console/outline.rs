@@ -1,10 +1,10 @@
 //! The schema for a debug bundle: names and types. Expressions, bounds and labels can contain values, and are left out.
 
 use super::table_name;
-use crate::error::SqlResult;
 use crate::server::Server;
 use catalog::{Catalog, IndexDescriptor, TableDescriptor};
 use serde::Serialize;
+use sql_base::SqlResult;
 
 #[derive(Serialize)]
 pub struct TableOutline {

@@ -1,8 +1,6 @@
 //! The heaviest statements, their plans and their traces.
 
 use super::Viewer;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::outcome::Outcome;
 use crate::monitor::samples::{Example, Sample};
 use crate::monitor::statements::StatementKey;
 use crate::monitor::{milliseconds, span_infos};
@@ -12,8 +10,10 @@ use crate::server::peers::Question;
 use catalog::virtual_tables::{SpanInfo, StatementInfo};
 use catalog::{Catalog, Oid};
 use datum::{ColumnType, Datum, TypeContext};
+use executor::outcome::Outcome;
 use futures::future::BoxFuture;
 use serde::Serialize;
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 

@@ -1,7 +1,6 @@
 //! The tables and indexes of all databases, with their sizes and use. Sizes are the engines' estimates, so no row is read.
 
 use super::table_name;
-use crate::error::SqlResult;
 use crate::server::Server;
 use crate::server::peers::Question;
 use catalog::keys::{IndexKeys, RowKeys};
@@ -9,6 +8,7 @@ use catalog::virtual_tables::UsageInfo;
 use catalog::{Oid, TableDescriptor};
 use core_domain::Span;
 use serde::{Deserialize, Serialize};
+use sql_base::SqlResult;
 use std::cmp::Reverse;
 use std::collections::HashMap;
 

@@ -1,10 +1,10 @@
 //! The viewer of the dashboard: a SQL role, with the privileges that it has in SQL.
 
-use crate::error::{SqlError, SqlResult};
 use crate::server::Server;
-use crate::settings::Actor;
 use catalog::Rights;
 use login::{Method, Rule, Transport};
+use settings::Actor;
+use sql_base::{SqlError, SqlResult};
 use std::net::IpAddr;
 use std::sync::Arc;
 

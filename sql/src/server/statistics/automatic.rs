@@ -9,14 +9,13 @@
 //! back no garbage collection, and the scan ends at the key that was last when it began.
 
 use super::StatisticsService;
-use crate::cpu;
-use crate::error::SqlResult;
-use crate::exec::statistics::activity::{Next, Priority};
-use crate::exec::statistics::sample::{Request, Sample};
 use catalog::TableDescriptor;
 use catalog::keys::RowKeys;
 use core_domain::services::Tracker;
 use core_domain::{Key, ScanOptions, Span, SpansPage, StatementMode, TableId, TxnOptions};
+use executor::statistics::activity::{Next, Priority};
+use executor::statistics::sample::{Request, Sample};
+use sql_base::{SqlResult, cpu};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};

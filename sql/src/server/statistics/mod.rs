@@ -11,12 +11,12 @@
 mod automatic;
 mod store;
 
-use crate::cpu::supervised;
-use crate::exec::statistics::Statistics;
-use crate::exec::statistics::activity::Priority;
 use crate::server::catalog_cache::CatalogCache;
 use core_domain::services::Service;
 use core_domain::{DomainEvent, EventBus, KvStore, SeenEvent};
+use executor::statistics::Statistics;
+use executor::statistics::activity::Priority;
+use sql_base::cpu::supervised;
 use std::sync::Arc;
 use tokio::runtime::Handle;
 use tokio::sync::watch;

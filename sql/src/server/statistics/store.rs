@@ -4,7 +4,6 @@
 //! cache. Events can be lost, so a node that runs statements also reloads every [`RECHECK_INTERVAL`].
 
 use super::StatisticsService;
-use crate::error::{SqlError, SqlResult};
 use catalog::Catalog;
 use catalog::statistics::{Analysis, stored};
 use catalog::temporary::is_temporary_storage;
@@ -13,6 +12,7 @@ use core_domain::{
     ConsistencyLevel, DomainEvent, KvReads, LockMode, LockedValue, ReadAt, ReadWish, ScanOptions,
     StatementMode, TableId, Timestamp, TxnOptions, WaitPolicy,
 };
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;

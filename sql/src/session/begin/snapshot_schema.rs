@@ -16,7 +16,6 @@
 //!
 //! The transaction's own changes never fail it.
 
-use crate::error::{SqlError, SqlResult};
 use crate::session::Session;
 use crate::session::prepared::{Prepared, VersionedPlan};
 use catalog::partition::PartitionBound;
@@ -29,6 +28,7 @@ use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::probes::CodeProbe;
 use datum::SqlType;
 use planner::{DdlPlan, Plan, Planned, RelationUse, TableLockMode};
+use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

@@ -3,7 +3,6 @@
 //! The statements between two Syncs share an implicit transaction. As in PostgreSQL, the first of them is not inside a
 //! transaction block, whatever follows it: VACUUM works there, and LOCK TABLE does not.
 
-use crate::error::SqlError;
 use crate::locks::advisory::SessionLocks;
 use crate::session::Session;
 use crate::session::core::NoticeMark;
@@ -13,6 +12,7 @@ use planner::{
     CopyDirection, DdlPlan, DiscardTarget, JobPlan, Plan, SessionPlan, SettingScope, TxnPlan,
     UtilityPlan,
 };
+use sql_base::SqlError;
 use std::sync::atomic::Ordering;
 
 /// The session's state before the first statement of a pipeline.

@@ -8,21 +8,21 @@
 //! The calling statement goes on at its own snapshot afterwards, and does not see what the routine has written.
 
 use super::restricted::Hidden;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::limits::Deadline;
-use crate::exec::nested::TriggerCall;
-use crate::exec::outcome::Row;
 use crate::locks::table_locks::changed_despite_lock;
 use crate::session::Session;
 use crate::session::facts::Facts;
 use crate::session::identity::Authority;
 use crate::session::transaction::Block;
-use crate::settings::{Actor, Delegate, Effective, Restriction, RoutineSettings, join_values};
 use catalog::routine::{Language, RoutineDescriptor, Volatility};
 use catalog::{Catalog, Oid};
 use core_domain::{KvStatements, StatementState};
 use datum::TypeContext;
+use executor::limits::Deadline;
+use executor::nested::TriggerCall;
+use executor::outcome::Row;
 use planner::{CteId, Variables};
+use settings::{Actor, Delegate, Effective, Restriction, RoutineSettings, join_values};
+use sql_base::{SqlError, SqlResult};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -6,11 +6,11 @@
 use crate::session::Session;
 use crate::session::tables::written_tables;
 use crate::session::used_definitions::name_of;
-use crate::settings::Identity;
 use catalog::definitions::Context;
 use catalog::{Catalog, Oid, Privileges, Rights, Securable, TableDescriptor, ViewDescriptor};
 use datum::ColumnType;
 use planner::{Borrower, Plan, PlanError, Planned, Result, TableLockMode, WriteOp};
+use settings::Identity;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 

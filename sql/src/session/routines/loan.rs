@@ -11,15 +11,15 @@
 //! called one at a time, from the statement's own task.
 
 use super::frame::Origin;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::nested::TriggerCall;
-use crate::exec::outcome::Row;
 use crate::session::facts::{Facts, block_on};
 use crate::session::{Session, SessionCore};
 use datum::Datum;
+use executor::nested::TriggerCall;
+use executor::outcome::Row;
 use expr::{BoundRoutine, ExprError};
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use tokio::task::coop::unconstrained;
 

@@ -6,7 +6,7 @@
 //! restricted.rs  a call within a security-restricted operation
 //! lending.rs     other roles' definitions within the statements of background work
 //! statements.rs  the statements of a body
-//! sql_body.rs    bodies in language SQL; those in PL/pgSQL are in `crate::plpgsql`
+//! sql_body.rs    bodies in language SQL; those in PL/pgSQL are in `plpgsql`
 //! ```
 
 mod frame;
@@ -18,24 +18,22 @@ mod statements;
 
 use super::Session;
 use super::transaction::Block;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::built_in_routines;
-use crate::exec::calls::{self, run_body};
-use crate::exec::context::ExecContext;
-use crate::exec::nested::TriggerCall;
-use crate::exec::outcome::{ColumnDesc, Outcome, Row, RowStream};
-use crate::exec::relational::Kept;
-use crate::exec::relational::sharing::own_bytes;
-use crate::plpgsql;
-use catalog::BoundSql;
 use catalog::routine::{Language, RoutineDescriptor, RoutineType};
-use catalog::{Catalog, ForeignKeyAction, Oid, TableDescriptor};
+use catalog::{BoundSql, Catalog, ForeignKeyAction, Oid, TableDescriptor};
 use core_domain::Guarantee;
 use core_domain::hash::HashMap;
 use datum::{ColumnType, Datum, SqlType};
+use executor::built_in_routines;
+use executor::calls::{self, run_body};
+use executor::context::ExecContext;
+use executor::nested::TriggerCall;
+use executor::outcome::{ColumnDesc, Outcome, Row, RowStream};
+use executor::relational::Kept;
+use executor::relational::sharing::own_bytes;
 use expr::{BoundRoutine, Expr};
 use frame::{Body, Frame, Origin};
 use planner::{Plan, Planned, TableLockMode};
+use sql_base::{SqlError, SqlResult};
 use sql_body::SqlBody;
 use std::fmt::Display;
 use std::sync::Arc;

@@ -4,15 +4,15 @@
 //! privileges. The routine's settings are undone by `Settings::leave_routine`, and temporary objects and deferred
 //! triggers are refused where they are made.
 
-use crate::error::SqlResult;
 use crate::session::Session;
 use crate::session::cursor::Cursor;
 use crate::session::named::NamedStatement;
 use crate::session::portal::Portal;
-use crate::settings::registry::at;
-use crate::settings::{Restriction, restricted};
 use core_domain::hash::HashMap;
 use planner::{Plan, Planned, SessionPlan, TxnPlan};
+use settings::registry::at;
+use settings::{Restriction, restricted};
+use sql_base::SqlResult;
 use std::mem::take;
 
 /// What the routine does not see, and the session gets back afterwards.

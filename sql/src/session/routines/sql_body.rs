@@ -1,14 +1,14 @@
 //! Routines in language SQL: a list of statements, of which the last one gives the result.
 
 use super::frame::Body;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::nested::{Executed, Nested, NestedPlan};
-use crate::exec::outcome::{ColumnDesc, Row};
 use crate::session::planning::describe;
 use catalog::routine::RoutineDescriptor;
 use datum::{ColumnType, Datum, SqlType};
+use executor::nested::{Executed, Nested, NestedPlan};
+use executor::outcome::{ColumnDesc, Row};
 use expr::{BoundCast, BoundRoutine, CoercionContext};
 use planner::Variables;
+use sql_base::{SqlError, SqlResult};
 use std::sync::{Arc, OnceLock};
 
 pub(super) struct SqlBody {

@@ -1,20 +1,20 @@
 //! The statements of a routine's body. They take the same path through the session as those of a client.
 
 use super::frame::{Body, Origin};
-use crate::error::{Notice, SqlError, SqlResult};
-use crate::exec::calls::{Caller, evaluate_all_in};
-use crate::exec::nested::{CachedPlan, Executed, Nested, NestedPlan};
-use crate::exec::outcome::Outcome;
-use crate::exec::suspended::Suspended;
 use crate::session::Answer;
 use crate::session::planning::describe;
 use crate::session::prepared::{Prepared, VersionedPlan};
 use catalog::Catalog;
 use datum::{ColumnType, Datum, SqlType};
+use executor::calls::{Caller, evaluate_all_in};
+use executor::nested::{CachedPlan, Executed, Nested, NestedPlan};
+use executor::outcome::Outcome;
+use executor::suspended::Suspended;
 use expr::{BoundRoutine, EvalContext, Expr, SessionFacts};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use planner::{Access, FetchPlan, OltpPlan, Plan, Planned, SessionPlan, TxnPlan, Variables};
+use sql_base::{Notice, SqlError, SqlResult};
 use std::any::Any;
 use std::fmt::Display;
 use std::sync::atomic::Ordering;
@@ -565,7 +565,7 @@ impl Nested for Body<'_> {
     }
 
     fn is_restricted(&self) -> bool {
-        self.session.effective.identity.restriction != crate::settings::Restriction::None
+        self.session.effective.identity.restriction != settings::Restriction::None
     }
 
     fn catalog(&self) -> &Arc<Catalog> {

@@ -1,14 +1,14 @@
 //! A schema change that a job works out itself. It takes the locks of a DDL statement, in a session of the job's own.
 
 use super::{BegunDdl, Source};
-use crate::error::SqlResult;
-use crate::exec::context::ExecContext;
-use crate::exec::ddl;
 use crate::server::catalog_commit;
 use crate::session::Session;
 use crate::session::own_catalog::OwnCatalog;
 use catalog::private::SchemaLocks;
 use catalog::{Catalog, CatalogUpdate, Oid};
+use executor::context::ExecContext;
+use executor::ddl;
+use sql_base::SqlResult;
 use std::sync::Arc;
 
 /// Bound and never run: it makes the session begin a statement as for a schema change.

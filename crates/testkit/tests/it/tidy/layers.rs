@@ -92,18 +92,6 @@ fn imports_of(
     imports.collect()
 }
 
-#[test]
-fn exec_imports_only_the_modules_below_it() {
-    // The last one exists only in unit tests.
-    let allowed = ["error", "cpu", "settings", "in_process_cluster"];
-    let files = imports_of(&root().join("sql/src"), "exec", |all| all);
-    assert!(!files.is_empty());
-    for (path, mut names) in files {
-        names.retain(|name| !allowed.contains(&name.as_str()));
-        assert!(names.is_empty(), "{} imports {names:?}; exec may use {allowed:?}", path.display());
-    }
-}
-
 /// The crates of the key-value core, from the top down. Each may depend only on those after it.
 const CORE_CRATES: &[&str] =
     &["query", "placement", "transactions", "replication", "storage", "cluster", "core_domain"];

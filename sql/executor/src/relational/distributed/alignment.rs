@@ -4,9 +4,8 @@
 //! and a join on it sends each hashed row to the owner alone. Only ascending integer keys are aligned.
 
 use super::portable::with_inputs;
-use crate::error::SqlResult;
-use crate::exec::context::ExecContext;
-use crate::exec::rows::cut_at;
+use crate::context::ExecContext;
+use crate::rows::cut_at;
 use catalog::keys::{IndexKeys, RowKeys};
 use core_domain::{Key, NodeId, Span};
 use datum::{Datum, SqlType};
@@ -14,6 +13,7 @@ use planner::access::key_column;
 use planner::optimize::Tables;
 use planner::physical::{Division, Join, JoinType, Node, Op, Read};
 use serde::{Deserialize, Serialize};
+use sql_base::SqlResult;
 use std::sync::Arc;
 
 /// If more rows than these share a value, aligning would unbalance the workers, and have them read ranges that are far away.
@@ -21,7 +21,7 @@ const ROWS_PER_VALUE_MAX: f64 = 1000.0;
 
 /// The owners of all values, as ascending intervals: each has its first value. The first interval also has all lower values, and NULL.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Owners(pub Vec<(i64, NodeId)>);
+pub struct Owners(pub Vec<(i64, NodeId)>);
 
 /// The divided plan `node` with an aligned scan, if that brings equal values of `field` to one worker.
 pub(super) fn aligned(node: &Arc<Node>, field: usize, ctx: &ExecContext) -> Option<Arc<Node>> {

@@ -1,12 +1,12 @@
 //! Exchanges in DataFusion's plan. To the operators above, each is a source.
 
 use super::gather;
-use crate::exec::relational::batch::arrow_type;
-use crate::exec::relational::fault::{from_sql, into_datafusion};
-use crate::exec::relational::lower::{BATCH_ROWS, Lowered, Lowering, Needed, Slot};
-use crate::exec::relational::stage::{Batches, batch_of, checked, mapped, schema_of, stage};
-use crate::exec::relational::widths::in_batches;
-use crate::exec::rows::{QueryContext, readers_max};
+use crate::relational::batch::arrow_type;
+use crate::relational::fault::{from_sql, into_datafusion};
+use crate::relational::lower::{BATCH_ROWS, Lowered, Lowering, Needed, Slot};
+use crate::relational::stage::{Batches, batch_of, checked, mapped, schema_of, stage};
+use crate::relational::widths::in_batches;
+use crate::rows::{QueryContext, readers_max};
 use arrow::array::new_null_array;
 use datafusion_common::{Result, internal_datafusion_err};
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
@@ -14,7 +14,7 @@ use planner::physical::{Exchange, Node, Routing};
 use std::sync::Arc;
 
 impl Lowering {
-    pub(in crate::exec::relational) fn exchange(
+    pub(in crate::relational) fn exchange(
         &mut self,
         node: &Arc<Node>,
         exchange: &Exchange,

@@ -13,18 +13,18 @@ use super::messages::{
 use super::participant::Participant;
 use super::scans::{self, Assignment};
 use super::{placer, shared_snapshot};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::relational::fault::into_sql;
-use crate::exec::relational::lower::{Lowering, execute};
-use crate::exec::relational::memory;
-use crate::exec::relational::spool::Spool;
-use crate::exec::rows::QueryContext;
+use crate::context::ExecContext;
+use crate::relational::fault::into_sql;
+use crate::relational::lower::{Lowering, execute};
+use crate::relational::memory;
+use crate::relational::spool::Spool;
+use crate::rows::QueryContext;
 use core_domain::probes::CodeProbe;
 use core_domain::{NodeId, RoundTrips};
 use futures::TryStreamExt;
 use planner::physical::{Node, Op};
 use planner::stack::with_stack;
+use sql_base::{SqlError, SqlResult};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

@@ -4,13 +4,13 @@
 //! nodes read them.
 
 use super::messages::{End, PageAddress, Report};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::relational::fault::into_sql;
-use crate::exec::relational::memory;
-use crate::exec::relational::spool::Spool;
+use crate::relational::fault::into_sql;
+use crate::relational::memory;
+use crate::relational::spool::Spool;
 use arrow::record_batch::RecordBatch;
 use core_domain::NodeId;
 use parking_lot::Mutex;
+use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::Notify;

@@ -10,14 +10,14 @@
 //! A message is the binary's format number and postcard. Plans differ between releases, so only nodes of one format work together.
 
 use super::alignment::Owners;
-use crate::error::SqlError;
-use crate::exec::rows::profile::Actual;
+use crate::rows::profile::Actual;
 use bytes::Bytes;
 use core_domain::record::FORMAT;
 use core_domain::{NodeId, SharedSnapshot, Span};
 use datum::TypeContext;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use sql_base::SqlError;
 use std::collections::BTreeMap;
 
 /// The classes of SQLSTATEs that are about a node, and not about the query or its rows.
@@ -28,23 +28,23 @@ pub(super) fn is_node_error(sqlstate: &str) -> bool {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) struct RunId {
+pub struct RunId {
     pub coordinator: NodeId,
     pub number: u64,
 }
 
 #[derive(Serialize, Deserialize)]
-pub(crate) enum Request {
+pub enum Request {
     Start(Box<Start>),
     Poll(RunId),
     Deliver(Delivery),
     End(RunId),
 }
 
-pub(crate) type Answer = Result<(), SentError>;
+pub type Answer = Result<(), SentError>;
 
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct Start {
+pub struct Start {
     pub run: RunId,
     pub team: Team,
     pub plan: SentPlan,
@@ -60,7 +60,7 @@ pub(crate) struct Start {
 
 /// What every participant knows of the others.
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct Team {
+pub struct Team {
     /// Ascending. The coordinator may be one.
     pub workers: Vec<NodeId>,
     /// Of the aligned reads, by the numbers of their nodes.
@@ -68,16 +68,16 @@ pub(crate) struct Team {
 }
 
 /// What one worker reads: ascending spans for divided reads, by the numbers of their nodes.
-pub(crate) type Shares = BTreeMap<usize, Vec<Span>>;
+pub type Shares = BTreeMap<usize, Vec<Span>>;
 
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct SentPlan {
+pub struct SentPlan {
     pub(super) bytes: Bytes,
     pub(super) schema: [u8; 32],
 }
 
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Delivery {
+pub struct Delivery {
     pub run: RunId,
     pub(super) address: PageAddress,
     pub(super) end: Option<End>,
@@ -113,7 +113,7 @@ pub(super) struct Report {
 }
 
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct SentError {
+pub struct SentError {
     sqlstate: String,
     message: String,
     detail: Option<String>,
@@ -173,13 +173,13 @@ impl From<SentError> for SqlError {
 
 /// # Errors
 /// It has a part that is not portable.
-pub(crate) fn encode<T: Serialize>(message: &T) -> Result<Bytes, String> {
+pub fn encode<T: Serialize>(message: &T) -> Result<Bytes, String> {
     postcard::to_stdvec(&(FORMAT, message)).map(Bytes::from).map_err(|error| error.to_string())
 }
 
 /// # Errors
 /// It comes from another release.
-pub(crate) fn decode<T: DeserializeOwned>(message: &[u8]) -> Result<T, String> {
+pub fn decode<T: DeserializeOwned>(message: &[u8]) -> Result<T, String> {
     match postcard::take_from_bytes::<u32>(message) {
         Ok((FORMAT, rest)) => postcard::from_bytes(rest).map_err(|error| error.to_string()),
         _ => Err("the nodes run different releases".to_owned()),

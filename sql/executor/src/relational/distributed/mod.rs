@@ -29,7 +29,7 @@ mod exchanges;
 mod gather;
 mod inbox;
 mod layout;
-pub(crate) mod messages;
+pub mod messages;
 mod outbox;
 mod participant;
 mod placer;
@@ -37,24 +37,24 @@ mod portable;
 mod runs;
 mod scans;
 
-pub(crate) use participant::Participant;
-pub(crate) use runs::Runs;
+pub use participant::Participant;
+pub use runs::Runs;
 
-use crate::exec::context::ExecContext;
-use crate::exec::rows::{QueryContext, table_plan};
-use crate::settings::Distribution;
+use crate::context::ExecContext;
+use crate::rows::{QueryContext, table_plan};
 use core_domain::{KvCommitted, SharedSnapshot};
 use placer::Placer;
 use planner::OltpPlan;
 use planner::optimize::Executor;
 use planner::physical::{Node, Op, Routing, Step};
+use settings::Distribution;
 use std::sync::Arc;
 
 /// A cheaper plan reads too few rows to gain from other nodes, wherever those rows are.
 const COST_MIN: f64 = 4000.0;
 
 /// A quick test. If it fails, [`place`] would change nothing.
-pub(crate) fn may_place(node: &Node, context: &QueryContext) -> bool {
+pub fn may_place(node: &Node, context: &QueryContext) -> bool {
     let exec = &context.exec;
     // A subquery with correlation variables runs many times.
     context.fragment.is_none()
@@ -64,13 +64,13 @@ pub(crate) fn may_place(node: &Node, context: &QueryContext) -> bool {
 }
 
 /// As [`may_place`], for a subplan whose reader asks for `wanted` rows at first.
-pub(crate) fn may_place_part(node: &Node, wanted: usize, context: &QueryContext) -> bool {
+pub fn may_place_part(node: &Node, wanted: usize, context: &QueryContext) -> bool {
     (wanted as f64 >= node.estimate.rows || placer::reads_all_first(node))
         && may_place(node, context)
 }
 
 /// The plan with exchanges, where those pay. It is right only for the running statement.
-pub(crate) async fn place(node: &Arc<Node>, context: &QueryContext) -> Arc<Node> {
+pub async fn place(node: &Arc<Node>, context: &QueryContext) -> Arc<Node> {
     let Some(mut placer) = Placer::new(node, context).await else { return node.clone() };
     let placed = placer.place(node, &(0..node.fields.len()).collect()).here;
     if let Some(profile) = context.exec.profile.as_ref().filter(|_| !Arc::ptr_eq(&placed, node)) {
@@ -80,7 +80,7 @@ pub(crate) async fn place(node: &Arc<Node>, context: &QueryContext) -> Arc<Node>
 }
 
 /// The quick test for [`place_scan`].
-pub(crate) fn may_place_scan(plan: &OltpPlan, ctx: &ExecContext) -> bool {
+pub fn may_place_scan(plan: &OltpPlan, ctx: &ExecContext) -> bool {
     plan.filter.is_some()
         && plan.access.is_whole_table()
         && !plan.is_ordered
@@ -89,7 +89,7 @@ pub(crate) fn may_place_scan(plan: &OltpPlan, ctx: &ExecContext) -> bool {
 }
 
 /// A plan with exchanges for a scan that needs no optimizer, if that pays.
-pub(crate) async fn place_scan(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> Option<Arc<Node>> {
+pub async fn place_scan(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> Option<Arc<Node>> {
     let whole = table_plan(plan.table.as_ref()?, &plan.access, plan.filter.as_ref(), ctx);
     let (mut read, context) = (Node::clone(&whole), QueryContext::new(ctx.clone()));
     let (Op::Read(own), true) = (&mut read.op, may_place(&whole, &context)) else { return None };
@@ -109,7 +109,7 @@ pub(crate) async fn place_scan(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> Optio
 }
 
 /// Whether it is a form of aggregate or join that the row executor lacks.
-pub(crate) fn needs_vectorized(node: &Node) -> bool {
+pub fn needs_vectorized(node: &Node) -> bool {
     match &node.op {
         Op::Aggregate(aggregate) => aggregate.step != Step::Whole,
         Op::Join(join) => matches!(join.hashed_routing(), Some(Routing::BroadcastAndKeep(_))),

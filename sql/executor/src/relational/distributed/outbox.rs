@@ -2,11 +2,11 @@
 
 use super::messages::{Delivery, End, Failure, PageAddress, Request};
 use super::participant::Participant;
-use crate::exec::relational::fault::into_sql;
-use crate::exec::relational::memory;
-use crate::exec::relational::partitioner::Partitioner;
-use crate::exec::relational::spool::{self, Pending};
-use crate::exec::relational::stage::Batches;
+use crate::relational::fault::into_sql;
+use crate::relational::memory;
+use crate::relational::partitioner::Partitioner;
+use crate::relational::spool::{self, Pending};
+use crate::relational::stage::Batches;
 use arrow::record_batch::RecordBatch;
 use core_domain::NodeId;
 use core_domain::limits::Limit;

@@ -10,16 +10,15 @@ use super::inbox::Inbox;
 use super::layout::Layout;
 use super::messages::{End, Failure, Report, RunId, Shares, Team};
 use super::runs::Runs;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::relational::fault::into_sql;
-use crate::exec::relational::kernel::Kernel;
-use crate::exec::relational::keys::KeyForm;
-use crate::exec::relational::lower::{Lowering, execute};
-use crate::exec::relational::partitioner::{Partitioner, Rule};
-use crate::exec::relational::spool::Spool;
-use crate::exec::relational::stage::Plan;
-use crate::exec::rows::QueryContext;
+use crate::context::ExecContext;
+use crate::relational::fault::into_sql;
+use crate::relational::kernel::Kernel;
+use crate::relational::keys::KeyForm;
+use crate::relational::lower::{Lowering, execute};
+use crate::relational::partitioner::{Partitioner, Rule};
+use crate::relational::spool::Spool;
+use crate::relational::stage::Plan;
+use crate::rows::QueryContext;
 use core_domain::{Key, NodeId, Span};
 use datafusion_common_runtime::SpawnedTask;
 use datafusion_physical_expr::PhysicalExpr;
@@ -27,6 +26,7 @@ use expr::{Expr, OwnedContext};
 use futures::{FutureExt, StreamExt};
 use parking_lot::Mutex;
 use planner::physical::{Division, Exchange, Node, Op, Routing};
+use sql_base::{SqlError, SqlResult};
 use std::collections::{BTreeMap, HashMap};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ use tokio::sync::watch;
 
 const BY_HASH: Rule = Rule::Hash { seed: 0 };
 
-pub(crate) struct Participant {
+pub struct Participant {
     pub(super) run: RunId,
     pub(super) runs: Arc<Runs>,
     /// Ascending.
@@ -114,7 +114,7 @@ impl Participant {
     }
 
     /// If the join that hashes the rows of `node` keeps only this node's part of them: which that is.
-    pub(in crate::exec::relational) fn kept_part(
+    pub(in crate::relational) fn kept_part(
         &self,
         node: &Node,
         eval: &OwnedContext,
@@ -238,7 +238,7 @@ impl Participant {
             }
         };
         if let Some(running) = &mut *self.running.lock() {
-            let task = telemetry::trace::inherit(crate::cpu::supervised(task));
+            let task = telemetry::trace::inherit(sql_base::cpu::supervised(task));
             running.tasks.push(SpawnedTask::spawn(task));
         }
     }

@@ -2,7 +2,6 @@
 
 use super::layout::Layout;
 use super::messages::SentPlan;
-use crate::error::{SqlError, SqlResult};
 use catalog::Catalog;
 use core_domain::record;
 use datum::codec;
@@ -10,6 +9,7 @@ use expr::EvalContext;
 use planner::physical::{Node, Op};
 use planner::stack::with_stack;
 use sha2::{Digest, Sha256};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// A copy of the operator that needs no session, with the same inputs. `None` if there can be none.
@@ -79,7 +79,7 @@ impl SentPlan {
     ///
     /// # Errors
     /// 55000 if those differ from the coordinator's.
-    pub(crate) fn decode(&self, catalog: &Catalog) -> SqlResult<Arc<Node>> {
+    pub fn decode(&self, catalog: &Catalog) -> SqlResult<Arc<Node>> {
         let differs = || SqlError::new("55000", "this node has another definition of a table");
         let link = |op: &mut Op| {
             if let Op::Read(read) = op {

@@ -3,15 +3,15 @@
 use super::layout::Layout;
 use super::messages::{self, Answer, Delivery, Failure, Request, RunId, Start};
 use super::participant::Participant;
-use crate::error::SqlError;
-use crate::exec::context::ExecContext;
-use crate::exec::relational::fault::into_sql;
-use crate::exec::relational::spool;
+use crate::context::ExecContext;
+use crate::relational::fault::into_sql;
+use crate::relational::spool;
 use bytes::Bytes;
 use core_domain::{KvStore, NodeId};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use planner::physical::Node;
+use sql_base::SqlError;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,10 +30,10 @@ const SILENCE_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 const UNPOLLED_MAX: Duration = Duration::from_secs(10);
 
 /// Brings a message to the server of another node, and returns its answer.
-pub(crate) type Ask =
+pub type Ask =
     Box<dyn Fn(NodeId, Bytes, Duration) -> BoxFuture<'static, Result<Bytes, String>> + Send + Sync>;
 
-pub(crate) struct Runs {
+pub struct Runs {
     pub(super) node: NodeId,
     kv: Arc<dyn KvStore>,
     ask: Ask,

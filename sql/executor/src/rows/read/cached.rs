@@ -1,13 +1,13 @@
 //! The part of a read that goes through the column cache.
 
 use super::Reader;
-use crate::error::SqlResult;
-use crate::exec::columns::{ColumnScan, Columns, Query, Step};
-use crate::exec::rows::operator::BATCH_ROWS;
-use crate::exec::rows::{Batch, QueryContext};
-use crate::exec::runtime_filter::RuntimeFilter;
-use crate::settings::ColumnCacheMode;
+use crate::columns::{ColumnScan, Columns, Query, Step};
+use crate::rows::operator::BATCH_ROWS;
+use crate::rows::{Batch, QueryContext};
+use crate::runtime_filter::RuntimeFilter;
 use expr::Expr;
+use settings::ColumnCacheMode;
+use sql_base::SqlResult;
 use std::sync::Arc;
 
 /// A smaller table is read as rows about as fast.
@@ -17,7 +17,7 @@ const MISSING_BYTES_MAX: usize = 256;
 
 /// What the caller makes of the columns.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Use {
+pub enum Use {
     Arrays,
     Rows,
 }

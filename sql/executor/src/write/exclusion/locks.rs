@@ -9,10 +9,10 @@
 //!   0  1  2  3 X             8 X  9 10 11
 //! ```
 
-use crate::error::SqlResult;
-use crate::exec::context::ExecContext;
+use crate::context::ExecContext;
 use core_domain::{Key, KvError, LockMode, SavepointKind, WaitPolicy};
 use planner::access::inverted::{Interval, TermKeys};
+use sql_base::SqlResult;
 use std::collections::BTreeMap;
 
 const CHILD_BITS: u32 = 2;

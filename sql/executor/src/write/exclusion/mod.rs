@@ -15,18 +15,18 @@ mod locks;
 
 use super::writer::Writer;
 use super::{CHUNK_ROWS, lock_refused};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::access::Cursor;
-use crate::exec::context::ExecContext;
-use crate::exec::inverted::{ExclusionKey, rows_in};
-use crate::exec::relational::Kept;
-use crate::exec::table_code::{IndexCode, TableCode};
+use crate::access::Cursor;
+use crate::context::ExecContext;
+use crate::inverted::{ExclusionKey, rows_in};
+use crate::relational::Kept;
+use crate::table_code::{IndexCode, TableCode};
 use catalog::{ConstraintDescriptor, IndexId, Oid};
 use core_domain::{Key, KvError, LockMode, LockedValue, ReadAt, SavepointKind, WaitPolicy};
 use datum::Datum;
 use locks::IntervalLocks;
 use parking_lot::Mutex;
 use planner::access::inverted::Interval;
+use sql_base::{SqlError, SqlResult};
 use std::collections::{BTreeMap, HashMap};
 use std::slice::from_ref;
 use std::sync::Arc;
@@ -41,7 +41,7 @@ type Rows = BTreeMap<(Oid, Oid), Vec<Key>>;
 
 /// Rows that have been written and not yet checked. A check reads them again, so they may have been changed since.
 #[derive(Default)]
-pub(crate) struct Unchecked(Mutex<Option<(Rows, Kept)>>);
+pub struct Unchecked(Mutex<Option<(Rows, Kept)>>);
 
 /// One constraint, for one statement.
 struct Checker<'a> {
@@ -163,7 +163,7 @@ impl Writer<'_> {
 ///
 /// # Errors
 /// 23P01, and what ends a wait.
-pub(crate) async fn check(ctx: &Arc<ExecContext>, of: (Oid, Oid), keys: &[Key]) -> SqlResult<()> {
+pub async fn check(ctx: &Arc<ExecContext>, of: (Oid, Oid), keys: &[Key]) -> SqlResult<()> {
     let Some((table, index)) = constraint(ctx, of).and_then(|own| ctx.catalog.index(own.index()?))
     else {
         return Ok(());
@@ -191,7 +191,7 @@ pub(crate) async fn check(ctx: &Arc<ExecContext>, of: (Oid, Oid), keys: &[Key]) 
 ///
 /// # Errors
 /// 23P01.
-pub(crate) async fn validate(
+pub async fn validate(
     code: &Arc<TableCode>,
     index: &IndexCode,
     ctx: &ExecContext,

@@ -4,19 +4,19 @@
 //! that deletion and insertion; transition tables and the root's foreign keys see an update.
 
 use super::{LeafRules, Modifier, Stored};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::outcome::Row;
-use crate::exec::partitions::mark_moved;
-use crate::exec::table_code::TableCode;
-use crate::exec::write::postponed::Postponed;
-use crate::exec::write::routing::{self, convert};
-use crate::exec::write::triggers::{Event, may_replace_updates};
-use crate::exec::write::unique::Occupied;
-use crate::exec::write::{Change, Effects};
+use crate::outcome::Row;
+use crate::partitions::mark_moved;
+use crate::table_code::TableCode;
+use crate::write::postponed::Postponed;
+use crate::write::routing::{self, convert};
+use crate::write::triggers::{Event, may_replace_updates};
+use crate::write::unique::Occupied;
+use crate::write::{Change, Effects};
 use catalog::trigger::TriggerEvent;
 use core_domain::{Key, LockMode};
 use datum::Datum;
 use planner::Check;
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 impl<'a> Modifier<'a> {
@@ -92,7 +92,7 @@ impl<'a> Modifier<'a> {
     }
 
     /// The update of ON CONFLICT, which has its own `checks` and goes on by what is in `occupied`.
-    pub(in crate::exec::write) async fn update_conflicting(
+    pub(in crate::write) async fn update_conflicting(
         &mut self,
         leaf: &Arc<TableCode>,
         change: Change,

@@ -1,17 +1,17 @@
 //! New rows on their way to the leaves.
 
 use super::{Modifier, Policies, Stored};
-use crate::error::SqlResult;
-use crate::exec::outcome::Row;
-use crate::exec::table_code::TableCode;
-use crate::exec::write::lines::KeyLines;
-use crate::exec::write::triggers::Event;
-use crate::exec::write::{Writer, routing, violation};
+use crate::outcome::Row;
+use crate::table_code::TableCode;
+use crate::write::lines::KeyLines;
+use crate::write::triggers::Event;
+use crate::write::{Writer, routing, violation};
 use catalog::rows::Lineage;
+use sql_base::SqlResult;
 use std::sync::Arc;
 
 /// The rows of a batch that go to one leaf, with that leaf's columns.
-pub(crate) struct Group {
+pub struct Group {
     pub leaf: Arc<TableCode>,
     pub rows: Vec<Row>,
     /// Of each row in the batch.

@@ -18,22 +18,22 @@ use super::postponed::Postponed;
 use super::triggers::{Event, Triggers, precedes_rows};
 use super::writer::ReadMark;
 use super::{CHUNK_ROWS, Effects, Rules, Writer, routing, violation};
-use crate::error::SqlResult;
-use crate::exec::context::ExecContext;
-use crate::exec::outcome::Row;
-use crate::exec::row_subqueries::RowEvaluator;
-use crate::exec::table_code::{TableCode, TableParts};
+use crate::context::ExecContext;
+use crate::outcome::Row;
+use crate::row_subqueries::RowEvaluator;
+use crate::table_code::{TableCode, TableParts};
 use catalog::trigger::{TriggerEvent, TriggerTiming};
 use catalog::{Oid, TableDescriptor};
 use core_domain::Key;
 use datum::Datum;
 use planner::{PolicyChecks, RowCheck, WritePlan};
+use sql_base::SqlResult;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 pub(super) use insert::Group;
 
-pub(crate) struct Modifier<'a> {
+pub struct Modifier<'a> {
     pub(super) ctx: &'a Arc<ExecContext>,
     pub(super) root: Arc<TableCode>,
     pub(super) effects: &'a mut Effects,
@@ -58,7 +58,7 @@ pub(crate) struct Modifier<'a> {
 }
 
 /// A row as it was written, with the root's columns.
-pub(crate) struct Stored {
+pub struct Stored {
     pub row: Row,
     pub leaf: Oid,
     pub was_updated: bool,

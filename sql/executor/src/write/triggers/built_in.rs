@@ -1,12 +1,12 @@
 //! The trigger functions that PostgreSQL ships (its manual, 9.28).
 
 use super::{Event, Triggers};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::outcome::Row;
+use crate::outcome::Row;
 use catalog::TableDescriptor;
 use catalog::trigger::{TriggerDescriptor, TriggerEvent, TriggerTiming};
 use datum::search::Config;
 use datum::{Datum, SqlType};
+use sql_base::{SqlError, SqlResult};
 
 pub(super) fn call(
     name: &str,

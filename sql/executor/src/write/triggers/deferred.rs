@@ -5,16 +5,16 @@
 //! A trigger fires as the role that queued it, as in PostgreSQL 18: the role at COMMIT may be a stronger one.
 
 use super::{Event, Triggers};
-use crate::error::SqlResult;
-use crate::exec::context::ExecContext;
-use crate::exec::relational::Kept;
-use crate::settings::{Delegate, Restriction};
+use crate::context::ExecContext;
+use crate::relational::Kept;
 use catalog::{Catalog, Oid};
+use settings::{Delegate, Restriction};
+use sql_base::SqlResult;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 #[derive(Default)]
-pub(crate) struct DeferredTriggers {
+pub struct DeferredTriggers {
     events: Vec<DeferredEvent>,
     /// Positions in `events`.
     pending: BTreeSet<usize>,
@@ -33,7 +33,7 @@ struct DeferredEvent {
 }
 
 /// The state at a savepoint.
-pub(crate) struct Mark {
+pub struct Mark {
     events: usize,
     fired: usize,
 }
@@ -83,7 +83,7 @@ impl DeferredTriggers {
 }
 
 /// Fires the pending triggers of `constraints` (`None`: of all), and those that they defer in turn.
-pub(crate) async fn fire_deferred(ctx: &ExecContext, constraints: Option<&[Oid]>) -> SqlResult<()> {
+pub async fn fire_deferred(ctx: &ExecContext, constraints: Option<&[Oid]>) -> SqlResult<()> {
     let take = |from| ctx.host.deferred().lock().triggers.take(from, constraints);
     let mut from = 0;
     while let Some((at, DeferredEvent { table, constraint, event, queued_by, made_by })) =

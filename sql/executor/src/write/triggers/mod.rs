@@ -12,19 +12,19 @@ mod built_in;
 pub(super) mod deferred;
 pub(super) mod queue;
 
-use crate::error::SqlResult;
-use crate::exec::context::ExecContext;
-use crate::exec::nested::TriggerCall;
-use crate::exec::outcome::Row;
-use crate::exec::table_code::TableCode;
+use crate::context::ExecContext;
+use crate::nested::TriggerCall;
+use crate::outcome::Row;
+use crate::table_code::TableCode;
 use catalog::routine::FunctionRef;
 use catalog::trigger::{TriggerDescriptor, TriggerEvent, TriggerTiming};
 use catalog::{Catalog, TableDescriptor};
 use datum::Datum;
+use sql_base::SqlResult;
 use std::sync::Arc;
 
 /// Fires the BEFORE or AFTER TRUNCATE triggers of one table.
-pub(crate) async fn fire_truncate(
+pub async fn fire_truncate(
     ctx: &Arc<ExecContext>,
     table: &Arc<TableDescriptor>,
     timing: TriggerTiming,
@@ -39,7 +39,7 @@ pub(crate) async fn fire_truncate(
 
 /// What has happened, or is about to. The event of a statement has no rows.
 #[derive(Clone)]
-pub(crate) struct Event {
+pub struct Event {
     pub operation: TriggerEvent,
     pub old: Option<Row>,
     pub new: Option<Row>,
@@ -65,7 +65,7 @@ impl Event {
 
     fn bytes(&self) -> usize {
         let rows = self.old.iter().chain(&self.new);
-        size_of::<Self>() + rows.map(|row| crate::exec::relational::row_bytes(row)).sum::<usize>()
+        size_of::<Self>() + rows.map(|row| crate::relational::row_bytes(row)).sum::<usize>()
     }
 }
 

@@ -5,22 +5,22 @@
 //! trigger has seen those tables, further writes start a new command.
 
 use super::{Event, Triggers};
-use crate::error::SqlResult;
-use crate::exec::context::ExecContext;
-use crate::exec::outcome::Row;
-use crate::exec::partitions::reordered;
-use crate::exec::relational::row_bytes;
-use crate::exec::table_code::TableCode;
-use crate::exec::write::referential::{Effects, Step};
-use crate::settings::{Delegate, Restriction};
+use crate::context::ExecContext;
+use crate::outcome::Row;
+use crate::partitions::reordered;
+use crate::relational::row_bytes;
+use crate::table_code::TableCode;
+use crate::write::referential::{Effects, Step};
 use catalog::trigger::{TriggerDescriptor, TriggerEvent, TriggerTiming};
 use catalog::{Oid, TableDescriptor};
+use settings::{Delegate, Restriction};
+use sql_base::SqlResult;
 use std::sync::Arc;
 
 /// PostgreSQL enforces foreign keys by triggers whose names begin so. Users' triggers sort before or after them.
 const FOREIGN_KEY_TRIGGERS: &str = "RI_ConstraintTrigger";
 
-pub(crate) struct Command {
+pub struct Command {
     table: Oid,
     operation: TriggerEvent,
     /// The transition tables; `None` if no trigger names one.
@@ -32,7 +32,7 @@ pub(crate) struct Command {
 }
 
 /// A trigger that is due.
-pub(crate) struct Firing {
+pub struct Firing {
     code: Arc<TableCode>,
     /// Its position among the table's triggers.
     position: usize,
