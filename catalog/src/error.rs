@@ -90,3 +90,15 @@ impl fmt::Display for CatalogError {
 }
 
 impl std::error::Error for CatalogError {}
+
+impl From<CatalogError> for syntax::PlanError {
+    fn from(e: CatalogError) -> Self {
+        Self {
+            sqlstate: e.sqlstate,
+            message: e.message,
+            detail: e.detail,
+            hint: e.hint,
+            position: None,
+        }
+    }
+}

@@ -5,7 +5,7 @@
 //!   without key   /table/<id>/1/<hidden int8>
 //! unique index    /table/<id>/<index>/<columns>                value: the row key's columns
 //! other index     /table/<id>/<index>/<columns><row key>       value: empty
-//! inverted index  /table/<id>/<index>/<term><row key>          see `planner::access::inverted`
+//! inverted index  /table/<id>/<index>/<term><row key>          see `plan::access::inverted`
 //! vector index    /table/<id>/<index>/<record>                 see `sql::exec::nearest`
 //! moved row       /table/<id>/<2^32 - 1>/<row key>             only ever deleted: see `sql::exec::partitions`
 //! sequence        /system/sequence/<oid, ten digits>           value: SequenceState

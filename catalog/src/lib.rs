@@ -90,7 +90,7 @@ pub use database::{
 };
 pub use error::CatalogError;
 pub use index_method::IndexKind;
-pub use options::{TableOptions, check_option_value, has_effect};
+pub use options::{TABLE_OPTIONS, TableOptions, has_effect};
 pub use privileges::{Privileges, Rights, Securable, SecurableKind};
 pub use relation::{
     CheckOption, Dependency, Materialized, Relation, SequenceDescriptor, ViewColumn,

@@ -106,6 +106,12 @@ fn value_kind(name: &str) -> Option<ValueKind> {
     }
 }
 
+/// What the parser checks in a table's `WITH (...)`.
+pub const TABLE_OPTIONS: syntax::TableOptionRules = syntax::TableOptionRules {
+    check_value: |name, value| Ok(check_option_value(name, value)?),
+    has_effect,
+};
+
 /// Whether a table's option of this name changes what happens.
 pub fn has_effect(name: &str) -> bool {
     value_kind(name).is_some()
@@ -115,7 +121,7 @@ pub fn has_effect(name: &str) -> bool {
 ///
 /// # Errors
 /// 22023 for a boolean option with another value, or a malformed part of a placement rule.
-pub fn check_option_value(name: &str, value: &str) -> Result<()> {
+fn check_option_value(name: &str, value: &str) -> Result<()> {
     if name.starts_with("ttl_") && !expiry::is_option(name) {
         return Err(CatalogError::unsupported(format_args!("the option {name}")));
     }

@@ -4,12 +4,14 @@
 //! each of which must come out of the planner as it went in.
 
 use crate::{Target, words};
+use binder::BindContext;
 use catalog::Catalog;
 use catalog::bootstrap::{BOOTSTRAP_ROLE, SHANGHAI_DATABASE};
 use datum::TypeContext;
 use datum::keywords::quote_identifier;
-use planner::{BindContext, DdlPlan, Plan, PlanError, Planned, Statement};
+use plan::{DdlPlan, Plan, Planned};
 use std::sync::{Arc, LazyLock};
+use syntax::{PlanError, Statement};
 
 pub const TARGET: Target = Target { name: "sql", check, seeds, dictionary };
 
@@ -23,7 +25,7 @@ const SCHEMA: &str = "
 static CATALOG: LazyLock<Arc<Catalog>> = LazyLock::new(|| {
     let mut catalog = Arc::new(catalog::bootstrap::catalog());
     let path = ["public".to_owned()];
-    for statement in planner::parse(SCHEMA).expect("the schema parses") {
+    for statement in syntax::parse(SCHEMA, catalog::TABLE_OPTIONS).expect("the schema parses") {
         let plan = bind(&statement, &catalog).expect("the schema binds").plan;
         let Plan::Ddl(ddl) = plan else { panic!("not DDL: {}", statement.text) };
         let mut change = catalog.change(SHANGHAI_DATABASE, BOOTSTRAP_ROLE, &path);
@@ -48,14 +50,15 @@ pub fn check(input: &[u8]) {
 }
 
 fn check_statements(text: &str) {
-    let statements = match planner::parse(text) {
+    let statements = match syntax::parse(text, catalog::TABLE_OPTIONS) {
         Ok(statements) => statements,
         Err(error) => return check_error(&error, text),
     };
     for statement in statements {
         let rest: String = text.chars().skip(statement.offset as usize).collect();
         assert!(rest.starts_with(&*statement.text), "wrong offset of {:?}", statement.text);
-        let alone = planner::parse_one(&statement.text).expect("a statement parses on its own");
+        let alone = syntax::parse_one(&statement.text, catalog::TABLE_OPTIONS)
+            .expect("a statement parses on its own");
         assert_eq!(alone.text, statement.text);
         if let Err(error) = bind(&alone, &CATALOG) {
             check_error(&error, text);
@@ -98,7 +101,8 @@ fn check_quoting(text: &str) {
 fn check_escapes(text: &str) {
     for prefix in ["E", "U&"] {
         let sql = format!("notify c, {prefix}'{}'", text.replace('\'', ""));
-        let planned = planner::parse_one(&sql).and_then(|statement| bind(&statement, &CATALOG));
+        let planned = syntax::parse_one(&sql, catalog::TABLE_OPTIONS)
+            .and_then(|statement| bind(&statement, &CATALOG));
         if let Ok(Planned { plan: Plan::Notify { payload, .. }, .. }) = planned {
             assert!(!payload.contains('\0'), "{sql}");
         }
@@ -106,14 +110,16 @@ fn check_escapes(text: &str) {
 }
 
 fn plan(sql: &str) -> Planned {
-    let planned = planner::parse_one(sql).and_then(|statement| bind(&statement, &CATALOG));
+    let planned = syntax::parse_one(sql, catalog::TABLE_OPTIONS)
+        .and_then(|statement| bind(&statement, &CATALOG));
     planned.unwrap_or_else(|error| panic!("{sql:?}: {error:?}"))
 }
 
-fn bind(statement: &Statement, catalog: &Catalog) -> planner::Result<Planned> {
+fn bind(statement: &Statement, catalog: &Catalog) -> syntax::Result<Planned> {
     let context = BindContext {
         row_security: true,
         privilege_rules: datum::PgVersion::V15,
+        optimizer: Some(&optimizer::CostBased),
         catalog,
         database: SHANGHAI_DATABASE,
         search_path: &["public".to_owned()],
@@ -124,7 +130,7 @@ fn bind(statement: &Statement, catalog: &Catalog) -> planner::Result<Planned> {
         rights: &catalog::Rights::unrestricted(catalog::bootstrap::BOOTSTRAP_ROLE),
         interrupt: &|| Ok(()),
     };
-    planner::bind(statement, &context)
+    binder::bind(statement, &context)
 }
 
 /// The statements of the project's own tests, and kinds that those lack.

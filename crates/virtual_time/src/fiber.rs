@@ -33,7 +33,7 @@ thread_local! {
     static RUNNING: RefCell<Option<Running>> = const { RefCell::new(None) };
 }
 
-/// Stacks that were mapped before the simulation's thread, and so lie above its stack. `planner::with_stack` measures the distance
+/// Stacks that were mapped before the simulation's thread, and so lie above its stack. `plan::stack::with_stack` measures the distance
 /// to the end of that one, and would otherwise map a new segment for each statement.
 pub struct Stacks(Vec<DefaultStack>);
 

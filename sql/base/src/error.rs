@@ -334,8 +334,8 @@ impl From<KvError> for SqlError {
     }
 }
 
-impl From<planner::PlanError> for SqlError {
-    fn from(error: planner::PlanError) -> Self {
+impl From<syntax::PlanError> for SqlError {
+    fn from(error: syntax::PlanError) -> Self {
         Self::from_below(error.sqlstate, error.message, error.detail, error.hint)
             .with_position(error.position)
             .fatal_if_it_ends_the_connection()

@@ -3,10 +3,14 @@
 //! The shape recognised, each part but the first and last optional, from the top:
 //! `Project (strip)`, `Limit`, `LockRows`, `Sort`, `Project`, `Filter`, `Scan | Values`.
 
-use crate::optimize::{access_without_statistics, has_switch};
-use crate::plan::{Access, OltpPlan, Rel, RelNode, RowLock, SortKey};
+use crate::context::BindContext;
 use catalog::TableDescriptor;
-use expr::Expr;
+use datum::TypeContext;
+use expr::{EvalContext, Expr, NoSession};
+use plan::conditions::has_switch;
+use plan::optimize::{Choice, Environment, Options, Unknown};
+use plan::physical::Estimate;
+use plan::{Access, OltpPlan, Rel, RelNode, RowLock, SortKey};
 use std::sync::Arc;
 
 /// The parts of the shape.
@@ -22,12 +26,12 @@ struct Parts<'r> {
 }
 
 /// The plan, if the tree has the shape and statistics could not lead to a better one.
-pub fn oltp_plan(rel: &Rel) -> Option<OltpPlan> {
+pub fn oltp_plan(rel: &Rel, context: &BindContext<'_>) -> Option<OltpPlan> {
     let (parts, bottom) = take_apart(rel)?;
     match &bottom.node {
         RelNode::Values { rows } => values_plan(rel, &parts, rows),
         RelNode::Scan { table, sample: None, partitions: None, .. } => {
-            table_plan(rel, &parts, table)
+            table_plan(rel, &parts, table, context)
         }
         _ => None,
     }
@@ -166,7 +170,12 @@ fn order_keys(parts: &Parts<'_>) -> Vec<SortKey> {
         .collect()
 }
 
-fn table_plan(rel: &Rel, parts: &Parts<'_>, table: &Arc<TableDescriptor>) -> Option<OltpPlan> {
+fn table_plan(
+    rel: &Rel,
+    parts: &Parts<'_>,
+    table: &Arc<TableDescriptor>,
+    context: &BindContext<'_>,
+) -> Option<OltpPlan> {
     let width = table.columns.len();
     let order = order_keys(parts);
     let project = outputs(parts, width, rel)?;
@@ -181,7 +190,7 @@ fn table_plan(rel: &Rel, parts: &Parts<'_>, table: &Arc<TableDescriptor>) -> Opt
         return None;
     }
     let conjuncts = parts.filter.cloned().map(Expr::into_conjuncts).unwrap_or_default();
-    let choice = access_without_statistics(table, conjuncts, &order);
+    let choice = access_without_statistics(table, conjuncts, &order, context);
     let is_sorted = choice.sorted == order.len();
     let has_partial_index = table.secondary_indexes().any(|index| !index.is_plain());
     // Rows are locked in the order in which they are found, so a locking statement keeps one access.
@@ -207,4 +216,27 @@ fn table_plan(rel: &Rel, parts: &Parts<'_>, table: &Arc<TableDescriptor>) -> Opt
         project,
         fields: rel.fields.clone(),
     })
+}
+
+/// The best access as far as the table's descriptor tells.
+pub(crate) fn access_without_statistics(
+    table: &Arc<TableDescriptor>,
+    conjuncts: Vec<Expr>,
+    order: &[SortKey],
+    context: &BindContext<'_>,
+) -> Choice {
+    let Some(optimizer) = context.optimizer else {
+        return Choice {
+            access: Access::full_scan(),
+            filter: (!conjuncts.is_empty()).then(|| Expr::conjunction(conjuncts)),
+            estimate: Estimate::default(),
+            sorted: 0,
+            is_total_order: false,
+            is_contested: false,
+        };
+    };
+    let types = TypeContext::default();
+    let eval = EvalContext::new(&types, &NoSession);
+    let env = Environment { tables: &Unknown, eval: &eval, options: Options::default() };
+    optimizer.choose_access(table, conjuncts, order, env)
 }

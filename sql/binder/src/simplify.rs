@@ -12,16 +12,16 @@
 //! NOT IN stays an Apply: a NULL on either side must be seen.
 //!
 //! This happens before the optimizer sees the query, because READ COMMITTED re-evaluates a join differently from a
-//! subquery (`plan/again.rs`).
+//! subquery (`Rel::over_changed_rows`).
 
-use crate::error::Result;
-use crate::optimize::conditions::may_fail_for_a_row;
-use crate::plan::{ApplyKind, JoinKind, Rel, RelNode};
-use crate::stack::with_stack;
 use datum::{ColumnType, Datum, SqlType};
 use expr::work::STEP;
-use expr::{BoundCast, CoercionContext, Comparison, EvalContext, Expr, Position};
-use std::sync::Arc;
+use expr::{Comparison, EvalContext, Expr};
+use plan::conditions::may_fail_for_a_row;
+use plan::keys::widened;
+use plan::stack::with_stack;
+use plan::{ApplyKind, JoinKind, Rel, RelNode};
+use syntax::Result;
 
 /// Rewrites the whole tree.
 ///
@@ -54,7 +54,7 @@ fn simplify_filter(rel: &mut Rel, eval: &EvalContext<'_>) -> Result<()> {
     with_stack(|| answer_topmost_apply(input, &mut conjuncts, eval))?;
     conjuncts = with_stack(|| push_down(input, conjuncts, eval))?;
     if conjuncts.is_empty() {
-        *rel = std::mem::replace(&mut **input, crate::bind::one_row());
+        *rel = std::mem::replace(&mut **input, plan::one_row());
     } else {
         *predicate = Expr::conjunction(conjuncts);
     }
@@ -91,7 +91,7 @@ fn sort_first(rel: &mut Rel) {
         shown[at] = expr;
     }
     rel.fields.clone_from(&input.fields);
-    let sorted = std::mem::replace(rel, crate::bind::one_row());
+    let sorted = std::mem::replace(rel, plan::one_row());
     *rel = Rel::new(RelNode::Project { input: Box::new(sorted), exprs: shown }, fields);
 }
 
@@ -104,7 +104,7 @@ fn distinct_first(rel: &mut Rel) {
         return;
     }
     let (keys, exprs) = (std::mem::take(keys), std::mem::take(exprs));
-    let input = Box::new(std::mem::replace(&mut **sorted, crate::bind::one_row()));
+    let input = Box::new(std::mem::replace(&mut **sorted, plan::one_row()));
     let fields = input.fields.clone();
     let input = Box::new(Rel::new(RelNode::DistinctOn { input, keys }, fields));
     rel.node = RelNode::Project { input, exprs };
@@ -155,7 +155,7 @@ fn answer_topmost_apply(
     }
     let fields = inner.fields.clone();
     let rest = Expr::conjunction(std::mem::take(conjuncts));
-    let old = std::mem::replace(&mut **inner, crate::bind::one_row());
+    let old = std::mem::replace(&mut **inner, plan::one_row());
     **inner = Rel::new(RelNode::Filter { input: Box::new(old), predicate: rest }, fields);
     simplify_filter(inner, eval)
 }
@@ -188,7 +188,7 @@ fn filter_by(rel: &mut Rel, conjuncts: Vec<Expr>, eval: &EvalContext<'_>) -> Res
         *predicate = Expr::conjunction(all);
     } else {
         let fields = rel.fields.clone();
-        let input = Box::new(std::mem::replace(rel, crate::bind::one_row()));
+        let input = Box::new(std::mem::replace(rel, plan::one_row()));
         let predicate = Expr::conjunction(conjuncts);
         *rel = Rel::new(RelNode::Filter { input, predicate }, fields);
     }
@@ -257,8 +257,7 @@ fn semi_join(
     }
     let filter = (!rest.is_empty()).then(|| Expr::conjunction(rest));
     let fields = left.fields.clone();
-    let (left, right) =
-        (Box::new(std::mem::replace(left, crate::bind::one_row())), Box::new(source));
+    let (left, right) = (Box::new(std::mem::replace(left, plan::one_row())), Box::new(source));
     Some(Rel::new(RelNode::Join { kind: join_kind, left, right, on, filter }, fields))
 }
 
@@ -326,7 +325,7 @@ fn same_existence(rel: &mut Rel) -> Option<Rel> {
         }
         _ => return None,
     };
-    Some(std::mem::replace(&mut **input, crate::bind::one_row()))
+    Some(std::mem::replace(&mut **input, plan::one_row()))
 }
 
 /// An integer as it was written.
@@ -350,7 +349,7 @@ fn take_correlated(rel: &mut Rel, conditions: &mut Vec<Expr>) {
             conditions.extend(correlated);
             take_correlated(input, conditions);
             match own.is_empty() {
-                true => *rel = std::mem::replace(&mut **input, crate::bind::one_row()),
+                true => *rel = std::mem::replace(&mut **input, plan::one_row()),
                 false => *predicate = Expr::conjunction(own),
             }
         }
@@ -420,14 +419,4 @@ pub(crate) fn equal_pair(term: &Expr, width: usize) -> Option<(Expr, Expr)> {
     }
     right.map_columns(&|i| i - width);
     Some((left, right))
-}
-
-/// An integer as a bigint, so that both sides of a pair hash alike.
-pub(crate) fn widened(expr: Expr) -> Option<Expr> {
-    if *expr.sql_type() == SqlType::Int8 {
-        return Some(expr);
-    }
-    let to = ColumnType::plain(SqlType::Int8);
-    let cast = BoundCast::find(expr.ty(), &to, CoercionContext::Implicit)?;
-    Some(Expr::Cast { cast: Arc::new(cast), arg: Box::new(expr), position: Position::default() })
 }

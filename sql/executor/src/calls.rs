@@ -13,7 +13,7 @@ use crate::relational::sharing::own_bytes;
 use datum::Datum;
 use expr::{BoundFunction, BoundRoutine, EvalContext, Expr};
 use futures::future::BoxFuture;
-use planner::stack::{Deep, check_stack};
+use plan::stack::{Deep, check_stack};
 use sql_base::SqlResult;
 use std::sync::Arc;
 

@@ -11,7 +11,7 @@ use catalog::rows::RowEncoder;
 use catalog::{Catalog, ColumnId, Oid, TableDescriptor};
 use core_domain::{Key, KvWrites, TableId, Value};
 use datum::Datum;
-use planner::DdlPlan;
+use plan::DdlPlan;
 use serde::{Deserialize, Serialize};
 use sql_base::{SqlError, SqlResult};
 use std::collections::HashSet;

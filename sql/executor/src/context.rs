@@ -16,13 +16,14 @@ use core_domain::{
 };
 use datum::{Datum, TypeContext};
 use expr::{EvalContext, OwnedContext};
-use planner::{CteId, RowLockWait};
+use plan::CteId;
 use settings::Delegate;
 use sql_base::{Notice, SqlResult};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 use std::time::Duration;
+use syntax::locks::RowLockWait;
 
 /// What a session has given names to.
 #[derive(Default)]
@@ -118,7 +119,7 @@ impl ExecContext {
         }
     }
 
-    pub fn warn_of_ignored(&self, planned: &planner::Planned) {
+    pub fn warn_of_ignored(&self, planned: &plan::Planned) {
         for text in &planned.ignored {
             self.host.warn_once(text);
         }

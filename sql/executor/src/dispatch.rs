@@ -9,7 +9,7 @@ use crate::relational::distributed;
 use crate::statistics::command::{analyze, may_maintain};
 use crate::{copy, explain, oltp, rows, write};
 use datum::Datum;
-use planner::{CteId, OltpPlan, Plan, Planned, Tag, UtilityPlan, WithPart};
+use plan::{CteId, OltpPlan, Plan, Planned, Tag, UtilityPlan, WithPart};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 

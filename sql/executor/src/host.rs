@@ -20,6 +20,7 @@ use core_domain::{Feature, KvStore, KvTransaction, NodeId};
 use datum::Datum;
 use expr::{BoundRoutine, SessionFacts};
 use parking_lot::Mutex;
+use plan::optimize::Optimizer;
 use settings::{Delegate, Effective, Restriction, Settings};
 use sql_base::{Notice, SqlResult};
 use std::sync::Arc;
@@ -27,6 +28,7 @@ use std::sync::Arc;
 /// What all executions of a process share.
 pub struct Shared {
     pub kv: Arc<dyn KvStore>,
+    pub optimizer: &'static dyn Optimizer,
     pub codes: TableCodes,
     pub columns: Arc<ColumnCache>,
     pub numbers: NumberBlocks,
@@ -39,9 +41,10 @@ pub struct Shared {
 datum::thread_safe!(Shared);
 
 impl Shared {
-    pub fn new(kv: Arc<dyn KvStore>, runs: Runs) -> Self {
+    pub fn new(kv: Arc<dyn KvStore>, runs: Runs, optimizer: &'static dyn Optimizer) -> Self {
         Self {
             runs: Arc::new(runs),
+            optimizer,
             codes: TableCodes::default(),
             columns: Arc::default(),
             numbers: NumberBlocks::new(kv.clone()),

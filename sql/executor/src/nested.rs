@@ -14,10 +14,11 @@ use catalog::{Catalog, Oid};
 use datum::{ColumnType, Datum};
 use expr::EvalContext;
 use futures::future::BoxFuture;
-use planner::{FetchPlan, Planned, Variables};
+use plan::{FetchPlan, Planned};
 use sql_base::{Notice, SqlResult};
 use std::any::Any;
 use std::sync::Arc;
+use syntax::Variables;
 
 /// A planned statement of a routine. It belongs to one session, and plans itself again when the catalog, the role or
 /// the search path has changed.
@@ -49,12 +50,12 @@ pub struct Executed {
 /// each method. That takes minutes.
 pub trait Nested: Send {
     /// Parses text that may be long.
-    fn parse(&self, sql: &str) -> SqlResult<Vec<planner::Statement>>;
+    fn parse(&self, sql: &str) -> SqlResult<Vec<syntax::Statement>>;
 
     /// Plans a statement that may name `variables`, and the transition tables of the running trigger.
     fn plan<'a>(
         &'a mut self,
-        statement: &'a planner::Statement,
+        statement: &'a syntax::Statement,
         variables: Variables,
     ) -> BoxFuture<'a, SqlResult<NestedPlan>>;
 

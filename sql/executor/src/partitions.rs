@@ -14,7 +14,7 @@ use std::sync::Arc;
 /// An index number that no index has.
 const MOVE_MARKS: u32 = u32::MAX;
 
-/// The table and key of a [located row](planner::PartitionTree) of `parent`. Other columns may follow it.
+/// The table and key of a [located row](plan::PartitionTree) of `parent`. Other columns may follow it.
 pub fn locate(
     parent: &TableDescriptor,
     row: &[Datum],

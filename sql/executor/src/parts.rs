@@ -15,7 +15,7 @@ use crate::rows::ToLock;
 use crate::suspended::Query;
 use async_trait::async_trait;
 use catalog::{Catalog, TableDescriptor};
-use planner::{Plan, RelationUse, Tag};
+use plan::{Plan, RelationUse, Tag};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 

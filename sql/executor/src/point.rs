@@ -5,7 +5,7 @@ use crate::table_code::TableCode;
 use core_domain::Key;
 use datum::{ColumnType, Datum, SqlType};
 use expr::{BoundFunction, EvalContext, Expr, Volatility};
-use planner::access::spans::KeyValues;
+use plan::access::spans::KeyValues;
 use std::collections::HashSet;
 
 /// Stable functions that read only the transaction's start time and the time zone.

@@ -66,7 +66,7 @@ impl ExecContext {
             let mut texts = domain.checks.iter().map(|check| &check.sql).chain(&domain.default);
             !effective.identity.trusts(role, ty.owner, self.database, catalog)
                 && texts
-                    .any(|sql| planner::may_have_effects(catalog, self.database, sql, &domain.base))
+                    .any(|sql| binder::may_have_effects(catalog, self.database, sql, &domain.base))
         });
         self.weakest(foreign.map(|ty| ty.owner).chain([role]))
     }

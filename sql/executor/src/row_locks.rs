@@ -17,7 +17,7 @@ use crate::table_code::TableCode;
 use catalog::TableDescriptor;
 use catalog::rows::Lineage;
 use core_domain::{IsolationLevel, Key, KvError, LockMode, LockedValue, ReadAt, Unlock, Value};
-use planner::RowLock;
+use plan::RowLock;
 use sql_base::{SqlError, SqlResult};
 use std::slice::from_ref;
 

@@ -5,7 +5,7 @@ use crate::context::ExecContext;
 use crate::outcome::Row;
 use crate::rows;
 use datum::Datum;
-use planner::{RowCheck, Subqueries, WritePlan};
+use plan::{RowCheck, Subqueries, WritePlan};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 

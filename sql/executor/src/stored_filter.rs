@@ -12,8 +12,8 @@ use catalog::rows::{RowView, Slot};
 use core_domain::Pushdown;
 use datum::{Datum, SqlType, codec};
 use expr::{Comparison, EvalContext, Expr};
-use planner::access::spans::{Fit, fit};
-use planner::access::{compares_exactly, key_column};
+use plan::access::spans::{Fit, fit};
+use plan::keys::{compares_exactly, key_column};
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 

@@ -22,7 +22,7 @@ use crate::relational::{Kept, memory};
 use crate::rows::Stepwise;
 use catalog::Oid;
 use core_domain::{KvTransaction, SavepointId, StatementState};
-use planner::Plan;
+use plan::Plan;
 use sql_base::{SqlError, SqlResult};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};

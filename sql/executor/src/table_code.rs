@@ -19,7 +19,7 @@ use datum::keywords::quote_identifier;
 use datum::{Datum, TypeContext, codec};
 use expr::{EvalContext, Expr};
 use parking_lot::RwLock;
-use planner::{Check, InsertSource, OltpPlan, Plan, WriteOp};
+use plan::{Check, InsertSource, OltpPlan, Plan, WriteOp};
 use sql_base::{SqlError, SqlResult};
 use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
@@ -375,24 +375,24 @@ pub fn bind_over_row(
     }
 }
 
-fn plan_text(sql: &str, catalog: &Catalog, table: &TableDescriptor) -> SqlResult<planner::Planned> {
-    let statements = planner::parse(sql)?;
+fn plan_text(sql: &str, catalog: &Catalog, table: &TableDescriptor) -> SqlResult<plan::Planned> {
+    let statements = syntax::parse(sql, catalog::TABLE_OPTIONS)?;
     let [statement] = statements.as_slice() else {
         return Err(SqlError::internal("one statement became several"));
     };
-    with_bind_context(catalog, table, |context| Ok(planner::bind(statement, context)?))
+    with_bind_context(catalog, table, |context| Ok(binder::bind(statement, context)?))
 }
 
 /// Binds stored text of `table`, which depends on no session.
 pub fn with_bind_context<T>(
     catalog: &Catalog,
     table: &TableDescriptor,
-    bind: impl FnOnce(&planner::BindContext<'_>) -> SqlResult<T>,
+    bind: impl FnOnce(&binder::BindContext<'_>) -> SqlResult<T>,
 ) -> SqlResult<T> {
     let search_path = ["public".to_owned(), catalog::temporary::TEMPORARY_ALIAS.to_owned()];
     // The later version reads the constants of both.
     let types = TypeContext { version: datum::PgVersion::V18, ..TypeContext::default() };
-    let context = planner::BindContext {
+    let context = binder::BindContext {
         catalog,
         database: table.database,
         search_path: &search_path,
@@ -403,6 +403,7 @@ pub fn with_bind_context<T>(
         rights: &catalog::Rights::for_stored_text(table.owner),
         row_security: false,
         privilege_rules: types.version,
+        optimizer: None,
         interrupt: &|| Ok(()),
     };
     bind(&context)

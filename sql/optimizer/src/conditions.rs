@@ -1,68 +1,20 @@
 //! Facts about conditions, and conditions made from others.
 
-use super::barrier::is_scalar;
-use super::logical::reads;
-use crate::Result;
-use crate::access::terms::{encode_alike, key_column};
-use crate::access::widened;
 use datum::{Datum, SqlType, TypeContext, memcmp};
 use expr::{
-    BoolTest, BoundCast, CoercionContext, Comparison, EvalContext, Expr, NoSession, ParamTypes,
-    Position, Resolver,
+    BoundCast, CoercionContext, Comparison, EvalContext, Expr, NoSession, ParamTypes, Position,
+    Resolver,
 };
+use plan::conditions::{is_scalar, reads};
+use plan::keys::{encode_alike, key_column, widened};
 use std::sync::Arc;
+use syntax::Result;
 
 /// Of an OR's first branch, so many terms are looked for in the others.
 const COMMON_TERMS_MAX: usize = 32;
 
-/// Whether `expr` is NULL whenever the columns for which `is_null` holds are.
-pub(super) fn is_null_with(expr: &Expr, is_null: &dyn Fn(usize) -> bool) -> bool {
-    match expr {
-        Expr::Column { index, .. } => is_null(*index),
-        Expr::Call { func, args, .. } => {
-            func.def.strict && args.iter().any(|arg| is_null_with(arg, is_null))
-        }
-        Expr::Cast { arg, .. } | Expr::Not(arg) => is_null_with(arg, is_null),
-        Expr::InList { arg, list, .. } => !list.is_empty() && is_null_with(arg, is_null),
-        _ => false,
-    }
-}
-
-/// Whether `condition` cannot be true when those columns are NULL.
-pub(crate) fn rejects_nulls(condition: &Expr, is_null: &dyn Fn(usize) -> bool) -> bool {
-    match condition {
-        Expr::And(all) => all.iter().any(|term| rejects_nulls(term, is_null)),
-        Expr::Or(all) => all.iter().all(|term| rejects_nulls(term, is_null)),
-        Expr::IsNull { arg, negated: true }
-        | Expr::IsBool { arg, test: BoolTest::True | BoolTest::False, negated: false } => {
-            is_null_with(arg, is_null)
-        }
-        Expr::AnyAll { op, left, all: false, .. } => op.def.strict && is_null_with(left, is_null),
-        _ => is_null_with(condition, is_null),
-    }
-}
-
-/// Whether `condition` raises an error for some values of its columns, as a cast from text or a division does.
-/// Operators other than arithmetic count as safe, since indexes serve many of them.
-pub(crate) fn may_fail_for_a_row(condition: &Expr) -> bool {
-    condition.any(&mut |part| {
-        let may_fail = match part {
-            Expr::Cast { cast, .. } => !cast.is_relabel() && key_column(part).is_none(),
-            Expr::AnyAll { op, .. } => !op.def.is_operator,
-            Expr::Call { func, args, .. } => match func.def.name {
-                _ if func.routine.is_some() => true,
-                "lower" | "upper" | "starts_with" => false,
-                "+" | "-" | "*" | "/" | "%" | "^" => !args[0].sql_type().is_text_like(),
-                name => name.starts_with(|first: char| first.is_ascii_alphabetic()),
-            },
-            _ => false,
-        };
-        may_fail && reads(part, |_| true)
-    })
-}
-
 /// Whether `expr` may be evaluated for rows that the query does not ask for. Arithmetic on numerics would need 131,072 digits to fail.
-pub(super) fn is_total(expr: &Expr) -> bool {
+pub(crate) fn is_total(expr: &Expr) -> bool {
     !expr.is_volatile()
         && !expr.calls_routine()
         && !expr.any(&mut |part| match part {
@@ -90,7 +42,7 @@ pub(super) fn is_total(expr: &Expr) -> bool {
 }
 
 /// From `date = timestamp`, which cannot be hashed, follows `date = timestamp::date`, which can.
-pub(super) fn equal_dates(condition: &Expr) -> Option<Expr> {
+pub(crate) fn equal_dates(condition: &Expr) -> Option<Expr> {
     let (Comparison::Eq, a, b) = condition.as_comparison()? else { return None };
     let (date, time) = if *a.sql_type() == SqlType::Date { (a, b) } else { (b, a) };
     let is_mixed = *date.sql_type() == SqlType::Date && *time.sql_type() == SqlType::Timestamp;
@@ -104,7 +56,7 @@ pub(super) fn equal_dates(condition: &Expr) -> Option<Expr> {
 }
 
 /// For an equality of two `ctid`s, the equalities of the key columns behind them. These let a join use the primary key.
-pub(super) fn equal_keys(conjunct: &Expr) -> Vec<Expr> {
+pub(crate) fn equal_keys(conjunct: &Expr) -> Vec<Expr> {
     fn key_of(ctid: &Expr) -> &[Expr] {
         match ctid {
             Expr::Call { func, args, .. } if func.def.name == "tid_of_key" => args,
@@ -125,14 +77,14 @@ pub(super) fn equal_keys(conjunct: &Expr) -> Vec<Expr> {
 }
 
 /// `left <op> right`.
-pub(super) fn comparison(op: Comparison, left: Expr, right: Expr) -> Result<Expr> {
+pub(crate) fn comparison(op: Comparison, left: Expr, right: Expr) -> Result<Expr> {
     let (types, params) = (TypeContext::default(), ParamTypes::default());
     let eval = EvalContext::new(&types, &NoSession);
     Ok(Resolver::new(&eval, &params).compare(op, left, right, None)?)
 }
 
 /// LIMIT plus OFFSET, without overflow. A NULL makes it larger than any table.
-pub(super) fn count_with_offset(limit: &Expr, offset: Option<&Expr>) -> Result<Expr> {
+pub(crate) fn count_with_offset(limit: &Expr, offset: Option<&Expr>) -> Result<Expr> {
     let Some(offset) = offset else { return Ok(limit.clone()) };
     let capped = |count: &Expr| {
         let cap = Expr::constant(Datum::Int8(i64::MAX / 2), SqlType::Int8);
@@ -150,7 +102,7 @@ pub(super) fn count_with_offset(limit: &Expr, offset: Option<&Expr>) -> Result<E
 }
 
 /// `left = right`, without the casts that only made two integers equally wide.
-pub(super) fn equality(left: Expr, right: Expr) -> Result<Expr> {
+pub(crate) fn equality(left: Expr, right: Expr) -> Result<Expr> {
     let narrow = |expr: Expr| match expr {
         Expr::Cast { cast, arg, .. }
             if cast.to.ty == SqlType::Int8 && arg.sql_type().is_integer() =>
@@ -163,7 +115,7 @@ pub(super) fn equality(left: Expr, right: Expr) -> Result<Expr> {
 }
 
 /// Whether two values are equal exactly if their keys in a hash table are.
-pub(super) fn is_hashable(a: &Expr, b: &Expr) -> bool {
+pub(crate) fn is_hashable(a: &Expr, b: &Expr) -> bool {
     let ty = a.sql_type();
     encode_alike(ty, b.sql_type())
         && memcmp::is_indexable(ty)
@@ -173,7 +125,7 @@ pub(super) fn is_hashable(a: &Expr, b: &Expr) -> bool {
 
 /// The sides of `a <op> b`, hashable, if one reads only left columns and the other only right ones. Both may read
 /// columns that are neither.
-pub(super) fn split_sides(
+pub(crate) fn split_sides(
     condition: &Expr,
     op: Comparison,
     is_left: impl Fn(usize) -> bool,
@@ -184,7 +136,7 @@ pub(super) fn split_sides(
 }
 
 /// The same for a comparison of values or of rows: the pairs of their fields. All columns that are not right ones are left ones.
-pub(super) fn split_fields(
+pub(crate) fn split_fields(
     condition: &Expr,
     op: Comparison,
     is_right: impl Fn(usize) -> bool,
@@ -218,7 +170,7 @@ fn split_pair<'e>(
 }
 
 /// Copies of two hashable expressions that hash alike.
-pub(super) fn hash_keys(a: &Expr, b: &Expr) -> (Expr, Expr) {
+pub(crate) fn hash_keys(a: &Expr, b: &Expr) -> (Expr, Expr) {
     let is_mixed = a.sql_type().is_integer() && a.sql_type() != b.sql_type();
     let key = |expr: &Expr| match is_mixed {
         true => widened(expr.clone()).unwrap_or_else(|| expr.clone()),
@@ -228,7 +180,7 @@ pub(super) fn hash_keys(a: &Expr, b: &Expr) -> (Expr, Expr) {
 }
 
 /// The conjuncts of `condition`, with the terms that all branches of an OR have taken out of it.
-pub(super) fn factored(condition: Expr) -> Vec<Expr> {
+pub(crate) fn factored(condition: Expr) -> Vec<Expr> {
     let mut conjuncts = Vec::new();
     for conjunct in condition.into_conjuncts() {
         match conjunct {

@@ -1,42 +1,42 @@
 //! The cost model. A unit is roughly a microsecond on a node that leads the data.
 
-use crate::plan::SortKey;
-use crate::plan::physical::Estimate;
+use plan::SortKey;
+use plan::physical::Estimate;
 
 /// Starting to read a span.
-pub(super) const SEEK: f64 = 6.0;
+pub(crate) const SEEK: f64 = 6.0;
 /// What a request costs in addition if it reads one span alone, as for each row of a semi or anti join.
-pub(super) const LONE_SEEK: f64 = 8.0;
+pub(crate) const LONE_SEEK: f64 = 8.0;
 /// One row of a span.
-pub(super) const SCANNED_ROW: f64 = 0.6;
+pub(crate) const SCANNED_ROW: f64 = 0.6;
 /// One entry of a secondary index.
-pub(super) const SCANNED_ENTRY: f64 = 0.45;
+pub(crate) const SCANNED_ENTRY: f64 = 0.45;
 /// One key among many that are read together.
-pub(super) const GET: f64 = 2.0;
+pub(crate) const GET: f64 = 2.0;
 /// Reading and decompressing a block that is not cached, for a key or a seek.
 const COLD_BLOCK: f64 = 40.0;
 /// So much of a table or index is expected to be cached.
 const CACHED_BYTES: f64 = (128 << 20) as f64;
 /// What a stored row or index entry takes beside its values.
-pub(super) const ENTRY_BYTES: f64 = 50.0;
+pub(crate) const ENTRY_BYTES: f64 = 50.0;
 /// A table that is small by its statistics may have grown since, so a scan of all of it counts as so many more rows.
-pub(super) const FULL_SCAN_RISK_ROWS: f64 = 100.0;
+pub(crate) const FULL_SCAN_RISK_ROWS: f64 = 100.0;
 /// One row passing through an operator, or tested by a condition.
-pub(super) const ROW: f64 = 0.05;
+pub(crate) const ROW: f64 = Estimate::ROW_COST;
 /// One row put into a hash table.
-pub(super) const HASHED_ROW: f64 = 0.3;
+pub(crate) const HASHED_ROW: f64 = 0.3;
 /// One search in a hash table.
-pub(super) const PROBE: f64 = 0.1;
+pub(crate) const PROBE: f64 = 0.1;
 /// One comparison of a sort.
 const COMPARISON: f64 = 0.03;
 /// Starting a subquery.
-pub(super) const SUBQUERY: f64 = 2.0;
+pub(crate) const SUBQUERY: f64 = 2.0;
 
 /// Matching rows are seldom spread evenly, so a plan that stops early is expected to read so many times its share.
 const EARLY_STOP_RISK: f64 = 2.0;
 
 /// Sorts, aggregates and hash joins of at least this many rows run on DataFusion.
-pub(super) const VECTORIZED_ROWS_MIN: f64 = 50_000.0;
+pub(crate) const VECTORIZED_ROWS_MIN: f64 = 50_000.0;
 
 /// Beyond those rows, DataFusion's operators take this share of the row executor's time.
 const VECTORIZED_SHARE: f64 = 1.0 / 6.0;
@@ -44,19 +44,19 @@ const VECTORIZED_SHARE: f64 = 1.0 / 6.0;
 /// One row of a table that fits the column cache. That takes about a tenth of this; the rest is for the risk that the cache is cold.
 const CACHED_ROW: f64 = 0.03;
 /// For the same reason, an index that reads less than this share of a table is not given up for the cache.
-pub(super) const SELECTIVE_SHARE: f64 = 0.01;
+pub(crate) const SELECTIVE_SHARE: f64 = 0.01;
 /// The first rows of a table are priced as if the cache lacked them. Plans for small tables thus do not count on it.
 const UNCACHED_ROWS: f64 = 20_000.0;
 /// A scan that costs so much has more rows than those.
-pub(super) const LARGE_SCAN: f64 = UNCACHED_ROWS * SCANNED_ROW;
+pub(crate) const LARGE_SCAN: f64 = UNCACHED_ROWS * SCANNED_ROW;
 /// What the cache takes for a row's key.
-pub(super) const CACHED_KEY_BYTES: f64 = 8.0;
+pub(crate) const CACHED_KEY_BYTES: f64 = 8.0;
 /// One row tested by a join's runtime filter.
-pub(super) const SCREENED_ROW: f64 = 0.002;
+pub(crate) const SCREENED_ROW: f64 = 0.002;
 
 /// What the reader of a plan would like. A plan is right without heeding it.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Wanted<'a> {
+pub(crate) struct Wanted<'a> {
     /// The reader sorts by these keys, as far as the plan has not.
     pub order: &'a [SortKey],
     /// The reader stops after about so many rows.
@@ -95,52 +95,22 @@ impl<'a> Wanted<'a> {
 }
 
 /// What a jump to any key costs in addition, in a table or index of this size.
-pub(super) fn cache_miss(bytes: f64) -> f64 {
+pub(crate) fn cache_miss(bytes: f64) -> f64 {
     COLD_BLOCK * (1.0 - CACHED_BYTES / bytes).max(0.0)
 }
 
 /// How many rows of the row executor cost as much as `rows` do in a plan that may run on DataFusion.
-pub(super) fn vectorized(rows: f64) -> f64 {
+pub(crate) fn vectorized(rows: f64) -> f64 {
     rows.min(VECTORIZED_ROWS_MIN) + (rows - VECTORIZED_ROWS_MIN).max(0.0) * VECTORIZED_SHARE
 }
 
 /// What the column cache saves in a scan of a whole table.
-pub(super) fn cache_savings(rows: f64) -> f64 {
+pub(crate) fn cache_savings(rows: f64) -> f64 {
     (rows - UNCACHED_ROWS).max(0.0) * (SCANNED_ROW - CACHED_ROW)
 }
 
 /// Sorting `rows` rows, of which the first `kept` are needed.
-pub(super) fn sort(rows: f64, kept: Option<f64>) -> f64 {
+pub(crate) fn sort(rows: f64, kept: Option<f64>) -> f64 {
     let compared = kept.map_or(rows, |kept| kept.min(rows)).max(2.0);
     rows * (ROW + COMPARISON * compared.log2())
-}
-
-impl Estimate {
-    /// The cost until so many rows have come.
-    pub(super) fn until(self, rows: f64) -> f64 {
-        self.startup + (self.total - self.startup) * (rows / self.rows.max(1.0)).min(1.0)
-    }
-
-    /// Of an operator that gives `rows` rows as its input comes, for `cost` in all.
-    pub(super) fn streamed(self, rows: f64, cost: f64) -> Self {
-        Self {
-            rows: bounded(rows),
-            startup: self.startup,
-            total: (self.total + cost).min(COST_MAX),
-        }
-    }
-
-    /// Of an operator that reads all of its input first.
-    pub(super) fn blocked(self, rows: f64, cost: f64) -> Self {
-        let startup = (self.total + cost).min(COST_MAX);
-        Self { rows: bounded(rows), startup, total: startup + bounded(rows) * ROW }
-    }
-}
-
-/// Products of many estimates stay finite.
-const COST_MAX: f64 = 1e100;
-
-/// An estimate of no rows would make everything above it free.
-pub(super) fn bounded(rows: f64) -> f64 {
-    rows.clamp(1.0, 1e30)
 }

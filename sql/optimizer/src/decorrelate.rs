@@ -9,16 +9,17 @@
 //! The join also computes the subquery for values that no outer row has. So nothing in it may fail or have an effect, except in its
 //! select list, which is computed afterwards.
 
-use super::conditions::{equality, is_total, split_sides};
-use super::logical::{Col, Columns, Joins, Logical, Member, Output, Tree, reads, substituted};
-use crate::plan::physical::JoinType;
-use crate::plan::{AggregateCall, ApplyKind};
+use crate::conditions::{equality, is_total, split_sides};
+use crate::logical::{Col, Columns, Joins, Logical, Member, Output, Tree, substituted};
 use datum::{Datum, SqlType};
 use expr::{Comparison, Expr};
+use plan::conditions::reads;
+use plan::physical::JoinType;
+use plan::{AggregateCall, ApplyKind};
 use std::ops::Range;
 
 /// The join, with the expressions for the columns that `kind` adds. `None` if the subquery has another shape.
-pub(super) fn joined(
+pub(crate) fn joined(
     kind: &ApplyKind,
     is_guarded: bool,
     mut left: Tree,

@@ -5,15 +5,17 @@
 
 mod groups;
 
-use super::Environment;
-use super::cost::bounded;
-use super::logical::{Col, Columns, Query, Scan, reads};
-use crate::access::spans::{Fit, fit, texts_starting_with};
-use crate::access::terms::{as_pattern, key_column};
+use crate::access::terms::as_pattern;
+use crate::logical::{Col, Columns, Query, Scan};
 use catalog::TableDescriptor;
 use catalog::statistics::{ColumnStatistics, TableStatistics};
 use datum::{Datum, SqlType, compare_as};
 use expr::{BoolTest, Comparison, Expr};
+use plan::access::spans::{Fit, fit, texts_starting_with};
+use plan::conditions::reads;
+use plan::keys::key_column;
+use plan::optimize::Environment;
+use plan::physical::bounded;
 use std::cell::OnceCell;
 use std::sync::Arc;
 
@@ -50,7 +52,7 @@ const SAMPLED_BYTES_MAX: usize = 256;
 /// Of a longer IN list or OR, so many items are looked at.
 const ITEMS_MAX: usize = 16;
 
-pub(super) struct Estimator<'a> {
+pub(crate) struct Estimator<'a> {
     pub columns: &'a Columns,
     pub env: Environment<'a>,
     /// For each of `columns.tables`, fetched when first needed.
@@ -66,7 +68,7 @@ struct End {
 }
 
 /// The orders of magnitude of the estimates that depend on this execution's values. A plan is kept for each.
-pub(super) fn magnitudes(query: &Query, env: Environment<'_>) -> Vec<u8> {
+pub(crate) fn magnitudes(query: &Query, env: Environment<'_>) -> Vec<u8> {
     let magnitude = |rows: f64| (bounded(rows).log2() / 3.0) as u8;
     let estimator = Estimator::new(&query.columns, env);
     let scans = query.variable_scans.iter().filter(|scan| estimator.of_table(scan.table).is_some());
@@ -328,7 +330,7 @@ impl<'a> Estimator<'a> {
         }
     }
 
-    fn pattern(&self, kind: crate::plan::PatternKind, text: &Expr, pattern: &Expr) -> Option<f64> {
+    fn pattern(&self, kind: plan::PatternKind, text: &Expr, pattern: &Expr) -> Option<f64> {
         let Datum::Text(pattern) = self.value(pattern)? else { return Some(0.0) };
         let (first, Some(beyond)) = texts_starting_with(kind, &pattern) else { return None };
         let (known, ty) = self.of_column(key_column(text)?)?;

@@ -5,23 +5,26 @@
 //! column of a `Map` only if it matters where it is computed: it is volatile, too large to copy, or must turn NULL in
 //! an outer join.
 
-use super::conditions::{equality, is_null_with};
-use super::logical::{
+use crate::conditions::equality;
+use crate::decorrelate;
+use crate::logical::{
     Apply, Col, Columns, Joins, Lock, Logical, Member, Output, Query, Tree, WithQuery,
 };
-use super::switches::{self, Switch};
-use super::{decorrelate, deeper};
-use crate::Result;
-use crate::plan::physical::JoinType;
-use crate::plan::{
-    AggregateCall, ApplyKind, CteId, Field, JoinKind, ProjectItem, Rel, RelNode, RowSource,
-    SetOperator, SortKey, WindowCall,
-};
+use crate::switches::{self, Switch};
 use datum::SqlType;
 use expr::work::STEP;
 use expr::{EvalContext, Expr, Volatility};
+use plan::conditions::is_null_with;
+use plan::physical::JoinType;
+use plan::stack::with_stack;
+use plan::{
+    AggregateCall, ApplyKind, CteId, Field, JoinKind, ProjectItem, Rel, RelNode, RowSource,
+    SortKey, WindowCall,
+};
 use std::cell::RefCell;
 use std::sync::Arc;
+use syntax::Result;
+use syntax::options::SetOperator;
 
 /// Larger expressions are computed once instead of being copied to each reader.
 const COPIED_NODES_MAX: usize = 48;
@@ -33,7 +36,7 @@ const FOLDED_BYTES_MAX: usize = 4096;
 const REPEATED_NODES_MAX: usize = 100_000;
 
 /// `joined`: the subqueries that become joins, by number. `None` if one of them cannot.
-pub(super) fn import(rel: &Rel, joined: &[usize], eval: &EvalContext<'_>) -> Result<Option<Query>> {
+pub(crate) fn import(rel: &Rel, joined: &[usize], eval: &EvalContext<'_>) -> Result<Option<Query>> {
     let mut importer = Importer {
         columns: Columns::default(),
         outer: Vec::new(),
@@ -76,7 +79,7 @@ impl Importer<'_> {
     fn rel(&mut self, rel: &Rel) -> Result<Output> {
         self.eval.charge(STEP * (1 + rel.width()))?;
         self.columns.check_size()?;
-        deeper(|| self.node(rel))
+        with_stack(|| self.node(rel))
     }
 
     fn node(&mut self, rel: &Rel) -> Result<Output> {
@@ -583,7 +586,7 @@ fn union_arms(rel: &Rel, all: bool) -> Vec<&Rel> {
 }
 
 /// An expression that fails is left: no row may ever reach it.
-pub(super) fn fold(expr: &mut Expr, eval: &EvalContext<'_>) {
+pub(crate) fn fold(expr: &mut Expr, eval: &EvalContext<'_>) {
     // Sessions share plans, and settings such as `extra_float_digits` change how values become text, as the time
     // zone does how they become `timetz`.
     let is_by_settings = |expr: &Expr| match expr.sql_type() {

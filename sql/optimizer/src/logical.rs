@@ -6,27 +6,28 @@
 //!
 //! Columns are numbered as the tree is imported, inputs first, so the columns that a subtree defines are a range.
 
-use super::partitions::Pruning;
-use super::switches::Switch;
-use crate::plan::physical::JoinType;
-use crate::plan::{
-    AggregateCall, ApplyKind, CteId, Field, PartitionTree, Rel, RowSource, Sample, SetCall,
-    SortKey, TableFunctionCall, VirtualTableRef, WindowCall,
-};
-use crate::{PlanError, Result};
+use crate::partition_pruning::Pruning;
+use crate::switches::Switch;
 use catalog::TableDescriptor;
 use datum::{ColumnType, SqlType};
 use expr::{EvalContext, Expr};
+use plan::conditions::reads;
+use plan::physical::JoinType;
+use plan::{
+    AggregateCall, ApplyKind, CteId, Field, PartitionTree, Rel, RowSource, Sample, SetCall,
+    SortKey, TableFunctionCall, VirtualTableRef, WindowCall,
+};
 use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
+use syntax::{PlanError, Result};
 
 /// Grouping sets and partitions multiply the columns of a query.
 const COLUMNS_MAX: usize = 4_000_000;
 
-pub(super) type Col = usize;
+pub(crate) type Col = usize;
 
-pub(super) struct Query {
+pub(crate) struct Query {
     pub root: Output,
     /// How many subqueries it was written with, apart from those below a lock.
     pub subqueries: usize,
@@ -51,7 +52,7 @@ impl Query {
 
 /// What is known of each column.
 #[derive(Default)]
-pub(super) struct Columns {
+pub(crate) struct Columns {
     pub fields: Vec<Field>,
     /// The stored column whose values it has: an index into `tables`, and the ordinal.
     pub origins: Vec<Option<(usize, usize)>>,
@@ -61,20 +62,20 @@ pub(super) struct Columns {
     pub partitions: HashMap<usize, Arc<PartitionTree>>,
 }
 
-pub(super) struct Tree {
+pub(crate) struct Tree {
     pub node: Box<Logical>,
     /// The columns that it defines; any other that it reads is an outer query's.
     pub own: Range<Col>,
 }
 
 /// A tree with a select list.
-pub(super) struct Output {
+pub(crate) struct Output {
     pub tree: Tree,
     /// None is volatile.
     pub exprs: Vec<Expr>,
 }
 
-pub(super) enum Logical {
+pub(crate) enum Logical {
     Scan(Scan),
     Sample {
         input: Tree,
@@ -174,7 +175,7 @@ pub(super) enum Logical {
 }
 
 #[derive(Clone)]
-pub(super) struct Scan {
+pub(crate) struct Scan {
     /// An index into `Columns::tables`.
     pub table: usize,
     /// The columns by ordinal, then the hidden row id, and for a partitioned table the partition's OID.
@@ -187,7 +188,7 @@ pub(super) struct Scan {
 }
 
 /// Joins that may run in any order in which each member comes after those that its `on` reads.
-pub(super) struct Joins {
+pub(crate) struct Joins {
     pub members: Vec<Member>,
     /// Conditions on the result; none is volatile.
     pub conjuncts: Vec<Expr>,
@@ -195,7 +196,7 @@ pub(super) struct Joins {
     pub implied: Vec<Expr>,
 }
 
-pub(super) struct Member {
+pub(crate) struct Member {
     pub tree: Tree,
     /// How it is joined to the members before it; never `Full`.
     pub kind: JoinType,
@@ -203,7 +204,7 @@ pub(super) struct Member {
     pub on: Vec<Expr>,
 }
 
-pub(super) struct Apply {
+pub(crate) struct Apply {
     pub kind: ApplyKind,
     pub left: Tree,
     pub right: Output,
@@ -214,7 +215,7 @@ pub(super) struct Apply {
     pub guard: Option<Expr>,
 }
 
-pub(super) struct WithQuery {
+pub(crate) struct WithQuery {
     pub id: CteId,
     pub name: String,
     pub output: Output,
@@ -222,7 +223,7 @@ pub(super) struct WithQuery {
 }
 
 /// As `physical::Lock`.
-pub(super) struct Lock {
+pub(crate) struct Lock {
     pub input: Output,
     pub cols: Vec<Col>,
     pub sources: Vec<RowSource>,
@@ -426,13 +427,8 @@ impl Logical {
     }
 }
 
-/// Whether `expr` reads a column for which `test` holds.
-pub(super) fn reads(expr: &Expr, test: impl Fn(Col) -> bool) -> bool {
-    expr.any(&mut |part| matches!(part, Expr::Column { index, .. } if test(*index)))
-}
-
 /// `expr` with each of `cols`, which ascend, replaced by its expression.
-pub(super) fn substituted(expr: &Expr, cols: &[Col], exprs: &[Expr]) -> Expr {
+pub(crate) fn substituted(expr: &Expr, cols: &[Col], exprs: &[Expr]) -> Expr {
     let mut copy = expr.clone();
     copy.transform(&mut |part| {
         if let Expr::Column { index, .. } = part

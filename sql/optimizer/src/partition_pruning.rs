@@ -3,36 +3,40 @@
 //! A key is compared with constants, parameters and stable expressions as they are in this execution. The plan is kept
 //! with its [`Pruning`], and serves only the executions that are left with the same partitions.
 
-use crate::access::spans::{Fit, fit};
-use crate::access::{compares_exactly, is_same, key_column};
-use crate::optimize::logical::{Col, Scan};
-use crate::plan::PartitionTree;
 use catalog::partition::{PartitionMap, PartitionStrategy, RangePartition};
 use catalog::{Oid, TableDescriptor};
 use datum::{Datum, SqlType, TextOrder};
 use expr::{Comparison, EvalContext, Expr};
+use plan::PartitionTree;
+use plan::access::spans::{Fit, fit};
+use plan::conditions::is_same;
+use plan::keys::{compares_exactly, key_column};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-pub(in crate::optimize) struct Pruning {
+pub(crate) struct Pruning {
     tree: Arc<PartitionTree>,
     /// The number of the table's first column in `conjuncts`.
-    start: Col,
+    start: usize,
     conjuncts: Vec<Expr>,
     leaves: Vec<Arc<TableDescriptor>>,
 }
 
 impl Pruning {
-    pub(super) fn new(tree: &Arc<PartitionTree>, scan: &Scan, eval: &EvalContext<'_>) -> Self {
-        let conjuncts = scan.conjuncts.clone();
-        let mut pruning =
-            Self { tree: tree.clone(), start: scan.cols.start, conjuncts, leaves: Vec::new() };
+    pub(crate) fn new(
+        tree: &Arc<PartitionTree>,
+        start: usize,
+        conjuncts: &[Expr],
+        eval: &EvalContext<'_>,
+    ) -> Self {
+        let conjuncts = conjuncts.to_vec();
+        let mut pruning = Self { tree: tree.clone(), start, conjuncts, leaves: Vec::new() };
         pruning.leaves = pruning.choose(eval).into_iter().cloned().collect();
         pruning
     }
 
     /// In the order of their bounds.
-    pub(super) fn leaves(&self) -> &[Arc<TableDescriptor>] {
+    pub(crate) fn leaves(&self) -> &[Arc<TableDescriptor>] {
         &self.leaves
     }
 

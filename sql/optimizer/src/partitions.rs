@@ -1,25 +1,24 @@
-//! Replaces each scan of a partitioned table with scans of the partitions that its conditions leave (`pruning.rs`).
+//! Replaces each scan of a partitioned table with scans of the partitions that its conditions leave (`partition_pruning.rs`).
 //!
 //! This runs after conditions have moved and unread columns are gone, so a pruned partition costs nothing. A single
 //! partition takes over the scan's columns, and is then planned like any table. Several become an `Append`, whose arms
 //! get new columns that nothing above it reads.
 
-mod pruning;
-
-pub(super) use pruning::Pruning;
-
-use super::logical::{Col, Columns, Logical, Output, Query, Scan, Tree, reads, substituted};
-use super::{deeper, rewrite};
-use crate::Result;
-use crate::plan::PartitionTree;
-use crate::plan::physical::JoinType;
+use crate::logical::{Col, Columns, Logical, Output, Query, Scan, Tree, substituted};
+use crate::partition_pruning::Pruning;
+use crate::rewrite;
 use catalog::{RowKey, TableDescriptor};
 use datum::{Datum, SqlType};
 use expr::work::STEP;
 use expr::{EvalContext, Expr};
+use plan::PartitionTree;
+use plan::conditions::reads;
+use plan::physical::JoinType;
+use plan::stack::with_stack;
 use std::sync::Arc;
+use syntax::Result;
 
-pub(super) fn expand(query: &mut Query, eval: &EvalContext<'_>) -> Result<()> {
+pub(crate) fn expand(query: &mut Query, eval: &EvalContext<'_>) -> Result<()> {
     let Query { root, columns, prunings, .. } = query;
     Expander { columns, prunings, eval }.tree(&mut root.tree)
 }
@@ -41,14 +40,14 @@ impl Expander<'_> {
         let is_sorted_scan = matches!(&*tree.node, Logical::Limit { input, .. }
             if matches!(&*input.node, Logical::Sort { input, .. } if matches!(*input.node, Logical::Scan(_))));
         for input in tree.node.inputs_mut() {
-            deeper(|| self.tree(input))?;
+            with_stack(|| self.tree(input))?;
         }
         lift_constants(tree);
         if is_sorted_scan { rewrite::limit_arms(tree) } else { Ok(()) }
     }
 
     fn scan(&mut self, scan: &Scan, partitions: &Arc<PartitionTree>) -> Result<Logical> {
-        let pruning = Pruning::new(partitions, scan, self.eval);
+        let pruning = Pruning::new(partitions, scan.cols.start, &scan.conjuncts, self.eval);
         let (parent, cols) = (&*partitions.table, output_of(scan));
         let node = match pruning.leaves() {
             [] => Logical::Values { rows: Vec::new(), cols },

@@ -3,15 +3,16 @@
 //! One pass from the root suffices: every reader of a column lies above the node that defines it, or in a subquery that
 //! is visited first. Volatile expressions stay, as in PostgreSQL.
 
-use super::deeper;
-use super::logical::{Apply, Col, Columns, Joins, Logical, Member, Query, Scan, Tree, reads};
-use crate::access::terms::{encode_alike, key_column};
-use crate::plan::ApplyKind;
-use crate::plan::physical::JoinType;
+use crate::logical::{Apply, Col, Columns, Joins, Logical, Member, Query, Scan, Tree};
 use catalog::{IndexState, RowKey};
 use expr::{Comparison, Expr, Volatility};
+use plan::ApplyKind;
+use plan::conditions::reads;
+use plan::keys::{encode_alike, key_column};
+use plan::physical::JoinType;
+use plan::stack::with_stack;
 
-pub(super) fn prune(query: &mut Query) {
+pub(crate) fn prune(query: &mut Query) {
     let Query { root, columns, variable_scans, variable_counts, .. } = query;
     variable_scans.clear();
     variable_counts.clear();
@@ -44,7 +45,7 @@ impl Pruner<'_> {
         }
         tree.node.exprs_mut().into_iter().for_each(|expr| self.mark(expr));
         for input in tree.node.inputs_mut() {
-            deeper(|| self.tree(input));
+            with_stack(|| self.tree(input));
         }
     }
 

@@ -4,10 +4,11 @@
 //! plan is kept together with that [`Switch`]: it serves only the executions that decide it the same way.
 
 use datum::Datum;
-use expr::{EvalContext, Expr, Volatility};
+use expr::{EvalContext, Expr};
+use plan::conditions::is_switch;
 
 /// A condition on parameters, and what it was when the query was planned.
-pub(super) struct Switch {
+pub(crate) struct Switch {
     condition: Expr,
     value: bool,
 }
@@ -19,7 +20,7 @@ impl Switch {
 }
 
 /// Removes the branches of an OR that the parameters decide, and adds them to `switches`.
-pub(super) fn decide(expr: &mut Expr, eval: &EvalContext<'_>, switches: &mut Vec<Switch>) {
+pub(crate) fn decide(expr: &mut Expr, eval: &EvalContext<'_>, switches: &mut Vec<Switch>) {
     let Expr::Or(branches) = expr else { return };
     let (mut open, mut is_true) = (Vec::new(), false);
     for branch in std::mem::take(branches) {
@@ -41,29 +42,6 @@ pub(super) fn decide(expr: &mut Expr, eval: &EvalContext<'_>, switches: &mut Vec
         0 | 1 => open.pop().unwrap_or_else(|| Expr::bool(false)),
         _ => Expr::Or(open),
     };
-}
-
-/// Whether `condition` has an OR that parameters can decide.
-pub(crate) fn has_switch(condition: &Expr) -> bool {
-    condition.any(&mut |part| matches!(part, Expr::Or(branches) if branches.iter().any(is_switch)))
-}
-
-/// A null test or comparison of parameters and constants, or a boolean parameter: cheap enough for every execution.
-fn is_switch(branch: &Expr) -> bool {
-    let is_other = |part: &Expr| {
-        let is_plain = matches!(
-            part,
-            Expr::Param { .. }
-                | Expr::Const(..)
-                | Expr::Cast { .. }
-                | Expr::IsNull { .. }
-                | Expr::Not(_)
-        );
-        !is_plain && part.as_comparison().is_none()
-    };
-    !branch.any(&mut |part| is_other(part))
-        && branch.any(&mut |part| matches!(part, Expr::Param { .. }))
-        && branch.volatility() != Volatility::Volatile
 }
 
 /// `None` if it is NULL or fails.

@@ -30,7 +30,7 @@ pub enum Collation {
 
 impl Collation {
     /// Of a column that has declared this one.
-    pub(crate) fn of_column(ty: &ColumnType, declared: Option<Oid>) -> Self {
+    pub fn of_column(ty: &ColumnType, declared: Option<Oid>) -> Self {
         match (column_collation(ty, declared), innermost(&ty.ty)) {
             (Some(DEFAULT_COLLATION), _) => Self::Default,
             (Some(oid), _) => Self::Implicit(oid),
@@ -39,7 +39,7 @@ impl Collation {
         }
     }
 
-    pub(crate) fn record(fields: Vec<Self>) -> Self {
+    pub fn record(fields: Vec<Self>) -> Self {
         if fields.iter().all(|field| *field == Self::Default) {
             return Self::Default;
         }
@@ -50,7 +50,7 @@ impl Collation {
 
     /// Of operands with these two collations: an explicit one wins over an implicit one, and that over the default.
     #[must_use]
-    pub(crate) fn merge(self, other: Self) -> Self {
+    pub fn merge(self, other: Self) -> Self {
         match (self, other) {
             (Self::Explicit(a), Self::Explicit(b)) if a != b => Self::Mismatch(a, b),
             (Self::Implicit(a), Self::Implicit(b)) if a != b => Self::Conflict(a, b),
@@ -64,7 +64,7 @@ impl Collation {
 
     /// What a result of type `ty` has from operands with this collation.
     #[must_use]
-    pub(crate) fn of_result(self, ty: &ColumnType) -> Self {
+    pub fn of_result(self, ty: &ColumnType) -> Self {
         let is_of_fields = matches!(self, Self::Record(_) | Self::Composite(_));
         let is_kept = match innermost(&ty.ty) {
             SqlType::Record => is_of_fields || self == Self::Conflict(0, 0),
@@ -75,7 +75,7 @@ impl Collation {
 
     /// As a query sees it that reads the column.
     #[must_use]
-    pub(crate) fn implicit(&self) -> Self {
+    pub fn implicit(&self) -> Self {
         match self {
             Self::Explicit(DEFAULT_COLLATION) => Self::Default,
             Self::Explicit(oid) => Self::Implicit(*oid),
@@ -85,7 +85,7 @@ impl Collation {
     }
 
     /// `None` for the default one, and where there is no single one.
-    pub(crate) fn oid(&self) -> Option<Oid> {
+    pub fn oid(&self) -> Option<Oid> {
         match self {
             Self::Implicit(oid) | Self::Explicit(oid) if *oid != DEFAULT_COLLATION => Some(*oid),
             _ => None,
@@ -113,7 +113,7 @@ impl Collation {
 }
 
 /// The type of an array's elements; any other type itself.
-pub(crate) fn innermost(ty: &SqlType) -> &SqlType {
+pub fn innermost(ty: &SqlType) -> &SqlType {
     match ty {
         SqlType::Array(element) => element,
         other => other,

@@ -1,13 +1,13 @@
 //! Whether a statement's conditions imply the predicate of a partial index. Only constants count: a plan must be right
 //! for any values of its parameters.
 
-use super::terms::{encode_alike, key_column};
-use crate::optimize::conditions::rejects_nulls;
+use crate::conditions::rejects_nulls;
+use crate::keys::{encode_alike, key_column};
 use datum::{Datum, compare_as};
 use expr::{Comparison, Expr};
 
 /// Whether `predicate` is true for every row for which all `conjuncts` are. May answer false when it is.
-pub(crate) fn implies(conjuncts: &[Expr], predicate: &Expr) -> bool {
+pub fn implies(conjuncts: &[Expr], predicate: &Expr) -> bool {
     match predicate {
         Expr::And(all) => all.iter().all(|term| implies(conjuncts, term)),
         _ => conjuncts.iter().any(|known| follows(known, predicate)),

@@ -24,9 +24,9 @@ pub struct PartitionTree {
     /// In the order of their bounds.
     pub children: Vec<PartitionTree>,
     /// `None` for a leaf.
-    pub(crate) map: Option<Arc<PartitionMap>>,
+    pub map: Option<Arc<PartitionMap>>,
     /// Each child's position in `children`.
-    pub(crate) positions: HashMap<Oid, usize>,
+    pub positions: HashMap<Oid, usize>,
 }
 
 pub enum Route<'t> {
@@ -68,7 +68,7 @@ impl PartitionTree {
 #[derive(Clone, Debug, Default)]
 pub struct PartitionConstraint {
     /// For each ancestor: its key over the partition's row, its bounds, and the child that they must choose.
-    pub(crate) levels: Vec<(Vec<Expr>, Arc<PartitionMap>, Oid)>,
+    pub levels: Vec<(Vec<Expr>, Arc<PartitionMap>, Oid)>,
 }
 
 impl PartitionConstraint {

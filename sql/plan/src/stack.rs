@@ -4,10 +4,10 @@
 //! that can be combined, such as subqueries within views within calls, pass through [`with_stack`] at each level. So
 //! wherever one of the former starts, it finds [`FREE_BYTES_MIN`].
 
-use crate::error::{PlanError, Result};
 use std::cell::Cell;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use syntax::{PlanError, Result};
 
 /// Enough for the deepest recursion that does not check the stack, in an unoptimized build.
 const FREE_BYTES_MIN: usize = 16 << 20;

@@ -48,7 +48,7 @@ pub(super) struct Sql {
     /// Its line in the CONTEXT of errors.
     pub context: Arc<str>,
     /// An expression is a SELECT here, and the query of a cursor is a DECLARE.
-    pub statement: planner::Statement,
+    pub statement: syntax::Statement,
     pub scope: Scope,
 }
 
@@ -222,8 +222,8 @@ pub(super) struct CursorCall {
 }
 
 pub(super) enum Direction {
-    Fixed(planner::FetchDirection),
-    Computed(fn(i64) -> planner::FetchDirection, Sql),
+    Fixed(syntax::options::FetchDirection),
+    Computed(fn(i64) -> syntax::options::FetchDirection, Sql),
 }
 
 pub(super) struct Raise {

@@ -29,7 +29,7 @@ use catalog::routine::RoutineDescriptor;
 use datum::Datum;
 use executor::nested::{Nested, TriggerCall};
 use executor::outcome::Row;
-use planner::stack::with_stack;
+use plan::stack::with_stack;
 use run::Frame;
 use signature::{Kind, Signature};
 use sql_base::{SqlError, SqlResult};

@@ -5,8 +5,8 @@
 //! bound only when it first runs.
 
 use crate::ast::{Variable, VariableId};
-use planner::VariableName;
 use std::sync::Arc;
+use syntax::VariableName;
 
 #[derive(Default)]
 pub(super) struct Names {

@@ -34,7 +34,7 @@ pub use routine::RoutineSettings;
 use core_domain::{ConsistencyLevel, IsolationLevel};
 use datum::keywords::quote_identifier;
 use datum::{ByteaOutput, Encoding, IntervalStyle, PgVersion, TypeContext};
-use planner::optimize::{Executor, Options, VectorIndexes};
+use plan::optimize::{Executor, Options, VectorIndexes};
 use registry::{Domain, SPECS, Scope, Spec, at, position};
 use sql_base::{SqlError, SqlResult};
 use std::collections::{BTreeMap, HashMap};
@@ -618,7 +618,7 @@ pub fn ignored(at: usize, value: &str) -> Option<String> {
     let is_plain_locale =
         name.starts_with("lc_") && matches!(value, "POSIX" | "C.UTF-8" | "C.utf8");
     let why = ignored.filter(|_| value != default && !is_plain_locale)?;
-    Some(planner::ignored_text(format_args!("parameter \"{name}\""), why))
+    Some(syntax::ignored_text(format_args!("parameter \"{name}\""), why))
 }
 
 /// What SET gives as one text: names of schemas are quoted where they must be.

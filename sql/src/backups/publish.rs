@@ -87,7 +87,7 @@ impl Publication<'_> {
         let is_enforced = self.snapshot.are_privileges_enforced
             || self.run.server.settings.current().text("privileges") == "enforced";
         let mut change = self.task.begin_change(catalog)?;
-        change.find_calls_with(planner::objects_used);
+        change.find_calls_with(binder::objects_used);
         let next_row_id = self.snapshot.next_row_id()?;
         let restored = change.restore(self.source, self.reservation, next_row_id, is_enforced)?;
         let update = change.finish();

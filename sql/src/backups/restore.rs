@@ -78,7 +78,7 @@ impl RestoreTask {
             &selection,
             &search_path,
             is_own,
-            planner::objects_used,
+            binder::objects_used,
         )?;
         let reservation = &match self.reservation.clone() {
             Some(reservation) => reservation,

@@ -50,7 +50,7 @@ impl Target {
         };
         catalog::expiry::check_levels(table, catalog)?;
         // Another role may have added a check to a domain, or a cast, that the expression would call.
-        planner::check_expiration(catalog, table)?;
+        binder::check_expiration(catalog, table)?;
         // A partition's triggers run with the rights of the table's owner.
         let is_trusted =
             |owner| owner == table.owner || catalog.role(owner).is_some_and(|role| role.superuser);

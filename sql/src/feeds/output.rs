@@ -60,7 +60,7 @@ impl TableOutput {
                 // The text of a listing that still exists has followed renames.
                 let listing = relation.publishing.listings.iter().find(|own| own.oid == *listing);
                 let sql = listing.and_then(|own| own.filter.as_deref()).unwrap_or(logged.as_str());
-                planner::row_filter(catalog, relation, sql)
+                binder::row_filter(catalog, relation, sql)
             });
             selections.push((route.actions.clone(), filter.transpose()?));
         }

@@ -16,10 +16,10 @@ use core_domain::prepared::names_span;
 use core_domain::services::{Blocker, Tracker};
 use core_domain::{KvStore, StatementMode, Timestamp, TxnId, TxnOptions, record};
 use executor::limits::Limits;
-use planner::TableLockMode;
 use serde::{Deserialize, Serialize};
 use sql_base::{SqlError, SqlResult};
 use std::time::Duration;
+use syntax::locks::TableLockMode;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 

@@ -256,7 +256,7 @@ fn standing(table: &Table, mirror: &Mirror) -> Standing {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use planner::TableLockMode::{AccessExclusive, RowExclusive};
+    use syntax::locks::TableLockMode::{AccessExclusive, RowExclusive};
 
     const TABLE: u32 = 5;
 

@@ -10,12 +10,12 @@ use super::table_queue::{Blocked, TableWait};
 use crate::server::Server;
 use crate::session::SessionCore;
 use core_domain::{LockWait, TxnId};
-use planner::TableLockMode;
 use serde::{Deserialize, Serialize};
 use sql_base::SqlError;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use syntax::locks::TableLockMode;
 
 /// The waits of one node, or of several.
 #[derive(Default, Serialize, Deserialize)]

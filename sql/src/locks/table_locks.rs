@@ -36,10 +36,10 @@ use core_domain::hash::{HashMap, HashSet};
 use core_domain::{ReadSpan, Timestamp, TxnId};
 use executor::limits::Limits;
 use parking_lot::Mutex;
-use planner::TableLockMode;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use syntax::locks::TableLockMode;
 
 /// Tables whose entries stay when nobody holds them: the next holder needs no memory.
 const IDLE_TABLES_MAX: usize = 4096;

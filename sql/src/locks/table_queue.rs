@@ -11,10 +11,10 @@
 //! The queue is sorted by rank. A strong request has the same rank on every node, so all nodes serve
 //! strong requests in one order. Ranks follow the wall clock, on which only fairness depends.
 
-use planner::TableLockMode;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 use std::sync::Arc;
+use syntax::locks::TableLockMode;
 use tokio::sync::Notify;
 
 /// Leaves room between two neighbours for requests that go ahead.

@@ -20,11 +20,11 @@ use core_domain::{
     TxnOptions, WaitPolicy, record,
 };
 use parking_lot::RwLock;
-use planner::TableLockMode;
 use serde::{Deserialize, Serialize};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use syntax::locks::TableLockMode;
 
 const HOLDERS_PATH: &str = "lock_holder/";
 

@@ -1,7 +1,7 @@
 //! Prometheus metrics of statements and sessions. Every label value is a constant.
 
 use core_domain::ConsistencyLevel;
-use planner::{Plan, Planned};
+use plan::{Plan, Planned};
 use sql_base::SqlError;
 use std::sync::OnceLock;
 use std::time::Duration;

@@ -20,12 +20,12 @@ use crate::server::peers::Question;
 use catalog::{Catalog, Oid};
 use core_domain::services::Blocker;
 use core_domain::{Cutoff, Key, NodeState, Span, Timestamp, TxnId};
-use planner::TableLockMode;
 use serde::{Deserialize, Serialize};
 use sql_base::{SqlError, SqlResult};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
+use syntax::locks::TableLockMode;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// After so long without a heartbeat, leaders roll a node's transactions back anyway.

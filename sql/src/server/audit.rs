@@ -3,7 +3,7 @@
 
 use super::Server;
 use core_domain::{AuditKind, DomainEvent};
-use planner::DdlPlan;
+use plan::DdlPlan;
 
 /// Clients choose user names, before they have logged in.
 const NAME_BYTES_MAX: usize = 200;

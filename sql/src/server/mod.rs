@@ -343,8 +343,10 @@ impl Server {
         });
         let runs =
             Runs::new(config.node, kv.clone(), ask, monitor.metrics.distributed_runs.clone());
-        let (catalog, shared) =
-            (Arc::new(CatalogCache::new(kv.clone())), Shared::new(kv.clone(), runs));
+        let (catalog, shared) = (
+            Arc::new(CatalogCache::new(kv.clone())),
+            Shared::new(kv.clone(), runs, &optimizer::CostBased),
+        );
         let (events, cache) = (config.events.clone(), shared.statistics.clone());
         let statistics = StatisticsService::new(kv.clone(), catalog.clone(), events, cache);
         let mut tasks = statistics.start();

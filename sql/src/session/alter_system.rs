@@ -3,10 +3,10 @@
 use super::Session;
 use super::command::setting_text;
 use super::transaction::Block;
-use planner::SettingValue;
 use settings::registry::SPECS;
 use settings::{Identity, system};
 use sql_base::{SqlError, SqlResult};
+use syntax::options::SettingValue;
 
 impl Session {
     /// `name`: `None` resets all.

@@ -28,7 +28,7 @@ use datum::{Datum, TypeContext};
 use executor::context::ExecContext;
 use executor::limits::{Deadline, Limits};
 use executor::write::provisional::resolves;
-use planner::{Access, Plan};
+use plan::{Access, Plan};
 use snapshot_schema::concurrent_schema_change;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
@@ -438,7 +438,7 @@ impl Session {
         self.last_actor = plan.made_for.actor;
         let types = self.transaction_types();
         let current_row = self.current_row(&plan.planned, &params)?;
-        let is_system = |used: &planner::RelationUse| used.relation < FIRST_NORMAL_OID;
+        let is_system = |used: &plan::RelationUse| used.relation < FIRST_NORMAL_OID;
         let reads_system = plan.planned.uses.iter().any(is_system);
         let limits = self.limits();
         let deadline = Arc::new(Deadline::at(limits.statement));

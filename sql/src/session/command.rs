@@ -9,15 +9,13 @@ use datum::{Datum, SqlType};
 use executor::limits::Deadline;
 use executor::outcome::{ColumnDesc, Outcome, RowStream};
 use expr::{BoundCast, CoercionContext};
-use planner::{
-    DiscardTarget, ExecutePlan, ExplainPlan, Plan, PreparePlan, SessionPlan, SettingScope,
-    SettingValue,
-};
+use plan::{ExecutePlan, ExplainPlan, Plan, PreparePlan, SessionPlan};
 use settings::registry::{at, is_for_superusers, position};
 use settings::{Settings, is_causal_token, join_values};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use syntax::options::{DiscardTarget, SettingScope, SettingValue};
 
 impl Session {
     pub(super) async fn session_command(

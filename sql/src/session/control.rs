@@ -12,11 +12,11 @@ use executor::ddl::AtCommit;
 use executor::outcome::Outcome;
 use executor::statistics::uncommitted::Uncommitted;
 use executor::write::deferred::Deferred;
-use planner::{TxnModes, TxnPlan};
 use settings::isolation_level;
 use settings::registry::at;
 use sql_base::{SqlError, SqlResult};
 use std::sync::atomic::Ordering;
+use syntax::options::{TxnModes, TxnPlan};
 use tokio::time::Instant;
 
 impl Session {

@@ -9,7 +9,7 @@ use core_domain::Guarantee;
 use executor::copy;
 use executor::outcome::{CopyIn, Outcome};
 use futures::future::BoxFuture;
-use planner::{CopyDirection, Plan};
+use plan::{CopyDirection, Plan};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use tokio::task::coop::unconstrained;

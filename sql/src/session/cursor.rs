@@ -15,10 +15,11 @@ use executor::current_rows::CurrentRow;
 use executor::outcome::{ColumnDesc, Outcome, RowStream};
 use executor::parts::Tables;
 use executor::relational::Kept;
-use planner::{CursorPlan, FetchDirection, FetchPlan, Plan, TargetSource, WriteOp};
+use plan::{CursorPlan, FetchPlan, Plan, TargetSource, WriteOp};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Instant;
+use syntax::options::FetchDirection;
 
 type Positions = Vec<(Oid, Option<Arc<CurrentRow>>)>;
 
@@ -218,7 +219,7 @@ impl Session {
     /// 34000, 24000: there is none.
     pub(super) fn current_row(
         &self,
-        planned: &planner::Planned,
+        planned: &plan::Planned,
         params: &[Datum],
     ) -> SqlResult<Option<Arc<CurrentRow>>> {
         let Plan::Write(write) = &planned.plan else { return Ok(None) };

@@ -99,7 +99,7 @@ impl Facts {
         deparse::Names {
             database: self.database,
             search_path: &self.authority.schemas,
-            printer: Some(planner::print_definition),
+            printer: Some(binder::print_definition),
             types: None,
         }
     }
@@ -377,7 +377,7 @@ impl SessionFacts for Facts {
     }
 
     fn type_oid(&self, name: &str) -> expr::Result<Option<u32>> {
-        planner::type_named(self.authority.name_scope(self.database, &self.catalog), name)
+        binder::type_named(self.authority.name_scope(self.database, &self.catalog), name)
     }
 
     fn hides_built_in(
@@ -387,7 +387,7 @@ impl SessionFacts for Facts {
         built_in: &expr::registry::FunctionDef,
     ) -> expr::Result<bool> {
         let scope = self.authority.name_scope(self.database, &self.catalog);
-        planner::hides_built_in(scope, name, routine, built_in)
+        binder::hides_built_in(scope, name, routine, built_in)
     }
 
     fn type_name(&self, oid: u32) -> Option<String> {
@@ -510,7 +510,7 @@ impl SessionFacts for Facts {
     }
 
     fn write_commands(&self, relation: u32, column: Option<i16>, with_triggers: bool) -> i32 {
-        catalog::view_shape::Writes::of(relation, with_triggers, &self.catalog, planner::view_shape)
+        catalog::view_shape::Writes::of(relation, with_triggers, &self.catalog, binder::view_shape)
             .commands(column)
     }
 

@@ -26,10 +26,11 @@ use executor::relational::Kept;
 use executor::rows::ToLock;
 use executor::suspended::{Query, Suspended};
 use parking_lot::Mutex;
-use planner::{CursorPlan, FetchDirection, FetchPlan, Plan};
+use plan::{CursorPlan, FetchPlan, Plan};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
+use syntax::options::FetchDirection;
 
 /// Rows that one cursor may hold.
 const ROWS_MAX: usize = 10_000_000;

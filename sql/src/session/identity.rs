@@ -5,12 +5,12 @@ use super::{Session, SessionCore};
 use catalog::routine::{PseudoType, RoutineDescriptor, RoutineType};
 use catalog::shadowing::NameScope;
 use catalog::{Catalog, Oid, Privileges, Rights, Securable};
-use planner::TableLockMode;
 use settings::registry::{SPECS, at, is_for_superusers, position};
 use settings::{Actor, Delegate, Effective, Restriction};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use syntax::locks::TableLockMode;
 
 /// What a plan may do while it runs.
 #[derive(Clone, Default)]

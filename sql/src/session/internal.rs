@@ -72,7 +72,7 @@ impl Session {
         sql: &'a str,
     ) -> BoxFuture<'a, SqlResult<(Arc<VersionedPlan>, Arc<ExecContext>)>> {
         Box::pin(async move {
-            let parsed = Arc::new(planner::parse_one(sql)?);
+            let parsed = Arc::new(syntax::parse_one(sql, catalog::TABLE_OPTIONS)?);
             let statement = Statement { text: parsed.text.clone(), offset: 0, parsed };
             let prepared = self.plan_cached(&statement, &[]).await?;
             self.hold_and_begin(&prepared.plan(), &prepared, &Arc::from([])).await

@@ -4,10 +4,10 @@
 use super::limits::{cancelled, timed_out};
 use super::{Session, SessionCore};
 use expr::{ExprError, SessionFacts};
-use planner::PlanError;
 use sql_base::{SqlError, cpu};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
+use syntax::PlanError;
 
 /// Texts of this size take milliseconds to scan, in passes that do not check for interrupts.
 const LONG_TEXT_BYTES: usize = 32 << 10;
@@ -22,7 +22,7 @@ pub(super) struct PlanningLimits<'a> {
 impl PlanningLimits<'_> {
     /// # Errors
     /// 53200, 57014, or 57P01 if the session is terminated.
-    pub(super) fn check(&self) -> planner::Result<()> {
+    pub(super) fn check(&self) -> syntax::Result<()> {
         let now = Instant::now();
         self.check_at(now)?;
         metering::check()
@@ -31,7 +31,7 @@ impl PlanningLimits<'_> {
         Ok(())
     }
 
-    fn check_at(&self, now: Instant) -> planner::Result<()> {
+    fn check_at(&self, now: Instant) -> syntax::Result<()> {
         let stop = |sqlstate, error: SqlError| Err(PlanError::new(sqlstate, error.message.clone()));
         if self.core.is_terminated() {
             return stop("57P01", cancelled(self.core));
@@ -98,9 +98,9 @@ impl Session {
     }
 
     /// Parses a query string that has just come from the client.
-    pub(super) fn parse(&self, sql: &str) -> planner::Result<Vec<planner::Statement>> {
+    pub(super) fn parse(&self, sql: &str) -> syntax::Result<Vec<syntax::Statement>> {
         self.core.clear_cancel();
         let limits = self.planning_limits();
-        planner::parse_interruptible(sql, &|| limits.check())
+        syntax::parse_interruptible(sql, catalog::TABLE_OPTIONS, &|| limits.check())
     }
 }

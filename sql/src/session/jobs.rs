@@ -11,7 +11,7 @@ use catalog::change::restore::Selection;
 use core_domain::{AuditKind, Timestamp};
 use datum::Datum;
 use executor::outcome::{ColumnDesc, Outcome, Row, RowStream};
-use planner::{JobPlan, Tag};
+use plan::{JobPlan, Tag};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::{Duration, Instant};

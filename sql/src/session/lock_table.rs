@@ -17,9 +17,10 @@ use core_domain::{
 };
 use executor::context::ExecContext;
 use executor::outcome::Outcome;
-use planner::{Plan, TableLockMode, UtilityPlan};
+use plan::{Plan, UtilityPlan};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
+use syntax::locks::TableLockMode;
 
 impl Session {
     /// It begins no statement: a snapshot that is taken afterwards has what was waited for.

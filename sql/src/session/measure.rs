@@ -232,7 +232,7 @@ impl Session {
     fn describe(
         &self,
         root: &Context,
-        parsed: &planner::Statement,
+        parsed: &syntax::Statement,
         execution: &Execution,
         error: Option<&SqlError>,
     ) {

@@ -17,7 +17,7 @@ use crate::server::Server;
 use core_domain::services::Service;
 use core_domain::{DomainEvent, KvTransaction, ReplicationMode, SeenEvent, TxnOptions};
 use executor::outcome::Outcome;
-use planner::Plan;
+use plan::Plan;
 use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeSet;
 use std::sync::Arc;

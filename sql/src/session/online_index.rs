@@ -11,7 +11,7 @@ use executor::context::ExecContext;
 use executor::ddl::{self, SchemaChange};
 use executor::outcome::Outcome;
 use executor::table_code::TableCode;
-use planner::DdlPlan;
+use plan::DdlPlan;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
@@ -63,7 +63,7 @@ impl Session {
             // A job has no session to run the function in.
             let why =
                 "the statement blocks writers, because the index calls a user-defined function";
-            self.core.warn_once(&planner::ignored_text("CONCURRENTLY", why));
+            self.core.warn_once(&syntax::ignored_text("CONCURRENTLY", why));
             return Ok(None);
         }
         Ok(Some(table.oid))

@@ -22,8 +22,8 @@ use backup::{BackupError, Chain, Destination};
 use core_domain::{CLOCK_OFFSET_MAX, Moment, Timeline, Timestamp};
 use datum::blanks::TrimBlanks;
 use datum::datetime::{parse_interval, parse_timestamptz};
-use planner::TxnModes;
 use sql_base::{SqlError, SqlResult};
+use syntax::options::TxnModes;
 
 /// A point in the past, as a statement names it. Times are in microseconds.
 #[derive(Clone, Copy)]

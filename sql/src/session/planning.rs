@@ -16,7 +16,7 @@ use core_domain::ConsistencyLevel;
 use datum::keywords::quote_identifier;
 use datum::{Datum, SqlType};
 use executor::outcome::ColumnDesc;
-use planner::{Plan, Planned};
+use plan::{Plan, Planned};
 use sql_base::{SqlError, SqlResult};
 use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
@@ -277,7 +277,7 @@ impl Session {
     /// Plans on the current catalog; looks for a newer one if a name is not found.
     pub(super) async fn bind(
         &mut self,
-        parsed: &planner::Statement,
+        parsed: &syntax::Statement,
         types: &[SqlType],
     ) -> SqlResult<VersionedPlan> {
         let bound = self.bind_on_newest(parsed, types).await;
@@ -293,7 +293,7 @@ impl Session {
 
     async fn bind_on_newest(
         &mut self,
-        parsed: &planner::Statement,
+        parsed: &syntax::Statement,
         types: &[SqlType],
     ) -> SqlResult<VersionedPlan> {
         let catalog = self.catalog().await?;
@@ -314,11 +314,11 @@ impl Session {
     pub(super) fn bind_on(
         &self,
         catalog: &Catalog,
-        parsed: &planner::Statement,
+        parsed: &syntax::Statement,
         types: &[SqlType],
-    ) -> planner::Result<Planned> {
+    ) -> syntax::Result<Planned> {
         before_scanning(&parsed.text);
-        let planned = self.binding(catalog, types, |context| planner::bind(parsed, context))?;
+        let planned = self.binding(catalog, types, |context| binder::bind(parsed, context))?;
         self.refuse_lending_plan(&planned, catalog)?;
         Ok(planned)
     }
@@ -327,7 +327,7 @@ impl Session {
         &self,
         catalog: &Catalog,
         param_types: &[SqlType],
-        bind: impl FnOnce(&planner::BindContext<'_>) -> T,
+        bind: impl FnOnce(&binder::BindContext<'_>) -> T,
     ) -> T {
         let Authority { rights, schemas, .. } =
             Authority::new(&self.effective, self.database.oid, catalog);
@@ -338,7 +338,7 @@ impl Session {
             started => started,
         };
         let limits = self.planning_limits();
-        bind(&planner::BindContext {
+        bind(&binder::BindContext {
             catalog,
             database: self.database.oid,
             search_path: &schemas,
@@ -349,6 +349,7 @@ impl Session {
             rights: &rights,
             row_security: self.effective.row_security,
             privilege_rules: settings::version::of_cluster(&self.server.settings.current()),
+            optimizer: Some(self.server.shared.optimizer),
             interrupt: &|| limits.check(),
         })
     }
@@ -361,7 +362,7 @@ impl Session {
         let Some(catalog) = self.known_catalog() else {
             return Err(SqlError::internal("names before there is a catalog"));
         };
-        Ok(self.binding(&catalog, &[], |context| planner::constant(ty, text, context))?)
+        Ok(self.binding(&catalog, &[], |context| binder::constant(ty, text, context))?)
     }
 
     pub(super) fn versioned(&self, catalog: &Arc<Catalog>, planned: Planned) -> VersionedPlan {
@@ -375,7 +376,7 @@ impl Session {
         if calls_routines {
             authority.tables =
                 shared_tables.iter().map(|(table, _)| table).chain(&read_tables).copied().collect();
-            authority.changes_schema = matches!(&planned.plan, Plan::Ddl(ddl) if !matches!(**ddl, planner::DdlPlan::CreateTableAs { .. }));
+            authority.changes_schema = matches!(&planned.plan, Plan::Ddl(ddl) if !matches!(**ddl, plan::DdlPlan::CreateTableAs { .. }));
         }
         let is_plain = !calls_routines && exclusive_tables.is_empty();
         VersionedPlan {
@@ -418,7 +419,7 @@ impl Session {
     }
 }
 
-pub(super) fn describe(columns: &[planner::OutColumn]) -> Arc<[ColumnDesc]> {
+pub(super) fn describe(columns: &[plan::OutColumn]) -> Arc<[ColumnDesc]> {
     let columns = columns.iter().map(|column| ColumnDesc {
         name: column.name.as_str().into(),
         ty: column.ty.clone(),
@@ -430,7 +431,7 @@ pub(super) fn describe(columns: &[planner::OutColumn]) -> Arc<[ColumnDesc]> {
 }
 
 /// Errors that a newer catalog may cure.
-fn may_be_stale(error: &planner::PlanError) -> bool {
+fn may_be_stale(error: &syntax::PlanError) -> bool {
     matches!(
         error.sqlstate,
         "42P01" | "42P10" | "42703" | "3F000" | "42704" | "3D000" | "42883" | "42501" | "55000"

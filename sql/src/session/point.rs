@@ -30,9 +30,10 @@ use executor::outcome::{Outcome, Row, RowStream};
 use executor::point::{PointKey, Source, is_self_contained};
 use executor::table_code::TableCode;
 use expr::EvalContext;
-use planner::{Access, OltpPlan, Plan, Planned, TableLockMode};
+use plan::{Access, OltpPlan, Plan, Planned};
 use sql_base::SqlResult;
 use std::sync::{Arc, OnceLock};
+use syntax::locks::TableLockMode;
 use tokio::time::Instant;
 
 /// A plan that is one read by key: what remains to be done when the parameters are known.

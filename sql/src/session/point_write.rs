@@ -24,8 +24,9 @@ use executor::table_code::TableCode;
 use executor::write::single_row::{Execution, SingleRow};
 use expr::EvalContext;
 use futures::FutureExt;
-use planner::{Plan, Planned, TxnModes, TxnPlan};
+use plan::{Plan, Planned};
 use std::sync::{Arc, OnceLock};
+use syntax::options::{TxnModes, TxnPlan};
 
 /// A transaction that holds more is looked after.
 const BUFFERED_BYTES_MAX: u64 = 1 << 20;

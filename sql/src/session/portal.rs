@@ -14,10 +14,11 @@ use datum::Datum;
 use executor::outcome::{ColumnDesc, Outcome, Row, RowStream};
 use executor::relational::Kept;
 use parking_lot::Mutex;
-use planner::{FetchDirection, FetchPlan};
+use plan::FetchPlan;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
+use syntax::options::FetchDirection;
 
 /// Portals by name cost memory that only the client can give back.
 const PORTALS_MAX: usize = 10_000;

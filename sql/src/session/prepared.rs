@@ -12,9 +12,10 @@ use core_domain::Timestamp;
 use datum::SqlType;
 use executor::outcome::ColumnDesc;
 use parking_lot::RwLock;
-use planner::{Plan, Planned, TableLockMode, Tag};
+use plan::{Plan, Planned, Tag};
 use settings::{Actor, Effective};
 use std::sync::{Arc, OnceLock};
+use syntax::locks::TableLockMode;
 
 /// One statement of a simple query's text.
 #[derive(Clone)]
@@ -23,7 +24,7 @@ pub struct Statement {
     pub text: Arc<str>,
     /// Where it begins in the whole text, in characters: added to the positions of errors.
     pub offset: u32,
-    pub(crate) parsed: Arc<planner::Statement>,
+    pub(crate) parsed: Arc<syntax::Statement>,
 }
 
 /// A prepared statement. Shared between sessions through the plan cache.
@@ -33,7 +34,7 @@ pub struct Prepared {
     /// `None` for a statement that returns no rows.
     pub columns: Option<Arc<[ColumnDesc]>>,
     /// `None`: the text held no statement.
-    pub(crate) parsed: Option<Arc<planner::Statement>>,
+    pub(crate) parsed: Option<Arc<syntax::Statement>>,
     /// Characters before it in a simple query's text.
     pub(crate) offset: u32,
     pub(crate) kind: StatementKind,
@@ -116,7 +117,7 @@ impl Prepared {
     pub(crate) fn new(
         text: Arc<str>,
         offset: u32,
-        parsed: Arc<planner::Statement>,
+        parsed: Arc<syntax::Statement>,
         columns: Option<Arc<[ColumnDesc]>>,
         plan: VersionedPlan,
     ) -> Self {
@@ -219,9 +220,9 @@ impl Prepared {
     }
 
     /// What to bind on another catalog, where the strings that a template has replaced may have other types.
-    pub(crate) fn to_plan_again(&self) -> planner::Result<Option<Arc<planner::Statement>>> {
+    pub(crate) fn to_plan_again(&self) -> syntax::Result<Option<Arc<syntax::Statement>>> {
         match &self.as_sent {
-            Some(sql) => Ok(Some(Arc::new(planner::parse_one(sql)?))),
+            Some(sql) => Ok(Some(Arc::new(syntax::parse_one(sql, catalog::TABLE_OPTIONS)?))),
             None => Ok(self.parsed.clone()),
         }
     }

@@ -4,7 +4,7 @@ use super::Session;
 use super::transaction::Block;
 use core_domain::RangeAdmin;
 use executor::outcome::Outcome;
-use planner::{RangesPlan, Tag};
+use plan::{RangesPlan, Tag};
 use sql_base::{SqlError, SqlResult};
 
 impl Session {

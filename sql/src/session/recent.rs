@@ -17,7 +17,7 @@ use core_domain::{
 use executor::context::ExecContext;
 use executor::outcome::Outcome;
 use executor::point::{is_self_contained, is_self_contained_or_generated};
-use planner::{
+use plan::{
     Access, DeleteOp, InsertOp, InsertSource, Plan, Planned, TargetSource, UpdateOp, WriteOp,
     WritePlan,
 };

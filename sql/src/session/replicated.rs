@@ -13,7 +13,7 @@ use executor::change_log::{Record, log_of};
 use executor::context::ExecContext;
 use expr::Expr;
 use futures::future::BoxFuture;
-use planner::{CopyDirection, CopyPlan, Plan};
+use plan::{CopyDirection, CopyPlan, Plan};
 use settings::Delegate;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;

@@ -14,11 +14,12 @@ use core_domain::Key;
 use executor::context::ExecContext;
 use executor::ddl::{self, SchemaChange};
 use executor::write::fire_truncate;
-use planner::{DdlPlan, Plan, TableLockMode};
+use plan::{DdlPlan, Plan};
 use settings::{Effective, Restriction, UNPRIVILEGED};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use syntax::locks::TableLockMode;
 
 /// How long DROP DATABASE waits for other sessions to end, as in PostgreSQL.
 const DEPARTURE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -273,7 +274,10 @@ impl Session {
             .table(table)
             .ok_or_else(|| SqlError::internal("the materialized view is gone"))?;
         let name = catalog::deparse::qualified(&ctx.catalog, view.schema, &view.name);
-        let statement = planner::parse_one(&format!("REFRESH MATERIALIZED VIEW {name}"))?;
+        let statement = syntax::parse_one(
+            &format!("REFRESH MATERIALIZED VIEW {name}"),
+            catalog::TABLE_OPTIONS,
+        )?;
         let mut as_owner = Effective::clone(&self.effective);
         as_owner.identity.actor.role = view.owner;
         let own = std::mem::replace(&mut self.effective, Arc::new(as_owner));

@@ -23,14 +23,15 @@ use core_domain::{Feature, KvTransaction, LockMode, StatementMode, Timestamp};
 use datum::Datum;
 use executor::context::ExecContext;
 use executor::ddl::{self, SchemaChange};
-use planner::{DdlPlan, Plan, TableLockMode};
+use plan::{DdlPlan, Plan};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
+use syntax::locks::TableLockMode;
 
 /// What a DDL statement is planned from.
 #[derive(Clone, Copy)]
 pub(super) struct Source<'a> {
-    pub parsed: &'a planner::Statement,
+    pub parsed: &'a syntax::Statement,
     /// `None` for an element of CREATE SCHEMA.
     pub prepared: Option<&'a Prepared>,
 }

@@ -30,7 +30,7 @@ use executor::limits::Deadline;
 use executor::outcome::{Outcome, Row, RowSource, RowStream};
 use executor::parts::{self, FirstPart, Tables};
 use futures::future::BoxFuture;
-use planner::{CopyDirection, Plan, UtilityPlan};
+use plan::{CopyDirection, Plan, UtilityPlan};
 use settings::Effective;
 use sql_base::{SqlError, SqlResult};
 use std::sync::atomic::Ordering;
@@ -412,7 +412,7 @@ impl Session {
     /// CREATE SCHEMA's elements: DDL with the new schema first in the search path, `as_owner` after AUTHORIZATION.
     pub(crate) async fn execute_in_schema(
         &mut self,
-        statement: &planner::Statement,
+        statement: &syntax::Statement,
         schema: &str,
         as_owner: bool,
     ) -> SqlResult<()> {
@@ -430,7 +430,7 @@ impl Session {
         result
     }
 
-    async fn execute_element(&mut self, parsed: &planner::Statement) -> SqlResult<()> {
+    async fn execute_element(&mut self, parsed: &syntax::Statement) -> SqlResult<()> {
         let source = Source { parsed, prepared: None };
         let begun = self.plan_ddl(source, &Arc::from([])).await?;
         if !matches!(begun.plan.planned.plan, Plan::Ddl(_)) {

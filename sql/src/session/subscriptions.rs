@@ -17,9 +17,10 @@ use core_domain::{AuditKind, KvTransaction, ReplicationMode, StatementMode, Wait
 use datum::Lsn;
 use futures::future::BoxFuture;
 use pgstream::Mode;
-use planner::{SubscriptionAction, Tag};
+use plan::Tag;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
+use syntax::options::SubscriptionAction;
 
 const SUBSCRIPTIONS_MAX: usize = 50;
 

@@ -7,8 +7,8 @@ use executor::outcome::{Row, RowStream};
 use executor::parts::PART_ROWS_MAX;
 use executor::relational::Kept;
 use executor::suspended::Suspended;
-use planner::TableLockMode;
 use sql_base::SqlResult;
+use syntax::locks::TableLockMode;
 use tokio::task::coop::unconstrained;
 
 /// A transaction that has buffered more than this share of `transaction_memory` may soon write to disk. Its memory

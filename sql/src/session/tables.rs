@@ -14,11 +14,10 @@ use catalog::trigger::TriggerTiming;
 use catalog::{Catalog, ForeignKeyAction, TableDescriptor};
 use core_domain::planted::{PlantedBug, is_planted};
 use expr::Expr;
-use planner::{
-    ConflictAction, CopyDirection, MergeAction, Plan, Planned, TableLockMode, WriteOp, WritePlan,
-};
+use plan::{ConflictAction, CopyDirection, MergeAction, Plan, Planned, WriteOp, WritePlan};
 use std::cmp::Reverse;
 use std::collections::HashSet;
+use syntax::locks::TableLockMode;
 
 /// A table's oid, and how it is held.
 type Shared = (u32, TableLockMode);

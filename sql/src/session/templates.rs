@@ -16,7 +16,7 @@ use super::prepared::{Prepared, VersionedPlan};
 use catalog::{Catalog, TableDescriptor};
 use datum::{ColumnType, Datum, SqlType};
 use expr::ParamModifier;
-use planner::Plan;
+use plan::Plan;
 use sql_base::SqlResult;
 use std::sync::Arc;
 
@@ -117,7 +117,7 @@ impl Session {
         types: &[SqlType],
         like: &Prepared,
     ) -> Option<Arc<Prepared>> {
-        let parsed = Arc::new(planner::parse_one(text).ok()?);
+        let parsed = Arc::new(syntax::parse_one(text, catalog::TABLE_OPTIONS).ok()?);
         let planned = self.bind_on(catalog, &parsed, types).ok()?;
         let columns = planned.columns.as_deref().map(describe);
         let fits = |(lifted, inferred): (&SqlType, &SqlType)| match lifted {

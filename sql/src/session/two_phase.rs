@@ -16,10 +16,11 @@ use core_domain::{
     TxnOptions, WaitPolicy,
 };
 use executor::context::ExecContext;
-use planner::{DdlPlan, TableLockMode};
+use plan::DdlPlan;
 use sql_base::{SqlError, SqlResult};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use syntax::locks::TableLockMode;
 
 /// PostgreSQL's GIDSIZE, less its terminator.
 const NAME_BYTES_MAX: usize = 199;

@@ -11,7 +11,7 @@ use catalog::temporary::is_temporary;
 use catalog::types::TypeKind;
 use catalog::{Catalog, Oid};
 use core_domain::{CommitCheck, IsolationLevel, KvError, KvResult, KvTransaction, Timestamp};
-use planner::Planned;
+use plan::Planned;
 use sql_base::SqlResult;
 use std::sync::Arc;
 

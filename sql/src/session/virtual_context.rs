@@ -128,9 +128,9 @@ impl Facts {
         }
         let named = |name| ctx.named.as_ref().filter(|_| table.name == name);
         let mut context = VirtualContext {
-            printer: Some(planner::print_definition),
-            call_finder: Some(planner::objects_used),
-            view_inspector: Some(planner::view_shape),
+            printer: Some(binder::print_definition),
+            call_finder: Some(binder::objects_used),
+            view_inspector: Some(binder::view_shape),
             token_mapper: Some(expr::search::token_dictionaries),
             prepared: named("pg_prepared_statements").map_or_else(Vec::new, |n| n.prepared.clone()),
             cursors: named("pg_cursors").map_or_else(Vec::new, |n| n.cursors.clone()),

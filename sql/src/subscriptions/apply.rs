@@ -12,7 +12,7 @@ use core_domain::services::Tracker;
 use datum::Lsn;
 use executor::write::replicated::{Destination, MISSING_ROW, RowChange};
 use pgstream::pgoutput::{Message, Relation};
-use planner::CopyDirection;
+use plan::CopyDirection;
 use sql_base::{SqlError, SqlResult};
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -95,7 +95,7 @@ impl Applier {
             let CopyDirection::From(from) = &plan.direction else {
                 unreachable!("it has planned COPY FROM")
             };
-            vacant.insert(Destination::new(ctx, planner::CopyFrom::clone(from), relation)?);
+            vacant.insert(Destination::new(ctx, plan::CopyFrom::clone(from), relation)?);
         }
         self.pending.push((relation, RowChange { operation, old: old.map(|old| old.fields), new }));
         self.pending_bytes += bytes;

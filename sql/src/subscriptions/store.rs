@@ -10,7 +10,7 @@ use catalog::Oid;
 use catalog::feeds::{SubscribedTable, Subscription};
 use core_domain::{Key, KvStore, KvTransaction, Span};
 use executor::context::ExecContext;
-use planner::DdlPlan;
+use plan::DdlPlan;
 use sql_base::{SqlError, SqlResult};
 
 const SUBSCRIPTIONS: &str = "feeds/subscriptions/";

@@ -17,7 +17,7 @@ pub struct PlanError {
 }
 
 impl PlanError {
-    pub(crate) fn temporary_in_permanent_schema() -> Self {
+    pub fn temporary_in_permanent_schema() -> Self {
         Self::new("42P16", "cannot create temporary relation in non-temporary schema")
     }
 
@@ -61,18 +61,6 @@ impl fmt::Display for PlanError {
 
 impl std::error::Error for PlanError {}
 
-impl From<catalog::CatalogError> for PlanError {
-    fn from(e: catalog::CatalogError) -> Self {
-        Self {
-            sqlstate: e.sqlstate,
-            message: e.message,
-            detail: e.detail,
-            hint: e.hint,
-            position: None,
-        }
-    }
-}
-
 impl From<datum::DatumError> for PlanError {
     fn from(e: datum::DatumError) -> Self {
         Self {
@@ -97,6 +85,26 @@ pub(crate) fn interned(sqlstate: &str) -> &'static str {
             let fresh: &'static str = Box::leak(sqlstate.to_string().into_boxed_str());
             seen.insert(fresh);
             fresh
+        }
+    }
+}
+
+/// The text of a warning about an option that has no effect.
+pub fn ignored_text(what: impl std::fmt::Display, why: &str) -> String {
+    format!("{what} is ignored: {why}")
+}
+
+/// Called now and then while a statement is parsed or bound; its error ends that.
+pub type Interrupt<'a> = &'a (dyn Fn() -> Result<()> + Sync);
+
+impl From<::expr::ExprError> for PlanError {
+    fn from(e: ::expr::ExprError) -> Self {
+        PlanError {
+            sqlstate: interned(&e.sqlstate),
+            message: e.message.clone(),
+            detail: e.detail.clone(),
+            hint: e.hint.clone(),
+            position: e.position,
         }
     }
 }

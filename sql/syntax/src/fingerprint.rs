@@ -8,7 +8,7 @@
 //! Blanks, comments and the case of keywords do not matter, and a parameter counts as a literal. It goes by tokens, so
 //! equal names in different schemas of the search path are not told apart.
 
-use super::lexer::{Tok, Token};
+use crate::lexer::{Tok, Token};
 use datum::keywords::is_reserved;
 use std::fmt::Write as _;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     fn fingerprint(sql: &str) -> Fingerprint {
-        crate::parse_one(sql).unwrap().fingerprint
+        crate::parse_one(sql, crate::TableOptionRules::NONE).unwrap().fingerprint
     }
 
     #[test]

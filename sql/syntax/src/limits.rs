@@ -21,9 +21,6 @@ const SUBQUERIES_MAX: usize = COLUMNS_MAX;
 /// Operators on top of each other in a plan, with its views and WITH queries expanded. Executors recurse this deep.
 const PLAN_DEPTH_MAX: usize = 4000;
 
-/// What one operator of a plan counts as when a statement grows, in nodes of expressions.
-pub(crate) const NODES_PER_OPERATOR: usize = 50;
-
 fn check(count: usize, max: usize, sqlstate: &'static str, what: &str, unit: &str) -> Result<()> {
     match count > max {
         true => Err(PlanError::new(sqlstate, format!("{what} can have at most {max} {unit}"))),
@@ -41,19 +38,19 @@ pub(crate) fn check_list(count: usize) -> Result<()> {
 }
 
 /// `what` is plural: "target lists".
-pub(crate) fn check_columns(what: &str, count: usize) -> Result<()> {
+pub fn check_columns(what: &str, count: usize) -> Result<()> {
     check(count, COLUMNS_MAX, "54011", what, "entries")
 }
 
-pub(crate) fn check_join_columns(count: usize) -> Result<()> {
+pub fn check_join_columns(count: usize) -> Result<()> {
     check(count, JOIN_COLUMNS_MAX, "54000", "joins", "columns")
 }
 
-pub(crate) fn check_subqueries(count: usize) -> Result<()> {
+pub fn check_subqueries(count: usize) -> Result<()> {
     check(count, SUBQUERIES_MAX, "54001", "a clause", "subqueries")
 }
 
-pub(crate) fn check_plan_depth(depth: usize) -> Result<()> {
+pub fn check_plan_depth(depth: usize) -> Result<()> {
     check(depth, PLAN_DEPTH_MAX, "54001", "a plan", "levels")
         .map_err(|error| error.hint("Simplify the statement: its views or queries nest too deep."))
 }

@@ -3,14 +3,14 @@
 /// Bytes between two remembered counts.
 const BLOCK_BYTES: usize = 128;
 
-pub(crate) struct Positions<'a> {
+pub struct Positions<'a> {
     text: &'a [u8],
     /// Characters before each block; empty if the text is ASCII.
     before_block: Vec<u32>,
 }
 
 impl<'a> Positions<'a> {
-    pub(crate) fn new(text: &'a str) -> Self {
+    pub fn new(text: &'a str) -> Self {
         let mut before_block = Vec::new();
         if !text.is_ascii() {
             let mut count = 0;
@@ -24,7 +24,7 @@ impl<'a> Positions<'a> {
     }
 
     /// The position of the character at `byte`, counted from one.
-    pub(crate) fn of(&self, byte: usize) -> u32 {
+    pub fn of(&self, byte: usize) -> u32 {
         let byte = byte.min(self.text.len());
         let block = byte / BLOCK_BYTES;
         1 + match self.before_block.get(block) {

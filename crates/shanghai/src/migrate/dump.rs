@@ -6,8 +6,8 @@ use super::tables::Table;
 use super::{Options, parse_url};
 use anyhow::{Context, Result, ensure};
 use pgstream::ConnInfo;
-use planner::{Tok, Token};
 use std::collections::HashSet;
+use syntax::{Tok, Token};
 
 /// What pg_dump reports when a schema change or a restart gets in its way. It gives no SQLSTATE.
 const PASSING_FAILURES: [&str; 7] = [
@@ -53,8 +53,7 @@ impl Statement {
 
     /// When a table or a column is renamed, the generated name of its NOT NULL stays in PostgreSQL, and follows in Shanghai.
     pub fn without_not_null_names(&self) -> Self {
-        let (mut plain, tokens) =
-            (self.clone(), planner::tokenize(&self.start).unwrap_or_default());
+        let (mut plain, tokens) = (self.clone(), syntax::tokenize(&self.start).unwrap_or_default());
         let is_generated =
             |name: &str| name.trim_end_matches(char::is_numeric).ends_with("_not_null");
         for own in tokens.windows(3).rev() {
@@ -102,7 +101,7 @@ pub(super) async fn roles(options: &Options, existing: &HashSet<String>) -> Resu
             script
         }
     };
-    let tokens = planner::tokenize(&script)?;
+    let tokens = syntax::tokenize(&script)?;
     let wanted = statements(&tokens).filter(|own| {
         !(is_word(own, 1, "role") && name_at(own, 2).is_some_and(|name| existing.contains(name)))
     });
@@ -129,7 +128,7 @@ pub(super) async fn schema(
         "--no-tablespaces",
     ];
     let script = run(options, info, "pg_dump", &[&arguments[..], more].concat()).await?;
-    let tokens = planner::tokenize(&script)?;
+    let tokens = syntax::tokenize(&script)?;
     let is_of_move = |token: &Token| matches!(&token.tok, Tok::Word(word) if word == FENCE || word.starts_with(GUARD));
     let wanted = statements(&tokens).filter(|own| !own.iter().any(is_of_move));
     Ok(wanted.map(|own| Statement::new(&script, own)).collect())

@@ -57,7 +57,7 @@ pub fn rust_files(dir: &Path, out: &mut Vec<PathBuf>) {
 fn fenced_libraries_stay_in_their_crates() {
     let fences = [
         ("pgwire", vec!["wire"]),
-        ("sqlparser", vec!["planner"]),
+        ("sqlparser", vec!["syntax"]),
         ("arrow", vec!["executor"]),
         ("datafusion-common", vec!["executor"]),
         ("openraft", vec!["replication"]),
@@ -82,8 +82,8 @@ fn fenced_items_stay_in_their_files() {
             "only the binder's printer makes stored SQL",
             &[
                 "catalog/src/bound_sql.rs",
-                "sql/planner/src/bind/deparse",
-                "sql/planner/src/bind/typed_text.rs",
+                "sql/binder/src/bind/deparse",
+                "sql/binder/src/bind/typed_text.rs",
             ],
         ),
         (

@@ -18,13 +18,14 @@ mod roles;
 mod schema;
 mod statistics;
 
-use crate::BindContext;
-use crate::error::{PlanError, Result};
-use crate::plan::{Plan, TableLockMode, UtilityPlan};
+use crate::context::BindContext;
 use catalog::privileges::predefined;
 use catalog::{Catalog, CatalogError, ColumnId, Oid, Privileges, Rights, Securable};
 use datum::PgVersion;
+use plan::{Plan, UtilityPlan};
 use std::collections::BTreeSet;
+use syntax::locks::TableLockMode;
+use syntax::{PlanError, Result};
 
 /// One privilege that a statement needs on a relation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,10 +1,11 @@
 //! Privilege checks for defining routines and triggers.
 
 use super::{Authorizer, denied};
-use crate::error::Result;
-use crate::plan::{AlterRoutine, RoutineChange, RoutineOption, TriggerChange};
 use catalog::routine::RoutineDescriptor;
 use catalog::{Oid, Privileges, Securable};
+use plan::{AlterRoutine, RoutineChange, TriggerChange};
+use syntax::Result;
+use syntax::options::RoutineOption;
 
 impl Authorizer<'_> {
     pub(super) fn change_routine(&self, change: &RoutineChange) -> Result<()> {

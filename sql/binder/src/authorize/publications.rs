@@ -1,10 +1,10 @@
 //! Privilege checks for publications. Only a table's owner publishes it, and only a superuser publishes future tables.
 
 use super::{Authorizer, denied};
-use crate::error::Result;
 use catalog::change::{ListEdit, PublicationChange, PublicationObjects};
 use catalog::publication::Publication;
 use catalog::{Oid, Privileges, Rights, Securable};
+use syntax::Result;
 
 impl Authorizer<'_> {
     pub(super) fn change_publication(&self, change: &PublicationChange) -> Result<()> {

@@ -4,10 +4,10 @@
 //! that it holds WITH ADMIN OPTION, and passes on only the attributes that it has.
 
 use super::{Authorizer, denied};
-use crate::error::Result;
-use crate::plan::RoleOptions;
 use catalog::{Oid, Securable};
 use datum::PgVersion;
+use syntax::Result;
+use syntax::options::RoleOptions;
 
 impl Authorizer<'_> {
     pub(super) fn create_role(&self, options: &RoleOptions, member_of: &[Oid]) -> Result<()> {

@@ -1,17 +1,16 @@
 //! Privilege checks for creating, altering and dropping databases, schemas and relations.
 
 use super::{Authorizer, denied};
-use crate::error::Result;
-use crate::plan::{
-    AlterDatabase, AlterRelation, AlterSchema, AlterTable, CommentTarget, DdlPlan, NewConstraint,
-    ObjectKind,
-};
-use catalog::change::{AutoIncrement, TriggerSelector, TypeChange};
-use catalog::change::{NewRange, NewTypeKind};
+use catalog::change::{AutoIncrement, NewRange, NewTypeKind, TriggerSelector, TypeChange};
 use catalog::{
     CatalogError, NewColumn, NewForeignKey, NewTable, Oid, Privileges, Rights, Securable,
 };
+use plan::{
+    AlterDatabase, AlterRelation, AlterSchema, AlterTable, CommentTarget, DdlPlan, NewConstraint,
+};
 use std::collections::HashSet;
+use syntax::Result;
+use syntax::options::ObjectKind;
 
 impl Authorizer<'_> {
     pub(super) fn schema_change(&self, plan: &DdlPlan) -> Result<()> {

@@ -1,9 +1,9 @@
 //! Privilege checks for statistics objects, which belong to the owner of their table.
 
 use super::{Authorizer, denied};
-use crate::error::Result;
 use catalog::change::{AlterStatistics, StatisticsChange};
 use catalog::{Oid, Securable};
+use syntax::Result;
 
 impl Authorizer<'_> {
     pub(super) fn change_statistics(&self, change: &StatisticsChange) -> Result<()> {

@@ -3,19 +3,20 @@
 use super::scope::Clause;
 use super::table::{NamedType, refuse_generated, row_of};
 use super::{Binder, planned};
-use crate::ast::{
-    AlterDatabaseAction, AlterObjectAction, AlterTableAction, AlterTableStmt, ConstraintClauseKind,
-    Ident, ObjectName, OptionValue, SequenceOption,
-};
-use crate::error::{PlanError, Result};
-use crate::plan::{
-    AlterDatabase, AlterRelation, AlterSchema, AlterSequence, AlterTable, DdlPlan, ObjectKind,
-    Plan, Planned, Tag,
-};
 use catalog::change::AutoIncrement;
 use catalog::{Relation, TableDescriptor};
 use expr::CoercionContext;
+use plan::{
+    AlterDatabase, AlterRelation, AlterSchema, AlterSequence, AlterTable, DdlPlan, Plan, Planned,
+    Tag,
+};
 use std::sync::Arc;
+use syntax::ast::{
+    AlterDatabaseAction, AlterObjectAction, AlterTableAction, AlterTableStmt, ConstraintClauseKind,
+    Ident, ObjectName, OptionValue, SequenceOption,
+};
+use syntax::options::ObjectKind;
+use syntax::{PlanError, Result};
 
 /// As in PostgreSQL, the actions of one ALTER TABLE run in this order, and only within a pass as they are written.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -154,7 +155,7 @@ impl Binder<'_> {
                 let (mut new, _) = {
                     // First for its type alone: its own checks may read it.
                     let bare =
-                        crate::ast::ColumnClause { constraints: Vec::new(), ..column.clone() };
+                        syntax::ast::ColumnClause { constraints: Vec::new(), ..column.clone() };
                     self.new_column(&bare, name, &wider)?
                 };
                 if let Some(last) = wider.last_mut() {
@@ -447,7 +448,7 @@ impl Binder<'_> {
     }
 
     fn database_option(&self, name: &Ident, value: &OptionValue) -> Result<AlterDatabase> {
-        let on = crate::parse::option_is_on(value);
+        let on = syntax::option_is_on(value);
         Ok(match name.name.as_str() {
             "connection_limit" => AlterDatabase::ConnectionLimit(
                 value.text().and_then(|t| t.parse().ok()).unwrap_or(-1),

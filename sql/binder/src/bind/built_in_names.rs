@@ -1,8 +1,6 @@
 //! Where the built-in functions and operators stand in the search path, for a name that routines of the catalog have, too.
 
 use super::Binder;
-use crate::ast::{Call, ObjectName};
-use crate::error::{PlanError, Result};
 use catalog::extension::Extension;
 use catalog::routine::RoutineDescriptor;
 use catalog::shadowing::NameScope;
@@ -13,6 +11,8 @@ use expr::ExprError;
 use expr::registry::FunctionDef;
 use expr::resolve::BuiltIns;
 use std::sync::Arc;
+use syntax::ast::{Call, ObjectName};
+use syntax::{PlanError, Result};
 
 /// A name as a client has written it.
 #[derive(Clone, Copy)]
@@ -99,7 +99,7 @@ pub fn hides_built_in(
     built_in: &FunctionDef,
 ) -> expr::Result<bool> {
     let Some(routine) = scope.catalog.routine(routine) else { return Ok(false) };
-    let parts = crate::parse::identifiers(name).unwrap_or_default();
+    let parts = syntax::identifiers(name).unwrap_or_default();
     let schema = parts.iter().nth_back(1).map(String::as_str);
     WrittenName::new(scope, schema, &[routine]).hides(built_in, built_in.since.is_late())
 }
@@ -109,7 +109,7 @@ pub fn hides_built_in(
 /// # Errors
 /// 42725.
 pub fn type_named(scope: NameScope<'_>, text: &str) -> expr::Result<Option<Oid>> {
-    let Some(name) = crate::parse::parse_type_name(text) else { return Ok(None) };
+    let Some(name) = syntax::parse_type_name(text) else { return Ok(None) };
     let ty = scope.resolve_type(name.name.schema(), name.name.name()).map_err(expr_error)?;
     Ok(ty.map(|ty| if name.array { ty.array() } else { ty }.oid()))
 }

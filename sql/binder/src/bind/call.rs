@@ -4,14 +4,14 @@
 use super::Binder;
 use super::scope::{Clause, Placeholder, make_outer, placeholders};
 use super::subquery::RIGHT_BASE;
-use crate::ast::{Arg, Call, Expr as Ast, ExprKind, OrderItem, Pos};
-use crate::error::{PlanError, Result};
-use crate::plan::{AggregateCall, Collation, SetCall, SortKey};
 use catalog::extension::Extension;
 use catalog::routine::RoutineDescriptor;
 use catalog::search_guard::SearchGuard;
 use datum::{ColumnType, Since, SqlType};
 use expr::{CallOptions, Expr, FunctionKind, ResolvedCall, Resolver};
+use plan::{AggregateCall, Collation, SetCall, SortKey};
+use syntax::ast::{Arg, Call, Expr as Ast, ExprKind, OrderItem, Pos};
+use syntax::{PlanError, Result};
 
 /// Functions that are found in the schema `shanghai` too.
 const OWN_FUNCTIONS: [&str; 1] = ["resolve_conflict"];

@@ -7,10 +7,10 @@ use super::Binder;
 use super::alter::{ddl, skip};
 use super::from::virtual_scan;
 use super::scope::Clause;
-use crate::ast::{ExprKind, TableAlias, Update};
-use crate::error::Result;
-use crate::plan::{DdlPlan, Planned, VirtualTableRef};
 use catalog::Relation;
+use plan::{DdlPlan, Planned, VirtualTableRef};
+use syntax::Result;
+use syntax::ast::{ExprKind, TableAlias, Update};
 
 impl Binder<'_> {
     /// `None` for any other UPDATE.

@@ -6,15 +6,15 @@
 
 use super::Binder;
 use super::equality::{needs_bytes, not_supported_for};
-use crate::ast::{Expr as Ast, ObjectName, OrderItem, Pos};
-use crate::error::{PlanError, Result};
-use crate::plan::{Collation, Field, SortKey, innermost};
 use catalog::Oid;
 use catalog::collation::{CollationDescriptor, DEFAULT_COLLATION};
 use catalog::deparse::Names;
 use datum::{ColumnType, SqlType, TextOrder};
 use expr::{BoundFunction, Ctype, Expr};
+use plan::{Collation, Field, SortKey, innermost};
 use std::sync::Arc;
+use syntax::ast::{Expr as Ast, ObjectName, OrderItem, Pos};
+use syntax::{PlanError, Result};
 
 const USE_COLLATE: &str = "Use the COLLATE clause to set the collation explicitly.";
 
@@ -290,7 +290,7 @@ impl<'a> Binder<'a> {
             }
         };
         let of_field = |(at, ty)| {
-            crate::stack::with_stack(|| self.text_order(&self.field_collation(collation, at), ty))
+            plan::stack::with_stack(|| self.text_order(&self.field_collation(collation, at), ty))
         };
         let orders: Arc<[_]> =
             fields.into_iter().enumerate().map(of_field).collect::<Result<_>>()?;

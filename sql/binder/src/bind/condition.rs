@@ -6,13 +6,13 @@ use super::from::{filter, table_fields};
 use super::scope::{Clause, Level, Scope};
 use super::select::strip;
 use super::subquery::PendingSubquery;
-use crate::error::Result;
-use crate::optimize::Plans;
-use crate::optimize::barrier::{is_leakproof, only_if};
-use crate::plan::{Field, Rel, RelNode, RowCheck, Subqueries};
 use catalog::TableDescriptor;
 use expr::Expr;
+use plan::conditions::{is_leakproof, only_if};
+use plan::optimize::Plans;
+use plan::{Field, Rel, RelNode, RowCheck, Subqueries};
 use std::sync::Arc;
+use syntax::Result;
 
 #[derive(Clone)]
 pub(super) struct Condition {
@@ -97,7 +97,7 @@ impl Binder<'_> {
         let rel = self.with_subqueries(input, pending, exprs)?;
         Ok(Some(Arc::new(Subqueries {
             start,
-            rel: crate::access::simplify(rel, self.resolver.ctx)?,
+            rel: crate::simplify::simplify(rel, self.resolver.ctx)?,
             plans: Plans::default(),
         })))
     }

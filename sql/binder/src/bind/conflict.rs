@@ -4,16 +4,15 @@ use super::Binder;
 use super::from::table_fields;
 use super::scope::{Clause, Scope, placeholders};
 use super::updatable::Target;
-use crate::access::{implies, is_same};
-use crate::ast::{
-    Assignment, ConflictTarget, Expr as Ast, Ident, Insert, OnConflictClause, TableAlias,
-};
-use crate::error::{PlanError, Result};
-use crate::optimize::barrier::only_if;
-use crate::plan::{ConflictAction, OnConflict, UndecidedArbiters};
 use catalog::{IndexDescriptor, IndexId, Privileges, TableDescriptor};
 use datum::Category;
 use expr::Expr;
+use plan::conditions::{is_same, only_if};
+use plan::{ConflictAction, OnConflict, UndecidedArbiters, implies};
+use syntax::ast::{
+    Assignment, ConflictTarget, Expr as Ast, Ident, Insert, OnConflictClause, TableAlias,
+};
+use syntax::{PlanError, Result};
 
 impl Binder<'_> {
     /// `scope`: the target's columns.

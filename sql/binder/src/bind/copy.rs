@@ -4,16 +4,12 @@ use super::instead::has_instead_trigger;
 use super::scope::Clause;
 use super::updatable::{Command, Target};
 use super::{Binder, planned};
-use crate::ast::{CopySource, CopyStmt, Ident, OptionValue, Stmt};
-use crate::error::{PlanError, Result};
-use crate::parse::option_is_on;
-use crate::plan::{
-    CopyDirection, CopyField, CopyFormat, CopyFrom, CopyHeader, CopyOptions, CopyPlan, Plan,
-    Planned, Tag,
-};
 use catalog::{Privileges, Relation, TableDescriptor};
-use copy_format::{LogVerbosity, OnError};
+use copy_format::{CopyFormat, CopyHeader, CopyOptions, LogVerbosity, OnError};
 use expr::Expr;
+use plan::{CopyDirection, CopyField, CopyFrom, CopyPlan, Plan, Planned, Tag};
+use syntax::ast::{CopySource, CopyStmt, Ident, OptionValue, Stmt};
+use syntax::{PlanError, Result, option_is_on};
 
 impl Binder<'_> {
     pub(crate) fn copy(&mut self, copy: &CopyStmt) -> Result<Planned> {
@@ -155,7 +151,11 @@ impl Binder<'_> {
     }
 
     /// `COPY t (a, b) TO` is `COPY (SELECT a, b FROM t) TO`.
-    fn copy_table_to(&mut self, copy: &CopyStmt, name: &crate::ast::ObjectName) -> Result<Planned> {
+    fn copy_table_to(
+        &mut self,
+        copy: &CopyStmt,
+        name: &syntax::ast::ObjectName,
+    ) -> Result<Planned> {
         let source = match self.relation(name)? {
             Relation::Table(table) if table.is_partitioned() => {
                 let message = format!("cannot copy from partitioned table \"{}\"", table.name);
@@ -179,7 +179,7 @@ impl Binder<'_> {
                 super::select::project(self.readable(source.rel, &table, false)?, exprs, &names)
             }
             _ => {
-                let item = crate::ast::FromItem::Table {
+                let item = syntax::ast::FromItem::Table {
                     name: name.clone(),
                     alias: None,
                     sample: None,

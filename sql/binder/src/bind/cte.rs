@@ -7,16 +7,16 @@
 use super::Binder;
 use super::cte_order::binding_order;
 use super::update::keep_partners_if_volatile;
-use crate::ast::{CteBody, CteDef, Ident, Query, SetExpr, With};
-use crate::error::{PlanError, Result};
-use crate::optimize::Plans;
-use crate::plan::{
-    ApplyKind, ConflictAction, Cte, CteId, DeleteOp, Field, OnConflict, ProjectItem, QueryPlan,
-    Rel, RelNode, Returning, Sample, SetCall, SetOperator, TableFunctionSource, UpdateOp, WithPart,
-    WriteOp,
-};
 use expr::Volatility;
+use plan::optimize::Plans;
+use plan::{
+    ApplyKind, ConflictAction, Cte, CteId, DeleteOp, Field, OnConflict, ProjectItem, QueryPlan,
+    Rel, RelNode, Returning, Sample, SetCall, TableFunctionSource, UpdateOp, WithPart, WriteOp,
+};
 use std::sync::Arc;
+use syntax::ast::{CteBody, CteDef, Ident, Query, SetExpr, With};
+use syntax::options::SetOperator;
+use syntax::{PlanError, Result};
 
 #[derive(Clone, Debug)]
 pub(crate) struct CteBinding {
@@ -315,7 +315,7 @@ impl Binder<'_> {
                             may_stop_reading(&mut query.rel, cte.id, *is_read_in_part)
                         }
                     });
-                let rel = crate::access::simplify(cte.rel, self.resolver.ctx)?;
+                let rel = crate::simplify::simplify(cte.rel, self.resolver.ctx)?;
                 let query = Box::new(QueryPlan { rel, plans: Plans::default(), locks_rows: false });
                 parts.insert(position, (cte.id, WithPart::Query { query, is_read_in_part }));
                 continue;
@@ -381,7 +381,7 @@ impl Binder<'_> {
         }
         for rel in readers {
             if is_volatile(&mut cte.rel) {
-                let body = Box::new(std::mem::replace(rel, super::one_row()));
+                let body = Box::new(std::mem::replace(rel, plan::one_row()));
                 let fields = body.fields.clone();
                 *rel = Rel::new(RelNode::With { ctes: vec![cte.clone()], body }, fields);
             } else {
@@ -400,7 +400,7 @@ impl Binder<'_> {
         let copies = references - usize::from(!is_copy);
         self.resolver.grow(copies.saturating_mul(cte.rel.size()))?;
         substitute(rel, cte);
-        crate::limits::check_plan_depth(rel.depth())?;
+        syntax::limits::check_plan_depth(rel.depth())?;
         Ok(self.resolver.ctx.charge(rel.size())?)
     }
 }
@@ -412,7 +412,7 @@ fn keep_conditions_out(rel: &mut Rel) {
         RelNode::Project { input, .. } => keep_conditions_out(input),
         RelNode::LockRows { .. } => {
             let fields = rel.fields.clone();
-            let input = Box::new(std::mem::replace(rel, super::one_row()));
+            let input = Box::new(std::mem::replace(rel, plan::one_row()));
             *rel =
                 Rel::new(RelNode::Limit { input, limit: None, offset: None, ties: None }, fields);
         }

@@ -1,11 +1,11 @@
 //! Which items of WITH RECURSIVE read which: an item may name a later one, and is bound after it.
 
-use crate::ast::{
+use std::collections::{BTreeSet, HashSet};
+use syntax::ast::{
     Assignment, CteBody, Distinct, Expr, ExprKind, FromItem, GroupItem, InsertFrom, JoinCondition,
     MergeAction, Over, Quantified, Query, Select, SelectItem, SetExpr, Subscript, WindowSpec, With,
 };
-use crate::error::{PlanError, Result};
-use std::collections::{BTreeSet, HashSet};
+use syntax::{PlanError, Result};
 
 /// The positions of the items in the order to bind them in, each with whether it reads itself.
 ///
@@ -105,7 +105,7 @@ impl<'q> Names<'q> {
                 self.defined.extend(with.ctes.iter().map(|cte| cte.name.name.as_str()));
             }
             for cte in &with.ctes {
-                crate::stack::with_stack(|| self.body(&cte.body));
+                plan::stack::with_stack(|| self.body(&cte.body));
                 self.defined.push(&cte.name.name);
             }
         }
@@ -122,7 +122,7 @@ impl<'q> Names<'q> {
     }
 
     fn set_expr(&mut self, body: &'q SetExpr) {
-        crate::stack::with_stack(|| match body {
+        plan::stack::with_stack(|| match body {
             SetExpr::Select(select) => self.select(select),
             SetExpr::Values(rows) => self.exprs(rows.iter().flatten()),
             SetExpr::SetOp { left, right, .. } => {

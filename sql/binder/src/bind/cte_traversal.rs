@@ -8,10 +8,10 @@
 
 use super::Binder;
 use super::scope::{Clause, Scope, ScopeColumn};
-use crate::ast::{CteDef, Cycle, Expr as Ast, ExprKind, FromItem, Ident, SelectItem, SetExpr};
-use crate::error::{PlanError, Result};
-use crate::plan::{Field, Rel, RelNode};
 use expr::Expr;
+use plan::{Field, Rel, RelNode};
+use syntax::ast::{CteDef, Cycle, Expr as Ast, ExprKind, FromItem, Ident, SelectItem, SetExpr};
+use syntax::{PlanError, Result};
 
 /// The last column of a search by breadth. It does not leave the recursive query.
 const DEPTH: &str = "*DEPTH*";

@@ -3,11 +3,11 @@
 use super::Binder;
 use super::alter::ddl;
 use super::defined_collations::is_icu;
-use crate::ast::{Ident, OptionValue, RoleSpec};
-use crate::error::{PlanError, Result};
-use crate::plan::{DdlPlan, Planned};
 use catalog::Oid;
 use catalog::collation::Locale;
+use plan::{DdlPlan, Planned};
+use syntax::ast::{Ident, OptionValue, RoleSpec};
+use syntax::{PlanError, Result};
 
 /// The locale of a database that has none of its own.
 const PLAIN_LOCALE: &str = "C.UTF-8";
@@ -24,7 +24,7 @@ impl Binder<'_> {
         let mut is_template = None;
         let mut allow_connections = None;
         for (option, value) in options {
-            let on = crate::parse::option_is_on(value);
+            let on = syntax::option_is_on(value);
             match option.name.as_str() {
                 "owner" => {
                     if let Some(text) = value.text() {

@@ -6,23 +6,24 @@ mod operator;
 pub(super) mod partition;
 mod policy;
 mod publication;
-mod routine;
+pub(super) mod routine;
 mod signature;
 mod statistics;
 mod trigger;
 
 use super::Binder;
 use super::alter::ddl;
-use crate::ast::{
-    CommentOn, CreateSequenceStmt, Ident, ObjectName, RoleSpec, SequenceOption, Stmt, TableRef,
-    TypeName,
-};
-use crate::error::{PlanError, Result};
-use crate::plan::{CommentTarget, DdlPlan, ObjectKind, Planned};
 use catalog::change::SequenceOptions;
 use catalog::temporary::{TEMPORARY_SCHEMA, is_temporary};
 use catalog::{NewSequence, NewView, Oid, Relation};
 use datum::SqlType;
+use plan::{CommentTarget, DdlPlan, Planned};
+use syntax::ast::{
+    CommentOn, CreateSequenceStmt, Ident, ObjectName, RoleSpec, SequenceOption, Stmt, TableRef,
+    TypeName,
+};
+use syntax::options::ObjectKind;
+use syntax::{PlanError, Result};
 
 impl Binder<'_> {
     pub(crate) fn ddl_statement(&mut self, stmt: &Stmt) -> Result<Planned> {
@@ -124,7 +125,7 @@ impl Binder<'_> {
         name: Option<&Ident>,
         authorization: Option<&RoleSpec>,
         if_not_exists: bool,
-        elements: &[crate::Statement],
+        elements: &[syntax::Statement],
     ) -> Result<Planned> {
         let owner = authorization.map(|role| self.role(role)).transpose()?;
         let name = match (name, authorization) {

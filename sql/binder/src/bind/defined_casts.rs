@@ -5,8 +5,6 @@
 
 use super::Binder;
 use super::routine_call::overloads;
-use crate::ast::{Call, Expr as Ast};
-use crate::error::{PlanError, Result};
 use catalog::operator::CastContext;
 use catalog::routine::{FunctionRef, RoutineDescriptor};
 use catalog::search_guard::SearchGuard;
@@ -14,6 +12,8 @@ use datum::{ColumnType, SqlType};
 use expr::resolve::ImplicitCast;
 use expr::{ArgPattern, CallOptions, CoercionContext, Expr, Resolver};
 use std::sync::Arc;
+use syntax::ast::{Call, Expr as Ast};
+use syntax::{PlanError, Result};
 
 impl<'a> Binder<'a> {
     /// `value` as a `to`, if the catalog has a cast for that in this context; otherwise `value`. `ast` is its text.

@@ -2,12 +2,12 @@
 
 use super::Binder;
 use super::alter::ddl;
-use crate::ast::{CollationAction, CollationStmt, Ident, ObjectName};
-use crate::error::{PlanError, Result};
-use crate::plan::{DdlPlan, Planned};
 use catalog::DropBehavior;
 use catalog::change::CollationChange;
 use catalog::collation::{DEFAULT_COLLATION, Locale};
+use plan::{DdlPlan, Planned};
+use syntax::ast::{CollationAction, CollationStmt, Ident, ObjectName};
+use syntax::{PlanError, Result};
 
 const OPTIONS: [&str; 7] =
     ["from", "locale", "lc_collate", "lc_ctype", "provider", "deterministic", "version"];

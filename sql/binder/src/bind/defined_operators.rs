@@ -7,13 +7,13 @@
 use super::Binder;
 use super::built_in_names::WrittenName;
 use super::routine_call::pattern;
-use crate::ast::{Expr as Ast, ExprKind, Ident, ObjectName, Operator, Pos};
-use crate::error::{PlanError, Result};
 use catalog::routine::RoutineDescriptor;
 use catalog::search_guard::SearchGuard;
 use datum::{ColumnType, SqlType};
 use expr::{ArgPattern, CoercionContext, Comparison, Expr, Resolver};
 use std::sync::Arc;
+use syntax::ast::{Expr as Ast, ExprKind, Ident, ObjectName, Operator, Pos};
+use syntax::{PlanError, Result};
 
 /// An operator that is not built in, or that needs a cast that is not.
 pub(super) struct Chosen<'a> {
@@ -123,7 +123,7 @@ impl<'a> Binder<'a> {
     pub(super) fn defined_membership(
         &mut self,
         arg: &Expr,
-        items: &[(Expr, crate::plan::Collation)],
+        items: &[(Expr, plan::Collation)],
         negated: bool,
         pos: Pos,
     ) -> Result<Option<Expr>> {
@@ -245,7 +245,7 @@ impl<'a> Binder<'a> {
     }
 
     /// For a definition that is stored as it was typed. There a symbol or `::` would mean what is built in.
-    pub(super) fn expect_plain_syntax(&self, notes: &super::deparse::Notes) -> Result<()> {
+    pub(super) fn expect_plain_syntax(&self, notes: &super::deparse::notes::Notes) -> Result<()> {
         let mut used =
             notes.routines_used().into_iter().filter_map(|oid| self.context.catalog.routine(oid));
         if used.any(|own| own.is_syntax()) {

@@ -5,17 +5,17 @@ use super::alter::ddl;
 use super::deparse::Tree;
 use super::scope::Clause;
 use super::table::NamedType;
-use crate::ast::{
-    AlterTypeAction, ColumnClause, ColumnConstraint, ConstraintClause, ConstraintClauseKind, Ident,
-    ObjectName, TypeName, TypeStmt,
-};
-use crate::error::{PlanError, Result};
-use crate::plan::{DdlPlan, Planned};
 use catalog::change::{NewRange, NewType, NewTypeKind, TypeChange};
 use catalog::types::TypeDescriptor;
 use catalog::{NewCheck, ViewColumn};
 use datum::{ColumnType, SqlType};
+use plan::{DdlPlan, Planned};
 use std::sync::Arc;
+use syntax::ast::{
+    AlterTypeAction, ColumnClause, ColumnConstraint, ConstraintClause, ConstraintClauseKind, Ident,
+    ObjectName, TypeEdit, TypeName, TypeStmt,
+};
+use syntax::{PlanError, Result};
 
 impl<'a> Binder<'a> {
     pub(super) fn type_statement(&mut self, stmt: &TypeStmt) -> Result<Planned> {
@@ -196,7 +196,7 @@ impl<'a> Binder<'a> {
         let not_a_domain = || PlanError::new("42809", format!("{} is not a domain", ty.name));
         let base = || ty.domain().map(|domain| &domain.base).ok_or_else(not_a_domain);
         Ok(match action {
-            AlterTypeAction::Plain(change) => change.clone(),
+            AlterTypeAction::Plain(edit) => plain_change(edit.clone()),
             AlterTypeAction::SetSchema(schema) => {
                 TypeChange::SetSchema(self.schema(&schema.name, schema.pos)?)
             }
@@ -251,4 +251,23 @@ fn is_pseudo(ty: &ColumnType) -> bool {
         ty.ty.element_type().as_ref().unwrap_or(&ty.ty),
         SqlType::Unknown | SqlType::Record | SqlType::Void
     )
+}
+
+fn plain_change(edit: TypeEdit) -> TypeChange {
+    match edit {
+        TypeEdit::Rename(name) => TypeChange::Rename(name),
+        TypeEdit::AddLabel { name, beside, if_not_exists } => {
+            TypeChange::AddLabel { name, beside, if_not_exists }
+        }
+        TypeEdit::RenameLabel { from, to } => TypeChange::RenameLabel { from, to },
+        TypeEdit::DropAttribute { name, if_exists } => {
+            TypeChange::DropAttribute { name, if_exists }
+        }
+        TypeEdit::RenameAttribute { from, to } => TypeChange::RenameAttribute { from, to },
+        TypeEdit::DropDefault => TypeChange::SetDefault(None),
+        TypeEdit::SetNotNull(is_set) => TypeChange::SetNotNull(is_set),
+        TypeEdit::DropCheck { name, if_exists } => TypeChange::DropCheck { name, if_exists },
+        TypeEdit::RenameCheck { from, to } => TypeChange::RenameCheck { from, to },
+        TypeEdit::ValidateCheck(name) => TypeChange::ValidateCheck(name),
+    }
 }

@@ -3,14 +3,14 @@
 use super::Binder;
 use super::scope::Clause;
 use super::table::{NamedType, named_scope};
-use crate::error::Result;
-use crate::plan::Check;
 use catalog::TableDescriptor;
 use catalog::types::DomainDescriptor;
 use datum::ColumnType;
 use expr::defined::{DomainRules, TypeConstraints};
 use expr::{BoundCast, Expr, Position};
+use plan::Check;
 use std::sync::Arc;
+use syntax::Result;
 
 impl<'a> Binder<'a> {
     fn domain_of(&self, ty: &ColumnType) -> Option<&'a DomainDescriptor> {

@@ -14,11 +14,12 @@
 use super::Binder;
 use super::from::filter;
 use super::select::{project, strip};
-use crate::ast::{Expr as Ast, Pos};
-use crate::error::{PlanError, Result};
-use crate::plan::{AggregateCall, Collation, Field, Rel, RelNode, SetOperator, innermost};
 use datum::{ColumnType, SqlType, TextOrder};
 use expr::{BoundFunction, CallOptions, CoercionContext, Expr, Position, ResolvedCall};
+use plan::{AggregateCall, Collation, Field, Rel, RelNode, innermost};
+use syntax::ast::{Expr as Ast, Pos};
+use syntax::options::SetOperator;
+use syntax::{PlanError, Result};
 
 impl Binder<'_> {
     /// Whether it is a nondeterministic collation, or has one in a field or in a conflict.
@@ -45,7 +46,7 @@ impl Binder<'_> {
         self.resolver.ctx.charge(width * expr::work::STEP)?;
         for at in 0..width {
             let field = self.field_collation(collation, at);
-            if crate::stack::with_stack(|| self.is_nondeterministic(&field))? {
+            if plan::stack::with_stack(|| self.is_nondeterministic(&field))? {
                 return Ok(true);
             }
         }
@@ -179,7 +180,7 @@ impl Binder<'_> {
             {
                 let is_same = |(field, (left, right)): (usize, (Expr, Expr))| {
                     let collation = self.field_collation(collation, field);
-                    crate::stack::with_stack(|| {
+                    plan::stack::with_stack(|| {
                         self.distinctness([left, right], true, &collation, at)
                     })
                 };

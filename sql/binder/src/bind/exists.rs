@@ -5,9 +5,9 @@
 
 use super::cte::is_volatile;
 use super::select::project;
-use crate::ast::{Query, SetExpr};
-use crate::plan::{Rel, RelNode};
 use expr::Expr;
+use plan::{Rel, RelNode};
+use syntax::ast::{Query, SetExpr};
 
 /// `rel` is bound from `query`. The result has a row if and only if `rel` has.
 pub(super) fn for_exists(mut rel: Rel, query: &Query) -> Rel {

@@ -2,13 +2,13 @@
 
 use super::scope::Clause;
 use super::{Binder, National};
-use crate::ast::{
-    Expr as Ast, ExprKind, LikeKind, Operator, Pos, Quantified, Subscript as AstSubscript,
-};
-use crate::error::{PlanError, Result};
-use crate::plan::Collation;
 use datum::{ColumnType, SqlType};
 use expr::{BoolTest, Comparison, Expr, Position, Subscript};
+use plan::Collation;
+use syntax::ast::{
+    Expr as Ast, ExprKind, LikeKind, Operator, Pos, Quantified, Subscript as AstSubscript,
+};
+use syntax::{PlanError, Result};
 
 impl Binder<'_> {
     /// An expression of the current level. A bare literal may stay of type unknown.
@@ -214,7 +214,7 @@ impl Binder<'_> {
                     collations.push(collation);
                 }
             }
-            crate::limits::check_columns("ROW expressions", bound.len())?;
+            syntax::limits::check_columns("ROW expressions", bound.len())?;
         }
         self.add_collation(Collation::record(collations));
         Ok(bound)

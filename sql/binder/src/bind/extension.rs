@@ -2,11 +2,11 @@
 
 use super::alter::{ddl, skip};
 use super::{Binder, planned};
-use crate::ast::{ExtensionStmt, Ident, ObjectName};
-use crate::error::{PlanError, Result};
-use crate::plan::{DdlPlan, Plan, Planned, Tag, UtilityPlan};
 use catalog::Oid;
 use catalog::extension::Extension;
+use plan::{DdlPlan, Plan, Planned, Tag, UtilityPlan};
+use syntax::ast::{ExtensionStmt, Ident, ObjectName};
+use syntax::{PlanError, Result};
 
 const CREATE: &str = "CREATE EXTENSION";
 

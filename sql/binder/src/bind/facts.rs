@@ -1,11 +1,11 @@
 //! Looks up names for the constants that the binder evaluates.
 
-use super::{hides_built_in, type_named};
-use crate::BindContext;
-use ::expr::SessionFacts;
-use ::expr::registry::FunctionDef;
+use super::built_in_names::{hides_built_in, type_named};
+use crate::context::BindContext;
 use catalog::shadowing::NameScope;
 use catalog::{Privileges, Securable};
+use expr::SessionFacts;
+use expr::registry::FunctionDef;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// What literals of type regclass and the like may ask while a statement is bound.
@@ -42,7 +42,7 @@ impl SessionFacts for BindFacts<'_> {
     }
 
     fn authorize_lookup(&self, name: &str) -> ::expr::Result<()> {
-        let parts = crate::parse::identifiers(name).unwrap_or_default();
+        let parts = syntax::identifiers(name).unwrap_or_default();
         let schema = parts.iter().nth_back(1).and_then(|schema| self.namespace_oid(schema));
         let Some(schema) = schema.filter(|_| !self.is_stored_text.load(Ordering::Relaxed)) else {
             return Ok(());
@@ -53,7 +53,7 @@ impl SessionFacts for BindFacts<'_> {
     }
 
     fn relation_oid(&self, name: &str) -> Option<u32> {
-        let parts = crate::parse::identifiers(name)?;
+        let parts = syntax::identifiers(name)?;
         let (schema, name) = match parts.as_slice() {
             [name] => (None, name),
             [.., schema, name] => (Some(schema.as_str()), name),
@@ -95,7 +95,7 @@ impl SessionFacts for BindFacts<'_> {
     fn routines_named(&self, name: &str) -> Vec<(u32, Vec<u32>)> {
         let BindContext { catalog, database, search_path, .. } = self.context;
         catalog::deparse::Names::new(*database, search_path)
-            .overloads(catalog, &crate::parse::identifiers(name).unwrap_or_default())
+            .overloads(catalog, &syntax::identifiers(name).unwrap_or_default())
     }
 
     fn routine_name(&self, oid: u32, with_arguments: bool) -> Option<String> {
@@ -132,7 +132,7 @@ impl SessionFacts for BindFacts<'_> {
 
 /// Finds the object that one identifier names. Stored definitions may have it without the quotes that it needs.
 fn find_written(text: &str, is_stored: bool, find: impl Fn(&str) -> Option<u32>) -> Option<u32> {
-    let parsed = match crate::parse::identifiers(text).as_deref() {
+    let parsed = match syntax::identifiers(text).as_deref() {
         Some([name]) => find(name),
         _ => None,
     };

@@ -5,8 +5,8 @@
 //! statement is executed, because preparing it succeeds.
 
 use super::Binder;
-use crate::ast::{Expr as Ast, SetExpr, Stmt};
 use expr::{EvalContext, Expr, ExprError};
+use syntax::ast::{Expr as Ast, SetExpr, Stmt};
 
 const ARITHMETIC: [&str; 5] = ["+", "-", "*", "/", "%"];
 const COMPARISONS: [&str; 6] = ["=", "<>", "<", "<=", ">", ">="];

@@ -9,15 +9,15 @@ use super::condition::barrier;
 use super::cte::CteBinding;
 use super::scope::{Clause, Scope, ScopeColumn, ScopeTable};
 use super::system_columns::ScanUse;
-use crate::ast::{FromItem, Ident, ObjectName, Pos, Query, SampleClause, TableAlias};
-use crate::error::{PlanError, Result};
-use crate::plan::{ApplyKind, Collation, Field, JoinKind, Rel, RelNode, Sample, VirtualTableRef};
 use catalog::policy::PolicyCommand;
 use catalog::virtual_tables::{self, VirtualTable};
 use catalog::{ColumnId, Oid, Privileges, Relation, RowKey, TableDescriptor, ViewDescriptor};
 use datum::{ColumnType, PgVersion, SqlType};
 use expr::Expr;
+use plan::{ApplyKind, Collation, Field, JoinKind, Rel, RelNode, Sample, VirtualTableRef, one_row};
 use std::sync::Arc;
+use syntax::ast::{FromItem, Ident, ObjectName, Pos, Query, SampleClause, TableAlias};
+use syntax::{PlanError, Result};
 
 /// Tables that one FROM clause may join. Planning takes time with the cube of their number, and no
 /// time-out ends it.
@@ -105,7 +105,7 @@ impl Binder<'_> {
             let message = format!("a FROM clause joins more than {TABLES_MAX} tables");
             return Err(PlanError::new("54000", message));
         }
-        crate::limits::check_join_columns(left.columns.len() + right.columns.len())?;
+        syntax::limits::check_join_columns(left.columns.len() + right.columns.len())?;
         let clash = right.tables.iter().find(|r| {
             left.tables.iter().any(|l| {
                 l.alias == r.alias
@@ -279,11 +279,11 @@ impl Binder<'_> {
         name: &ObjectName,
         alias: Option<&TableAlias>,
     ) -> Result<Source> {
-        let statement = crate::parse_one(&view.definition)?;
-        let crate::ast::Stmt::Query(query) = &*statement.ast else {
+        let statement = syntax::parse_one(&view.definition, catalog::TABLE_OPTIONS)?;
+        let syntax::ast::Stmt::Query(query) = &*statement.ast else {
             return Err(PlanError::new("XX000", format!("view \"{}\" is not a query", view.name)));
         };
-        self.resolver.grow(2 * crate::limits::NODES_PER_OPERATOR + view.definition.len() / 4)?;
+        self.resolver.grow(2 * plan::NODES_PER_OPERATOR + view.definition.len() / 4)?;
         let called = alias.map_or(name.name(), |alias| alias.name.name.as_str());
         let path = Some(view.search_path.clone());
         let around = self.view.replace(view.clone());
@@ -293,7 +293,7 @@ impl Binder<'_> {
         if view.options.security_barrier {
             handed.rel = barrier(handed.rel);
         }
-        crate::limits::check_plan_depth(handed.rel.depth())?;
+        syntax::limits::check_plan_depth(handed.rel.depth())?;
         for (i, (field, column)) in handed.rel.fields.iter_mut().zip(&view.columns).enumerate() {
             field.name.clone_from(&column.name);
             field.origin = Some((view.oid, i as i16 + 1));
@@ -325,8 +325,8 @@ impl Binder<'_> {
         let text = format!(
             "SELECT last_value, 0::int8 AS log_cnt, is_called FROM pg_catalog.pg_get_sequence_data({sequence})"
         );
-        let statement = crate::parse_one(&text)?;
-        let crate::ast::Stmt::Query(query) = &*statement.ast else {
+        let statement = syntax::parse_one(&text, catalog::TABLE_OPTIONS)?;
+        let syntax::ast::Stmt::Query(query) = &*statement.ast else {
             return Err(PlanError::new("XX000", "a sequence's row is not a query"));
         };
         let handed = self.apart(None, |b| b.query_in_from(query, name.name()))?;
@@ -512,11 +512,6 @@ pub(crate) fn table_fields(table: &TableDescriptor) -> Vec<Field> {
             ..Field::new(c.name.clone(), c.ty.clone())
         })
         .collect()
-}
-
-/// What SELECT without FROM reads.
-pub(crate) fn one_row() -> Rel {
-    Rel::new(RelNode::Values { rows: vec![Vec::new()] }, Vec::new())
 }
 
 pub(crate) fn join(kind: JoinKind, left: Rel, right: Rel) -> Rel {

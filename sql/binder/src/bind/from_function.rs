@@ -2,17 +2,17 @@
 
 use super::Binder;
 use super::call::Bound;
-use super::from::{Source, lateral_apply, one_row, virtual_scan};
+use super::from::{Source, lateral_apply, virtual_scan};
 use super::scope::{Clause, Scope};
-use crate::ast::{Call, ColumnDefItem, Expr as Ast, ExprKind, Ident, JsonKind, Pos, TableAlias};
-use crate::error::{PlanError, Result};
-use crate::plan::{
-    ApplyKind, Field, Rel, RelNode, SetCall, TableFunctionCall, TableFunctionSource,
-};
 use catalog::virtual_tables;
 use datum::{ColumnType, SqlType};
 use expr::{BoundFunction, Expr, ResolvedCall};
+use plan::{
+    ApplyKind, Field, Rel, RelNode, SetCall, TableFunctionCall, TableFunctionSource, one_row,
+};
 use std::sync::Arc;
+use syntax::ast::{Call, ColumnDefItem, Expr as Ast, ExprKind, Ident, JsonKind, Pos, TableAlias};
+use syntax::{PlanError, Result};
 
 /// A column that a function yields.
 struct Output {
@@ -399,7 +399,7 @@ fn split_unnest(ast: &Ast) -> Vec<Ast> {
     if call.name.name() != "unnest" || call.args.len() < 2 {
         return vec![ast.clone()];
     }
-    let alone = |arg: &crate::ast::Arg| {
+    let alone = |arg: &syntax::ast::Arg| {
         let call = Call { args: vec![arg.clone()], ..(**call).clone() };
         Ast { kind: ExprKind::Call(Box::new(call)), pos: ast.pos }
     };

@@ -2,11 +2,12 @@
 
 use super::Binder;
 use super::alter::ddl;
-use crate::ast::{GrantOn, GrantStmt, Ident, ObjectName, PrivilegeItem, RoleSpec};
-use crate::error::{PlanError, Result};
-use crate::plan::{DdlPlan, Planned};
+use super::ddl::routine::class_includes;
 use catalog::privileges::PUBLIC;
 use catalog::{Grant, Privileges, Relation, Securable, SecurableKind};
+use plan::{DdlPlan, Planned};
+use syntax::ast::{GrantOn, GrantStmt, Ident, ObjectName, PrivilegeItem, RoleSpec};
+use syntax::{PlanError, Result};
 
 /// An object with its privileges; `None` is ALL.
 type Target = (Securable, Option<Privileges>);
@@ -71,7 +72,7 @@ impl<'a> Binder<'a> {
                     .map(|name| self.usable_schema(name))
                     .collect::<Result<Vec<_>>>()?;
                 let all = self.context.catalog.routines_of(self.context.database);
-                all.filter(|own| schemas.contains(&own.schema) && class.includes(own))
+                all.filter(|own| schemas.contains(&own.schema) && class_includes(*class, own))
                     .map(|own| (Securable::Routine(own.oid), wanted))
                     .collect()
             }

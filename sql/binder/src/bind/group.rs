@@ -5,11 +5,11 @@ use super::scope::{Placeholder, placeholders};
 use super::select::Output;
 use super::set_calls::{SetCalls, project_sets};
 use super::subquery::RIGHT_BASE;
-use crate::ast::{Expr as Ast, ExprKind, GroupItem, Select};
-use crate::error::{PlanError, Result};
-use crate::plan::{Field, Rel, RelNode, WindowCall};
 use datum::{ColumnType, SqlType};
 use expr::Expr;
+use plan::{Field, Rel, RelNode, WindowCall};
+use syntax::ast::{Expr as Ast, ExprKind, GroupItem, Select};
+use syntax::{PlanError, Result};
 
 /// The GROUP BY clause, bound.
 #[derive(Clone, Debug, Default)]
@@ -394,8 +394,7 @@ impl Binder<'_> {
                         used.push(*index);
                     }
                 });
-                if let crate::plan::ApplyKind::Any { test } | crate::plan::ApplyKind::All { test } =
-                    &pending.kind
+                if let plan::ApplyKind::Any { test } | plan::ApplyKind::All { test } = &pending.kind
                 {
                     used.extend(test.columns());
                 }

@@ -11,11 +11,11 @@
 
 use super::Binder;
 use super::scope::placeholders;
-use crate::ast::{Call, Expr as Ast, OrderItem, Pos};
-use crate::error::{PlanError, Result};
-use crate::plan::AggregateCall;
 use datum::{Datum, SqlType};
 use expr::{CallOptions, Comparison, Expr, ResolvedCall};
+use plan::AggregateCall;
+use syntax::ast::{Call, Expr as Ast, OrderItem, Pos};
+use syntax::{PlanError, Result};
 
 /// One sort key, against the hypothetical row's value.
 struct Compared {
@@ -71,7 +71,7 @@ impl Binder<'_> {
         let counts_peers = Expr::bool(name == "cume_dist");
         let is_counted = self.resolver.case(None, branches.collect(), Some(counts_peers), at)?;
         let is_counted = match &filter {
-            Some(filter) => crate::optimize::barrier::only_if(filter, &is_counted),
+            Some(filter) => plan::conditions::only_if(filter, &is_counted),
             None => is_counted,
         };
         if is_counted.is_volatile() {

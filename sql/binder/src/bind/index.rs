@@ -6,12 +6,6 @@ use super::call::column_name;
 use super::deparse::Tree;
 use super::scope::Clause;
 use super::table::{NamedType, names, row_of};
-use crate::ast::{
-    ConstraintClause, CreateIndexStmt, ExclusionClause, ExprKind, Ident, IndexElement, ObjectName,
-    StoredText,
-};
-use crate::error::{PlanError, Result};
-use crate::plan::{Collation, DdlPlan, Planned};
 use catalog::change::NewExclusion;
 use catalog::collation::DEFAULT_COLLATION;
 use catalog::virtual_tables::{is_default_operator_class, operator_class_accepts};
@@ -20,6 +14,12 @@ use catalog::{
 };
 use datum::SqlType;
 use expr::Volatility;
+use plan::{Collation, DdlPlan, Planned};
+use syntax::ast::{
+    ConstraintClause, CreateIndexStmt, ExclusionClause, ExprKind, Ident, IndexElement, ObjectName,
+    StoredText,
+};
+use syntax::{PlanError, Result};
 
 impl Binder<'_> {
     pub(crate) fn create_index(&mut self, stmt: &CreateIndexStmt) -> Result<Planned> {

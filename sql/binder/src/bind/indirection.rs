@@ -5,10 +5,10 @@
 //! to parts of one column each work on the result of the one before.
 
 use super::Binder;
-use crate::ast::{Ident, Indirection, Pos, Subscript as AstSubscript};
-use crate::error::{PlanError, Result};
 use datum::{ColumnType, SqlType};
 use expr::{CoercionContext, Expr, Subscript};
+use syntax::ast::{Ident, Indirection, Pos, Subscript as AstSubscript};
+use syntax::{PlanError, Result};
 
 /// Of the expression that the assignments to one column add up to.
 const NESTING_MAX: usize = 400;

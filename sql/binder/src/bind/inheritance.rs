@@ -5,13 +5,14 @@
 use super::Binder;
 use super::from::{Source, table_scan};
 use super::table::{NamedType, row_of};
-use crate::ast::{CreateTableStmt, ObjectName, TableAlias};
-use crate::error::{PlanError, Result};
-use crate::plan::{Field, Rel, RelNode, SetOperator};
 use catalog::{NewTable, Relation, TableDescriptor};
 use datum::{Datum, SqlType};
 use expr::Expr;
+use plan::{Field, Rel, RelNode};
 use std::sync::Arc;
+use syntax::ast::{CreateTableStmt, ObjectName, TableAlias};
+use syntax::options::SetOperator;
+use syntax::{PlanError, Result};
 
 impl Binder<'_> {
     /// Adds the parents to `table`, and their columns to `row`. Returns the names of the generated ones.

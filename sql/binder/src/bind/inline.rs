@@ -8,20 +8,20 @@
 //! A call stays a call if that could change what it returns, or evaluate an argument with effects twice. It
 //! also stays if its body does not bind: running it then reports the error with its CONTEXT.
 
+use super::Binder;
 use super::routine_call::volatility;
 use super::scope::{Clause, Scope, placeholders};
-use super::{BindContext, Binder};
-use crate::Variables;
-use crate::ast::{CteBody, Expr as Ast, Query, SelectItem, SetExpr, Stmt};
-use crate::error::{PlanError, Result};
-use crate::plan::{Field, Rel, RelNode, SetCall};
+use crate::context::BindContext;
 use catalog::routine::{Language, RoutineDescriptor};
 use catalog::search_guard::SearchGuard;
 use catalog::{Privileges, Rights, Securable};
 use datum::{ColumnType, SqlType};
 use expr::{BoundRoutine, CoercionContext, Expr, Volatility};
+use plan::{Field, Rel, RelNode, SetCall};
 use std::mem::take;
 use std::sync::atomic::Ordering;
+use syntax::ast::{CteBody, Expr as Ast, Query, SelectItem, SetExpr, Stmt};
+use syntax::{PlanError, Result, Variables};
 
 /// Functions that are inlined into each other.
 const DEPTH_MAX: usize = 8;
@@ -33,10 +33,10 @@ const REPEATED_NODES_MAX: usize = 10;
 ///
 /// # Errors
 /// 42601.
-pub fn body_statements(routine: &RoutineDescriptor) -> Result<Vec<crate::Statement>> {
+pub fn body_statements(routine: &RoutineDescriptor) -> Result<Vec<syntax::Statement>> {
     match routine.standard_body {
-        Some(_) => crate::parse::parse_standard_body(&routine.body),
-        None => crate::parse(&routine.body),
+        Some(_) => syntax::parse_standard_body(&routine.body, catalog::TABLE_OPTIONS),
+        None => syntax::parse(&routine.body, catalog::TABLE_OPTIONS),
     }
 }
 
@@ -209,7 +209,7 @@ impl Binder<'_> {
         }
         self.resolver.grow(routine.body.len() / 8)?;
         let statements = body_statements(routine).unwrap_or_default();
-        let [crate::Statement { ast, as_of: None, .. }] = &statements[..] else { return Ok(None) };
+        let [syntax::Statement { ast, as_of: None, .. }] = &statements[..] else { return Ok(None) };
         let Stmt::Query(query) = &**ast else { return Ok(None) };
         let path =
             routine.standard_body.as_ref().map_or(self.context.search_path, |own| &own.search_path);
@@ -224,7 +224,7 @@ impl Binder<'_> {
             binder.facts.is_stored_text.store(false, Ordering::Relaxed);
             let variables = Variables {
                 collation: bound.collation,
-                ..Variables::of_routine(routine, &bound.parameters)
+                ..super::variables::routine_variables(routine, &bound.parameters)
             };
             let body = binder.with_variables(variables, |binder| bind(binder, query))?;
             Ok(body.filter(|_| {

@@ -6,16 +6,16 @@ use super::scope::{Clause, Scope};
 use super::target::Given;
 use super::updatable::{Command, Target};
 use super::{Binder, planned};
-use crate::ast::{
-    AssignedColumn, Expr as Ast, Indirection, Insert, InsertFrom, Overriding, Pos, Query, SetExpr,
-    TableAlias,
-};
-use crate::error::{PlanError, Result};
-use crate::optimize::Plans;
-use crate::plan::{InsertOp, InsertSource, Plan, Planned, Tag, WriteOp, WritePlan};
 use catalog::{ColumnDescriptor, Privileges, TableDescriptor};
 use datum::{ColumnType, SqlType};
 use expr::Expr;
+use plan::optimize::Plans;
+use plan::{InsertOp, InsertSource, Plan, Planned, Tag, WriteOp, WritePlan};
+use syntax::ast::{
+    AssignedColumn, Expr as Ast, Indirection, Insert, InsertFrom, Overriding, Pos, Query, SetExpr,
+    TableAlias,
+};
+use syntax::{PlanError, Result};
 
 /// Where the values of a new row go.
 pub(super) struct NewRow<'s> {
@@ -75,7 +75,7 @@ impl Binder<'_> {
                     InsertSource::Query { rel, plans, project }
                 }
                 values @ InsertSource::Values(_) => {
-                    self.close_with(open, super::from::one_row())?;
+                    self.close_with(open, plan::one_row())?;
                     values
                 }
             };
@@ -105,7 +105,7 @@ impl Binder<'_> {
         list: &'s [AssignedColumn],
         target: &Target,
     ) -> Result<Vec<(usize, &'s AssignedColumn)>> {
-        crate::limits::check_columns("target lists", list.len())?;
+        syntax::limits::check_columns("target lists", list.len())?;
         let mut columns: Vec<(usize, &AssignedColumn)> = Vec::with_capacity(list.len());
         for written in list {
             let column = self.written_column(target, &written.name)?;
@@ -174,7 +174,7 @@ impl Binder<'_> {
                 "a subquery in the column list of INSERT ... SELECT",
             ));
         }
-        let rel = Box::new(crate::access::simplify(rel, self.resolver.ctx)?);
+        let rel = Box::new(crate::simplify::simplify(rel, self.resolver.ctx)?);
         Ok(InsertSource::Query { rel, plans: Plans::default(), project: project? })
     }
 
@@ -294,7 +294,7 @@ impl Binder<'_> {
         let mut sets = level.sets;
         let mut exprs: Vec<&mut Expr> =
             row.iter_mut().chain(sets.iter_mut().flat_map(|set| &mut set.args)).collect();
-        let input = self.with_subqueries(super::from::one_row(), level.subqueries, &mut exprs)?;
+        let input = self.with_subqueries(plan::one_row(), level.subqueries, &mut exprs)?;
         let rel =
             Box::new(super::set_calls::project_sets(input, (0..).zip(sets).collect(), &mut row));
         Ok(InsertSource::Query { rel, plans: Plans::default(), project: row })
@@ -336,11 +336,10 @@ impl Binder<'_> {
         let mut arms = Vec::with_capacity(rows.len());
         for mut row in rows {
             let mut parts: Vec<&mut Expr> = row.iter_mut().collect();
-            let input =
-                self.place_subqueries(super::from::one_row(), &mut parts, &|e| Some(e.clone()))?;
+            let input = self.place_subqueries(plan::one_row(), &mut parts, &|e| Some(e.clone()))?;
             arms.push(super::select::project(input, row, &[]));
         }
-        let rel = Box::new(crate::plan::Rel::union_all(arms).unwrap_or_else(super::from::one_row));
+        let rel = Box::new(plan::Rel::union_all(arms).unwrap_or_else(plan::one_row));
         Ok(InsertSource::Query { rel, plans: Plans::default(), project })
     }
 }

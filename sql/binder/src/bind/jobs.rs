@@ -1,11 +1,12 @@
 //! The statements about backups and jobs: their tags and columns. Names in a backup are looked up by the job.
 
 use super::{Binder, planned};
-use crate::ast::{ObjectName, RestoreStmt, RestoreTarget};
-use crate::error::Result;
-use crate::plan::{JobPlan, OutColumn, Plan, Planned, SubscriptionAction, Tag};
 use catalog::change::restore::{Selection, TableName};
 use datum::{ColumnType, SqlType};
+use plan::{JobPlan, OutColumn, Plan, Planned, Tag};
+use syntax::Result;
+use syntax::ast::{JobStmt, ObjectName, RestoreStmt, RestoreTarget};
+use syntax::options::SubscriptionAction;
 
 const OF_DETACHED: &[(&str, SqlType)] = &[("job_id", SqlType::Int8)];
 const OF_JOB: &[(&str, SqlType)] = &[
@@ -21,6 +22,19 @@ const OF_CHAIN: &[(&str, SqlType)] = &[
     ("bytes", SqlType::Int8),
     ("problem", SqlType::Text),
 ];
+
+pub(super) fn job_statement(stmt: &JobStmt) -> Planned {
+    job(match stmt.clone() {
+        JobStmt::Subscription { name, action, options } => {
+            JobPlan::Subscription { name, action, options }
+        }
+        JobStmt::Backup { url, is_full, is_detached } => {
+            JobPlan::Backup { url, is_full, is_detached }
+        }
+        JobStmt::ShowBackups { url } => JobPlan::ShowBackups { url },
+        JobStmt::Cancel { job } => JobPlan::Cancel { job },
+    })
+}
 
 pub(super) fn job(plan: JobPlan) -> Planned {
     let of_job = |is_detached| Some(if is_detached { OF_DETACHED } else { OF_JOB });

@@ -4,11 +4,11 @@ use super::Binder;
 use super::from::{Source, filter, join, lateral_apply};
 use super::locking::mark_rows;
 use super::scope::{Clause, Presence, Scope, ScopeColumn, ScopeTable, Witnesses};
-use crate::access::equal_pair;
-use crate::ast::{Expr as Ast, FromItem, Ident, JoinCondition, JoinType, Pos, TableAlias};
-use crate::error::Result;
-use crate::plan::{ApplyKind, JoinKind, Rel, RelNode};
+use crate::simplify::equal_pair;
 use expr::{Expr, Position};
+use plan::{ApplyKind, JoinKind, Rel, RelNode};
+use syntax::Result;
+use syntax::ast::{Expr as Ast, FromItem, Ident, JoinCondition, JoinType, Pos, TableAlias};
 
 /// One column of USING: where it is on both sides.
 struct Merged {

@@ -10,9 +10,9 @@
 use super::Binder;
 use super::cte::is_volatile;
 use super::scope::{Level, Placeholder, placeholders};
-use crate::error::Result;
 use expr::{Expr, Volatility};
 use std::mem::discriminant;
+use syntax::Result;
 
 impl Binder<'_> {
     /// Binds a key with `bind`. If it repeats one of `known`, it becomes that expression.
@@ -124,7 +124,7 @@ impl Level {
             Some(key) => replaced.push(std::mem::replace(expr, key.clone())),
             None => {
                 for child in expr.children_mut() {
-                    crate::stack::with_stack(|| self.use_keys(child, keys, replaced));
+                    plan::stack::with_stack(|| self.use_keys(child, keys, replaced));
                 }
             }
         }

@@ -22,15 +22,16 @@
 //! whose rows PostgreSQL answers without locking them.
 
 use super::Binder;
-use super::from::{Source, one_row};
-use crate::ast::{Locking, Query, Select, SetExpr};
-use crate::error::{PlanError, Result};
-use crate::plan::{Field, Rel, RelNode, RowLock, RowLockWait, RowSource, SourceId};
+use super::from::Source;
 use catalog::TableDescriptor;
 use core_domain::LockMode;
 use datum::{ColumnType, SqlType};
 use expr::Expr;
+use plan::{Field, Rel, RelNode, RowLock, RowSource, SourceId, one_row};
 use std::sync::Arc;
+use syntax::ast::{Locking, Query, Select, SetExpr};
+use syntax::locks::RowLockWait;
+use syntax::{PlanError, Result};
 
 /// What FROM joins, where its rows must be told apart.
 #[derive(Clone, Debug)]

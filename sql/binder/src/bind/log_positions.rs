@@ -9,12 +9,12 @@
 use super::Binder;
 use super::from::{depends_on, virtual_scan};
 use super::select::project;
-use crate::ast::Call;
-use crate::error::Result;
-use crate::plan::Rel;
 use catalog::virtual_tables::VirtualTable;
 use datum::SqlType;
 use expr::{CoercionContext, Expr, ResolvedCall};
+use plan::Rel;
+use syntax::Result;
+use syntax::ast::Call;
 
 impl Binder<'_> {
     /// Gives the call of a built-in function the type that it was written for.

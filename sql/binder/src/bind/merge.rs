@@ -15,17 +15,17 @@ use super::select::project;
 use super::system_columns::ScanUse;
 use super::updatable::{Command, Target};
 use super::update::placed_scope;
-use crate::ast::{
-    JoinCondition, JoinType, Merge, MergeAction as AstAction, MergeClause, MergeMatch, TableAlias,
-};
-use crate::error::{PlanError, Result};
-use crate::optimize::Plans;
-use crate::optimize::barrier::only_if;
-use crate::plan::{Field, MergeAction, MergeOp, Planned, Rel, Returning, Tag, WriteOp, WritePlan};
 use catalog::{Privileges, Relation, RowKey};
 use datum::SqlType;
 use expr::{Comparison, Expr};
+use plan::conditions::only_if;
+use plan::optimize::Plans;
+use plan::{Field, MergeAction, MergeOp, Planned, Rel, Returning, Tag, WriteOp, WritePlan};
 use std::ops::Range;
+use syntax::ast::{
+    JoinCondition, JoinType, Merge, MergeAction as AstAction, MergeClause, MergeMatch, TableAlias,
+};
+use syntax::{PlanError, Result};
 
 /// The source joined with the target.
 struct Joined {
@@ -88,7 +88,7 @@ impl Binder<'_> {
         }
         let partition = target.table.covers_others().then(|| joined.key[0]);
         let op = MergeOp {
-            rel: Box::new(crate::access::simplify(rel, self.resolver.ctx)?),
+            rel: Box::new(crate::simplify::simplify(rel, self.resolver.ctx)?),
             plans: Plans::default(),
             source,
             target: target_id,
@@ -137,7 +137,7 @@ impl Binder<'_> {
         &mut self,
         merge: &Merge,
         target: &Target,
-        [source_id, target_id]: [crate::plan::SourceId; 2],
+        [source_id, target_id]: [plan::SourceId; 2],
     ) -> Result<Joined> {
         let has = |when| merge.clauses.iter().any(|clause| clause.when == when);
         let Source { rel, mut scope } = self.from(std::slice::from_ref(&merge.source))?;

@@ -27,7 +27,7 @@
 //! assembled, each placeholder becomes the column where the node below delivers the value.
 
 mod alter;
-mod built_in_names;
+pub(crate) mod built_in_names;
 mod built_in_routines;
 mod call;
 mod catalog_update;
@@ -60,7 +60,7 @@ mod hypothetical;
 mod index;
 mod indirection;
 mod inheritance;
-mod inline;
+pub(crate) mod inline;
 mod insert;
 mod instead;
 mod jobs;
@@ -70,13 +70,13 @@ mod locking;
 mod log_positions;
 mod merge;
 mod outer_join;
-mod partitions;
+pub(crate) mod partitions;
 mod policy;
 mod query;
 mod record_fields;
 mod returning;
 mod role;
-mod routine_call;
+pub(crate) mod routine_call;
 mod scope;
 mod select;
 mod session;
@@ -92,34 +92,28 @@ mod typed_text;
 mod types;
 mod updatable;
 mod update;
-mod variables;
+pub(crate) mod variables;
 mod view;
 mod window;
 
-use crate::ast::{Locking, ObjectName, Pos, Stmt};
 use crate::authorize::{Requirement, authorize};
-use crate::error::{PlanError, Result};
-use crate::optimize::Plans;
-use crate::plan::{OutColumn, Plan, Planned, QueryPlan, Rel, RelationUse, Tag};
-use crate::position::Positions;
-use crate::{BindContext, Statement};
+use crate::context::BindContext;
 use ::expr::{EvalContext, ParamTypes, Resolver};
-pub use built_in_names::{hides_built_in, type_named};
 use catalog::{Oid, Privileges, Relation, Securable, ViewDescriptor};
 use cte::CteBinding;
 use datum::{ColumnType, Datum, SqlType};
+use deparse::notes::Notes;
 use facts::BindFacts;
-pub(crate) use from::one_row;
-pub use inline::body_statements;
-pub use partitions::{partition_constraint, partition_tree};
-pub use routine_call::bound_routine;
+use plan::optimize::Plans;
+use plan::{OutColumn, Plan, Planned, QueryPlan, Rel, RelationUse, Tag};
 use scope::{Level, Witnesses};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use syntax::ast::{Locking, ObjectName, Pos, Stmt};
+use syntax::{PlanError, Positions, Result, Statement};
 use system_columns::Mentioned;
-pub use variables::{column_type, conversion};
 
 /// Binds one statement.
 ///
@@ -264,7 +258,7 @@ fn reads_only(plan: &Plan) -> bool {
         Plan::Oltp(_) | Plan::Query(_) | Plan::DeclareCursor(_) => true,
         Plan::WithValues { body, .. } => reads_only(body),
         Plan::Explain(explain) => reads_only(&explain.plan.plan),
-        Plan::Copy(copy) => !matches!(copy.direction, crate::plan::CopyDirection::From(_)),
+        Plan::Copy(copy) => !matches!(copy.direction, plan::CopyDirection::From(_)),
         _ => false,
     }
 }
@@ -304,12 +298,12 @@ pub(crate) struct Binder<'a> {
     /// For [`Planned::failure`].
     failure: Option<::expr::ExprError>,
     /// The CTEs met so far that run before the body, for `Plan::WithWrites`.
-    pub(crate) writes: Vec<(crate::plan::CteId, crate::plan::WithPart)>,
+    pub(crate) writes: Vec<(plan::CteId, plan::WithPart)>,
     /// Subqueries that run first, for `Plan::WithValues`, and the number of the next one's value; `None`: none may.
     values: Vec<Plan>,
     free_param: Option<usize>,
     /// Of the operands that are bound so far of the current expression.
-    collation: crate::plan::Collation,
+    collation: plan::Collation,
     witnesses: Witnesses,
     scanned_system_columns: Mentioned,
     /// If there are any, the statement must be bound again.
@@ -318,7 +312,7 @@ pub(crate) struct Binder<'a> {
     /// For `Planned::ignored`.
     ignored: Vec<String>,
     /// While text is bound that is to be printed.
-    notes: RefCell<Option<deparse::Notes>>,
+    notes: RefCell<Option<Notes>>,
     policies: policy::PolicyState,
     /// The routines that the text names.
     pub(crate) routines: BTreeSet<Oid>,
@@ -330,7 +324,7 @@ pub(crate) struct Binder<'a> {
     calls_routines: bool,
     /// The functions whose bodies are being bound, outermost first.
     inlined: Vec<Oid>,
-    variables: Option<Arc<crate::Variables>>,
+    variables: Option<Arc<syntax::Variables>>,
     variables_read: BTreeSet<usize>,
 }
 
@@ -404,7 +398,7 @@ impl<'a> Binder<'a> {
 
     /// Has the client warned that a part of the statement has no effect.
     pub(crate) fn ignore(&mut self, what: impl std::fmt::Display, why: &str) {
-        self.ignored.push(crate::ignored_text(what, why));
+        self.ignored.push(syntax::ignored_text(what, why));
     }
 
     /// For [`Planned::is_late`].
@@ -412,15 +406,15 @@ impl<'a> Binder<'a> {
         self.is_late.set(self.is_late.get() || since.0 > core_domain::version::PREVIOUS);
     }
 
-    pub(crate) fn fresh_cte(&mut self) -> crate::plan::CteId {
+    pub(crate) fn fresh_cte(&mut self) -> plan::CteId {
         self.next_cte += 1;
-        crate::plan::CteId(self.next_cte)
+        plan::CteId(self.next_cte)
     }
 
     /// Runs `inner` on a stack that suffices for the deepest text the parser lets through.
     pub(crate) fn deeper<T>(&mut self, inner: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         self.resolver.ctx.charge(STEP_UNITS)?;
-        crate::stack::with_stack(|| inner(self))
+        plan::stack::with_stack(|| inner(self))
     }
 
     // ---- names ----
@@ -558,7 +552,7 @@ impl<'a> Binder<'a> {
     /// A bound query as a plan: by key where one table and its keys suffice, else relational.
     pub(crate) fn plan_query(&mut self, rel: Rel) -> Result<Planned> {
         let columns = out_columns(&rel);
-        let plan = query_plan(rel, self.resolver.ctx)?;
+        let plan = query_plan(rel, self.context, self.resolver.ctx)?;
         Ok(self.select_planned(columns, plan))
     }
 
@@ -642,15 +636,15 @@ impl<'a> Binder<'a> {
 }
 
 /// By key where one table and its keys suffice, else relational.
-fn query_plan(rel: Rel, eval: &EvalContext<'_>) -> Result<Plan> {
-    match crate::access::oltp_plan(&rel) {
+fn query_plan(rel: Rel, context: &BindContext<'_>, eval: &EvalContext<'_>) -> Result<Plan> {
+    match crate::oltp::oltp_plan(&rel, context) {
         Some(oltp) => Ok(Plan::Oltp(Box::new(oltp))),
         None => relational_plan(rel, eval),
     }
 }
 
 fn relational_plan(rel: Rel, eval: &EvalContext<'_>) -> Result<Plan> {
-    let rel = crate::access::simplify(rel, eval)?;
+    let rel = crate::simplify::simplify(rel, eval)?;
     let locks_rows = rel.locks_rows();
     Ok(Plan::Query(Box::new(QueryPlan { rel, plans: Plans::default(), locks_rows })))
 }
@@ -688,7 +682,7 @@ pub(crate) fn out_columns(rel: &Rel) -> Vec<OutColumn> {
     rel.fields.iter().map(out_column).collect()
 }
 
-pub(crate) fn out_column(field: &crate::plan::Field) -> OutColumn {
+pub(crate) fn out_column(field: &plan::Field) -> OutColumn {
     let (table_oid, attnum) = field.origin.unwrap_or((0, 0));
     OutColumn {
         name: field.name.clone(),
@@ -697,23 +691,9 @@ pub(crate) fn out_column(field: &crate::plan::Field) -> OutColumn {
         attnum,
         collation: field.collation.oid(),
         field_collations: match &field.collation {
-            crate::plan::Collation::Record(fields) => {
-                fields.iter().map(crate::plan::Collation::oid).collect()
-            }
+            plan::Collation::Record(fields) => fields.iter().map(plan::Collation::oid).collect(),
             _ => Vec::new(),
         },
-    }
-}
-
-impl From<::expr::ExprError> for PlanError {
-    fn from(e: ::expr::ExprError) -> Self {
-        PlanError {
-            sqlstate: crate::error::interned(&e.sqlstate),
-            message: e.message.clone(),
-            detail: e.detail.clone(),
-            hint: e.hint.clone(),
-            position: e.position,
-        }
     }
 }
 

@@ -9,19 +9,21 @@
 //! ```
 
 use super::Binder;
-use super::from::{filter, join, lateral_apply, one_row};
+use super::from::{filter, join, lateral_apply};
 use super::scope::{Placeholder, placeholders};
 use super::subquery::{PendingSubquery, RIGHT_BASE};
-use crate::access::{key_column, literal};
-use crate::ast::JoinType;
-use crate::error::Result;
-use crate::plan::{
-    ApplyKind, Cte, Field, Frame, FrameBound, FrameExclude, FrameMode, JoinKind, Rel, RelNode,
-    WindowCall, WindowFunction,
-};
+use crate::simplify::literal;
 use datum::SqlType;
 use expr::{CallOptions, Expr, ResolvedCall};
+use plan::keys::key_column;
+use plan::{
+    ApplyKind, Cte, Field, Frame, FrameBound, JoinKind, Rel, RelNode, WindowCall, WindowFunction,
+    one_row,
+};
 use std::ops::Range;
+use syntax::Result;
+use syntax::ast::JoinType;
+use syntax::options::{FrameExclude, FrameMode};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Side {

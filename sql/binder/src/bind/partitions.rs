@@ -4,16 +4,16 @@ use super::Binder;
 use super::from::Source;
 use super::scope::Clause;
 use super::variables::standalone;
-use crate::BindContext;
-use crate::ast::{ObjectName, TableAlias};
-use crate::error::Result;
-use crate::plan::{Field, PartitionConstraint, PartitionTree, RelNode};
+use crate::context::BindContext;
 use catalog::TableDescriptor;
 use catalog::partition::KeySource;
 use datum::SqlType;
 use expr::Expr;
+use plan::{Field, PartitionConstraint, PartitionTree, RelNode};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use syntax::Result;
+use syntax::ast::{ObjectName, TableAlias};
 
 /// # Errors
 /// XX001 if a bound is damaged.

@@ -15,13 +15,13 @@
 use super::Binder;
 use super::condition::Condition;
 use super::scope::Clause;
-use crate::error::{PlanError, Result};
-use crate::plan::{PolicyChecks, RowCheck};
 use catalog::policy::{PolicyCommand, PolicyDescriptor, PolicyExpression};
 use catalog::privileges::PUBLIC;
 use catalog::{Oid, Rights, TableDescriptor, ViewDescriptor};
 use expr::Expr;
+use plan::{PolicyChecks, RowCheck};
 use std::sync::Arc;
+use syntax::{PlanError, Result};
 
 #[derive(Default)]
 pub(crate) struct PolicyState {
@@ -225,7 +225,7 @@ impl Binder<'_> {
         let mut branches = Vec::with_capacity(group.len());
         for expression in group {
             self.resolver.grow(expression.sql.len() / 4)?;
-            let ast = crate::parse::parse_expr(&expression.sql)?;
+            let ast = syntax::parse_expr(&expression.sql)?;
             branches.push(self.collated(|b| b.condition(&ast, "argument of POLICY"))?.0);
         }
         Ok(match branches.len() {

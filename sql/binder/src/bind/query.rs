@@ -2,15 +2,16 @@
 
 use super::Binder;
 use super::call::column_name;
-use super::from::{lateral_apply, one_row};
+use super::from::lateral_apply;
 use super::locking::{not_allowed, words};
 use super::outer_join::picked;
 use super::scope::{Clause, Scope, ScopeColumn};
-use crate::ast::{Expr as Ast, ExprKind, OrderItem, Query, SelectItem, SetExpr};
-use crate::error::{PlanError, Result};
-use crate::plan::{ApplyKind, Collation, Field, Rel, RelNode, SetOperator, SortKey};
 use datum::{ColumnType, SqlType};
 use expr::Expr;
+use plan::{ApplyKind, Collation, Field, Rel, RelNode, SortKey, one_row};
+use syntax::ast::{Expr as Ast, ExprKind, OrderItem, Query, SelectItem, SetExpr};
+use syntax::options::SetOperator;
+use syntax::{PlanError, Result};
 
 impl Binder<'_> {
     /// The query of a statement.
@@ -32,7 +33,7 @@ impl Binder<'_> {
             Some(open) => self.close_with(open, rel)?,
             None => rel,
         };
-        crate::limits::check_plan_depth(rel.depth())?;
+        syntax::limits::check_plan_depth(rel.depth())?;
         Ok(rel)
     }
 

@@ -6,11 +6,11 @@
 use super::Binder;
 use super::from::Source;
 use super::scope::Placeholder;
-use crate::error::Result;
-use crate::plan::{Rel, RelNode};
 use datum::SqlType;
 use expr::{Expr, RecordShape};
+use plan::{Rel, RelNode};
 use std::sync::Arc;
+use syntax::Result;
 
 impl Binder<'_> {
     /// Names the fields of `call`, if it stands for a set-returning function with several columns.

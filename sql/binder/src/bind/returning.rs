@@ -9,12 +9,12 @@ use super::Binder;
 use super::from::table_fields;
 use super::scope::{Clause, Presence, Scope, ScopeColumn, ScopeTable};
 use super::select::project;
-use crate::ast::{Call, Ident, Pos, ReturningClause};
-use crate::error::Result;
-use crate::plan::{Collation, Field, Rel, RelNode, Returning};
 use catalog::TableDescriptor;
 use datum::SqlType;
 use expr::Expr;
+use plan::{Collation, Field, Rel, RelNode, Returning};
+use syntax::Result;
+use syntax::ast::{Call, Ident, Pos, ReturningClause};
 
 /// The column of a MERGE's scope that the function of this name reads.
 const MERGE_ACTION: &str = "merge_action";

@@ -2,12 +2,12 @@
 
 use super::Binder;
 use super::alter::ddl;
-use crate::ast::{Pos, RoleSpec, Stmt};
-use crate::error::{PlanError, Result};
-use crate::plan::{DdlPlan, Planned};
 use catalog::Oid;
 use catalog::privileges::predefined::is_predefined;
 use expr::Expr;
+use plan::{DdlPlan, Planned};
+use syntax::ast::{Pos, RoleSpec, Stmt};
+use syntax::{PlanError, Result};
 
 impl Binder<'_> {
     pub(crate) fn role(&self, role: &RoleSpec) -> Result<Oid> {

@@ -4,9 +4,6 @@ use super::built_in_names::{StoredName, WrittenName};
 use super::call::Bound;
 use super::scope::{Clause, Scope};
 use super::{Binder, planned};
-use crate::ast::{Arg, Call, Expr as Ast, ExprKind, Ident, ObjectName, Pos};
-use crate::error::{PlanError, Result};
-use crate::plan::{CallPlan, OutColumn, Plan, Planned, Tag};
 use catalog::definitions::BUILT_IN_MARK;
 use catalog::deparse::Names;
 use catalog::routine::{
@@ -20,7 +17,10 @@ use expr::{
     AggregateSteps, ArgPattern, BoundRoutine, CallOptions, CoercionContext, Expr, Position,
     ResolvedCall, Resolver, RoutineForm, Volatility,
 };
+use plan::{CallPlan, OutColumn, Plan, Planned, Tag};
 use std::sync::Arc;
+use syntax::ast::{Arg, Call, Expr as Ast, ExprKind, Ident, ObjectName, Pos};
+use syntax::{PlanError, Result};
 
 /// A routine with one argument for each parameter that a call passes.
 struct Filled {

@@ -6,17 +6,16 @@
 //! depth `n - 1`, since exactly one Apply lies between two levels.
 
 use super::Binder;
-
 use super::locking::Part;
 use super::subquery::PendingSubquery;
-use crate::ast::{Ident, Pos, WindowSpec};
-use crate::error::Result;
-use crate::plan::{AggregateCall, Collation, SetCall, WindowCall};
 use catalog::{Oid, TableDescriptor};
 use datum::ColumnType;
 use expr::Expr;
+use plan::{AggregateCall, Collation, SetCall, WindowCall};
 use std::collections::HashMap;
 use std::sync::Arc;
+use syntax::Result;
+use syntax::ast::{Ident, Pos, WindowSpec};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Scope {
@@ -452,7 +451,7 @@ impl Binder<'_> {
     }
 
     /// 42P01 for a qualifier that names no table of the query.
-    pub(crate) fn no_table(&self, qualifier: &[Ident]) -> crate::PlanError {
+    pub(crate) fn no_table(&self, qualifier: &[Ident]) -> syntax::PlanError {
         let name = qualifier.last().map_or("", |p| p.name.as_str());
         let pos = qualifier.first().map_or(0, |p| p.pos);
         let mut tables = self.levels.iter().rev().flat_map(|level| &level.scope.tables);
@@ -468,7 +467,7 @@ impl Binder<'_> {
         self.error("42P01", format!("missing FROM-clause entry for table \"{name}\""), pos)
     }
 
-    fn blocked(&self, qualifier: &[Ident]) -> crate::PlanError {
+    fn blocked(&self, qualifier: &[Ident]) -> syntax::PlanError {
         let name = qualifier.last().map_or("", |p| p.name.as_str());
         let message = format!("invalid reference to FROM-clause entry for table \"{name}\"");
         self.error("42P10", message, qualifier[0].pos)

@@ -25,15 +25,15 @@ use super::locking::{Handed, locked, not_allowed};
 use super::query::sorted;
 use super::scope::{Clause, Placeholder, placeholders};
 use super::set_calls::{SetCalls, project_sets};
-use crate::access::nearest::as_distance;
-use crate::ast::{
-    Distinct, Expr as Ast, ExprKind, Ident, Locking, OrderItem, Pos, Query, Select, SelectItem,
-};
-use crate::error::{PlanError, Result};
-use crate::plan::{Collation, Field, FrameBound, Rel, RelNode, RowSource, SortKey, WindowFunction};
 use datum::ColumnType;
 use expr::Expr;
+use plan::access::nearest::as_distance;
+use plan::{Collation, Field, FrameBound, Rel, RelNode, RowSource, SortKey, WindowFunction};
 use std::ops::Range;
+use syntax::ast::{
+    Distinct, Expr as Ast, ExprKind, Ident, Locking, OrderItem, Pos, Query, Select, SelectItem,
+};
+use syntax::{PlanError, Result};
 
 /// One item of the select list, stars expanded.
 #[derive(Clone, Debug)]
@@ -242,7 +242,7 @@ impl Binder<'_> {
     pub(crate) fn select_list(&mut self, items: &[SelectItem]) -> Result<Vec<Output>> {
         let mut outputs = Vec::with_capacity(items.len());
         for item in items {
-            crate::limits::check_columns("target lists", outputs.len())?;
+            syntax::limits::check_columns("target lists", outputs.len())?;
             match item {
                 SelectItem::Star { qualifier, pos } => self.star(qualifier, *pos, &mut outputs)?,
                 SelectItem::Expr { expr: ast, alias } => {
@@ -259,7 +259,7 @@ impl Binder<'_> {
                 }
             }
         }
-        crate::limits::check_columns("target lists", outputs.len())?;
+        syntax::limits::check_columns("target lists", outputs.len())?;
         Ok(outputs)
     }
 
@@ -303,7 +303,7 @@ impl Binder<'_> {
         let (record, of_record) = self.collated(|b| b.expr(inner))?;
         let collation = |at| self.field_collation(&of_record, at);
         if record.sql_type().composite().is_none() {
-            self.note(super::deparse::Notes::add_open_star);
+            self.note(super::deparse::notes::Notes::add_open_star);
         }
         if let Expr::Row { fields, shape } = record {
             let output = |(index, expr)| Output {
@@ -590,7 +590,7 @@ fn replace(expr: &mut Expr, place: impl Fn(Placeholder) -> Option<usize>) {
     });
 }
 
-fn window_exprs(window: &mut crate::plan::WindowCall) -> Vec<&mut Expr> {
+fn window_exprs(window: &mut plan::WindowCall) -> Vec<&mut Expr> {
     let mut all: Vec<&mut Expr> = match &mut window.function {
         WindowFunction::Window { args, .. } => args.iter_mut().collect(),
         WindowFunction::Aggregate(call) => call.args.iter_mut().chain(&mut call.filter).collect(),

@@ -4,16 +4,15 @@ use super::cte::is_volatile;
 use super::locking::words;
 use super::scope::{Clause, Scope};
 use super::{Binder, planned};
-use crate::ast::{ExplainWords, Expr as Ast, Ident, ObjectName, OptionValue, Query, Stmt};
-use crate::error::{PlanError, Result};
-use crate::parse::option_is_on;
-use crate::plan::{
-    CursorPlan, DiscardTarget, ExecutePlan, ExplainFormat, ExplainOptions, ExplainPlan, FetchPlan,
-    MaintainedTable, ObjectKind, OutColumn, Plan, Planned, PreparePlan, SessionPlan, Tag, TxnPlan,
-    UtilityPlan,
-};
 use catalog::{Oid, Relation, Securable};
 use datum::{ColumnType, SqlType};
+use plan::{
+    CursorPlan, ExecutePlan, ExplainOptions, ExplainPlan, FetchPlan, MaintainedTable, OutColumn,
+    Plan, Planned, PreparePlan, SessionPlan, Tag, UtilityPlan,
+};
+use syntax::ast::{ExplainWords, Expr as Ast, Ident, ObjectName, OptionValue, Query, Stmt};
+use syntax::options::{DiscardTarget, ExplainFormat, ObjectKind, TxnPlan};
+use syntax::{PlanError, Result, option_is_on};
 
 impl Binder<'_> {
     /// `None` for statements of other kinds.
@@ -100,10 +99,10 @@ impl Binder<'_> {
                 self.split(*kind, name, *if_exists, points)?
             }
             Stmt::TransferLeader { range, node } => self.transfer_leader(*range, *node)?,
-            Stmt::Job(plan) => super::jobs::job(plan.clone()),
-            Stmt::SubscriptionOwner(name, role) => super::jobs::job(crate::JobPlan::Subscription {
+            Stmt::Job(stmt) => super::jobs::job_statement(stmt),
+            Stmt::SubscriptionOwner(name, role) => super::jobs::job(plan::JobPlan::Subscription {
                 name: name.clone(),
-                action: crate::SubscriptionAction::Owner(self.role(role)?),
+                action: syntax::options::SubscriptionAction::Owner(self.role(role)?),
                 options: Vec::new(),
             }),
             Stmt::Restore(statement) => self.restore(statement)?,
@@ -143,7 +142,7 @@ impl Binder<'_> {
     }
 
     /// Each table, followed by its partitions or descendants unless it has ONLY. A view is followed by all that it reads.
-    fn locked_tables(&mut self, named: &[crate::ast::TableRef]) -> Result<Vec<Oid>> {
+    fn locked_tables(&mut self, named: &[syntax::ast::TableRef]) -> Result<Vec<Oid>> {
         let mut tables = Vec::new();
         for table in named {
             if let Relation::View(view) = self.relation(&table.name)? {

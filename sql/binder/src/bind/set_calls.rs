@@ -12,8 +12,8 @@
 //! ```
 
 use super::scope::{Level, Placeholder, placeholders};
-use crate::plan::{Field, ProjectItem, Rel, RelNode, SetCall};
 use expr::Expr;
+use plan::{Field, ProjectItem, Rel, RelNode, SetCall};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// By the numbers of their placeholders. A call has a higher number than those in its arguments.

@@ -1,7 +1,7 @@
 //! The hint for a column name that does not exist: the one or two columns whose names are closest.
 
 use super::Binder;
-use crate::error::PlanError;
+use syntax::PlanError;
 
 /// Edits to the column's name and to its qualifier together.
 const DISTANCE_MAX: usize = 3;

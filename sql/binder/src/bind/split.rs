@@ -11,14 +11,15 @@
 use super::alter::skip;
 use super::scope::{Clause, Scope};
 use super::{Binder, planned};
-use crate::ast::{Expr as Ast, ObjectName, SplitPoints};
-use crate::error::{PlanError, Result};
-use crate::plan::{ObjectKind, Plan, Planned, RangesPlan, Tag};
 use catalog::keys::IndexKeys;
 use catalog::table::ROWS_INDEX;
 use catalog::{IndexDescriptor, Relation, TableDescriptor};
 use core_domain::{Key, NodeId, RangeId, Span};
 use datum::Datum;
+use plan::{Plan, Planned, RangesPlan, Tag};
+use syntax::ast::{Expr as Ast, ObjectName, SplitPoints};
+use syntax::options::ObjectKind;
+use syntax::{PlanError, Result};
 
 impl Binder<'_> {
     pub(crate) fn split(

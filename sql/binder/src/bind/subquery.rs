@@ -1,15 +1,14 @@
 //! Subqueries in expressions: bound now, placed as Applies when their level's tree is assembled.
 
 use super::Binder;
-
 use super::scope::{Placeholder, placeholders};
-use crate::ast::{Expr as Ast, ExprKind, Pos, Query};
-use crate::error::{PlanError, Result};
-use crate::plan::{ApplyKind, Collation, Field, Rel, RelNode};
 use catalog::IndexState;
 use datum::{ColumnType, SqlType};
 use expr::{BoolTest, Comparison, Expr, Position, Resolver};
+use plan::{ApplyKind, Collation, Field, Rel, RelNode};
 use std::collections::HashMap;
+use syntax::ast::{Expr as Ast, ExprKind, Pos, Query};
+use syntax::{PlanError, Result};
 
 /// A subquery whose Apply is still to be placed.
 #[derive(Clone, Debug)]
@@ -265,7 +264,7 @@ impl Binder<'_> {
         }
         let (mut right, ty) = (pending.right.clone(), pending.fields[0].ty.clone());
         if matches!(pending.kind, ApplyKind::Array) {
-            let (left, fields) = (Box::new(super::one_row()), pending.fields.clone());
+            let (left, fields) = (Box::new(plan::one_row()), pending.fields.clone());
             let array = RelNode::Apply {
                 kind: ApplyKind::Array,
                 left,
@@ -275,7 +274,7 @@ impl Binder<'_> {
             right = Rel::new(array, fields);
         }
         // Only a cancellation fails here, and the statement meets that again.
-        self.values.push(super::query_plan(right, self.resolver.ctx).ok()?);
+        self.values.push(super::query_plan(right, self.context, self.resolver.ctx).ok()?);
         self.level().subqueries[number].placed = true;
         self.free_param = Some(free + 1);
         Some(Expr::Param { index: free, ty, position: Position(None) })
@@ -310,7 +309,7 @@ impl Binder<'_> {
                     && !wanted.contains(&number)
                 {
                     wanted.push(number);
-                    crate::limits::check_subqueries(wanted.len())?;
+                    syntax::limits::check_subqueries(wanted.len())?;
                 }
             }
         }

@@ -6,15 +6,15 @@
 use super::Binder;
 use super::from::Source;
 use super::scope::{Scope, ScopeColumn, ScopeTable};
-use crate::ast::{Ident, ObjectName, TableAlias};
-use crate::error::{PlanError, Result};
-use crate::plan::{Collation, Field, Rel, RelNode};
 use catalog::{Oid, Privileges, RowKey, TableDescriptor};
 use core_domain::TxnId;
 use datum::{Datum, SqlType};
 use expr::Expr;
+use plan::{Collation, Field, Rel, RelNode};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use syntax::ast::{Ident, ObjectName, TableAlias};
+use syntax::{PlanError, Result};
 
 /// The columns that scans are to give, each with its table.
 pub(super) type Mentioned = BTreeSet<(Oid, &'static str)>;

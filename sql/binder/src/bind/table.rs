@@ -1,24 +1,24 @@
 //! CREATE TABLE, CREATE TABLE AS, and the columns and constraints that ALTER TABLE adds.
 
 use super::ddl::partition::no_inherit_on_partitioned;
-use super::deparse::{Notes, Tree};
+use super::deparse::Tree;
+use super::deparse::notes::Notes;
 use super::scope::{Clause, Scope, ScopeColumn, ScopeTable};
 use super::{Binder, planned};
-use crate::ast::{
+use catalog::change::{AutoIncrement, SequenceOptions};
+use catalog::{
+    BoundSql, Materialized, NewCheck, NewColumn, NewForeignKey, NewKeyConstraint, NewTable, Oid,
+    Relation, TableDescriptor,
+};
+use datum::{ColumnType, SqlType};
+use expr::Expr;
+use plan::{Collation, DdlPlan, NewConstraint, Plan, Planned, Tag};
+use syntax::ast::{
     ColumnClause, ColumnConstraint, ConstraintClause, ConstraintClauseKind, CreateAsSource,
     CreateTableAsStmt, CreateTableStmt, Ident, ObjectName, SequenceOption, StoredText,
     TableElement, TypeName,
 };
-use crate::error::{PlanError, Result};
-use crate::plan::{Collation, DdlPlan, NewConstraint, Plan, Planned, Tag};
-use catalog::BoundSql;
-use catalog::change::{AutoIncrement, SequenceOptions};
-use catalog::{
-    Materialized, NewCheck, NewColumn, NewForeignKey, NewKeyConstraint, NewTable, Oid, Relation,
-    TableDescriptor,
-};
-use datum::{ColumnType, SqlType};
-use expr::Expr;
+use syntax::{PlanError, Result};
 
 /// A column of a table that is being made, as its expressions see it.
 #[derive(Clone, Debug)]
@@ -322,7 +322,7 @@ impl Binder<'_> {
         column: &str,
         ty: &ColumnType,
     ) -> Result<Option<BoundSql>> {
-        let is_nothing = matches!(text.expr.kind, crate::ast::ExprKind::Null)
+        let is_nothing = matches!(text.expr.kind, syntax::ast::ExprKind::Null)
             && ty.typmod < 0
             && ty.domain.is_none();
         (!is_nothing).then(|| self.default(text, column, ty)).transpose()
@@ -337,7 +337,7 @@ impl Binder<'_> {
     ) -> Result<BoundSql> {
         self.push_level(Scope::default(), Clause::Default);
         let bound = match &text.expr.kind {
-            crate::ast::ExprKind::Column(_) => {
+            syntax::ast::ExprKind::Column(_) => {
                 let message = "cannot use column reference in DEFAULT expression";
                 Err(self.error("0A000", message, text.expr.pos))
             }
@@ -373,7 +373,7 @@ impl Binder<'_> {
     ) -> Result<BoundSql> {
         let sql = self.stored_form(tree, notes)?;
         // With all its parentheses it may be nested too deeply to be read back.
-        if crate::parse::parse_expr(&sql).is_ok() {
+        if syntax::parse_expr(&sql).is_ok() {
             Ok(sql)
         } else {
             self.qualified_text(&typed.sql, typed.pos, notes)
@@ -420,7 +420,7 @@ impl Binder<'_> {
 
     pub(crate) fn row_expr(
         &mut self,
-        ast: &crate::ast::Expr,
+        ast: &syntax::ast::Expr,
         table: &str,
         row: &[NamedType],
         clause: Clause,
@@ -430,7 +430,7 @@ impl Binder<'_> {
 
     pub(super) fn expr_without_subquery(
         &mut self,
-        ast: &crate::ast::Expr,
+        ast: &syntax::ast::Expr,
         scope: Scope,
         clause: Clause,
     ) -> Result<Expr> {

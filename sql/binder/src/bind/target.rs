@@ -3,12 +3,12 @@
 use super::Binder;
 use super::indirection::Part;
 use super::scope::{Clause, Scope, ScopeColumn, ScopeTable};
-use crate::ast::{Expr as Ast, ExprKind, Ident, Indirection, ObjectName, Pos};
-use crate::error::{PlanError, Result};
-use crate::plan::{Check, OutColumn, Returning};
 use catalog::{ColumnDescriptor, Relation, TableDescriptor};
 use expr::{CoercionContext, Expr};
+use plan::{Check, OutColumn, Returning};
 use std::sync::Arc;
+use syntax::ast::{Expr as Ast, ExprKind, Ident, Indirection, ObjectName, Pos};
+use syntax::{PlanError, Result};
 
 /// What is assigned to a column.
 pub(super) enum Given<'s> {
@@ -115,7 +115,7 @@ impl Binder<'_> {
                 expr: Expr::column(start + i, c.ty.clone()),
                 bare: true,
                 origin: Some((table.oid, i)),
-                collation: crate::plan::Collation::of_column(&c.ty, c.collation),
+                collation: plan::Collation::of_column(&c.ty, c.collation),
             })
             .collect();
         let all: Vec<usize> = (0..columns.len()).collect();
@@ -155,7 +155,7 @@ impl Binder<'_> {
 
     /// An expression kept as text, over a row.
     pub(crate) fn stored_expr(&mut self, sql: &str, scope: Scope, clause: Clause) -> Result<Expr> {
-        let ast = crate::parse::parse_expr(sql)?;
+        let ast = syntax::parse_expr(sql)?;
         self.apart(None, |b| {
             b.push_level(scope, clause);
             let around = std::mem::replace(&mut b.in_stored_expr, true);

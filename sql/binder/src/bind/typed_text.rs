@@ -1,13 +1,12 @@
 //! Definitions whose printed form would be nested too deeply to be read back. They are stored as typed, with a few additions.
 
 use super::Binder;
-use super::deparse::Notes;
-use crate::ast::Pos;
-use crate::error::Result;
-use crate::parse::lexer::{Tok, tokenize};
+use super::deparse::notes::Notes;
 use catalog::BoundSql;
 use datum::ColumnType;
 use datum::keywords::quote_identifier;
+use syntax::ast::Pos;
+use syntax::{Result, Tok, tokenize};
 
 impl Binder<'_> {
     /// `typed`, which begins at `pos` and was bound, with the schemas of its names, and with dates and times that all sessions read alike.

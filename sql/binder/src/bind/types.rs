@@ -1,12 +1,12 @@
 //! Type names to types, with their modifiers checked.
 
 use super::Binder;
-use crate::ast::{Expr as Ast, ObjectName, TypeName};
-use crate::error::{PlanError, Result};
 use catalog::Relation;
 use datum::{BitString, ColumnType, SqlType};
 use expr::Expr;
 use std::sync::atomic::Ordering;
+use syntax::ast::{Expr as Ast, ObjectName, TypeName};
+use syntax::{PlanError, Result};
 
 /// `INTERVAL_FULL_RANGE` and `INTERVAL_FULL_PRECISION` of the typmod of interval.
 const INTERVAL_FULL_RANGE: i32 = 0x7fff;

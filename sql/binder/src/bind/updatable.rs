@@ -18,14 +18,14 @@ use super::instead::{has_instead_trigger, view_as_table};
 use super::policy::Policies;
 use super::scope::{Clause, Level, Scope, placeholders};
 use super::select::Output;
-use crate::ast::{FromItem, Ident, ObjectName, Query, Select, SetExpr, Stmt, TableAlias};
 use crate::authorize::Requirement;
-use crate::error::{PlanError, Result};
-use crate::plan::{Field, Rel, RelNode, RowCheck};
 use catalog::{ColumnId, Oid, Privileges, Relation, TableDescriptor, ViewDescriptor};
 use expr::Expr;
+use plan::{Field, Rel, RelNode, RowCheck};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use syntax::ast::{FromItem, Ident, ObjectName, Query, Select, SetExpr, Stmt, TableAlias};
+use syntax::{PlanError, Result};
 
 const NO_COLUMNS: &str = "Views that have no updatable columns are not automatically updatable.";
 const NOT_ONE_RELATION: &str =
@@ -159,7 +159,7 @@ impl Binder<'_> {
                 ..Target::of_table(Arc::new(view_as_table(view)), command)
             });
         }
-        let statement = crate::parse_one(&view.definition)?;
+        let statement = syntax::parse_one(&view.definition, catalog::TABLE_OPTIONS)?;
         let Stmt::Query(query) = &*statement.ast else {
             return Err(PlanError::new("XX000", format!("view \"{}\" is not a query", view.name)));
         };

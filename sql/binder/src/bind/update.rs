@@ -3,25 +3,26 @@
 use super::Binder;
 use super::condition::{Condition, all_of};
 use super::cte::is_volatile;
-use super::from::{Source, filter, one_row};
+use super::from::{Source, filter};
 use super::policy::Action;
 use super::scope::{Clause, Presence, Scope};
 use super::system_columns::ScanUse;
 use super::target::Given;
 use super::updatable::{Command, Target};
-use crate::ast::{
-    Assignment, Delete, Expr as Ast, ExprKind, FromItem, Ident, ObjectName, ReturningClause,
-    TableAlias, Update,
-};
-use crate::error::{PlanError, Result};
-use crate::optimize::{Choice, Plans, access_without_statistics};
-use crate::plan::{
-    DeleteOp, Planned, PolicyChecks, Rel, RelNode, Returning, SourceId, Tag, TargetSource,
-    UpdateOp, WriteOp, WritePlan,
-};
+use crate::oltp::access_without_statistics;
 use catalog::policy::PolicyCommand;
 use catalog::{ColumnDescriptor, Privileges, RowKey, TableDescriptor};
 use expr::Expr;
+use plan::optimize::{Choice, Plans};
+use plan::{
+    DeleteOp, Planned, PolicyChecks, Rel, RelNode, Returning, SourceId, Tag, TargetSource,
+    UpdateOp, WriteOp, WritePlan, one_row,
+};
+use syntax::ast::{
+    Assignment, Delete, Expr as Ast, ExprKind, FromItem, Ident, ObjectName, ReturningClause,
+    TableAlias, Update,
+};
+use syntax::{PlanError, Result};
 
 /// The rows to change, found and with what the other clauses need.
 struct Found {
@@ -182,7 +183,7 @@ impl Binder<'_> {
                 let recheck = all_of(&conditions, predicate);
                 let conjuncts = recheck.clone().map(Expr::into_conjuncts).unwrap_or_default();
                 let Choice { access, filter, is_contested, .. } =
-                    access_without_statistics(table, conjuncts, &[]);
+                    access_without_statistics(table, conjuncts, &[], self.context);
                 TargetSource::Keys { access, filter, recheck, is_contested }
             }
             None => {
@@ -195,7 +196,7 @@ impl Binder<'_> {
                 }
                 let (rel, key_width) = self.keyed(rel?, target);
                 let (rel, target) = (
-                    Box::new(crate::access::simplify(rel, self.resolver.ctx)?),
+                    Box::new(crate::simplify::simplify(rel, self.resolver.ctx)?),
                     (joined != id).then_some(id),
                 );
                 let plans = Plans::default();

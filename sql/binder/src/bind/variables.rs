@@ -1,24 +1,26 @@
 //! Names in the statements of a routine that stand for its arguments and variables.
 
+use super::Binder;
 use super::cte::CteBinding;
-use super::{BindFacts, Binder};
-use crate::ast::{Expr as Ast, ExprKind, Ident, Pos, Stmt};
-use crate::error::{PlanError, Result};
-use crate::plan::{Collation, Field};
-use crate::variables::RoutineScope;
-use crate::{BindContext, VariableConflict, VariableName, VariableType, Variables};
+use super::facts::BindFacts;
+use crate::context::BindContext;
 use catalog::routine::RoutineDescriptor;
 use datum::{ColumnType, SqlType};
 use expr::{BoundCast, CoercionContext, EvalContext, Expr, ParamTypes, Position, Resolver};
+use plan::{Collation, Field};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use syntax::ast::{Expr as Ast, ExprKind, Ident, Pos, Stmt};
+use syntax::{
+    PlanError, Result, RoutineScope, VariableConflict, VariableName, VariableType, Variables,
+};
 
 /// The type that `text` names in a cast.
 ///
 /// # Errors
 /// 42601, 42704.
 pub fn column_type(text: &str, context: &BindContext<'_>) -> Result<ColumnType> {
-    let name = crate::parse::parse_type_name(text)
+    let name = syntax::parse_type_name(text)
         .ok_or_else(|| PlanError::syntax(format!("invalid type name \"{text}\"")))?;
     standalone(context, |binder| binder.ty(&name))
 }
@@ -95,7 +97,7 @@ impl Binder<'_> {
             self.ctes.push(CteBinding {
                 unexpanded: 0,
                 name: name.clone(),
-                id: Variables::table_id(position),
+                id: plan::CteId::of_transition_table(position),
                 fields: Some(fields.collect()),
                 references: 0,
                 defined: true,
@@ -111,7 +113,7 @@ impl Binder<'_> {
         bind: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
         let types = routine.parameters.iter().filter_map(|own| own.ty.concrete().cloned());
-        self.with_variables(Variables::of_routine(routine, &Vec::from_iter(types)), bind)
+        self.with_variables(routine_variables(routine, &Vec::from_iter(types)), bind)
     }
 
     /// Binds a body within another statement, whose parameters are not the body's.
@@ -327,4 +329,24 @@ impl Binder<'_> {
 fn not_assigned(record: &Ident) -> PlanError {
     PlanError::new("55000", format!("record \"{}\" is not assigned yet", record.name))
         .detail("The tuple structure of a not-yet-assigned record is indeterminate.")
+}
+
+/// The input parameters of a function in language SQL. `types` has those of all its parameters.
+pub fn routine_variables(routine: &RoutineDescriptor, types: &[ColumnType]) -> Variables {
+    let mut all = Variables { conflict: VariableConflict::UseColumn, ..Variables::default() };
+    all.is_standard_body = routine.standard_body.is_some();
+    let label = Some(Arc::from(routine.name.as_str()));
+    for (parameter, ty) in
+        routine.parameters.iter().zip(types).filter(|(own, _)| own.mode.is_input())
+    {
+        let (label, variable) = (label.clone(), all.numbered);
+        all.names.extend(parameter.name.as_deref().map(|name| VariableName {
+            label,
+            name: name.into(),
+            variable,
+        }));
+        all.types.push(ty.clone().into());
+        all.numbered += 1;
+    }
+    all
 }

@@ -2,13 +2,12 @@
 
 use super::Binder;
 use super::alter::ddl;
-use super::deparse::{Notes, Tree};
-use crate::ast::{Ident, ObjectName, Pos, Query, Stmt};
-use crate::error::{PlanError, Result};
-use crate::parse::lexer::{Tok, tokenize};
-use crate::plan::{DdlPlan, Plan, Planned, Rel};
-use catalog::BoundSql;
-use catalog::{ColumnId, Dependency, NewView, Relation, ViewColumn};
+use super::deparse::Tree;
+use super::deparse::notes::Notes;
+use catalog::{BoundSql, ColumnId, Dependency, NewView, Relation, ViewColumn};
+use plan::{DdlPlan, Plan, Planned, Rel};
+use syntax::ast::{Ident, ObjectName, Pos, Query, Stmt};
+use syntax::{PlanError, Result, Tok, tokenize};
 
 impl Binder<'_> {
     pub(super) fn new_view(
@@ -60,10 +59,11 @@ impl Binder<'_> {
             .ok_or_else(|| PlanError::unsupported("altering a system view"))?;
         let mut options = view.options;
         for (name, value) in changes {
-            crate::parse::set_view_option(&mut options, name, value.as_deref())?;
+            syntax::set_view_option(&mut options, name, value.as_deref())?;
         }
         if options.check_option.is_some()
-            && let Stmt::Query(query) = &*crate::parse_one(&view.definition)?.ast
+            && let Stmt::Query(query) =
+                &*syntax::parse_one(&view.definition, catalog::TABLE_OPTIONS)?.ast
         {
             self.apart(Some(view.search_path.clone()), |b| b.allow_check_option(query))?;
         }
@@ -90,7 +90,7 @@ impl Binder<'_> {
         }
         let sql = self.stored_form(Tree::Query(query, &[]), &notes)?;
         // With all its parentheses it may be nested too deeply to be read back.
-        let sql = if crate::parse_one(&sql).is_ok() {
+        let sql = if syntax::parse_one(&sql, catalog::TABLE_OPTIONS).is_ok() {
             sql
         } else {
             self.qualified_text(typed, *pos, &notes)?
@@ -118,7 +118,7 @@ impl Binder<'_> {
 
     /// The relations and columns that the statement has used so far.
     pub(super) fn dependencies(&self) -> Vec<Dependency> {
-        let dependency = |used: crate::plan::RelationUse| {
+        let dependency = |used: plan::RelationUse| {
             let table = self.context.catalog.table(used.relation);
             let columns = used.columns.iter().filter_map(|o| match table {
                 Some(table) => table.columns.get(*o).map(|c| c.id),
@@ -151,7 +151,7 @@ impl Binder<'_> {
         if concurrently {
             self.ignore("CONCURRENTLY", "readers wait until the refresh has committed");
         }
-        let statement = crate::parse_one(&view.definition)?;
+        let statement = syntax::parse_one(&view.definition, catalog::TABLE_OPTIONS)?;
         let Stmt::Query(query) = &*statement.ast else {
             return Err(PlanError::new("XX000", format!("view \"{}\" is not a query", view.name)));
         };

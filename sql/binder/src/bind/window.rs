@@ -2,13 +2,12 @@
 
 use super::Binder;
 use super::scope::{Clause, Placeholder, placeholders};
-use crate::ast::{Expr as Ast, FrameEdge, FrameSpec, OrderItem, Over, Pos, WindowSpec};
-use crate::error::{PlanError, Result};
-use crate::plan::{
-    AggregateCall, Frame, FrameBound, FrameExclude, FrameMode, SortKey, WindowCall, WindowFunction,
-};
 use datum::{ColumnType, SqlType};
 use expr::{CoercionContext, Expr};
+use plan::{AggregateCall, Frame, FrameBound, SortKey, WindowCall, WindowFunction};
+use syntax::ast::{Expr as Ast, FrameEdge, FrameSpec, OrderItem, Over, Pos, WindowSpec};
+use syntax::options::{FrameExclude, FrameMode};
+use syntax::{PlanError, Result};
 
 /// An OVER clause with everything it inherits.
 struct Resolved {

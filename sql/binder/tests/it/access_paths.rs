@@ -73,8 +73,8 @@ fn keys_may_be_integers_of_another_width() {
     let planned = world
         .plan_with("select * from u where id = $1", &[datum::SqlType::Int4])
         .expect("it binds");
-    let planner::Plan::Oltp(oltp) = planned.plan else { panic!("not by key") };
-    let planner::Access::PkGet { key } = oltp.access else { panic!("not a get") };
+    let plan::Plan::Oltp(oltp) = planned.plan else { panic!("not by key") };
+    let plan::Access::PkGet { key } = oltp.access else { panic!("not a get") };
     assert_eq!(*key[0].sql_type(), datum::SqlType::Int4);
 }
 
@@ -82,7 +82,7 @@ fn keys_may_be_integers_of_another_width() {
 fn a_plan_reads_only_the_columns_it_needs() {
     let world = World::new();
     let planned = world.plan("select s from t where id = 1 and a > 0").expect("it binds");
-    let planner::Plan::Oltp(oltp) = planned.plan else { panic!("not by key") };
+    let plan::Plan::Oltp(oltp) = planned.plan else { panic!("not by key") };
     assert_eq!(oltp.columns, [1, 2]);
     assert_eq!(planned.columns.expect("a query")[0].name, "s");
 }

@@ -2,7 +2,7 @@
 
 use crate::support::{World, describe};
 use datum::SqlType;
-use planner::{ApplyKind, JoinKind, Plan, Rel, RelNode};
+use plan::{ApplyKind, JoinKind, Plan, Rel, RelNode};
 
 fn refusal(world: &World, sql: &str) -> String {
     match world.plan(sql) {
@@ -280,11 +280,11 @@ fn writes_carry_defaults_checks_and_conflicts() {
     let Plan::Write(write) = planned.plan else { panic!("not a write") };
     assert_eq!(write.checks.len(), 1);
     assert_eq!(write.returning.expect("RETURNING").exprs.len(), 2);
-    let planner::WriteOp::Insert(insert) = write.op else { panic!("not an insert") };
-    let planner::InsertSource::Values(rows) = insert.source else { panic!("not values") };
+    let plan::WriteOp::Insert(insert) = write.op else { panic!("not an insert") };
+    let plan::InsertSource::Values(rows) = insert.source else { panic!("not values") };
     assert_eq!(rows[0].len(), 3, "a whole row, defaults included");
     assert_eq!(rows[0][2].as_const().and_then(|d| d.as_str()), Some("x"));
-    let planner::ConflictAction::Update { set, .. } = insert.on_conflict.expect("a clause").action
+    let plan::ConflictAction::Update { set, .. } = insert.on_conflict.expect("a clause").action
     else {
         panic!("not an update")
     };
@@ -412,10 +412,10 @@ fn splits_become_keys() {
     let world = World::new();
     let keys = |sql: &str| match world.plan(sql).unwrap_or_else(|e| panic!("{}", describe(&e))).plan
     {
-        Plan::Ranges(planner::RangesPlan::SplitApart(span)) => {
+        Plan::Ranges(plan::RangesPlan::SplitApart(span)) => {
             [span.start, span.end].map(|key| catalog::keys::readable(&key, &world.catalog)).to_vec()
         }
-        Plan::Ranges(planner::RangesPlan::SplitAt(keys)) => {
+        Plan::Ranges(plan::RangesPlan::SplitAt(keys)) => {
             keys.iter().map(|key| catalog::keys::readable(key, &world.catalog)).collect::<Vec<_>>()
         }
         other => panic!("{other:?}"),

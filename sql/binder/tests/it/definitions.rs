@@ -3,8 +3,7 @@
 use crate::support::World;
 use catalog::BoundSql;
 use catalog::definitions::{Context, Definition};
-use planner::plan::RoutineChange;
-use planner::{DdlPlan, Plan};
+use plan::{DdlPlan, Plan, RoutineChange};
 
 /// Format 7 kept a body as it was typed, so a column that takes a parameter's name would capture it.
 #[test]
@@ -25,7 +24,7 @@ fn a_body_that_was_stored_as_typed_is_printed_anew_when_a_column_would_capture_a
         let mut change = before.change(database, routine.owner, &[]);
         let table = before.resolve(database, &[], Some("public"), "t").unwrap().oid();
         change.rename_column(table, "d", name).unwrap();
-        planner::respell_definition(before, &change.finish().catalog, database, [body; 2])
+        binder::respell_definition(before, &change.finish().catalog, database, [body; 2])
     };
 
     assert_eq!(after_renaming_to("other"), None);
@@ -69,7 +68,7 @@ fn a_dump_spells_out_the_ambiguous_dates_in_an_expiry_expression_of_format_8() {
     ] {
         table.options.expiration = Some(BoundSql::from_binder(typed));
         assert_eq!(
-            table.dumped_expiration(catalog, Some(planner::print_definition)).unwrap(),
+            table.dumped_expiration(catalog, Some(binder::print_definition)).unwrap(),
             dumped
         );
     }

@@ -6,4 +6,3 @@ mod definitions;
 mod missing_features;
 mod semantics;
 mod support;
-mod tokens;

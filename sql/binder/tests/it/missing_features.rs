@@ -35,7 +35,7 @@ fn missing_features_are_named() {
         ("select * from xmltable('/a' passing '<a/>' columns b int)", "XMLTABLE"),
     ] {
         let error = world.plan(sql).err().unwrap_or_else(|| panic!("{sql} was planned"));
-        assert_eq!(error, planner::PlanError::unsupported(feature).at(error.position), "{sql}");
+        assert_eq!(error, syntax::PlanError::unsupported(feature).at(error.position), "{sql}");
     }
 }
 
@@ -48,6 +48,6 @@ fn words_of_missing_features_remain_usable_as_names() {
         "comment on constraint c on domain is ''",
         "select xmlpi, document from x",
     ] {
-        assert_eq!(planner::parse(sql).err(), None, "{sql}");
+        assert_eq!(syntax::parse(sql, catalog::TABLE_OPTIONS).err(), None, "{sql}");
     }
 }

@@ -39,8 +39,8 @@ fn postgresql_s_own_answers_to_binding() {
     assert!(wrong.is_empty(), "{} of {count}:\n{}", wrong.len(), wrong.join("\n"));
 }
 
-fn bind_all(world: &World, sql: &str) -> Result<(), planner::PlanError> {
-    for statement in planner::parse(sql)? {
+fn bind_all(world: &World, sql: &str) -> Result<(), syntax::PlanError> {
+    for statement in syntax::parse(sql, catalog::TABLE_OPTIONS)? {
         world.plan(&statement.text)?;
     }
     Ok(())

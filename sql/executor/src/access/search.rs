@@ -8,7 +8,7 @@ use crate::table_code::TableCode;
 use core_domain::{Key, ReadAt};
 use datum::Datum;
 use expr::EvalContext;
-use planner::access::inverted::{InvertedScan, Postings};
+use plan::access::inverted::{InvertedScan, Postings};
 use sql_base::SqlResult;
 use std::sync::Arc;
 

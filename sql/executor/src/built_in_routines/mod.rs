@@ -15,9 +15,9 @@ use catalog::routine::{
 };
 use datum::{ColumnType, Datum, SqlType};
 use expr::BoundRoutine;
-use planner::Variables;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
+use syntax::Variables;
 
 /// What the session enters a call with, in place of a definition from the catalog.
 pub fn descriptor(bound: &BoundRoutine, database: Oid) -> RoutineDescriptor {

@@ -7,7 +7,7 @@ use super::CopyInState;
 use crate::outcome::Row;
 use copy_format::{CopyOptions, LogVerbosity, OnError, excerpt};
 use datum::Datum;
-use planner::plan::CopyField;
+use plan::CopyField;
 use sql_base::{SqlError, SqlResult};
 
 /// The rows that ON_ERROR has skipped, and the options that concern them.

@@ -30,9 +30,10 @@ use datum::{ColumnType, Datum};
 use expr::Expr;
 use fields::Skipped;
 use futures::FutureExt;
-use planner::{CopyDirection, CopyFrom, CopyPlan, CopyTarget};
+use plan::{CopyDirection, CopyFrom, CopyPlan};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
+use syntax::options::CopyTarget;
 
 /// Bytes of rows that are written with one round of locks.
 const BATCH_BYTES: usize = 16 << 20;
@@ -336,11 +337,11 @@ pub async fn begin_out(plan: &CopyPlan, ctx: &Arc<ExecContext>) -> SqlResult<Out
     })))
 }
 
-fn format_of(format: planner::CopyFormat) -> CopyFormat {
+fn format_of(format: copy_format::CopyFormat) -> CopyFormat {
     match format {
-        planner::CopyFormat::Text => CopyFormat::Text,
-        planner::CopyFormat::Csv => CopyFormat::Csv,
-        planner::CopyFormat::Binary => CopyFormat::Binary,
+        copy_format::CopyFormat::Text => CopyFormat::Text,
+        copy_format::CopyFormat::Csv => CopyFormat::Csv,
+        copy_format::CopyFormat::Binary => CopyFormat::Binary,
     }
 }
 

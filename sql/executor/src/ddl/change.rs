@@ -10,12 +10,13 @@ use catalog::temporary::TEMPORARY_SCHEMA;
 use catalog::virtual_tables::{VirtualTable, constraint_row};
 use catalog::{Catalog, CatalogChange, CommentKey, DropBehavior, PrimaryKeyPlacement, placement};
 use expr::Expr;
-use planner::{
+use plan::{
     AlterDatabase, AlterRelation, AlterSchema, AlterSequence, AlterTable, CommentTarget, DdlPlan,
-    NewConstraint, ObjectKind, SettingValue,
+    NewConstraint,
 };
 use sql_base::{SqlError, SqlResult};
 use std::collections::HashMap;
+use syntax::options::{ObjectKind, SettingValue};
 
 /// What the executor must know besides the catalog's own update.
 #[derive(Default)]
@@ -57,7 +58,7 @@ pub(super) fn apply(
             let oid = match template {
                 Some(template) => {
                     let copy =
-                        change.copy_database(*template, (name, owner), planner::objects_used)?;
+                        change.copy_database(*template, (name, owner), binder::objects_used)?;
                     more.copy.insert(copy).restored.database
                 }
                 None => change.create_database(name, owner)?,

@@ -105,8 +105,7 @@ async fn validate_domain(
     } else {
         ("23502", "null values")
     };
-    let check =
-        check.map(|check| planner::domain_check(&ctx.catalog, domain, check)).transpose()?;
+    let check = check.map(|check| binder::domain_check(&ctx.catalog, domain, check)).transpose()?;
     let mut cursor = Cursor::by_key_prefix(code, &[], ReadAt::Latest)?;
     while let Some(page) = cursor.next(ctx, &[ordinal], usize::MAX).await? {
         ctx.check_cancel()?;

@@ -1,8 +1,9 @@
 //! What a schema change must preserve of the tables whose rows expire.
 
+use binder::check_expiration;
 use catalog::expiry::{EXPRESSION, check_levels};
 use catalog::{Catalog, Oid};
-use planner::{AlterTable, DdlPlan, check_expiration};
+use plan::{AlterTable, DdlPlan};
 use sql_base::{SqlError, SqlResult};
 
 /// Checks the result of the whole statement, which may drop a column and replace the expression together.

@@ -3,9 +3,10 @@
 use catalog::persistence::ObjectKey;
 use catalog::temporary::is_temporary;
 use catalog::{Catalog, CatalogUpdate, ConstraintKind, Relation, TableDescriptor, Validation};
-use planner::{AlterTable, DdlPlan, NewConstraint, Planned, TableLockMode, TriggerChange};
+use plan::{AlterTable, DdlPlan, NewConstraint, Planned, TriggerChange};
 use std::cmp::Reverse;
 use std::collections::HashSet;
+use syntax::locks::TableLockMode;
 
 type TableLock = (u32, TableLockMode);
 

@@ -49,9 +49,10 @@ use catalog::temporary::{TemporaryIds, is_temporary};
 use catalog::{Catalog, CatalogChange, CatalogUpdate, IndexState, TableDescriptor};
 use core_domain::{AuditKind, Feature, Timestamp};
 use expr::Volatility;
-use planner::{DdlPlan, Planned, TableLockMode};
+use plan::{DdlPlan, Planned};
 use sql_base::{Severity, SqlError, SqlResult};
 use std::sync::Arc;
+use syntax::locks::TableLockMode;
 
 /// What remains to be done once the transaction has committed.
 #[derive(Clone, Default)]
@@ -228,7 +229,7 @@ impl SchemaChange {
 fn begin(first_oid: u32, ctx: &ExecContext) -> CatalogChange {
     let (catalog, owner) = (ctx.catalog.numbering_from(first_oid), change::owner_of(ctx));
     let mut change = catalog.change(ctx.database, owner, &ctx.schemas);
-    change.find_calls_with(planner::objects_used);
+    change.find_calls_with(binder::objects_used);
     if !ctx.host.has_feature(Feature::LateSql) {
         change.suit_older_nodes();
     }
@@ -256,8 +257,8 @@ pub fn respell(
     Ok(change.respell_definitions(
         before,
         renames,
-        |definition, after| planner::respell_definition(before, after, database, definition),
-        |definition, after| planner::check_definition(after, database, definition).is_ok(),
+        |definition, after| binder::respell_definition(before, after, database, definition),
+        |definition, after| binder::check_definition(after, database, definition).is_ok(),
     )?)
 }
 

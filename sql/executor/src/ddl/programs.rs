@@ -4,9 +4,10 @@ use super::change::{behavior, stored_value};
 use crate::context::ExecContext;
 use catalog::routine::RoutineDescriptor;
 use catalog::{CatalogChange, Oid};
-use planner::{AlterRoutine, PolicyChange, RoutineChange, RoutineOption, TriggerChange};
+use plan::{AlterRoutine, PolicyChange, RoutineChange, TriggerChange};
 use settings::Settings;
 use sql_base::{SqlError, SqlResult};
+use syntax::options::RoutineOption;
 
 /// Returns the routine that was created or replaced, unless it is an operator or a cast.
 pub(super) fn change_routine(

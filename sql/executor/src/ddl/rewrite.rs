@@ -17,7 +17,7 @@ use catalog::rows::{Lineage, RowView};
 use catalog::{Catalog, Rewrite};
 use datum::Datum;
 use expr::{BoundCast, EvalContext, Expr, Position};
-use planner::Check;
+use plan::Check;
 use sql_base::{SqlError, SqlResult};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;

@@ -9,10 +9,11 @@ use catalog::bootstrap::BOOTSTRAP_ROLE;
 use catalog::{CatalogChange, DropBehavior, MembershipOptions, RoleDescriptor, RoleGrant};
 use datum::{Datum, SqlType};
 use hmac::{Hmac, KeyInit, Mac};
-use planner::{DdlPlan, RoleOptions};
+use plan::DdlPlan;
 use saslprep::{prepared, prepared_formerly};
 use sha2::{Digest, Sha256};
 use sql_base::{SqlError, SqlResult};
+use syntax::options::RoleOptions;
 
 /// PostgreSQL's default number of rounds.
 const SCRAM_ITERATIONS: u32 = 4096;

@@ -3,10 +3,8 @@
 
 use datum::keywords::quote_identifier;
 use expr::print::Printer;
-use planner::{
-    AggregateCall, Frame, FrameBound, FrameExclude, FrameMode, SetCall, SortKey, WindowCall,
-    WindowFunction,
-};
+use plan::{AggregateCall, Frame, FrameBound, SetCall, SortKey, WindowCall, WindowFunction};
+use syntax::options::{FrameExclude, FrameMode};
 
 pub(super) fn sort_keys(keys: &[SortKey], printer: Printer<'_>) -> Vec<String> {
     let text = |key: &SortKey| {

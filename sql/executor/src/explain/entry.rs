@@ -2,7 +2,7 @@
 //! PostgreSQL's, so that tools that read its plans can read ours.
 
 use crate::rows::profile::Actual;
-use planner::physical::Estimate;
+use plan::physical::Estimate;
 use std::sync::Arc;
 
 /// The SQL text of each column of a row.
@@ -168,5 +168,5 @@ pub(super) fn conjunction(terms: &[String]) -> Option<String> {
 
 /// Runs one level of a recursion over a plan, on a new stack segment if this one is nearly full.
 pub(super) fn with_stack<T>(level: impl FnOnce() -> T) -> T {
-    planner::stack::with_stack(level)
+    plan::stack::with_stack(level)
 }

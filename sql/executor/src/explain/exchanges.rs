@@ -6,7 +6,7 @@ use super::statement::Part;
 use crate::context::ExecContext;
 use crate::relational::distributed;
 use crate::rows::QueryContext;
-use planner::physical::{Exchange, Node, Op, Routing};
+use plan::physical::{Exchange, Node, Op, Routing};
 use sql_base::SqlResult;
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -5,8 +5,8 @@ use super::operators::{Described, Describer, reference, shared};
 use super::scans::key_ordinals;
 use catalog::table::ROWS_INDEX;
 use expr::Expr;
-use planner::physical::{Apply, Join, JoinMethod, JoinType, Op, Read};
-use planner::{Access, ApplyKind, KeyPart};
+use plan::physical::{Apply, Join, JoinMethod, JoinType, Op, Read};
+use plan::{Access, ApplyKind, KeyPart};
 use sql_base::SqlResult;
 use std::sync::Arc;
 

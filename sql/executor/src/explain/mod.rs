@@ -33,13 +33,12 @@ use crate::write::provisional::takes_hints;
 use core_domain::{ConsistencyLevel, Guarantee, Key, NodeId, RoundTrips, Span};
 use operators::Describer;
 use output::Report;
-use planner::{
-    DdlPlan, ExplainFormat, ExplainOptions, ExplainPlan, Plan, Planned, RelationUse, Tag,
-};
+use plan::{DdlPlan, ExplainOptions, ExplainPlan, Plan, Planned, RelationUse, Tag};
 use sql_base::SqlResult;
 use statement::Part;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use syntax::options::ExplainFormat;
 
 /// Returns the lines of the TEXT format, or the one document of another format.
 ///

@@ -3,7 +3,7 @@
 use super::entry::{Child, Entry, Run, Value, conjunction, with_stack};
 use crate::rows::profile::Actual;
 use core_domain::Guarantee;
-use planner::ExplainOptions;
+use plan::ExplainOptions;
 use std::time::Duration;
 
 /// Lines are indented no further, or the output would grow with the square of the plan's depth.

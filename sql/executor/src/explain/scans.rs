@@ -9,8 +9,8 @@ use catalog::{IndexId, TableDescriptor};
 use datum::keywords::quote_identifier;
 use expr::Expr;
 use expr::print::Printer;
-use planner::physical::{Node, Read};
-use planner::{
+use plan::physical::{Node, Read};
+use plan::{
     Access, CteId, Field, KeyBound, KeyPart, KeyRange, PatternKind, Sample, TableFunctionCall,
     TableFunctionSource,
 };

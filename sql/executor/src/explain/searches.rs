@@ -5,7 +5,7 @@ use super::operators::Describer;
 use super::scans::index_name;
 use catalog::{IndexId, TableDescriptor};
 use datum::keywords::quote_identifier;
-use planner::access::inverted::Search;
+use plan::access::inverted::Search;
 use std::sync::Arc;
 
 pub(super) struct SearchDescriber<'a> {

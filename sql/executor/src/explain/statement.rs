@@ -9,8 +9,8 @@ use crate::rows;
 use crate::write::targets::access_of;
 use datum::keywords::quote_identifier;
 use expr::Expr;
-use planner::physical::{Estimate, Node, Op};
-use planner::{
+use plan::physical::{Estimate, Node, Op};
+use plan::{
     Access, ConflictAction, CteId, InsertSource, OltpPlan, OnConflict, Plan, TargetSource,
     WithPart, WriteOp, WritePlan,
 };

@@ -9,7 +9,7 @@ use catalog::keys::IndexEntry;
 use core_domain::{Key, Span, TxnId, Value};
 use datum::{Datum, RangeSet, memcmp};
 use expr::EvalContext;
-use planner::access::inverted::{Interval, TermKeys, fingerprint, terms_of};
+use plan::access::inverted::{Interval, TermKeys, fingerprint, terms_of};
 use sql_base::SqlResult;
 
 /// Key numbers that no index has: for the entries of exclusion constraints, and for their locks, which hold no values.

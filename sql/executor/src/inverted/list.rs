@@ -8,8 +8,8 @@ use crate::context::ExecContext;
 use crate::relational::Kept;
 use crate::rows::profile::ReadCounts;
 use core_domain::{Key, PackedRows, ReadAt, ScanOptions, Span};
-use planner::access::inverted::row_suffix;
-use planner::access::spans;
+use plan::access::inverted::row_suffix;
+use plan::access::spans;
 use sql_base::{SqlError, SqlResult};
 
 const FIRST_PAGE_ENTRIES: usize = 32;

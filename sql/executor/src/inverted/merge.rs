@@ -15,7 +15,7 @@ use crate::rows::profile::ReadCounts;
 use crate::table_code::TableCode;
 use core_domain::{Key, PackedRows, ReadAt};
 use expr::work::STEP;
-use planner::access::inverted::Postings;
+use plan::access::inverted::Postings;
 use sql_base::SqlResult;
 
 pub struct Merge {

@@ -1,4 +1,4 @@
-//! Reads and computes the entries of inverted indexes. `planner::access::inverted` defines their terms and keys.
+//! Reads and computes the entries of inverted indexes. `plan::access::inverted` defines their terms and keys.
 //!
 //! ```text
 //! entries.rs  the entries of a row
@@ -18,7 +18,7 @@ use crate::hits::Hits;
 use crate::table_code::TableCode;
 use datum::Datum;
 use expr::{EvalContext, Expr};
-use planner::access::inverted::{Postings, Search, TermQuery};
+use plan::access::inverted::{Postings, Search, TermQuery};
 use sql_base::SqlResult;
 
 /// The condition of a search, for the rows that its terms do not decide.

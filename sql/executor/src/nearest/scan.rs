@@ -25,7 +25,7 @@ use core_domain::key::TABLE_KEY_HEADER;
 use core_domain::{IsolationLevel, Key, ReadAt, ScanOptions, Span};
 use datum::Datum;
 use expr::{EvalContext, Expr};
-use planner::access::nearest::NearestScan;
+use plan::access::nearest::NearestScan;
 use ranking::{Rank, Ranking};
 use settings::Effective;
 use sql_base::SqlResult;

@@ -25,7 +25,7 @@ use async_trait::async_trait;
 use core_domain::{LockMode, LockedValue};
 use datum::Datum;
 use expr::{EvalContext, Expr};
-use planner::{Access, OltpPlan, SortKey};
+use plan::{Access, OltpPlan, SortKey};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 

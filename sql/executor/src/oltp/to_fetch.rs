@@ -22,7 +22,7 @@ use crate::suspended::has_room;
 use crate::table_code::TableCode;
 use catalog::Oid;
 use core_domain::Key;
-use planner::OltpPlan;
+use plan::OltpPlan;
 use sql_base::SqlResult;
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -18,7 +18,7 @@ use datafusion_expr::{
 use datum::SqlType;
 use expr::OwnedContext;
 use parking_lot::Mutex;
-use planner::physical::Step;
+use plan::physical::Step;
 use std::cmp::Ordering as Order;
 use std::fmt;
 use std::hash::{Hash, Hasher};

@@ -24,8 +24,8 @@ use datafusion_physical_expr::expressions::lit;
 use datafusion_physical_plan::aggregates::{AggregateExec, AggregateMode, PhysicalGroupBy};
 use datum::SqlType;
 use expr::Expr;
-use planner::physical::{Aggregate, Step};
-use planner::plan::AggregateCall;
+use plan::AggregateCall;
+use plan::physical::{Aggregate, Step};
 use std::cmp::Ordering;
 use std::sync::Arc;
 

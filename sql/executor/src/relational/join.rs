@@ -19,8 +19,8 @@ use datafusion_physical_plan::joins::utils::{ColumnIndex, JoinFilter};
 
 use expr::{Expr, OwnedContext};
 
-use planner::access::key_column;
-use planner::physical::{Join, JoinMethod, JoinType, Routing};
+use plan::keys::key_column;
+use plan::physical::{Join, JoinMethod, JoinType, Routing};
 use std::sync::{Arc, OnceLock};
 
 /// A join with more keys runs on the row executor: DataFusion compares each key with each while it plans.

@@ -21,9 +21,9 @@ use datafusion_physical_plan::sorts::sort::SortExec;
 use datum::SqlType;
 use expr::{Expr, OwnedContext};
 use futures::{StreamExt, TryStreamExt, stream};
-use planner::SortKey;
-use planner::physical::{Aggregate, Node, Op, Sort};
-use planner::stack::with_stack;
+use plan::SortKey;
+use plan::physical::{Aggregate, Node, Op, Sort};
+use plan::stack::with_stack;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

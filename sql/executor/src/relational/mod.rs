@@ -67,8 +67,8 @@ use datafusion_execution::SendableRecordBatchStream;
 use futures::StreamExt;
 use lower::Lowering;
 use parking_lot::Mutex;
-use planner::physical::Node;
-use planner::stack::Deep;
+use plan::physical::Node;
+use plan::stack::Deep;
 use std::sync::Arc;
 
 /// A subplan on DataFusion, as an operator of the row executor.

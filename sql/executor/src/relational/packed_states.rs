@@ -5,7 +5,7 @@ use arrow::datatypes::DataType;
 use arrow::row::{RowConverter, SortField};
 use datafusion_common::{Result, internal_err};
 use datafusion_expr::{EmitTo, GroupsAccumulator};
-use planner::physical::Step;
+use plan::physical::Step;
 use std::sync::Arc;
 
 pub(super) struct PackedStates {

@@ -21,8 +21,8 @@ use datum::{Datum, SqlType};
 use futures::{StreamExt, stream};
 use sql_base::SqlResult;
 
-use planner::Field;
-use planner::physical::{JoinMethod, JoinType, Node, Op, Read};
+use plan::Field;
+use plan::physical::{JoinMethod, JoinType, Node, Op, Read};
 use std::sync::Arc;
 
 /// A hash table that is cheaper than this may always be built by each copy of a subplan.

@@ -11,7 +11,7 @@ use arrow::datatypes::DataType;
 use datafusion_common::Result;
 use expr::{Expr, OwnedContext};
 use parking_lot::Mutex;
-use planner::SortKey;
+use plan::SortKey;
 use std::collections::BinaryHeap;
 use std::sync::Arc;
 

@@ -10,8 +10,8 @@ use crate::outcome::Row;
 use crate::relational::{CallShape, GroupState, Kept, Vectorized, row_bytes, shape_of};
 use async_trait::async_trait;
 use datum::Datum;
-use planner::optimize::Executor;
-use planner::physical::{self, Node};
+use plan::optimize::Executor;
+use plan::physical::{self, Node};
 use sql_base::SqlResult;
 use std::sync::Arc;
 

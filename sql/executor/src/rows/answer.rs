@@ -8,8 +8,8 @@ use crate::relational::{Kept, row_bytes};
 use datum::{ColumnType, Datum};
 use expr::work::STEP;
 use expr::{EvalContext, Expr};
-use planner::ApplyKind;
-use planner::physical::Apply;
+use plan::ApplyKind;
+use plan::physical::Apply;
 use sql_base::{SqlError, SqlResult};
 
 /// ANY and ALL over fewer rows compare them one by one.

@@ -12,8 +12,8 @@ use crate::prefetch::Prefetched;
 use crate::relational::{Kept, memory, row_bytes};
 use async_trait::async_trait;
 use datum::{Datum, codec};
-use planner::ApplyKind;
-use planner::physical::{self, Read};
+use plan::ApplyKind;
+use plan::physical::{self, Read};
 use sql_base::SqlResult;
 use std::sync::Arc;
 

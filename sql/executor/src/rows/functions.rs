@@ -9,7 +9,7 @@ use crate::relational::{Kept, batch_bytes_max, row_bytes};
 use async_trait::async_trait;
 use datum::{Datum, SqlType};
 use expr::{Expr, Integers};
-use planner::plan::{ProjectItem, SetCall, TableFunctionCall, TableFunctionSource};
+use plan::{ProjectItem, SetCall, TableFunctionCall, TableFunctionSource};
 use sql_base::SqlResult;
 use std::sync::Arc;
 

@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use datum::Datum;
 use expr::work::STEP;
 use expr::{EvalContext, Expr};
-use planner::physical::{Join, JoinMethod, JoinType};
+use plan::physical::{Join, JoinMethod, JoinType};
 use sql_base::SqlResult;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -162,7 +162,7 @@ impl Table {
         let alone = self.entries[range].iter_mut().filter(|entry| !entry.has_partner);
         let padded = alone.map(|entry| {
             let row = std::mem::take(&mut entry.row);
-            let nulls = |side: &planner::physical::Node| vec![Datum::Null; side.fields.len()];
+            let nulls = |side: &plan::physical::Node| vec![Datum::Null; side.fields.len()];
             match (plan.kind, is_left) {
                 (JoinType::Anti, _) => row,
                 (_, true) => [row, nulls(&plan.right)].concat(),

@@ -3,7 +3,7 @@
 use crate::relational::sort_key;
 use datum::{Datum, SqlType};
 use expr::{EvalContext, Expr};
-use planner::SortKey;
+use plan::SortKey;
 use sql_base::SqlResult;
 use std::cmp::Ordering;
 
@@ -57,7 +57,7 @@ pub(super) fn of_exprs<'e>(
 }
 
 /// The key of a whole row.
-pub(super) fn of_row(row: &[Datum], fields: &[planner::Field]) -> SqlResult<Vec<u8>> {
+pub(super) fn of_row(row: &[Datum], fields: &[plan::Field]) -> SqlResult<Vec<u8>> {
     let mut key = Vec::new();
     row.iter().zip(fields).try_for_each(|(value, field)| append(value, &field.ty.ty, &mut key))?;
     Ok(key)

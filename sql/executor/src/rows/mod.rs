@@ -68,8 +68,8 @@ use crate::outcome::{Row, RowSource, RowStream};
 use crate::relational::{Kept, distributed, row_bytes};
 use async_trait::async_trait;
 use operator::ALL;
-use planner::physical::Node;
-use planner::{QueryPlan, Rel};
+use plan::physical::Node;
+use plan::{QueryPlan, Rel};
 use sql_base::SqlResult;
 use std::sync::Arc;
 

@@ -6,11 +6,11 @@ use crate::relational::memory;
 use catalog::statistics::TableStatistics;
 use catalog::{IndexId, TableDescriptor};
 use expr::Expr;
-use planner::optimize::{
-    self, Choice, Environment, Executor, Options, Plans, Tables, VectorIndexes,
+use plan::optimize::{
+    Choice, Environment, Executor, Optimizer, Options, Plans, Tables, VectorIndexes,
 };
-use planner::physical::{Division, Node, Op, Read};
-use planner::{Access, Field, Rel};
+use plan::physical::{Division, Node, Op, Read};
+use plan::{Access, Field, Rel};
 use settings::ColumnCacheMode;
 use sql_base::SqlResult;
 use std::sync::Arc;
@@ -49,7 +49,10 @@ impl ExecContext {
     }
 }
 
-fn in_environment<T>(ctx: &ExecContext, work: impl FnOnce(Environment<'_>) -> T) -> T {
+fn in_environment<T>(
+    ctx: &ExecContext,
+    work: impl FnOnce(&dyn Optimizer, Environment<'_>) -> T,
+) -> T {
     let _span = telemetry::trace::span("optimize");
     let mut options = ctx.host.effective().planner;
     if ctx.calls_routines {
@@ -63,24 +66,24 @@ fn in_environment<T>(ctx: &ExecContext, work: impl FnOnce(Environment<'_>) -> T)
     if !matches!(ctx.host.effective().column_cache, ColumnCacheMode::Off) {
         options.column_cache_bytes = ctx.host.shared().columns.capacity();
     }
-    work(Environment { tables: ctx, eval: &ctx.eval(), options })
+    work(ctx.host.shared().optimizer, Environment { tables: ctx, eval: &ctx.eval(), options })
 }
 
 /// The plan of a statement's query for this execution, from `plans` if it has one.
 pub fn plan(rel: &Rel, plans: &Plans, ctx: &ExecContext) -> SqlResult<Arc<Node>> {
-    Ok(in_environment(ctx, |env| plans.get(rel, env))?)
+    Ok(in_environment(ctx, |optimizer, env| optimizer.optimize_cached(rel, plans, env))?)
 }
 
 /// The same for a query that is fetched in parts. DataFusion cannot go on reading under a later statement.
 pub(super) fn plan_for_rows(rel: &Rel, plans: &Plans, ctx: &ExecContext) -> SqlResult<Arc<Node>> {
-    Ok(in_environment(ctx, |env| {
+    Ok(in_environment(ctx, |optimizer, env| {
         let options = Options { executor: Executor::Row, ..env.options };
-        plans.get(rel, Environment { options, ..env })
+        optimizer.optimize_cached(rel, plans, Environment { options, ..env })
     })?)
 }
 
 pub fn plan_once(rel: &Rel, ctx: &ExecContext) -> SqlResult<Arc<Node>> {
-    Ok(in_environment(ctx, |env| optimize::optimize(rel, env))?)
+    Ok(in_environment(ctx, |optimizer, env| optimizer.optimize(rel, env))?)
 }
 
 /// The cheapest way to the rows for which `condition` holds.
@@ -90,7 +93,7 @@ pub fn choose_access(
     ctx: &ExecContext,
 ) -> Choice {
     let conjuncts = condition.cloned().map(Expr::into_conjuncts).unwrap_or_default();
-    in_environment(ctx, |env| optimize::choose_access(table, conjuncts, &[], env))
+    in_environment(ctx, |optimizer, env| optimizer.choose_access(table, conjuncts, &[], env))
 }
 
 /// An access that is already chosen as a node, for EXPLAIN.
@@ -100,7 +103,8 @@ pub fn table_plan(
     filter: Option<&Expr>,
     ctx: &ExecContext,
 ) -> Arc<Node> {
-    let estimate = in_environment(ctx, |env| optimize::estimate_access(table, access, filter, env));
+    let estimate =
+        in_environment(ctx, |optimizer, env| optimizer.estimate_access(table, access, filter, env));
     let fields =
         table.columns.iter().map(|column| Field::new(&column.name, column.ty.clone())).collect();
     let columns = (0..table.columns.len()).collect();

@@ -2,7 +2,7 @@
 
 use core_domain::NodeId;
 use parking_lot::Mutex;
-use planner::physical::Node;
+use plan::physical::Node;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -19,7 +19,7 @@ use async_trait::async_trait;
 use datum::Datum;
 use expr::Expr;
 use expr::work::STEP;
-use planner::physical::{Division, Node, Read};
+use plan::physical::{Division, Node, Read};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 

@@ -5,7 +5,7 @@ use crate::access::Cursor;
 use crate::prefetch::Prefetched;
 use datum::Datum;
 use expr::Expr;
-use planner::physical::{JoinMethod, Node, Op, Read};
+use plan::physical::{JoinMethod, Node, Op, Read};
 use sql_base::SqlResult;
 use std::sync::Arc;
 

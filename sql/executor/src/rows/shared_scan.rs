@@ -7,7 +7,7 @@
 use crate::access::Cursor;
 use crate::context::ExecContext;
 use core_domain::{Key, KvReads, ReadAt, ScanOptions, Span};
-use planner::physical::Node;
+use plan::physical::Node;
 use sql_base::SqlResult;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};

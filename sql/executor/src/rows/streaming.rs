@@ -9,7 +9,7 @@ use crate::outcome::Row;
 use crate::relational::{Computed, Kept, batch_bytes_max, row_bytes};
 use async_trait::async_trait;
 use expr::Expr;
-use planner::physical::{self, Node};
+use plan::physical::{self, Node};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
@@ -285,13 +285,13 @@ impl Operator for Append {
 /// TABLESAMPLE: each row with the given probability.
 pub(super) struct Sample {
     input: Input,
-    sample: Arc<planner::Sample>,
+    sample: Arc<plan::Sample>,
     /// The percentage, and the state of the random numbers.
     state: Option<(f64, u64)>,
 }
 
 impl Sample {
-    pub fn new(input: Input, sample: &Arc<planner::Sample>) -> Self {
+    pub fn new(input: Input, sample: &Arc<plan::Sample>) -> Self {
         Self { input, sample: sample.clone(), state: None }
     }
 

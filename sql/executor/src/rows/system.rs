@@ -6,8 +6,8 @@ use crate::outcome::Row;
 use async_trait::async_trait;
 use catalog::virtual_tables::Sought;
 use datum::Datum;
-use planner::VirtualTableRef;
-use planner::physical::{Node, Op, SystemKey};
+use plan::VirtualTableRef;
+use plan::physical::{Node, Op, SystemKey};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 

@@ -22,8 +22,8 @@ use core_domain::Key;
 use datum::Datum;
 use expr::Expr;
 use parking_lot::Mutex;
-use planner::QueryPlan;
-use planner::physical::{Lock, Node, Op, WithQuery};
+use plan::QueryPlan;
+use plan::physical::{Lock, Node, Op, WithQuery};
 use sql_base::SqlResult;
 use std::sync::{Arc, Weak};
 

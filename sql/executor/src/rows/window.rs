@@ -12,9 +12,10 @@ use datum::Datum;
 use expr::{
     EvalContext, Expr, Frame, FunctionKind, WindowFunction as Builtin, WindowInput, WindowValue,
 };
-use planner::plan::{FrameExclude, WindowCall, WindowFunction};
+use plan::{WindowCall, WindowFunction};
 use sql_base::{SqlError, SqlResult};
 use std::ops::Range;
+use syntax::options::FrameExclude;
 
 /// Where lag and lead have their default, which is evaluated only for the rows that use it.
 const DEFAULT_ARGUMENT: usize = 2;

@@ -9,9 +9,10 @@ use super::sliding::Sliding;
 use crate::relational::{CallShape, GroupState, Kept, shape_of};
 use datum::Datum;
 use expr::{EvalContext, Frame as Rows, FunctionKind, WindowInput};
-use planner::plan::{AggregateCall, FrameExclude};
+use plan::AggregateCall;
 use sql_base::SqlResult;
 use std::sync::Arc;
+use syntax::options::FrameExclude;
 
 /// Frames with fewer rows are computed anew for each row.
 const SLIDING_ROWS_MIN: usize = 16;

@@ -13,8 +13,9 @@ use super::range_frame::Edge;
 use datum::Datum;
 use expr::work::STEP;
 use expr::{EvalContext, Frame as Rows, WindowInput};
-use planner::plan::{FrameBound, FrameMode, WindowCall};
+use plan::{FrameBound, WindowCall};
 use sql_base::{SqlError, SqlResult};
+use syntax::options::FrameMode;
 
 /// The peer groups of one partition.
 pub(super) struct PeerGroups {

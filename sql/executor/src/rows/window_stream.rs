@@ -16,12 +16,11 @@ use crate::relational::{Computed, batch_bytes_max, row_bytes, shape_of};
 use async_trait::async_trait;
 use datum::Datum;
 use expr::WindowFunction as Builtin;
-use planner::plan::{
-    AggregateCall, FrameBound, FrameExclude, FrameMode, WindowCall, WindowFunction,
-};
+use plan::{AggregateCall, FrameBound, WindowCall, WindowFunction};
 use sql_base::SqlResult;
 use std::collections::VecDeque;
 use std::sync::Arc;
+use syntax::options::{FrameExclude, FrameMode};
 
 pub(super) struct Window {
     input: Input,

@@ -8,7 +8,7 @@ use crate::rows::{cut_span, readers_max};
 use catalog::keys::RowKeys;
 use catalog::{ColumnId, Oid, Securable, TableDescriptor};
 use core_domain::{KvTransaction, ReadAt, ScanOptions, TxnOptions};
-use planner::MaintainedTable;
+use plan::MaintainedTable;
 use sql_base::cpu::supervised;
 use sql_base::{Severity, SqlError, SqlResult};
 use std::sync::Arc;

@@ -3,10 +3,11 @@
 //! These depend on other tables and on routines, so each is cached for one catalog snapshot.
 
 use crate::table_code::{TableCode, with_bind_context};
+use binder::BindContext;
 use catalog::Catalog;
 use expr::Expr;
 use parking_lot::Mutex;
-use planner::{BindContext, PartitionConstraint, PartitionTree};
+use plan::{PartitionConstraint, PartitionTree};
 use sql_base::SqlResult;
 use std::sync::{Arc, Weak};
 
@@ -22,7 +23,7 @@ type Cached<T> = Mutex<Option<(Weak<Catalog>, Arc<T>)>>;
 impl TableCode {
     pub(super) fn partition_tree(&self, catalog: &Arc<Catalog>) -> SqlResult<Arc<PartitionTree>> {
         self.cached(&self.bindings.tree, catalog, |context| {
-            Ok(planner::partition_tree(&self.table, context)?)
+            Ok(binder::partition_tree(&self.table, context)?)
         })
     }
 
@@ -31,7 +32,7 @@ impl TableCode {
         catalog: &Arc<Catalog>,
     ) -> SqlResult<Arc<PartitionConstraint>> {
         self.cached(&self.bindings.constraint, catalog, |context| {
-            Ok(Arc::new(planner::partition_constraint(&self.table, context)?))
+            Ok(Arc::new(binder::partition_constraint(&self.table, context)?))
         })
     }
 
@@ -41,7 +42,7 @@ impl TableCode {
         catalog: &Arc<Catalog>,
     ) -> SqlResult<Arc<[Option<Expr>]>> {
         self.cached(&self.bindings.conditions, catalog, |context| {
-            let bind = |sql| planner::bind_trigger_condition(&self.table, sql, context);
+            let bind = |sql| binder::bind_trigger_condition(&self.table, sql, context);
             self.table
                 .triggers
                 .iter()

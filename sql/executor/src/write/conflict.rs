@@ -16,7 +16,7 @@ use catalog::table::{IndexId, ROWS_INDEX};
 use core_domain::{
     Key, KvError, LockMode, LockedValue, ReadAt, SavepointKind, Unlock, Value, WaitPolicy,
 };
-use planner::{ConflictAction, OnConflict, WritePlan};
+use plan::{ConflictAction, OnConflict, WritePlan};
 use sql_base::{SqlError, SqlResult};
 use std::collections::{HashMap, HashSet};
 

@@ -7,7 +7,7 @@ use catalog::{
     Catalog, ColumnDescriptor, ConstraintDescriptor, ConstraintKind, IndexDescriptor, IndexKind,
     IndexState, TableDescriptor,
 };
-use planner::{DeleteOp, InsertOp, UpdateOp, WriteOp, WritePlan};
+use plan::{DeleteOp, InsertOp, UpdateOp, WriteOp, WritePlan};
 
 /// Whether `plan` involves only its rows and their entries in ordered indexes.
 pub(super) fn is_row_local(plan: &WritePlan, catalog: &Catalog) -> bool {

@@ -65,7 +65,7 @@ use expr::Expr;
 use futures::future::{BoxFuture, TryFutureExt};
 use modifier::Stored;
 use new_rows::NewRows;
-use planner::{
+use plan::{
     ConflictAction, InsertOp, MergeAction, OnConflict, TargetSource, UpdateOp, WriteOp, WritePlan,
 };
 use sql_base::{SqlError, SqlResult};

@@ -10,8 +10,7 @@ use crate::relational::{Kept, row_bytes};
 use crate::rows::{self, Demand, Input, QueryContext};
 use catalog::TableDescriptor;
 use expr::Expr;
-use planner::InsertSource;
-use planner::plan::Rel;
+use plan::{InsertSource, Rel};
 use sql_base::SqlResult;
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! Which statements may write provisionally.
 
 use catalog::{Catalog, Resolution, TableDescriptor};
-use planner::{Plan, Planned, WriteOp, WritePlan};
+use plan::{Plan, Planned, WriteOp, WritePlan};
 use sql_base::{SqlError, SqlResult};
 
 /// Whether every table whose rows `plan` changes has a way to resolve conflicts, it sends no notification, and no
@@ -19,7 +19,8 @@ pub fn takes_hints(planned: &Planned, catalog: &Catalog) -> SqlResult<bool> {
     };
     let (mut written, last): (Vec<&WritePlan>, &Plan) = match plan {
         Plan::WithWrites { writes, body } => {
-            let locks = |part: &_| matches!(part, planner::WithPart::Query { query, .. } if query.locks_rows);
+            let locks =
+                |part: &_| matches!(part, plan::WithPart::Query { query, .. } if query.locks_rows);
             if writes.iter().any(|(_, part)| locks(part)) {
                 return Ok(false);
             }

@@ -34,7 +34,7 @@ use core_domain::Key;
 use datum::{ColumnType, Datum, SqlType, eq_as};
 use expr::{BoundCast, CoercionContext};
 use futures::FutureExt;
-use planner::Route;
+use plan::Route;
 use settings::Delegate;
 use sql_base::{SqlError, SqlResult};
 use std::collections::hash_map::Entry;

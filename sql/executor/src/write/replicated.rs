@@ -16,7 +16,7 @@ use core_domain::{Key, LockMode, LockedValue};
 use datum::Datum;
 use futures::future::BoxFuture;
 use pgstream::pgoutput::{Field, Relation, Tuple};
-use planner::CopyFrom;
+use plan::CopyFrom;
 use sql_base::{SqlError, SqlResult};
 use std::collections::HashSet;
 use std::sync::Arc;

@@ -9,7 +9,7 @@ use crate::table_code::TableCode;
 use catalog::TableDescriptor;
 use core_domain::Key;
 use datum::Datum;
-use planner::Route;
+use plan::Route;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 

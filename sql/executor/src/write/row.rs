@@ -11,7 +11,7 @@ use catalog::rows::Lineage;
 use core_domain::{Key, KvTransaction};
 use datum::Datum;
 use expr::{EvalContext, Expr};
-use planner::Check;
+use plan::Check;
 use sql_base::SqlResult;
 
 /// What new rows must satisfy besides NOT NULL and keys.

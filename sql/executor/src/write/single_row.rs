@@ -17,10 +17,9 @@ use catalog::rows::Lineage;
 use catalog::{Catalog, TableDescriptor, publication};
 use core_domain::{Key, KvTransaction, LockMode, Timestamp, Value};
 use expr::{EvalContext, Expr};
-use planner::{
-    Access, InsertOp, InsertSource, OltpPlan, Plan, RowLockWait, TargetSource, WriteOp, WritePlan,
-};
+use plan::{Access, InsertOp, InsertSource, OltpPlan, Plan, TargetSource, WriteOp, WritePlan};
 use std::sync::Arc;
+use syntax::locks::RowLockWait;
 
 /// A statement on one row that involves no other table.
 pub struct SingleRow {
@@ -36,9 +35,9 @@ pub struct SingleRow {
 
 enum Action {
     Lock { key: PointKey, mode: LockMode },
-    Update { key: PointKey, set: Vec<(usize, Expr)>, checks: Vec<planner::Check> },
+    Update { key: PointKey, set: Vec<(usize, Expr)>, checks: Vec<plan::Check> },
     Delete { key: PointKey },
-    Insert { values: Vec<Expr>, checks: Vec<planner::Check> },
+    Insert { values: Vec<Expr>, checks: Vec<plan::Check> },
 }
 
 /// What one execution works with.
@@ -229,7 +228,7 @@ impl Execution<'_> {
         &self,
         (key, stored): (Key, Value),
         set: &[(usize, Expr)],
-        checks: &[planner::Check],
+        checks: &[plan::Check],
         columns: &[usize],
         writes: &mut Writes,
     ) -> Option<Row> {
@@ -294,12 +293,7 @@ impl Execution<'_> {
         Some(old)
     }
 
-    fn insert(
-        &self,
-        values: &[Expr],
-        checks: &[planner::Check],
-        writes: &mut Writes,
-    ) -> Option<Row> {
+    fn insert(&self, values: &[Expr], checks: &[plan::Check], writes: &mut Writes) -> Option<Row> {
         let new = project(values, &[], self.eval).ok()?;
         let row_id = if self.code.row_keys.is_hidden() { Some((self.row_id)()?) } else { None };
         let rules = Rules { checks, generated: &[] };

@@ -1,8 +1,7 @@
 //! Whether a write calls volatile routines. Those may write, and must see the earlier rows of their statement.
 
 use expr::Expr;
-use planner::plan::Rel;
-use planner::{ConflictAction, InsertSource, MergeAction, WriteOp, WritePlan};
+use plan::{ConflictAction, InsertSource, MergeAction, Rel, WriteOp, WritePlan};
 
 pub fn may_write(expr: &Expr) -> bool {
     expr.calls_routine() && expr.is_volatile()

@@ -1,15 +1,16 @@
 //! Finds the conditions that a table's inverted indexes can answer. Columns are numbered as in `access::terms`.
 
-use super::query::serves;
-use super::{Match, Search};
-use crate::access::path::Request;
-use crate::access::terms::{is_free, key_column};
-use crate::access::{implies, is_same};
+use super::path::Request;
+use super::terms::is_free;
 use catalog::index_method::TermClass;
 use catalog::{IndexDescriptor, IndexState};
 use datum::SqlType;
 use expr::registry::BoundFunction;
 use expr::{Ctype, Expr};
+use plan::access::inverted::{Match, Search, serves};
+use plan::conditions::is_same;
+use plan::implies;
+use plan::keys::key_column;
 
 /// A search for one conjunct.
 pub(crate) struct Found {
@@ -76,7 +77,7 @@ fn keys_of<'a>(index: &'a IndexDescriptor, request: &Request<'_>) -> Option<Vec<
 
 impl Finder<'_> {
     fn search(&self, condition: &Expr, is_whole: &mut bool) -> Option<Search> {
-        let mut of = |part: &Expr| crate::stack::with_stack(|| self.search(part, is_whole));
+        let mut of = |part: &Expr| plan::stack::with_stack(|| self.search(part, is_whole));
         match condition {
             Expr::Or(branches) => branches.iter().map(of).collect::<Option<_>>().map(Search::Any),
             Expr::And(terms) => {

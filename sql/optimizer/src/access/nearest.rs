@@ -5,58 +5,14 @@
 
 use super::path::Request;
 use super::terms::is_free;
-use super::{implies, is_same};
-use crate::optimize::conditions::terms_of;
-use crate::plan::SortKey;
-use crate::stack::with_stack;
-use catalog::index_method::Metric;
-use catalog::{IndexDescriptor, IndexId, IndexKind, IndexState};
+use crate::conditions::terms_of;
+use catalog::{IndexDescriptor, IndexKind, IndexState};
 use datum::SqlType;
 use expr::{Comparison, Expr};
-
-#[derive(Clone, Debug)]
-pub struct NearestScan {
-    pub index: IndexId,
-    /// What is indexed, over the table's row.
-    pub key: Expr,
-    pub query: Expr,
-    /// The operator, between the key as column 0 and the query as column 1.
-    pub distance: Expr,
-    /// The filter rejects all rows beyond it, so the scan may end there.
-    pub radius: Option<Radius>,
-}
-
-/// `distance < value`, or `minuend - distance > value`. Both are float8.
-#[derive(Clone, Debug)]
-pub struct Radius {
-    pub minuend: Option<Expr>,
-    pub value: Expr,
-}
-
-impl NearestScan {
-    /// The expressions that are evaluated once for a scan.
-    pub fn values_mut(&mut self) -> Vec<&mut Expr> {
-        let radius =
-            self.radius.iter_mut().flat_map(|own| own.minuend.iter_mut().chain([&mut own.value]));
-        radius.chain([&mut self.query]).collect()
-    }
-}
-
-/// The metric and the operands, if `key` puts the nearest vectors first.
-pub(crate) fn distance_of(key: &SortKey) -> Option<(Metric, [&Expr; 2])> {
-    as_distance(&key.expr).filter(|_| !key.descending && !key.nulls_first)
-}
-
-pub(crate) fn as_distance(expr: &Expr) -> Option<(Metric, [&Expr; 2])> {
-    let Expr::Call { func, args, .. } = expr else { return None };
-    let [a, b] = &args[..] else { return None };
-    let is_of_vectors =
-        func.def.is_operator && matches!(a.sql_type(), SqlType::Vector(_) | SqlType::Bit);
-    if !is_of_vectors || expr.is_volatile() {
-        return None;
-    }
-    Some((Metric::of_operator(func.def.name)?, [a, b]))
-}
+use plan::access::nearest::{NearestScan, Radius, distance_of};
+use plan::conditions::is_same;
+use plan::implies;
+use plan::stack::with_stack;
 
 /// A scan in the order of the first sort key, and the predicate of its index. A partial index is preferred.
 pub(crate) fn find(request: &Request<'_>) -> Option<(NearestScan, Option<Expr>)> {

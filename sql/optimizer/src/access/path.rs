@@ -4,13 +4,13 @@
 //! first conjunct. Columns are numbered as in `terms`.
 
 use super::expressions::replace_indexed;
-use super::implication::implies;
-use super::terms::{FOREIGN, Term, encode_alike, is_ordered_by, terms};
-use crate::plan::{Access, KeyBound, KeyPart, KeyRange, SortKey};
+use super::terms::{FOREIGN, Term, is_ordered_by, terms};
 use catalog::table::ROWS_INDEX;
 use catalog::{IndexDescriptor, IndexState, RowKey, TableDescriptor};
 use datum::memcmp;
 use expr::Expr;
+use plan::keys::encode_alike;
+use plan::{Access, KeyBound, KeyPart, KeyRange, SortKey, implies};
 
 /// Lists on several columns multiply; further columns are left to the filter beyond this many combinations.
 const COMBINATIONS_MAX: usize = 10_000;

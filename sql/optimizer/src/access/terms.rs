@@ -1,12 +1,13 @@
-//! What conditions say about one column of a table, in the words of a [`KeyRange`](crate::plan::KeyRange).
+//! What conditions say about one column of a table, in the words of a [`KeyRange`](plan::KeyRange).
 //!
 //! Columns below [`FOREIGN`] are the table's, by ordinal. Higher ones are values from elsewhere: the left row of a
 //! lookup join, or an outer query.
 
-use crate::plan::{KeyBound, KeyPart, PatternKind};
 use catalog::TableDescriptor;
-use datum::{Category, Collator, SqlType, TextOrder};
+use datum::{Collator, SqlType, TextOrder};
 use expr::{Comparison, Expr};
+use plan::keys::{Match, is_plain_text, key_column, match_of};
+use plan::{KeyBound, KeyPart, PatternKind};
 
 pub(crate) const FOREIGN: usize = 1 << 24;
 
@@ -22,14 +23,6 @@ pub(super) struct Term<T> {
 pub(super) struct Terms {
     pub part: Option<Term<KeyPart>>,
     pub bounds: Vec<Term<KeyBound>>,
-}
-
-/// How a value of one type bounds a key column of another.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Match {
-    Exact,
-    /// Local time against an instant: around a change of the zone's offset the range is wider than the condition.
-    Approximate,
 }
 
 /// The terms for the column `ordinal`. `following`: the index's next columns that have its direction.
@@ -251,27 +244,6 @@ pub(super) fn is_ordered_by(collator: Option<&Collator>, order: Option<&TextOrde
     order.map(TextOrder::collator) == collator.map(Some)
 }
 
-/// The column that `expr` is, also under a cast that keeps every value and their order.
-pub fn key_column(expr: &Expr) -> Option<usize> {
-    match expr {
-        Expr::Column { index, .. } => Some(*index),
-        Expr::Cast { cast, arg, .. } if cast.to.typmod < 0 && !cast.checks_domain() => {
-            let keeps_values = matches!(
-                (arg.sql_type(), &cast.to.ty),
-                (SqlType::Int2, SqlType::Int4)
-                    | (SqlType::Int2 | SqlType::Int4, SqlType::Int8)
-                    | (SqlType::Int2 | SqlType::Int4 | SqlType::Int8, SqlType::Numeric)
-                    | (
-                        SqlType::Varchar | SqlType::Name | SqlType::Text,
-                        SqlType::Text | SqlType::Varchar
-                    )
-            );
-            (keeps_values || arg.sql_type() == &cast.to.ty).then(|| key_column(arg)).flatten()
-        }
-        _ => None,
-    }
-}
-
 /// `text LIKE pattern` and its kin.
 pub(crate) fn as_pattern(condition: &Expr) -> Option<(PatternKind, &Expr, &Expr)> {
     let Expr::Call { func, args, .. } = condition else { return None };
@@ -292,35 +264,4 @@ pub(crate) fn as_pattern(condition: &Expr) -> Option<(PatternKind, &Expr, &Expr)
 pub(super) fn is_free(expr: &Expr) -> bool {
     !expr.is_volatile()
         && !expr.any(&mut |part| matches!(part, Expr::Column { index, .. } if *index < FOREIGN))
-}
-
-fn is_plain_text(ty: &SqlType) -> bool {
-    matches!(ty, SqlType::Text | SqlType::Varchar | SqlType::Name)
-}
-
-/// Whether equal values of the two types have the same key bytes, or are integers.
-pub(crate) fn encode_alike(a: &SqlType, b: &SqlType) -> bool {
-    a == b
-        || (is_plain_text(a) && is_plain_text(b))
-        || (a.is_oid_like() && b.is_oid_like())
-        || (a.category() == b.category()
-            && matches!(a.category(), Category::Network | Category::BitString))
-        || (a.is_integer() && b.is_integer())
-}
-
-/// Whether `spans::fit` places every value of one type exactly among those of a column.
-pub fn compares_exactly(value: &SqlType, column: &SqlType) -> bool {
-    match_of(value, column) == Some(Match::Exact)
-}
-
-/// `spans::fit` converts these pairs.
-fn match_of(value: &SqlType, column: &SqlType) -> Option<Match> {
-    use SqlType::{Date, Numeric, Timestamp, Timestamptz};
-    match (value, column) {
-        _ if encode_alike(value, column) => Some(Match::Exact),
-        (Numeric, _) if column.is_integer() => Some(Match::Exact),
-        (Date | Timestamp, Date | Timestamp | Timestamptz) => Some(Match::Exact),
-        (Timestamptz, Date | Timestamp) => Some(Match::Approximate),
-        _ => None,
-    }
 }

@@ -1,17 +1,17 @@
 //! What building a physical plan keeps track of: where each column is, and which ones come from an outer query.
 
-use super::cost::{self, Wanted};
-use super::estimate::Estimator;
-use super::logical::{Col, Output, Query, Scan};
-use super::read::Best;
-use super::{Environment, Executor, Options};
 use crate::access::terms::FOREIGN;
-use crate::plan::physical::{Division, Estimate, Node, Op, Read, WithQuery};
-use crate::plan::{Access, CteId, Field, Subqueries};
-use crate::{PlanError, Result};
+use crate::cost::{self, Wanted};
+use crate::estimate::Estimator;
+use crate::logical::{Col, Output, Query, Scan};
+use crate::read::Best;
 use expr::Expr;
+use plan::optimize::{Environment, Executor, Options};
+use plan::physical::{Division, Estimate, Node, Op, Read, WithQuery};
+use plan::{Access, CteId, Field, Subqueries};
 use std::collections::HashMap;
 use std::sync::Arc;
+use syntax::{PlanError, Result};
 
 /// The rows of a subplan are kept between the executions of a subquery only if they are estimated at no more than this.
 const KEPT_ROWS_MAX: f64 = 100_000.0;
@@ -63,7 +63,7 @@ struct Frame {
     references: usize,
 }
 
-pub(super) fn build(query: &Query, env: Environment<'_>) -> Result<Arc<Node>> {
+pub(crate) fn build(query: &Query, env: Environment<'_>) -> Result<Arc<Node>> {
     let mut builder = Builder {
         estimator: Estimator::new(&query.columns, env),
         with_rows: HashMap::from([(Subqueries::INPUT, 1.0)]),
@@ -292,7 +292,7 @@ impl Builder<'_> {
     pub fn filter(&mut self, input: Built, conjuncts: Vec<Expr>, selectivity: f64) -> Built {
         let is_constant = |conjunct: &Expr| {
             !conjunct.is_volatile()
-                && !super::logical::reads(conjunct, |col| input.layout.contains(&col))
+                && !plan::conditions::reads(conjunct, |col| input.layout.contains(&col))
         };
         let (constant, others): (Vec<Expr>, Vec<Expr>) =
             conjuncts.into_iter().partition(is_constant);

@@ -1,18 +1,18 @@
 //! Builds the joins that the search has chosen.
 
 use super::builder::{Builder, Built};
-use super::conditions::{hash_keys, split_sides};
-use super::cost::{self, Wanted};
 use super::join_search::{Candidate, Search, Side, Source};
-use super::logical::{Col, Joins, Logical, Tree};
-use super::read;
 use super::system::SystemScan;
-use crate::Result;
-use crate::access::terms::key_column;
-use crate::plan::Access;
-use crate::plan::physical::{Estimate, Join, JoinMethod, JoinType, Node, Op};
+use crate::conditions::{hash_keys, split_sides};
+use crate::cost::{self, Wanted};
+use crate::logical::{Col, Joins, Logical, Tree};
+use crate::read;
 use expr::{Comparison, Expr};
+use plan::Access;
+use plan::keys::key_column;
+use plan::physical::{Estimate, Join, JoinMethod, JoinType, Node, Op};
 use std::sync::Arc;
+use syntax::Result;
 
 /// DataFusion keeps so many hashed rows in much less memory.
 const VECTORIZED_HASHED_ROWS_MIN: f64 = 500_000.0;

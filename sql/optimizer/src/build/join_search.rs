@@ -9,21 +9,22 @@
 //! plans of several members each, which gives bushy trees.
 
 use super::builder::Built;
-use super::conditions::{equal_dates, split_sides};
-use super::cost::{self, Wanted, bounded};
-use super::estimate::Estimator;
-use super::join_graph::{classes, equal_columns};
-use super::logical::{Col, Joins, Scan, reads};
-use super::read;
 use super::system::SystemScan;
-use crate::Result;
-use crate::access::terms::key_column;
-use crate::plan::physical::{Estimate, JoinMethod, JoinType, Node, Op};
+use crate::conditions::{equal_dates, split_sides};
+use crate::cost::{self, Wanted};
+use crate::estimate::Estimator;
+use crate::logical::{Col, Joins, Scan};
+use crate::read;
+use crate::rewrite::join_graph::{classes, equal_columns};
 use datum::SqlType;
 use expr::work::STEP;
 use expr::{Comparison, Expr};
+use plan::conditions::reads;
+use plan::keys::key_column;
+use plan::physical::{Estimate, JoinMethod, JoinType, Node, Op, bounded};
 use std::collections::HashMap;
 use std::rc::Rc;
+use syntax::Result;
 
 /// Members by their bits.
 pub(super) type Set = u32;
@@ -195,7 +196,7 @@ impl<'j> Search<'j> {
         }
         let all = levels.pop().into_iter().flatten();
         all.min_by(|a, b| self.price(a).total_cmp(&self.price(b))).ok_or_else(|| {
-            crate::PlanError::new("XX000", "the planner has found no order of joins")
+            syntax::PlanError::new("XX000", "the planner has found no order of joins")
         })
     }
 

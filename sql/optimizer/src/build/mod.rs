@@ -1,25 +1,34 @@
 //! The physical operator for each logical node. Every node is planned once; what its reader wants goes down as a hint.
 
-use super::builder::{Builder, Built};
-use super::conditions::{hash_keys, split_fields, terms_of};
-use super::cost::{self, Wanted, bounded};
-use super::logical::{self, Col, Logical, Output, Scan, Tree, reads};
-use super::system::SystemScan;
-use super::{Executor, VectorIndexes, deeper, read};
-use crate::Result;
-use crate::access::nearest::distance_of;
-use crate::plan::physical::{
-    Aggregate, Apply, Estimate, JoinMethod, JoinType, Limit, Lock, Node, Op, Recursion, Sort, Step,
-    WithQuery,
-};
-use crate::plan::{
-    AggregateCall, ApplyKind, Field, ProjectItem, SortKey, TableFunctionCall, WindowCall,
-    WindowFunction,
-};
+pub(crate) mod builder;
+mod join_order;
+mod join_search;
+mod system;
+mod transient_index;
+
+use crate::conditions::{hash_keys, split_fields, terms_of};
+use crate::cost::{self, Wanted};
+use crate::logical::{self, Col, Logical, Output, Scan, Tree};
+use crate::read;
+use builder::{Builder, Built};
 use datum::SqlType;
 use expr::work::STEP;
 use expr::{BoolTest, Comparison, Expr};
+use plan::access::nearest::distance_of;
+use plan::conditions::reads;
+use plan::optimize::{Executor, VectorIndexes};
+use plan::physical::{
+    Aggregate, Apply, Estimate, JoinMethod, JoinType, Limit, Lock, Node, Op, Recursion, Sort, Step,
+    WithQuery, bounded,
+};
+use plan::stack::with_stack;
+use plan::{
+    AggregateCall, ApplyKind, Field, ProjectItem, SortKey, TableFunctionCall, WindowCall,
+    WindowFunction,
+};
 use std::sync::Arc;
+use syntax::Result;
+use system::SystemScan;
 
 /// Guesses where nothing is known.
 const FUNCTION_ROWS: f64 = 100.0;
@@ -30,7 +39,7 @@ const ROWS_PER_GROUP: f64 = 10.0;
 impl Builder<'_> {
     pub fn tree(&mut self, tree: &Tree, wanted: Wanted<'_>) -> Result<Built> {
         self.estimator.env.eval.charge(8 * STEP)?;
-        deeper(|| self.logical(&tree.node, wanted))
+        with_stack(|| self.logical(&tree.node, wanted))
     }
 
     fn logical(&mut self, node: &Logical, wanted: Wanted<'_>) -> Result<Built> {
@@ -213,7 +222,7 @@ impl Builder<'_> {
     }
 
     fn function_rows(&self, call: &TableFunctionCall) -> f64 {
-        let crate::plan::TableFunctionSource::Set(call) = &call.source else { return 1.0 };
+        let plan::TableFunctionSource::Set(call) = &call.source else { return 1.0 };
         let count = |expr: &Expr| self.estimator.count(expr);
         match (call.function.def.name, call.args.as_slice()) {
             ("unnest", [array]) => self.estimator.length(array),

@@ -1,12 +1,13 @@
 //! Reads of system relations. One that has a condition on a key computes only the rows with that key.
 
 use super::builder::{Builder, Built};
-use super::cost;
-use super::logical::{Col, Logical, Tree, reads};
-use crate::access::terms::key_column;
-use crate::plan::VirtualTableRef;
-use crate::plan::physical::{Estimate, Op, SystemKey};
+use crate::cost;
+use crate::logical::{Col, Logical, Tree};
 use expr::{Comparison, Expr};
+use plan::VirtualTableRef;
+use plan::conditions::reads;
+use plan::keys::key_column;
+use plan::physical::{Estimate, Op, SystemKey};
 use std::sync::Arc;
 
 /// Guesses: the rows of a system relation, and those with one value of a key.

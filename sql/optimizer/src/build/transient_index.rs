@@ -10,12 +10,13 @@
 //! Unlike a join, this serves subqueries of any shape, and evaluates what may fail only for the rows that a run asks for.
 
 use super::builder::{Builder, Built};
-use super::conditions::{hash_keys, is_total, split_sides};
-use super::cost::{self, Wanted};
-use super::logical::{Col, Scan, reads};
-use super::read::{self, Best};
-use crate::plan::physical::Estimate;
+use crate::conditions::{hash_keys, is_total, split_sides};
+use crate::cost::{self, Wanted};
+use crate::logical::{Col, Scan};
+use crate::read::{self, Best};
 use expr::{Comparison, Expr};
+use plan::conditions::reads;
+use plan::physical::Estimate;
 
 /// Estimates of runs are uncertain, and the table takes memory. So it must promise to be so many times as fast.
 const GAIN_MIN: f64 = 4.0;

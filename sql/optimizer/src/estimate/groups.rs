@@ -12,12 +12,13 @@
 //! A column counts in one group only, the widest. Ranges and IN lists stay independent.
 
 use super::{Estimator, ITEMS_MAX};
-use crate::access::terms::key_column;
-use crate::optimize::logical::{Col, reads};
+use crate::logical::Col;
 use catalog::ColumnId;
 use catalog::statistics::GroupStatistics;
 use datum::{Datum, SqlType, eq_as};
 use expr::{Comparison, Expr};
+use plan::conditions::reads;
+use plan::keys::key_column;
 
 /// A stored column that is in some group.
 #[derive(Clone, Copy)]
@@ -43,7 +44,7 @@ enum Operand<'e> {
 
 impl Estimator<'_> {
     /// The number of combinations of `exprs`, relative to the product of their numbers of distinct values. At most one.
-    pub(in crate::optimize) fn combinations_factor(&self, exprs: &[&Expr]) -> f64 {
+    pub(crate) fn combinations_factor(&self, exprs: &[&Expr]) -> f64 {
         if exprs.len() < 2 {
             return 1.0;
         }

@@ -3,15 +3,16 @@
 //! There are no statistics of terms. A search is taken to be selective, because the opposite mistake costs more: a scan
 //! for a rare word parses every row, while the index reads a common word's rows at a few times the price of a scan.
 
-use super::cost::{self, bounded};
-use super::estimate::Estimator;
-use super::logical::Scan;
-use super::read::{self, one_row};
-use crate::access::inverted::{InvertedScan, Match, Postings, Search, searches};
+use super::{Request, one_row};
+use crate::access::inverted::searches;
 use crate::access::path::{self, Path};
-use crate::plan::Access;
-use crate::plan::physical::Estimate;
+use crate::cost;
+use crate::estimate::Estimator;
+use crate::logical::Scan;
 use catalog::index_method::TermClass;
+use plan::Access;
+use plan::access::inverted::{InvertedScan, Match, Postings, Search};
+use plan::physical::{Estimate, bounded};
 
 /// The share of rows that one search operator finds.
 const MATCH_SHARE: f64 = 0.001;
@@ -24,7 +25,7 @@ const COMPUTED_TEST: f64 = 10.0;
 /// The path through the table's inverted indexes, if they answer any conjunct.
 pub(super) fn path(
     estimator: &Estimator<'_>,
-    request: &read::Request<'_>,
+    request: &Request<'_>,
     by_ordinal: &path::Request<'_>,
 ) -> Option<(Path, Estimate)> {
     let scan = request.scan;

@@ -1,24 +1,26 @@
 //! The cheapest way to the rows of one table.
 
-use super::Executor;
-use super::conditions::{comparison, terms_of};
-use super::cost::{self, Wanted, bounded};
-use super::estimate::Estimator;
-use super::logical::{Col, Scan};
-use super::{import, inverted, nearest};
-use crate::access::implies;
+mod inverted;
+mod nearest;
+
 use crate::access::path::{self, Path};
 use crate::access::terms::FOREIGN;
-use crate::plan::physical::Estimate;
-use crate::plan::{Access, KeyBound, KeyPart, KeyRange, SortKey};
+use crate::conditions::{comparison, terms_of};
+use crate::cost::{self, Wanted};
+use crate::estimate::Estimator;
+use crate::import;
+use crate::logical::{Col, Scan};
 use catalog::IndexDescriptor;
 use catalog::table::ROWS_INDEX;
 use expr::{Comparison, Expr};
+use plan::optimize::Executor;
+use plan::physical::{Estimate, bounded};
+use plan::{Access, KeyBound, KeyPart, KeyRange, SortKey, implies};
 
 /// An OR with more branches is not answered by a union of ranges.
 const UNION_RANGES_MAX: usize = 1000;
 
-pub(super) struct Request<'a> {
+pub(crate) struct Request<'a> {
     pub scan: &'a Scan,
     /// Conditions of a lookup join. They may narrow the path, but the join tests them.
     pub joined: &'a [&'a Expr],
@@ -27,7 +29,7 @@ pub(super) struct Request<'a> {
     pub needs_rows: bool,
 }
 
-pub(super) struct Best {
+pub(crate) struct Best {
     /// Its conjuncts are the scan's, then the join's.
     pub path: Path,
     /// Its rows are those that pass all of them.
@@ -63,7 +65,7 @@ impl Best {
     }
 }
 
-pub(super) fn best(estimator: &Estimator<'_>, request: &Request<'_>) -> Best {
+pub(crate) fn best(estimator: &Estimator<'_>, request: &Request<'_>) -> Best {
     let mut all = candidates(estimator, request);
     let price = |own: &Best| request.wanted.price(own.estimate, own.path.sorted, own.run_rows);
     // At most one row is never a bad bet, whatever the statistics say.
@@ -74,7 +76,7 @@ pub(super) fn best(estimator: &Estimator<'_>, request: &Request<'_>) -> Best {
 }
 
 /// Every path with its estimate; there is at least one.
-pub(super) fn candidates(estimator: &Estimator<'_>, request: &Request<'_>) -> Vec<Best> {
+pub(crate) fn candidates(estimator: &Estimator<'_>, request: &Request<'_>) -> Vec<Best> {
     let scan = request.scan;
     let table_rows = estimator.table_rows(scan.table);
     let mut rows = bounded(table_rows * estimator.of_scan(scan, request.conjuncts()));
@@ -131,7 +133,7 @@ pub(super) fn candidates(estimator: &Estimator<'_>, request: &Request<'_>) -> Ve
 }
 
 /// Zero unless the column cache can hold what a scan of the whole table needs.
-pub(super) fn cache_savings(estimator: &Estimator<'_>, scan: &Scan) -> f64 {
+pub(crate) fn cache_savings(estimator: &Estimator<'_>, scan: &Scan) -> f64 {
     let (rows, options) = (estimator.table_rows(scan.table), estimator.env.options);
     let savings = cost::cache_savings(rows);
     if savings == 0.0
@@ -200,7 +202,7 @@ fn paths(estimator: &Estimator<'_>, request: &Request<'_>) -> Vec<(Path, Estimat
 }
 
 /// Of an access whose conditions are no longer at hand: they are made again from its keys.
-pub(super) fn estimate_access(estimator: &Estimator<'_>, scan: &Scan, access: &Access) -> Estimate {
+pub(crate) fn estimate_access(estimator: &Estimator<'_>, scan: &Scan, access: &Access) -> Estimate {
     let table = estimator.table(scan);
     let of_range = |range: &KeyRange, covering: bool| {
         let ordinals = table.index_by_id(range.index).map(|index| table.index_ordinals(index));
@@ -254,7 +256,7 @@ fn row_miss(estimator: &Estimator<'_>, scan: &Scan) -> f64 {
     cost::cache_miss(estimator.table_rows(scan.table) * row_bytes)
 }
 
-pub(super) fn one_row(estimator: &Estimator<'_>, scan: &Scan) -> Estimate {
+pub(crate) fn one_row(estimator: &Estimator<'_>, scan: &Scan) -> Estimate {
     let total = cost::GET + row_miss(estimator, scan);
     Estimate { rows: 1.0, startup: total, total }
 }

@@ -1,14 +1,13 @@
 //! Estimates a scan of a vector index, and what the other paths pay instead.
 
-use super::VectorIndexes;
-use super::cost::bounded;
-use super::estimate::Estimator;
-use super::logical::Scan;
-use super::read::{self, one_row};
+use super::{Request, one_row};
 use crate::access::nearest;
 use crate::access::path::{self, Path};
-use crate::plan::Access;
-use crate::plan::physical::Estimate;
+use crate::estimate::Estimator;
+use crate::logical::Scan;
+use plan::Access;
+use plan::optimize::VectorIndexes;
+use plan::physical::{Estimate, bounded};
 
 /// Finding the nearest partitions, and measuring the first rows.
 const STARTUP: f64 = 300.0;
@@ -19,7 +18,7 @@ const DISTANCE: f64 = 1.5;
 
 pub(super) fn path(
     estimator: &Estimator<'_>,
-    request: &read::Request<'_>,
+    request: &Request<'_>,
     by_ordinal: &path::Request<'_>,
 ) -> Option<(Path, Estimate)> {
     let (found, predicate) = request.wanted.may_be_rough.then(|| nearest::find(by_ordinal))??;

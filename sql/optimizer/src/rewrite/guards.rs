@@ -8,9 +8,9 @@
 //! fail for rows that the first rejects. PostgreSQL tests both in the scan, in this order. It tests correlated
 //! subqueries last and each table of a join by itself, so no query can rely on an order there.
 
-use super::conditions::may_fail_for_a_row;
-use super::logical::{Apply, Col, Logical, Tree, reads};
+use crate::logical::{Apply, Col, Logical, Tree};
 use expr::Expr;
+use plan::conditions::{may_fail_for_a_row, reads};
 
 /// Divides `conjuncts` into those that stay above `apply`, and those that move into its left input.
 pub(super) fn split(apply: &mut Apply, conjuncts: Vec<Expr>) -> (Vec<Expr>, Vec<Expr>) {

@@ -7,14 +7,14 @@
 //! conjuncts   a.id = b.a, c.a = a.id                       implied: b.a = c.a
 //! ```
 
-use super::conditions::{
-    comparison, equal_dates, equal_keys, equality, factored, is_hashable, rejects_nulls, terms_of,
+use crate::conditions::{
+    comparison, equal_dates, equal_keys, equality, factored, is_hashable, terms_of,
 };
-use super::logical::{Apply, Col, Joins, Logical, Member, reads};
-use super::rewrite;
-use crate::Result;
-use crate::plan::physical::JoinType;
+use crate::logical::{Apply, Col, Joins, Logical, Member};
 use expr::{Comparison, EvalContext, Expr};
+use plan::conditions::{reads, rejects_nulls};
+use plan::physical::JoinType;
+use syntax::Result;
 
 /// Members that are ordered together; further joins are planned by themselves, as one member.
 pub(super) const MEMBERS_MAX: usize = 24;
@@ -65,7 +65,7 @@ pub(super) fn push(
         };
         let member = &mut members[at];
         *if member.kind == JoinType::Inner { &mut *conjuncts } else { &mut member.on } = rest;
-        rewrite::push(&mut member.tree, own, eval)?;
+        super::push(&mut member.tree, own, eval)?;
     }
     Ok(lifted)
 }
@@ -140,7 +140,7 @@ fn reduce_outer_join(joins: &mut Joins) -> bool {
 }
 
 /// The two columns of `a = b`, if what holds for one holds for the other.
-pub(super) fn equal_columns(condition: &Expr) -> Option<[&Expr; 2]> {
+pub(crate) fn equal_columns(condition: &Expr) -> Option<[&Expr; 2]> {
     match condition.as_comparison()? {
         (Comparison::Eq, a @ Expr::Column { .. }, b @ Expr::Column { .. }) if is_hashable(a, b) => {
             Some([a, b])
@@ -150,7 +150,7 @@ pub(super) fn equal_columns(condition: &Expr) -> Option<[&Expr; 2]> {
 }
 
 /// The sets of columns that the conditions make equal.
-pub(super) fn classes<'e>(conditions: impl Iterator<Item = &'e Expr>) -> Vec<Vec<&'e Expr>> {
+pub(crate) fn classes<'e>(conditions: impl Iterator<Item = &'e Expr>) -> Vec<Vec<&'e Expr>> {
     let mut classes: Vec<Vec<&Expr>> = Vec::new();
     for pair in conditions.filter_map(equal_columns) {
         let mut class = Vec::new();
@@ -278,9 +278,7 @@ fn derive_from_ors(joins: &mut Joins) {
 fn cannot_fail(term: &Expr) -> bool {
     !term.any(&mut |part| match part {
         Expr::Call { .. } => part.as_comparison().is_none() && !part.columns().is_empty(),
-        Expr::Cast { .. } => {
-            crate::access::terms::key_column(part).is_none() && !part.columns().is_empty()
-        }
+        Expr::Cast { .. } => plan::keys::key_column(part).is_none() && !part.columns().is_empty(),
         _ => false,
     })
 }

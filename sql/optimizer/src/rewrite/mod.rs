@@ -3,34 +3,30 @@
 //! A condition that moves is tested after those that were there before it, so it never sees a row that they remove.
 //! Volatile conditions stay where they are.
 
-use super::conditions::{count_with_offset, factored, rejects_nulls};
-use super::logical::{Col, Joins, Logical, Member, Output, Query, Tree, reads, substituted};
-use super::{barrier, deeper, guards, join_graph, partitions, prune};
-use crate::Result;
-use crate::access::nearest::distance_of;
-use crate::plan::physical::JoinType;
-use crate::plan::{SortKey, WindowCall};
+mod barrier;
+mod guards;
+pub(crate) mod join_graph;
+
+use crate::conditions::{count_with_offset, factored};
+use crate::logical::{Col, Joins, Logical, Member, Output, Tree, substituted};
 use expr::work::STEP;
 use expr::{EvalContext, Expr};
+use plan::access::nearest::distance_of;
+use plan::conditions::{reads, rejects_nulls};
+use plan::physical::JoinType;
+use plan::stack::with_stack;
+use plan::{SortKey, WindowCall};
+use syntax::Result;
 
 /// Conditions are not copied into the arms of a union if that makes more nodes than this.
 const COPIED_NODES_MAX: usize = 200_000;
 
 const GROWN_NODES_MAX: usize = 1000;
 
-pub(super) fn rewrite(query: &mut Query, eval: &EvalContext<'_>) -> Result<()> {
-    push(&mut query.root.tree, Vec::new(), eval)?;
-    if query.columns.partitions.is_empty() {
-        return Ok(());
-    }
-    prune::prune(query);
-    partitions::expand(query, eval)
-}
-
 /// Rewrites `tree` so that it gives only the rows for which all `conjuncts` hold.
-pub(super) fn push(tree: &mut Tree, conjuncts: Vec<Expr>, eval: &EvalContext<'_>) -> Result<()> {
+pub(crate) fn push(tree: &mut Tree, conjuncts: Vec<Expr>, eval: &EvalContext<'_>) -> Result<()> {
     eval.charge(STEP * (1 + conjuncts.len()))?;
-    deeper(|| {
+    with_stack(|| {
         let mut conjuncts = conjuncts;
         while let Logical::Filter { input, conjuncts: own } = &mut *tree.node {
             let mut all: Vec<Expr> = std::mem::take(own).into_iter().flat_map(factored).collect();
@@ -194,7 +190,7 @@ fn is_column(expr: &Expr, col: Col) -> bool {
 }
 
 /// The first rows of a sorted union are among the first rows of its arms, which their indexes may give at once.
-pub(super) fn limit_arms(tree: &mut Tree) -> Result<()> {
+pub(crate) fn limit_arms(tree: &mut Tree) -> Result<()> {
     let Logical::Limit { input, limit: Some(limit), offset, ties: None } = &mut *tree.node else {
         return Ok(());
     };

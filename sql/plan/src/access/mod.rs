@@ -6,11 +6,15 @@
 //! Key expressions read no column of the table. They are constants, parameters and stable functions of these; in a
 //! lookup join they also read the left row. Their type may differ from the key column's: see `access::spans`.
 
-use crate::access::inverted::InvertedScan;
-use crate::access::nearest::NearestScan;
+pub mod inverted;
+pub mod nearest;
+pub mod spans;
+
 use catalog::IndexId;
 use catalog::table::ROWS_INDEX;
 use expr::{Comparison, Expr};
+use inverted::InvertedScan;
+use nearest::NearestScan;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -135,7 +139,7 @@ pub enum KeyPart {
 
 impl KeyPart {
     /// How many values it has; an array may have any number.
-    pub(crate) fn count(&self) -> usize {
+    pub fn count(&self) -> usize {
         match self {
             KeyPart::Equal(_) | KeyPart::IsNull => 1,
             KeyPart::OneOf(values) => values.len(),

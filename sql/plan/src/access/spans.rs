@@ -3,7 +3,7 @@
 //! A value may be of another type than its key column, and then has no key of its own: `id < 2.5` on an integer
 //! column ends with 2, and `id = 3000000000` on an int4 column matches nothing.
 
-use crate::plan::{KeyBound, KeyPart, KeyRange, PatternKind};
+use super::{KeyBound, KeyPart, KeyRange, PatternKind};
 use catalog::keys::IndexKeys;
 use core_domain::{Key, Span};
 use datum::{Datum, SqlType};
@@ -268,7 +268,7 @@ fn fit_integer(floor: i128, ceil: i128, column: &SqlType) -> Fit {
 }
 
 /// The first text that can match `pattern`, and the first one after all that can.
-pub(crate) fn texts_starting_with(kind: PatternKind, pattern: &str) -> (Datum, Option<Datum>) {
+pub fn texts_starting_with(kind: PatternKind, pattern: &str) -> (Datum, Option<Datum>) {
     let mut prefix = match kind {
         PatternKind::Like => like_prefix(pattern),
         PatternKind::Regex => regex_prefix(pattern),

@@ -15,8 +15,14 @@
 //! A plan is right for any statistics, and for any parameter values that set its query's switches alike; those only decide how fast it is. Operators share
 //! their parts through `Arc`, so running a cached plan copies no expression.
 
-use super::{
-    Access, AggregateCall, ApplyKind, CteId, Field, ProjectItem, Rel, RowSource, Sample, SortKey,
+mod estimate;
+mod portable;
+
+pub use estimate::{Estimate, bounded};
+
+use crate::access::Access;
+use crate::rel::{
+    AggregateCall, ApplyKind, CteId, Field, ProjectItem, Rel, RowSource, Sample, SortKey,
     TableFunctionCall, VirtualTableRef, WindowCall,
 };
 use catalog::TableDescriptor;
@@ -32,16 +38,6 @@ pub struct Node {
 }
 
 datum::thread_safe!(Node);
-
-/// Of one execution. A cost is roughly microseconds on one node.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub struct Estimate {
-    pub rows: f64,
-    /// Until the first row.
-    pub startup: f64,
-    /// Until the last row.
-    pub total: f64,
-}
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Op {
@@ -135,7 +131,7 @@ pub enum Op {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Read {
-    #[serde(with = "super::portable::descriptor")]
+    #[serde(with = "portable::descriptor")]
     pub table: Arc<TableDescriptor>,
     pub alias: Option<String>,
     pub access: Access,

@@ -1,7 +1,7 @@
 //! What it takes to turn a physical plan into one that other nodes run a part of.
 
-use super::physical::{Join, JoinMethod, Node, Op, Routing};
-use super::{AggregateCall, ProjectItem, TableFunctionCall};
+use super::{Join, JoinMethod, Node, Op, Routing};
+use crate::rel::{AggregateCall, ProjectItem, TableFunctionCall};
 use datum::SqlType;
 use expr::Expr;
 use expr::registry::FunctionKind;

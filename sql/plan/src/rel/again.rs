@@ -165,5 +165,5 @@ impl JoinKind {
 }
 
 fn take(rel: &mut Rel) -> Rel {
-    std::mem::replace(rel, crate::bind::one_row())
+    std::mem::replace(rel, super::one_row())
 }

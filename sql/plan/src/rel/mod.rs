@@ -22,13 +22,21 @@
 //!     Aggregate max(#1) (Filter #0 = outer(0, 0) (Scan u))
 //! ```
 
-use super::{Collation, PartitionTree, RowLock};
+pub(crate) mod again;
+mod same;
+pub(crate) mod walk;
+
+use crate::collation::Collation;
+use crate::partitions::PartitionTree;
 use catalog::{Oid, TableDescriptor, VirtualTable};
+use core_domain::LockMode;
 use datum::ColumnType;
 use expr::{BoundFunction, Expr};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use std::sync::Arc;
+use syntax::locks::RowLockWait;
+use syntax::options::{FrameExclude, FrameMode, SetOperator};
 
 #[derive(Debug)]
 pub struct Rel {
@@ -80,6 +88,13 @@ impl Field {
 /// Names a CTE within one plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CteId(pub u32);
+
+impl CteId {
+    /// The id under which a plan reads the rows of `Variables::tables[position]`.
+    pub fn of_transition_table(position: usize) -> Self {
+        Self(u32::MAX - position as u32)
+    }
+}
 
 /// Names something that a FROM clause joins, within one plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -262,13 +277,6 @@ impl JoinKind {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SetOperator {
-    Union,
-    Intersect,
-    Except,
-}
-
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum ApplyKind {
     /// Adds the single value of `right` (one column); NULL for no row; 21000 for more than one.
@@ -378,13 +386,6 @@ pub struct Frame {
     pub exclude: FrameExclude,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FrameMode {
-    Rows,
-    Range,
-    Groups,
-}
-
 #[derive(Clone, Debug)]
 pub enum FrameBound {
     UnboundedPreceding,
@@ -393,14 +394,6 @@ pub enum FrameBound {
     CurrentRow,
     Following(Expr),
     UnboundedFollowing,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FrameExclude {
-    NoOthers,
-    CurrentRow,
-    Group,
-    Ties,
 }
 
 /// Where a part of every row of LockRows' input came from.
@@ -414,4 +407,16 @@ pub struct RowSource {
     /// table has a [located row](PartitionTree).
     pub table: Option<Arc<TableDescriptor>>,
     pub lock: Option<RowLock>,
+}
+
+/// FOR UPDATE and its weaker kin.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RowLock {
+    pub mode: LockMode,
+    pub wait: RowLockWait,
+}
+
+/// What SELECT without FROM reads.
+pub fn one_row() -> Rel {
+    Rel::new(RelNode::Values { rows: vec![Vec::new()] }, Vec::new())
 }

@@ -10,7 +10,7 @@ use std::mem::discriminant;
 
 impl Rel {
     /// Changes neither tree.
-    pub(crate) fn is_same_query(&mut self, other: &mut Rel) -> bool {
+    pub fn is_same_query(&mut self, other: &mut Rel) -> bool {
         let (mut open, mut ctes) = (vec![(self, other)], Vec::new());
         while let Some((a, b)) = open.pop() {
             if !is_same_operator(&a.node, &b.node, &mut ctes) || a.exprs_mut() != b.exprs_mut() {
@@ -25,7 +25,7 @@ impl Rel {
 
 impl AggregateCall {
     /// Whether the calls differ at most in their expressions.
-    pub(crate) fn has_form_of(&self, other: &Self) -> bool {
+    pub fn has_form_of(&self, other: &Self) -> bool {
         self.function == other.function
             && self.distinct == other.distinct
             && same_directions(&self.order, &other.order)
@@ -34,7 +34,7 @@ impl AggregateCall {
 
 impl WindowCall {
     /// Whether the calls differ at most in their expressions.
-    pub(crate) fn has_form_of(&self, other: &Self) -> bool {
+    pub fn has_form_of(&self, other: &Self) -> bool {
         use WindowFunction::{Aggregate, Window};
         let is_same_function = match (&self.function, &other.function) {
             (Window { function: a, .. }, Window { function: b, .. }) => a == b,

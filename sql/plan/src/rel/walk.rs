@@ -1,12 +1,15 @@
 //! Walks over a relational tree.
 
 use super::{
-    AggregateCall, ApplyKind, FrameBound, ProjectItem, Rel, RelNode, SetCall, SetOperator, SortKey,
+    AggregateCall, ApplyKind, FrameBound, ProjectItem, Rel, RelNode, SetCall, SortKey,
     TableFunctionCall, TableFunctionSource, WindowCall, WindowFunction,
 };
-use crate::limits::NODES_PER_OPERATOR;
 use catalog::Oid;
 use expr::Expr;
+use syntax::options::SetOperator;
+
+/// What one operator of a plan counts as when a statement grows, in nodes of expressions.
+pub const NODES_PER_OPERATOR: usize = 50;
 
 impl Rel {
     /// The nodes directly below; the flag says whether one is the right side of an Apply.
@@ -147,7 +150,7 @@ impl Rel {
     }
 
     /// What a copy of the tree costs, in nodes of expressions.
-    pub(crate) fn size(&mut self) -> usize {
+    pub fn size(&mut self) -> usize {
         let mut nodes = 0;
         self.walk_mut(0, &mut |rel, _| {
             nodes += NODES_PER_OPERATOR + rel.width();
@@ -157,7 +160,7 @@ impl Rel {
     }
 
     /// The rows of all `arms` in their order, as a tree of logarithmic depth. `None` if there are none.
-    pub(crate) fn union_all(mut arms: Vec<Rel>) -> Option<Rel> {
+    pub fn union_all(mut arms: Vec<Rel>) -> Option<Rel> {
         if arms.len() < 2 {
             return arms.pop();
         }
@@ -218,7 +221,7 @@ impl AggregateCall {
 }
 
 impl WindowCall {
-    pub(crate) fn exprs_mut(&mut self) -> Vec<&mut Expr> {
+    pub fn exprs_mut(&mut self) -> Vec<&mut Expr> {
         let mut all = match &mut self.function {
             WindowFunction::Window { args, .. } => args.iter_mut().collect(),
             WindowFunction::Aggregate(call) => call.exprs_mut(),
@@ -240,7 +243,7 @@ impl WindowCall {
 }
 
 impl TableFunctionCall {
-    pub(crate) fn exprs_mut(&mut self) -> Vec<&mut Expr> {
+    pub fn exprs_mut(&mut self) -> Vec<&mut Expr> {
         match &mut self.source {
             TableFunctionSource::Set(call) => set_call(call),
             TableFunctionSource::Scalar(expr) => vec![expr],
@@ -258,7 +261,7 @@ impl ApplyKind {
     }
 
     /// Its condition over [left][right].
-    pub(crate) fn test_mut(&mut self) -> Option<&mut Expr> {
+    pub fn test_mut(&mut self) -> Option<&mut Expr> {
         match self {
             ApplyKind::Any { test } | ApplyKind::All { test } => Some(test),
             ApplyKind::LateralLeft { on } => on.as_mut(),

@@ -1,11 +1,12 @@
 //! COPY, both ways.
 
-use super::{Check, Planned};
+use super::Planned;
+use super::write::Check;
 use catalog::TableDescriptor;
+use copy_format::CopyOptions;
 use expr::Expr;
 use std::sync::Arc;
-
-pub use copy_format::{CopyFormat, CopyHeader, CopyOptions};
+use syntax::options::CopyTarget;
 
 #[derive(Clone, Debug)]
 pub struct CopyPlan {
@@ -49,12 +50,4 @@ pub struct CopyField {
     pub default: Option<Expr>,
     /// Over a row of just the value. It fails if the value violates a domain in the column's type.
     pub domain_check: Option<Expr>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum CopyTarget {
-    /// STDIN or STDOUT: the client's connection.
-    Client,
-    File(String),
-    Program(String),
 }

@@ -5,12 +5,9 @@
 //! here, so it is known to be right. Whoever executes the plan does so on the newest catalog, and
 //! binds again if its version moved.
 
-mod programs;
+pub(crate) mod programs;
 
-pub use programs::*;
-
-use super::{Planned, SettingValue};
-use catalog::BoundSql;
+use super::Planned;
 use catalog::change::{
     AutoIncrement, CollationChange, NewExclusion, NewType, SequenceOptions, StatisticsChange,
     TriggerSelector, TypeChange,
@@ -20,10 +17,12 @@ use catalog::partition::PartitionBound;
 use catalog::temporary::is_temporary;
 use catalog::trigger::TriggerEnabled;
 use catalog::{
-    Grant, NewCheck, NewColumn, NewForeignKey, NewIndex, NewKeyConstraint, NewSequence, NewTable,
-    NewView, Oid, Privileges, Securable, SecurableKind,
+    BoundSql, Grant, NewCheck, NewColumn, NewForeignKey, NewIndex, NewKeyConstraint, NewSequence,
+    NewTable, NewView, Oid, Privileges, Securable, SecurableKind,
 };
 use datum::{ColumnType, SqlType};
+use programs::{AlterRoutine, PolicyChange, RoutineChange, TriggerChange};
+use syntax::options::{ObjectKind, RoleOptions, SettingValue};
 
 #[derive(Clone, Debug)]
 pub enum DdlPlan {
@@ -52,7 +51,7 @@ pub enum DdlPlan {
         if_not_exists: bool,
         owner: Option<Oid>,
         /// Objects to create in it, to be bound with the new schema first in the search path.
-        elements: Vec<crate::Statement>,
+        elements: Vec<syntax::Statement>,
     },
     AlterSchema {
         schema: Oid,
@@ -208,7 +207,7 @@ pub enum DdlPlan {
     },
     /// `UPDATE pg_constraint SET convalidated = false`. The filter is over a row of that table.
     InvalidateConstraints {
-        catalog: super::VirtualTableRef,
+        catalog: crate::rel::VirtualTableRef,
         filter: Option<expr::Expr>,
     },
     Truncate {
@@ -226,29 +225,6 @@ pub enum DdlPlan {
     Skip {
         notice: String,
     },
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ObjectKind {
-    Table,
-    View,
-    MaterializedView,
-    Index,
-    Sequence,
-    Schema,
-}
-
-impl ObjectKind {
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Table => "table",
-            Self::View => "view",
-            Self::MaterializedView => "materialized view",
-            Self::Index => "index",
-            Self::Sequence => "sequence",
-            Self::Schema => "schema",
-        }
-    }
 }
 
 impl DdlPlan {
@@ -517,22 +493,6 @@ pub struct AlterSequence {
     pub owned_by: Option<Option<(Oid, String)>>,
     /// `Some(None)`: at its start value.
     pub restart: Option<Option<i64>>,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RoleOptions {
-    pub superuser: Option<bool>,
-    pub create_db: Option<bool>,
-    pub create_role: Option<bool>,
-    pub inherit: Option<bool>,
-    pub login: Option<bool>,
-    pub replication: Option<bool>,
-    pub bypass_rls: Option<bool>,
-    pub connection_limit: Option<i32>,
-    /// `Some(None)`: PASSWORD NULL. As written: a password, or already a SCRAM verifier.
-    pub password: Option<Option<String>>,
-    /// As written; a timestamptz or 'infinity'.
-    pub valid_until: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

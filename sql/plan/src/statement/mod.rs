@@ -1,8 +1,8 @@
-//! What a statement means: the planner's answer, and all that the executors read.
+//! What a statement means: the binder's answer, and all that the executors read.
 //!
 //! ```text
-//! Planned ── Plan ─┬─ Oltp(OltpPlan)    one table by key or index: straight key-value work    oltp.rs, access.rs
-//!                  ├─ Query(QueryPlan)  a tree of `Rel`, optimized into physical.rs             rel.rs, walk.rs, again.rs
+//! Planned ── Plan ─┬─ Oltp(OltpPlan)    one table by key or index: straight key-value work    oltp.rs
+//!                  ├─ Query(QueryPlan)  a tree of `Rel`, optimized into a physical plan
 //!                  ├─ Write(WritePlan)  INSERT, UPDATE, DELETE, whatever finds the rows       write.rs
 //!                  ├─ Ddl(DdlPlan)      names resolved as far as the catalog does not do it   ddl.rs
 //!                  ├─ Copy(CopyPlan)                                                          copy.rs
@@ -29,36 +29,23 @@
 //! checks, generated                    [new row by ordinal]
 //! ```
 
-mod access;
-mod again;
-mod collation;
-mod copy;
-mod ddl;
-mod oltp;
-mod partitions;
-pub mod physical;
-mod portable;
-mod rel;
-mod same;
-mod session;
-mod walk;
-mod write;
-
-pub use access::*;
-pub use again::*;
-pub use collation::*;
-pub use copy::*;
-pub use ddl::*;
-pub use oltp::*;
-pub use partitions::*;
-pub use rel::*;
-pub use session::*;
-pub use write::*;
+pub(crate) mod copy;
+pub(crate) mod ddl;
+pub(crate) mod oltp;
+pub(crate) mod session;
+pub(crate) mod write;
 
 use crate::optimize::Plans;
+use crate::rel::{CteId, Rel};
 use catalog::Oid;
+use copy::{CopyDirection, CopyPlan};
 use datum::{ColumnType, SqlType};
+use ddl::DdlPlan;
 use expr::Expr;
+use oltp::OltpPlan;
+use session::{JobPlan, RangesPlan, SessionPlan, UtilityPlan};
+use syntax::options::{ExplainFormat, FetchDirection, TxnPlan};
+use write::WritePlan;
 
 /// A bound statement.
 #[derive(Clone, Debug)]
@@ -99,7 +86,7 @@ pub struct Planned {
     pub calls_routines: bool,
     /// It is a query that calls volatile functions, so it matters how many of its rows are made.
     pub is_volatile_query: bool,
-    /// The [variables](crate::Variables) that it reads.
+    /// The [variables](syntax::Variables) that it reads.
     pub variables: Vec<usize>,
     /// The variable that holds the name of the cursor in WHERE CURRENT OF.
     pub cursor_variable: Option<usize>,
@@ -294,22 +281,13 @@ pub struct ExplainOptions {
     pub format: ExplainFormat,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum ExplainFormat {
-    #[default]
-    Text,
-    Json,
-    Yaml,
-    Xml,
-}
-
 /// PREPARE: the session binds `text` as it would bind a Parse message.
 #[derive(Clone, Debug)]
 pub struct PreparePlan {
     pub name: String,
     /// One entry per declared type; `Unknown` where the statement leaves it to be inferred.
     pub params: Vec<SqlType>,
-    pub statement: crate::Statement,
+    pub statement: syntax::Statement,
 }
 
 /// EXECUTE: arguments are constant expressions of their own types; the session casts each to its
@@ -338,15 +316,4 @@ pub struct FetchPlan {
     pub direction: FetchDirection,
     /// MOVE: no rows are returned.
     pub is_move: bool,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FetchDirection {
-    /// NEXT is `Forward(Some(1))`; ALL is `Forward(None)`.
-    Forward(Option<u64>),
-    Backward(Option<u64>),
-    First,
-    Last,
-    Absolute(i64),
-    Relative(i64),
 }

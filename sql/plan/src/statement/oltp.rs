@@ -6,10 +6,9 @@
 //!
 //! Only statements that leave nothing to choose, or that lock the rows of one table, take this way.
 
-use super::rel::SortKey;
-use super::{Access, Field};
+use crate::access::Access;
+use crate::rel::{Field, RowLock, SortKey};
 use catalog::TableDescriptor;
-use core_domain::LockMode;
 use expr::Expr;
 use std::sync::Arc;
 
@@ -33,19 +32,4 @@ pub struct OltpPlan {
     pub lock: Option<RowLock>,
     pub project: Vec<Expr>,
     pub fields: Vec<Field>,
-}
-
-/// FOR UPDATE and its weaker kin.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RowLock {
-    pub mode: LockMode,
-    pub wait: RowLockWait,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RowLockWait {
-    /// As long as `lock_timeout` allows.
-    Wait,
-    NoWait,
-    SkipLocked,
 }

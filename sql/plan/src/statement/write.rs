@@ -11,8 +11,9 @@
 //! A write to a partitioned table is planned in that table's ordinals. One query finds the rows of all partitions, so
 //! that its subqueries, LIMITs and locks happen once.
 
-use super::{Access, CteId, Field, Rel, SourceId};
+use crate::access::Access;
 use crate::optimize::Plans;
+use crate::rel::{CteId, Field, Rel, SourceId};
 use catalog::{IndexId, TableDescriptor};
 use core_domain::LockMode;
 use expr::Expr;
@@ -214,7 +215,7 @@ impl OnConflict {
     pub fn arbiters_for(
         &self,
         eval: &expr::EvalContext<'_>,
-    ) -> crate::error::Result<Option<Vec<IndexId>>> {
+    ) -> syntax::Result<Option<Vec<IndexId>>> {
         let mut known = self.undecided.known.clone();
         for term in &mut known {
             term.transform(&mut |part| {
@@ -226,8 +227,11 @@ impl OnConflict {
             });
             term.fold(eval);
         }
-        let implied =
-            self.undecided.predicates.iter().filter(|(_, own)| crate::access::implies(&known, own));
+        let implied = self
+            .undecided
+            .predicates
+            .iter()
+            .filter(|(_, own)| crate::implication::implies(&known, own));
         let all = self
             .arbiters
             .as_ref()
@@ -238,10 +242,10 @@ impl OnConflict {
         }
     }
 
-    pub(crate) fn no_arbiter() -> crate::PlanError {
+    pub fn no_arbiter() -> syntax::PlanError {
         let message =
             "there is no unique or exclusion constraint matching the ON CONFLICT specification";
-        crate::PlanError::new("42P10", message)
+        syntax::PlanError::new("42P10", message)
     }
 }
 
@@ -326,7 +330,7 @@ pub enum TargetSource {
         /// The whole WHERE clause over the row, key conditions included, for the second look at a
         /// row whose key columns may have changed (after an index access).
         recheck: Option<Expr>,
-        /// Another index might be better: `optimize::choose_access` decides when the statement runs.
+        /// Another index might be better: `Optimizer::choose_access` decides when the statement runs.
         is_contested: bool,
     },
     /// Rows of [row key columns in key order, or the hidden row id as int8][extra columns]. A target

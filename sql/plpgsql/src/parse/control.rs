@@ -7,8 +7,8 @@ use crate::ast::{
 };
 use crate::conditions::{Condition, is_sqlstate, sqlstates_named};
 use datum::SqlType;
-use planner::Tok;
 use sql_base::{SqlError, SqlResult};
+use syntax::Tok;
 
 impl Parser<'_> {
     pub(super) fn label(&mut self) -> SqlResult<Option<String>> {

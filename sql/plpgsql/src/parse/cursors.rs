@@ -6,9 +6,9 @@ use super::tokens::syntax;
 use crate::ast::{Action, CursorCall, Direction, Query, Sql, VariableId};
 use datum::SqlType;
 use executor::nested::Nested;
-use planner::FetchDirection::{self, Absolute, Backward, First, Forward, Last, Relative};
-use planner::{Statement, Tok};
 use sql_base::{SqlError, SqlResult};
+use syntax::options::FetchDirection::{self, Absolute, Backward, First, Forward, Last, Relative};
+use syntax::{Statement, Tok};
 
 /// The DECLARE statement that opens a cursor for `query`. The session replaces the cursor's name.
 pub(crate) fn declare_cursor(

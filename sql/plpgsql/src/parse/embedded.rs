@@ -6,8 +6,8 @@ use crate::ast::{
     Action, Dynamic, IntoClause, Query, Sql, SqlKind, Step, Subscript, Target, Targets,
 };
 use datum::blanks::TrimBlanks;
-use planner::Tok;
 use sql_base::{SqlError, SqlResult};
+use syntax::Tok;
 
 impl<'a> Parser<'a> {
     pub(super) fn sql(&mut self, kind: SqlKind, text: &str) -> SqlResult<Sql> {

@@ -21,8 +21,8 @@ use crate::signature::{Kind, Signature};
 use crate::{Program, trigger};
 use datum::{ColumnType, SqlType};
 use executor::nested::Nested;
-use planner::{Tok, Token, VariableConflict};
 use sql_base::{SqlError, SqlResult};
+use syntax::{Tok, Token, VariableConflict};
 
 const CONFLICT_RULES: [(&str, VariableConflict); 3] = [
     ("error", VariableConflict::Error),
@@ -49,7 +49,7 @@ pub(super) fn parse(
             .add_context(format!("compilation of PL/pgSQL function \"{name}\" near line {line}"))
             .within(source)
     };
-    let tokens = planner::tokenize(source).map_err(|error| {
+    let tokens = syntax::tokenize(source).map_err(|error| {
         let before = source.chars().take(error.position.unwrap_or(0) as usize);
         near(error.into(), before.filter(|c| *c == '\n').count() as u32 + 1)
     })?;

@@ -7,8 +7,8 @@ use crate::conditions::sqlstates_named;
 use crate::signature::Kind;
 use crate::with_stack;
 use datum::SqlType;
-use planner::Tok;
 use sql_base::{Severity, SqlError, SqlResult};
+use syntax::Tok;
 
 /// How deep blocks, loops and conditionals may nest.
 const NESTING_MAX: usize = 200;

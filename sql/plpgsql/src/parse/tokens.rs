@@ -1,8 +1,8 @@
 //! Reading tokens: keywords, names, and syntax errors at the current position.
 
 use super::Parser;
-use planner::Tok;
 use sql_base::{SqlError, SqlResult};
+use syntax::Tok;
 
 /// Words that cannot name a variable unless they are quoted.
 const RESERVED: [&str; 24] = [

@@ -6,9 +6,10 @@ use crate::ast::{CursorCall, Direction, Query, Sql, Targets, VariableId};
 use crate::parse::declare_cursor;
 use datum::{Datum, SqlType};
 use executor::nested::{Executed, NestedPlan};
-use planner::{FetchDirection, FetchPlan};
+use plan::FetchPlan;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
+use syntax::options::FetchDirection;
 
 /// The cursor of a running FOR loop.
 pub(super) struct LoopCursor {

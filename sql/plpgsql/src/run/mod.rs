@@ -34,7 +34,7 @@ use datum::{ColumnType, Datum};
 use executor::nested::Nested;
 use executor::relational::Kept;
 use futures::future::BoxFuture;
-use planner::stack::Deep;
+use plan::stack::Deep;
 use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeMap;
 use std::sync::Arc;

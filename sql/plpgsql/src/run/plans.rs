@@ -10,9 +10,9 @@ use datum::{Datum, SqlType};
 use executor::nested::{Executed, NestedPlan};
 use expr::RecordShape;
 use parking_lot::Mutex;
-use planner::{VariableType, Variables};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
+use syntax::{VariableType, Variables};
 
 /// By [`Sql::id`].
 pub(crate) struct PlanCache(Vec<Mutex<Option<Entry>>>);

@@ -9,9 +9,10 @@ use datum::Datum;
 use executor::nested::Executed;
 use executor::relational::Kept;
 use executor::relational::sharing::own_bytes;
-use planner::{Plan, Statement, Variables};
+use plan::Plan;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
+use syntax::{Statement, Variables};
 
 /// The parsed text of EXECUTE, with the values of USING.
 pub(super) struct Command {

@@ -27,10 +27,11 @@ use core_domain::Timestamp;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::probes::CodeProbe;
 use datum::SqlType;
-use planner::{DdlPlan, Plan, Planned, RelationUse, TableLockMode};
+use plan::{DdlPlan, Plan, Planned, RelationUse};
 use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use syntax::locks::TableLockMode;
 
 impl Session {
     /// From this timestamp on, the objects that `plan` depends on have been as it was planned.
@@ -82,7 +83,7 @@ impl Session {
     pub(in crate::session) fn bind_at_snapshot(
         &self,
         catalog: &Catalog,
-        statement: &planner::Statement,
+        statement: &syntax::Statement,
         types: &[SqlType],
     ) -> SqlResult<Planned> {
         let planned = self.bind_on(catalog, statement, types)?;

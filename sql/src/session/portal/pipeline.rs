@@ -8,12 +8,10 @@ use crate::session::Session;
 use crate::session::core::NoticeMark;
 use crate::session::prepared::Prepared;
 use crate::session::transaction::Block;
-use planner::{
-    CopyDirection, DdlPlan, DiscardTarget, JobPlan, Plan, SessionPlan, SettingScope, TxnPlan,
-    UtilityPlan,
-};
+use plan::{CopyDirection, DdlPlan, JobPlan, Plan, SessionPlan, UtilityPlan};
 use sql_base::SqlError;
 use std::sync::atomic::Ordering;
+use syntax::options::{DiscardTarget, SettingScope, TxnPlan};
 
 /// The session's state before the first statement of a pipeline.
 pub struct PipelineStart {

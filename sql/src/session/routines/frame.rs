@@ -20,12 +20,13 @@ use datum::TypeContext;
 use executor::limits::Deadline;
 use executor::nested::TriggerCall;
 use executor::outcome::Row;
-use planner::{CteId, Variables};
+use plan::CteId;
 use settings::{Actor, Delegate, Effective, Restriction, RoutineSettings, join_values};
 use sql_base::{SqlError, SqlResult};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use syntax::Variables;
 use tokio::time::Instant;
 
 /// Calls within each other.
@@ -403,7 +404,9 @@ impl Session {
         let trigger = trigger.filter(|own| !own.tables.is_empty());
         trigger.map_or(Ok(()), |own| own.check_row_types(catalog))?;
         let tables = trigger.iter().flat_map(|own| &own.tables).enumerate();
-        Ok(tables.map(|(at, (_, rows))| (Variables::table_id(at), rows.clone())).collect())
+        Ok(tables
+            .map(|(at, (_, rows))| (plan::CteId::of_transition_table(at), rows.clone()))
+            .collect())
     }
 
     /// After a nested schema change, `command`: the suspended statements must still fit their tables.

@@ -6,13 +6,16 @@
 use crate::session::Session;
 use crate::session::tables::written_tables;
 use crate::session::used_definitions::name_of;
+use binder::Borrower;
 use catalog::definitions::Context;
 use catalog::{Catalog, Oid, Privileges, Rights, Securable, TableDescriptor, ViewDescriptor};
 use datum::ColumnType;
-use planner::{Borrower, Plan, PlanError, Planned, Result, TableLockMode, WriteOp};
+use plan::{Plan, Planned, WriteOp};
 use settings::Identity;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
+use syntax::locks::TableLockMode;
+use syntax::{PlanError, Result};
 
 /// Which definitions of an object take part in a statement.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -132,7 +135,7 @@ impl Lender<'_> {
         // Stored text qualifies every routine and type of a user.
         for definition in table.all_definitions().filter(|own| own.sql.contains('.')) {
             let is_expiration = table.expiration().is_some_and(|own| **own == *definition.sql);
-            for oid in planner::objects_within(self.catalog, self.database, definition)? {
+            for oid in binder::objects_within(self.catalog, self.database, definition)? {
                 let is_weakened = !is_expiration && in_columns.iter().any(|ty| ty.oid == oid);
                 if !is_weakened && self.catalog.table(oid).is_none() {
                     self.check(oid, Part::All)?;

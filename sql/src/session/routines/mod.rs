@@ -32,11 +32,12 @@ use executor::relational::Kept;
 use executor::relational::sharing::own_bytes;
 use expr::{BoundRoutine, Expr};
 use frame::{Body, Frame, Origin};
-use planner::{Plan, Planned, TableLockMode};
+use plan::{Plan, Planned};
 use sql_base::{SqlError, SqlResult};
 use sql_body::SqlBody;
 use std::fmt::Display;
 use std::sync::Arc;
+use syntax::locks::TableLockMode;
 
 /// Compiled forms of one routine, for different types or tables.
 const VARIANTS_MAX: usize = 256;
@@ -257,7 +258,7 @@ fn find(catalog: &Catalog, oid: Oid) -> SqlResult<&Arc<RoutineDescriptor>> {
 /// A routine with `record` for its pseudo-types.
 fn declared(routine: &RoutineDescriptor) -> SqlResult<BoundRoutine> {
     let concrete = |ty: &RoutineType| Ok(ty.concrete().cloned().unwrap_or(SqlType::Record.into()));
-    Ok(planner::bound_routine(routine, concrete)?)
+    Ok(binder::bound_routine(routine, concrete)?)
 }
 
 /// Whether running `planned`, which holds `tables`, may call a routine. It errs on the side of yes.

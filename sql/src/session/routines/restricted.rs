@@ -9,11 +9,12 @@ use crate::session::cursor::Cursor;
 use crate::session::named::NamedStatement;
 use crate::session::portal::Portal;
 use core_domain::hash::HashMap;
-use planner::{Plan, Planned, SessionPlan, TxnPlan};
+use plan::{Plan, Planned, SessionPlan};
 use settings::registry::at;
 use settings::{Restriction, restricted};
 use sql_base::SqlResult;
 use std::mem::take;
+use syntax::options::TxnPlan;
 
 /// What the routine does not see, and the session gets back afterwards.
 pub(super) struct Hidden {

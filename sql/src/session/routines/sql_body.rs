@@ -7,21 +7,20 @@ use datum::{ColumnType, Datum, SqlType};
 use executor::nested::{Executed, Nested, NestedPlan};
 use executor::outcome::{ColumnDesc, Row};
 use expr::{BoundCast, BoundRoutine, CoercionContext};
-use planner::Variables;
 use sql_base::{SqlError, SqlResult};
 use std::sync::{Arc, OnceLock};
 
 pub(super) struct SqlBody {
     routine: Arc<RoutineDescriptor>,
     bound: Arc<BoundRoutine>,
-    statements: Vec<(planner::Statement, OnceLock<NestedPlan>)>,
+    statements: Vec<(syntax::Statement, OnceLock<NestedPlan>)>,
     /// The fields of the result, if it is a row of a known shape.
     fields: Option<Vec<(Arc<str>, ColumnType)>>,
 }
 
 impl SqlBody {
     pub fn parse(routine: &Arc<RoutineDescriptor>, bound: Arc<BoundRoutine>) -> SqlResult<Self> {
-        let statements = planner::body_statements(routine)
+        let statements = binder::body_statements(routine)
             .map_err(|error| SqlError::from(error).within(&routine.body))?;
         let statements =
             statements.into_iter().map(|statement| (statement, OnceLock::new())).collect();
@@ -89,7 +88,7 @@ impl SqlBody {
         if let Some(plan) = cached.get() {
             return Ok(plan);
         }
-        let variables = Variables::of_routine(&self.routine, &self.bound.parameters);
+        let variables = binder::routine_variables(&self.routine, &self.bound.parameters);
         let search_path = self.routine.standard_body.as_ref().map(|own| own.search_path.clone());
         let plan = body.plan_under(statement, variables, search_path).await?;
         Ok(cached.get_or_init(|| plan))

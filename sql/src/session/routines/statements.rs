@@ -13,12 +13,14 @@ use executor::suspended::Suspended;
 use expr::{BoundRoutine, EvalContext, Expr, SessionFacts};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use planner::{Access, FetchPlan, OltpPlan, Plan, Planned, SessionPlan, TxnPlan, Variables};
+use plan::{Access, FetchPlan, OltpPlan, Plan, Planned, SessionPlan};
 use sql_base::{Notice, SqlError, SqlResult};
 use std::any::Any;
 use std::fmt::Display;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
+use syntax::Variables;
+use syntax::options::TxnPlan;
 use tokio::task::coop::unconstrained;
 
 /// The rows that a FOR loop fetches at first and then each time, as in PostgreSQL. Where a loop may commit, it fetches one.
@@ -26,7 +28,7 @@ const LOOP_FIRST_ROWS: usize = 10;
 const LOOP_NEXT_ROWS: usize = 50;
 
 struct RoutinePlan {
-    statement: Arc<planner::Statement>,
+    statement: Arc<syntax::Statement>,
     first: Arc<VersionedPlan>,
     current: Mutex<Arc<Current>>,
     /// The same statement with this LIMIT.
@@ -77,7 +79,7 @@ impl Body<'_> {
     /// As [`Nested::plan`], under a search path of the statement's own.
     pub(super) async fn plan_under(
         &mut self,
-        statement: &planner::Statement,
+        statement: &syntax::Statement,
         mut variables: Variables,
         search_path: Option<Vec<String>>,
     ) -> SqlResult<NestedPlan> {
@@ -104,7 +106,7 @@ impl Body<'_> {
 
     async fn new_plan(
         &mut self,
-        statement: planner::Statement,
+        statement: syntax::Statement,
         types: &[SqlType],
     ) -> SqlResult<NestedPlan> {
         let statement = Arc::new(statement);
@@ -119,7 +121,7 @@ impl Body<'_> {
 
     async fn bind(
         &mut self,
-        statement: &Arc<planner::Statement>,
+        statement: &Arc<syntax::Statement>,
         types: &[SqlType],
     ) -> SqlResult<Arc<Current>> {
         let plan = self
@@ -316,15 +318,15 @@ impl Body<'_> {
 }
 
 impl Nested for Body<'_> {
-    fn parse(&self, sql: &str) -> SqlResult<Vec<planner::Statement>> {
+    fn parse(&self, sql: &str) -> SqlResult<Vec<syntax::Statement>> {
         let limits = self.session.planning_limits();
-        planner::parse_interruptible(sql, &|| limits.check())
+        syntax::parse_interruptible(sql, catalog::TABLE_OPTIONS, &|| limits.check())
             .map_err(|error| SqlError::from(error).within(sql))
     }
 
     fn plan<'a>(
         &'a mut self,
-        statement: &'a planner::Statement,
+        statement: &'a syntax::Statement,
         variables: Variables,
     ) -> BoxFuture<'a, SqlResult<NestedPlan>> {
         Box::pin(async move { self.plan_under(statement, variables, None).await })
@@ -440,9 +442,8 @@ impl Nested for Body<'_> {
             let conversion = match self.cache().conversions.get(&key) {
                 Some(known) => known.clone(),
                 None => {
-                    let bind = |context: &planner::BindContext<'_>| {
-                        planner::conversion(&key.0, to, context)
-                    };
+                    let bind =
+                        |context: &binder::BindContext<'_>| binder::conversion(&key.0, to, context);
                     let conversion =
                         Arc::new(self.session.binding(&self.facts.catalog, &[], bind)?);
                     // Whether the function of a user's cast may run depends on the role and its guard.
@@ -462,7 +463,7 @@ impl Nested for Body<'_> {
     fn type_named(&self, text: &str) -> SqlResult<ColumnType> {
         Ok(self
             .session
-            .binding(&self.facts.catalog, &[], |context| planner::column_type(text, context))?)
+            .binding(&self.facts.catalog, &[], |context| binder::column_type(text, context))?)
     }
 
     fn open_cursor<'a>(

@@ -67,7 +67,7 @@ impl Session {
     }
 
     async fn begin_placeholder(&mut self) -> SqlResult<BegunDdl> {
-        let parsed = planner::parse_one(PLACEHOLDER)?;
+        let parsed = syntax::parse_one(PLACEHOLDER, catalog::TABLE_OPTIONS)?;
         self.plan_ddl(Source { parsed: &parsed, prepared: None }, &Arc::from([])).await
     }
 }

@@ -1,11 +1,10 @@
 //! Schema statements as written.
 
 use super::{Expr, Ident, ObjectName, Pos, Query, RoleSpec, TypeName};
-use catalog::change::TriggerSelector;
-use catalog::partition::{PartitionBound, PartitionStrategy};
-use catalog::temporary::OnCommit;
-use catalog::trigger::TriggerEnabled;
-use catalog::{ForeignKeyAction, ForeignKeyMatch};
+use crate::schema::{
+    ForeignKeyAction, ForeignKeyMatch, OnCommit, PartitionBound, PartitionStrategy, TriggerEnabled,
+    TriggerSelector,
+};
 
 #[derive(Clone, Debug)]
 pub struct CreateTableStmt {
@@ -234,7 +233,7 @@ pub enum AlterTableAction {
     EnableRowSecurity(bool),
     ForceRowSecurity(bool),
     SetUnlogged(bool),
-    ReplicaIdentity(catalog::publication::ReplicaIdentity<String>),
+    ReplicaIdentity(crate::schema::ReplicaIdentity<String>),
     AttachPartition(ObjectName, PartitionBound<Expr>),
     DetachPartition {
         partition: ObjectName,

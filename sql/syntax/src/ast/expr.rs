@@ -163,10 +163,10 @@ pub struct WindowSpec {
 
 #[derive(Clone, Debug)]
 pub struct FrameSpec {
-    pub mode: crate::plan::FrameMode,
+    pub mode: crate::options::FrameMode,
     pub start: FrameEdge,
     pub end: FrameEdge,
-    pub exclude: crate::plan::FrameExclude,
+    pub exclude: crate::options::FrameExclude,
 }
 
 #[derive(Clone, Debug)]

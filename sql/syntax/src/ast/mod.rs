@@ -4,6 +4,7 @@
 
 mod ddl;
 mod expr;
+mod parsed;
 mod publications;
 mod query;
 mod routines;
@@ -15,6 +16,7 @@ mod types;
 
 pub use ddl::*;
 pub use expr::*;
+pub use parsed::*;
 pub use publications::*;
 pub use query::*;
 pub use routines::*;

@@ -1,7 +1,7 @@
 //! Statements about publications, as written.
 
 use super::{Ident, RoleSpec, StoredText, TableRef};
-use catalog::change::ListEdit;
+use crate::schema::ListEdit;
 
 #[derive(Clone, Debug)]
 pub enum PublicationStmt {

@@ -1,7 +1,8 @@
 //! Queries and the statements that change rows.
 
 use super::{Expr, Ident, ObjectName, Pos, Subscript, TypeName, WindowSpec};
-use crate::plan::{RowLockWait, SetOperator};
+use crate::locks::RowLockWait;
+use crate::options::SetOperator;
 use core_domain::LockMode;
 
 #[derive(Clone, Debug)]

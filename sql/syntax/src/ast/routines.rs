@@ -1,9 +1,8 @@
 //! Statements about functions, procedures, aggregates, operators and casts, as written.
 
 use super::{Ident, ObjectName, Pos, RoleSpec, Stmt, StoredText, TypeName};
-use crate::plan::RoutineOption;
-use catalog::operator::CastContext;
-use catalog::routine::ParameterMode;
+use crate::options::RoutineOption;
+use crate::schema::{CastContext, ParameterMode};
 
 #[derive(Clone, Debug)]
 pub enum RoutineStmt {

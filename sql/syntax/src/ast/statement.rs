@@ -4,9 +4,10 @@ use super::{
     AlterTableStmt, CreateIndexStmt, CreateSequenceStmt, CreateTableAsStmt, CreateTableStmt,
     Delete, Expr, Ident, Insert, ObjectName, Pos, Query, SequenceOption, TypeName, Update,
 };
-use crate::plan::{
+use crate::locks::TableLockMode;
+use crate::options::{
     CopyTarget, DiscardTarget, ExplainFormat, FetchDirection, ObjectKind, RoleOptions,
-    SettingScope, SettingValue, TableLockMode, TxnPlan,
+    SettingScope, SettingValue, SubscriptionAction, TxnPlan,
 };
 
 #[derive(Clone, Debug)]
@@ -45,7 +46,7 @@ pub enum Stmt {
     Prepare {
         name: String,
         types: Vec<TypeName>,
-        statement: crate::Statement,
+        statement: super::Statement,
     },
     Execute {
         name: String,
@@ -135,7 +136,7 @@ pub enum Stmt {
         name: Option<Ident>,
         authorization: Option<RoleSpec>,
         if_not_exists: bool,
-        elements: Vec<crate::Statement>,
+        elements: Vec<super::Statement>,
     },
     AlterSchema {
         name: Ident,
@@ -158,7 +159,7 @@ pub enum Stmt {
         query: Box<Query>,
         /// Its text, and where that begins.
         definition: (String, Pos),
-        options: catalog::ViewOptions,
+        options: crate::schema::ViewOptions,
     },
     /// ALTER INDEX/VIEW/SEQUENCE, and ALTER TABLE of the forms that are alone.
     AlterObject {
@@ -174,7 +175,7 @@ pub enum Stmt {
         if_exists: bool,
         points: SplitPoints,
     },
-    Job(crate::plan::JobPlan),
+    Job(JobStmt),
     Publication(super::PublicationStmt),
     /// The only statement on a subscription that needs binding.
     SubscriptionOwner(String, RoleSpec),
@@ -228,7 +229,7 @@ pub enum Stmt {
     GrantRole {
         roles: Vec<Ident>,
         to: Vec<RoleSpec>,
-        options: catalog::MembershipOptions,
+        options: crate::schema::MembershipOptions,
         grantor: Option<RoleSpec>,
         revoke: bool,
         cascade: bool,
@@ -379,10 +380,10 @@ pub enum GrantOn {
     Sequences(Vec<ObjectName>),
     Routines(Vec<super::RoutineRef>),
     AllRoutinesInSchema(super::RoutineClass, Vec<Ident>),
-    AllInSchema(catalog::SecurableKind, Vec<Ident>),
+    AllInSchema(crate::schema::SecurableKind, Vec<Ident>),
     /// ALTER DEFAULT PRIVILEGES.
     Future {
-        kind: catalog::SecurableKind,
+        kind: crate::schema::SecurableKind,
         roles: Vec<RoleSpec>,
         schemas: Vec<Ident>,
     },
@@ -405,4 +406,13 @@ pub enum RestoreTarget {
     Database(Ident, Option<Ident>),
     Schema(Ident),
     Tables(Vec<ObjectName>, Option<ObjectName>),
+}
+
+/// A statement about a backup, a subscription or a job that has no names to bind.
+#[derive(Clone, Debug)]
+pub enum JobStmt {
+    Subscription { name: String, action: SubscriptionAction, options: Vec<(String, String)> },
+    Backup { url: String, is_full: bool, is_detached: bool },
+    ShowBackups { url: String },
+    Cancel { job: i64 },
 }

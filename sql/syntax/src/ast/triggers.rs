@@ -1,8 +1,7 @@
 //! Statements about triggers and row-level security policies, as written.
 
 use super::{Ident, ObjectName, RoleSpec, StoredText};
-use catalog::policy::PolicyCommand;
-use catalog::trigger::{TriggerConstraint, TriggerEvent, TriggerTiming};
+use crate::schema::{PolicyCommand, TriggerConstraint, TriggerEvent, TriggerTiming};
 
 /// `name ON table`
 #[derive(Clone, Debug)]

@@ -38,13 +38,48 @@ pub enum TypeStmt {
 #[derive(Clone, Debug)]
 pub enum AlterTypeAction {
     /// One that has nothing to bind.
-    Plain(catalog::change::TypeChange),
+    Plain(TypeEdit),
     SetSchema(Ident),
     Owner(RoleSpec),
     AddAttribute(ColumnClause),
     RetypeAttribute(ColumnClause),
     SetDefault(StoredText),
     AddCheck(ConstraintClause),
+}
+
+/// An action of ALTER TYPE or ALTER DOMAIN that names no other object.
+#[derive(Clone, Debug)]
+pub enum TypeEdit {
+    Rename(String),
+    /// `beside`: an existing label, and whether the new one comes after it.
+    AddLabel {
+        name: String,
+        beside: Option<(String, bool)>,
+        if_not_exists: bool,
+    },
+    RenameLabel {
+        from: String,
+        to: String,
+    },
+    DropAttribute {
+        name: String,
+        if_exists: bool,
+    },
+    RenameAttribute {
+        from: String,
+        to: String,
+    },
+    DropDefault,
+    SetNotNull(bool),
+    DropCheck {
+        name: String,
+        if_exists: bool,
+    },
+    RenameCheck {
+        from: String,
+        to: String,
+    },
+    ValidateCheck(String),
 }
 
 #[derive(Clone, Debug)]

@@ -7,11 +7,16 @@
 //! `scanner.rs` cuts the text into lexemes with sqlparser's tokenizer. This file applies the rules that
 //! span several lexemes (operators, string prefixes and continuations) and words the errors.
 
-use super::escapes::{unescape_backslashes, unescape_unicode};
-use super::numbers::{RADIX_DIGITS_MAX, in_decimal};
-use super::scanner::{Kind, Lexeme, Scanner, continues_word, starts_word};
-use crate::Interrupt;
-use crate::error::{PlanError, Result};
+mod escapes;
+mod numbers;
+mod scanner;
+#[cfg(test)]
+mod tests;
+
+use crate::error::{Interrupt, PlanError, Result};
+use escapes::{unescape_backslashes, unescape_unicode};
+use numbers::{RADIX_DIGITS_MAX, in_decimal};
+use scanner::{Kind, Lexeme, Scanner, continues_word, starts_word};
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Tok {

@@ -10,8 +10,7 @@
 //! Operators come out in pieces and strings in parts. `lexer.rs` joins them and decodes escapes.
 
 use super::numbers::number_length;
-use crate::Interrupt;
-use crate::error::Result;
+use crate::error::{Interrupt, Result};
 use sqlparser::dialect::{Dialect, PostgreSqlDialect};
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer, Whitespace};
 use std::any::TypeId;

@@ -1,6 +1,6 @@
 //! The places where sqlparser's tokenizer and PostgreSQL disagree, and the lexer's limits.
 
-use planner::{PlanError, Tok, parse, parse_interruptible, tokenize};
+use crate::{PlanError, TableOptionRules, Tok, parse, parse_interruptible, tokenize};
 
 /// The tokens' values, separated by blanks. Punctuation appears as its source text.
 fn tokens(sql: &str) -> String {
@@ -152,7 +152,7 @@ fn errors_name_the_text_and_its_character_position() {
 #[test]
 fn invisible_characters_get_a_hint() {
     for (sql, hint) in [("\u{feff}select 1", "byte order mark"), ("select\u{a0}1", "no-break")] {
-        let error = parse(sql).unwrap_err();
+        let error = parse(sql, TableOptionRules::NONE).unwrap_err();
         assert!(error.hint.as_ref().is_some_and(|text| text.contains(hint)), "{error:?}");
     }
 }
@@ -171,7 +171,10 @@ fn tokens_do_not_depend_on_where_the_tokenizer_restarts() {
 fn scanning_a_long_text_can_be_cancelled() {
     let cancelled = PlanError::new("57014", "cancelled");
     let sql = " ".repeat(10_000) + "'unterminated";
-    assert_eq!(parse_interruptible(&sql, &|| Err(cancelled.clone())).unwrap_err(), cancelled);
+    assert_eq!(
+        parse_interruptible(&sql, TableOptionRules::NONE, &|| Err(cancelled.clone())).unwrap_err(),
+        cancelled
+    );
 }
 
 #[test]

@@ -1,14 +1,14 @@
 //! ALTER.
 
 use super::cursor::Parser;
-use super::lexer::Tok;
 use super::options::{KEY_ORDER, SAME_STATISTICS};
 use crate::ast::{
     AlterDatabaseAction, AlterObjectAction, AlterTableAction, AlterTableStmt, Ident, ObjectName,
     OptionValue, SplitPoints, Stmt, TableRef,
 };
 use crate::error::Result;
-use crate::plan::{ObjectKind, SettingValue};
+use crate::lexer::Tok;
+use crate::options::{ObjectKind, SettingValue};
 
 impl Parser<'_> {
     pub(super) fn alter(&mut self) -> Result<Stmt> {
@@ -451,7 +451,7 @@ fn column_options(
             "merge" => of_table.push((format!("merge.{}", column.name), value)),
             "n_distinct" | "n_distinct_inherited" => {}
             _ => {
-                return Err(crate::PlanError::new(
+                return Err(crate::error::PlanError::new(
                     "22023",
                     format!("unrecognized parameter \"{name}\""),
                 ));

@@ -2,13 +2,13 @@
 
 use super::cursor::Parser;
 use super::expr::node;
-use super::lexer::Tok;
 use crate::ast::{
     Arg, Call, Expr, ExprKind, FrameEdge, FrameSpec, Ident, ObjectName, OrderItem, Over, Pos,
     WindowSpec,
 };
 use crate::error::Result;
-use crate::plan::{FrameExclude, FrameMode};
+use crate::lexer::Tok;
+use crate::options::{FrameExclude, FrameMode};
 
 impl Parser<'_> {
     /// `name(args)` with all that may follow.
@@ -139,7 +139,9 @@ impl Parser<'_> {
                 Tok::Op(op) if op == "<" => descending = false,
                 Tok::Op(op) if op == ">" => descending = true,
                 Tok::Op(op) => {
-                    return Err(crate::PlanError::unsupported(format!("ORDER BY ... USING {op}")));
+                    return Err(crate::error::PlanError::unsupported(format!(
+                        "ORDER BY ... USING {op}"
+                    )));
                 }
                 _ => return Err(self.unexpected()),
             }
@@ -261,7 +263,7 @@ impl Parser<'_> {
                 return self.xml_call(word, pos).map(Some);
             }
             "xmlexists" | "xmltable" if self.peek_at(1) == &Tok::LParen => {
-                return Err(crate::PlanError::unsupported(word.to_uppercase()));
+                return Err(crate::error::PlanError::unsupported(word.to_uppercase()));
             }
             "collation" if self.word_at(1, "for") => return self.collation_for(pos).map(Some),
             "extract" | "position" | "substring" | "overlay" | "trim" | "treat" | "normalize" => {}

@@ -1,9 +1,9 @@
 //! CREATE, ALTER and DROP COLLATION.
 
 use super::cursor::Parser;
-use super::lexer::Tok;
 use crate::ast::{CollationAction, CollationStmt, Ident, ObjectName, Stmt};
 use crate::error::Result;
+use crate::lexer::Tok;
 
 impl Parser<'_> {
     pub(super) fn create_collation(&mut self) -> Result<Stmt> {

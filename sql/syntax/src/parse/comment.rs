@@ -1,10 +1,10 @@
 //! COMMENT ON.
 
 use super::cursor::Parser;
-use super::lexer::Tok;
 use crate::ast::{CommentOn, Stmt};
 use crate::error::Result;
-use crate::plan::ObjectKind;
+use crate::lexer::Tok;
+use crate::options::ObjectKind;
 
 impl Parser<'_> {
     pub(super) fn comment(&mut self) -> Result<Stmt> {

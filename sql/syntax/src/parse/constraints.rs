@@ -1,13 +1,13 @@
 //! Constraints of columns and tables, in CREATE TABLE and ALTER TABLE.
 
 use super::cursor::Parser;
-use super::lexer::Tok;
 use crate::ast::{
     AlterTableAction, ColumnConstraint, ConstraintClause, ConstraintClauseKind, ExclusionClause,
     Ident,
 };
 use crate::error::{PlanError, Result};
-use catalog::{ForeignKeyAction, ForeignKeyMatch};
+use crate::lexer::Tok;
+use crate::schema::{ForeignKeyAction, ForeignKeyMatch};
 
 impl Parser<'_> {
     pub(super) fn column_constraint(&mut self, column: &Ident) -> Result<Option<ColumnConstraint>> {

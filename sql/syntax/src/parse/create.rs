@@ -1,15 +1,14 @@
 //! CREATE.
 
 use super::cursor::Parser;
-use super::lexer::Tok;
 use crate::ast::{
     ColumnClause, CreateAsSource, CreateIndexStmt, CreateSequenceStmt, CreateTableAsStmt,
     CreateTableStmt, Expr, Ident, IndexElement, ObjectName, OptionValue, SequenceOption, Stmt,
     StoredText, TableElement, TableRef,
 };
 use crate::error::Result;
-use catalog::CheckOption;
-use catalog::temporary::{OnCommit, TEMPORARY_ALIAS, names_temporary_schema};
+use crate::lexer::Tok;
+use crate::schema::{CheckOption, OnCommit, TEMPORARY_ALIAS, names_temporary_schema};
 
 static LIKE_OPTIONS: [&str; 9] = [
     "comments",
@@ -211,7 +210,7 @@ impl Parser<'_> {
 
     fn query_or_execute(&mut self) -> Result<crate::ast::Query> {
         if self.at_word("execute") {
-            return Err(crate::PlanError::unsupported("CREATE TABLE AS EXECUTE"));
+            return Err(crate::error::PlanError::unsupported("CREATE TABLE AS EXECUTE"));
         }
         self.query()
     }
@@ -303,7 +302,9 @@ impl Parser<'_> {
                         return Ok((name, p.signed_number()?));
                     }
                     Tok::Op(sign) if sign == "-" => {
-                        return Err(crate::PlanError::unsupported("a negative storage parameter"));
+                        return Err(crate::error::PlanError::unsupported(
+                            "a negative storage parameter",
+                        ));
                     }
                     _ => return Err(p.unexpected()),
                 };

@@ -1,11 +1,12 @@
 //! The parser's hands: looking at tokens, taking them, and saying what was wrong.
 
 use super::NESTING_MAX;
-use super::lexer::{Tok, Token};
+use super::options::TableOptionRules;
 use crate::ast::{Ident, ObjectName, Pos};
-use crate::error::{PlanError, Result};
+use crate::error::{Interrupt, PlanError, Result};
+use crate::lexer::{Tok, Token};
+use crate::limits;
 use crate::position::Positions;
-use crate::{Interrupt, limits};
 use datum::keywords::{self, may_be_bare_label, may_be_name};
 use std::sync::Arc;
 
@@ -19,6 +20,7 @@ const STEPS_PER_TOKEN_MAX: usize = 64;
 pub struct Parser<'a> {
     pub(super) sql: &'a str,
     pub(super) positions: Positions<'a>,
+    pub(super) option_rules: TableOptionRules,
     interrupt: Interrupt<'a>,
     /// Calls of [`Parser::nested`] so far.
     steps: usize,
@@ -38,11 +40,17 @@ pub struct Parser<'a> {
 }
 
 impl<'a> Parser<'a> {
-    pub(super) fn new(sql: &'a str, tokens: &'a [Token], interrupt: Interrupt<'a>) -> Self {
+    pub(super) fn new(
+        sql: &'a str,
+        tokens: &'a [Token],
+        option_rules: TableOptionRules,
+        interrupt: Interrupt<'a>,
+    ) -> Self {
         let positions = Positions::new(sql);
         Self {
             sql,
             positions,
+            option_rules,
             interrupt,
             steps: 0,
             tokens,
@@ -100,7 +108,7 @@ impl<'a> Parser<'a> {
         let near = &self.sql[token.start..token.end];
         let mut error = PlanError::syntax(format!("syntax error at or near \"{near}\""));
         if let Tok::Word(word) = &token.tok {
-            error.hint = super::lexer::invisible_character(word).map(str::to_owned);
+            error.hint = crate::lexer::invisible_character(word).map(str::to_owned);
         }
         error.at(self.positions.of(token.start))
     }

@@ -1,10 +1,11 @@
 //! CREATE, ALTER and DROP of types, domains and extensions.
 
 use super::cursor::Parser;
-use super::lexer::Tok;
-use crate::ast::{AlterTypeAction, ColumnClause, ExtensionStmt, Ident, Stmt, TypeName, TypeStmt};
+use crate::ast::{
+    AlterTypeAction, ColumnClause, ExtensionStmt, Ident, Stmt, TypeEdit, TypeName, TypeStmt,
+};
 use crate::error::Result;
-use catalog::change::TypeChange;
+use crate::lexer::Tok;
 
 impl Parser<'_> {
     pub(super) fn create_type(&mut self) -> Result<Stmt> {
@@ -65,7 +66,7 @@ impl Parser<'_> {
         self.advance();
         let name = self.object_name()?;
         let actions = if self.accept_words(&["rename", "to"]) {
-            vec![AlterTypeAction::Plain(TypeChange::Rename(self.name()?.name))]
+            vec![AlterTypeAction::Plain(TypeEdit::Rename(self.name()?.name))]
         } else if self.accept_words(&["set", "schema"]) {
             vec![AlterTypeAction::SetSchema(self.name()?)]
         } else if self.accept_words(&["owner", "to"]) {
@@ -80,21 +81,21 @@ impl Parser<'_> {
         Ok(Stmt::Type(Box::new(TypeStmt::Alter { name, is_domain, actions })))
     }
 
-    fn lone_type_change(&mut self) -> Result<Option<TypeChange>> {
+    fn lone_type_change(&mut self) -> Result<Option<TypeEdit>> {
         Ok(Some(if self.accept_words(&["add", "value"]) {
             let (if_not_exists, name) = (self.if_not_exists(), self.string()?);
             let side = self.accept_one_of(&["before", "after"]);
             let beside =
                 side.map(|side| self.string().map(|label| (label, side == 1))).transpose()?;
-            TypeChange::AddLabel { name, beside, if_not_exists }
+            TypeEdit::AddLabel { name, beside, if_not_exists }
         } else if self.accept_words(&["rename", "value"]) {
             let from = self.string()?;
             self.expect_word("to")?;
-            TypeChange::RenameLabel { from, to: self.string()? }
+            TypeEdit::RenameLabel { from, to: self.string()? }
         } else if self.accept_words(&["rename", "attribute"]) {
             let (from, to) = self.old_and_new_name()?;
             self.cascade();
-            TypeChange::RenameAttribute { from, to }
+            TypeEdit::RenameAttribute { from, to }
         } else {
             return Ok(None);
         }))
@@ -111,7 +112,7 @@ impl Parser<'_> {
             AlterTypeAction::AddAttribute(self.attribute()?)
         } else if self.accept_words(&["drop", "attribute"]) {
             let if_exists = self.if_exists();
-            AlterTypeAction::Plain(TypeChange::DropAttribute { name: self.name()?.name, if_exists })
+            AlterTypeAction::Plain(TypeEdit::DropAttribute { name: self.name()?.name, if_exists })
         } else {
             self.expect_words(&["alter", "attribute"])?;
             let name = self.name()?;
@@ -133,21 +134,21 @@ impl Parser<'_> {
                 .map(AlterTypeAction::AddCheck)
                 .ok_or_else(|| self.unexpected());
         } else if self.accept_words(&["drop", "default"]) {
-            TypeChange::SetDefault(None)
+            TypeEdit::DropDefault
         } else if self.accept_words(&["set", "not", "null"]) {
-            TypeChange::SetNotNull(true)
+            TypeEdit::SetNotNull(true)
         } else if self.accept_words(&["drop", "not", "null"]) {
-            TypeChange::SetNotNull(false)
+            TypeEdit::SetNotNull(false)
         } else if self.accept_words(&["drop", "constraint"]) {
             let (if_exists, name) = (self.if_exists(), self.name()?.name);
             self.cascade();
-            TypeChange::DropCheck { name, if_exists }
+            TypeEdit::DropCheck { name, if_exists }
         } else if self.accept_words(&["rename", "constraint"]) {
             let (from, to) = self.old_and_new_name()?;
-            TypeChange::RenameCheck { from, to }
+            TypeEdit::RenameCheck { from, to }
         } else {
             self.expect_words(&["validate", "constraint"])?;
-            TypeChange::ValidateCheck(self.name()?.name)
+            TypeEdit::ValidateCheck(self.name()?.name)
         }))
     }
 

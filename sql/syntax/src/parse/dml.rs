@@ -1,12 +1,12 @@
 //! INSERT, UPDATE, DELETE.
 
 use super::cursor::Parser;
-use super::lexer::Tok;
 use crate::ast::{
     AssignedColumn, Assignment, ConflictTarget, Delete, Expr, Ident, Indirection, Insert,
     InsertFrom, OnConflictClause, Overriding, ReturningClause, TableRef, Update, With,
 };
 use crate::error::Result;
+use crate::lexer::Tok;
 
 impl Parser<'_> {
     pub(super) fn insert(&mut self, with: Option<With>) -> Result<Insert> {
@@ -55,7 +55,9 @@ impl Parser<'_> {
                 path.push(Indirection::Subscript(self.subscript()?));
             } else if self.accept(&Tok::Dot) {
                 if self.at_op("*") {
-                    return Err(crate::PlanError::unsupported("row expansion via \"*\" here"));
+                    return Err(crate::error::PlanError::unsupported(
+                        "row expansion via \"*\" here",
+                    ));
                 }
                 path.push(Indirection::Field(self.label()?));
             } else {
@@ -77,7 +79,9 @@ impl Parser<'_> {
             let columns = self.parenthesised(|p| {
                 let columns = p.exprs()?;
                 if p.accept_name().is_some() {
-                    return Err(crate::PlanError::unsupported("an operator class in ON CONFLICT"));
+                    return Err(crate::error::PlanError::unsupported(
+                        "an operator class in ON CONFLICT",
+                    ));
                 }
                 Ok(columns)
             })?;
@@ -135,7 +139,7 @@ impl Parser<'_> {
                 if clause.aliases[version].replace(name).is_some() {
                     let word = ["OLD", "NEW"][version];
                     let message = format!("{word} cannot be specified multiple times");
-                    return Err(crate::PlanError::syntax(message));
+                    return Err(crate::error::PlanError::syntax(message));
                 }
             }
         }

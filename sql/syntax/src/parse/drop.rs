@@ -1,10 +1,10 @@
 //! DROP.
 
 use super::cursor::Parser;
-use super::lexer::Tok;
 use crate::ast::{ObjectName, Stmt};
 use crate::error::{PlanError, Result};
-use crate::plan::ObjectKind;
+use crate::lexer::Tok;
+use crate::options::ObjectKind;
 
 impl Parser<'_> {
     pub(super) fn drop(&mut self) -> Result<Stmt> {

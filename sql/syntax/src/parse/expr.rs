@@ -3,9 +3,9 @@
 //! `not a = 1 and b is null or c like 'x' || $1` is `Or[And[Not(a = 1), b IS NULL], c LIKE ('x' || $1)]`.
 
 use super::cursor::Parser;
-use super::lexer::Tok;
 use crate::ast::{Expr, ExprKind, LikeKind, Operator, Pos, Quantified, Query, Subscript, TypeName};
 use crate::error::Result;
+use crate::lexer::Tok;
 use datum::keywords::may_be_name;
 
 /// Binding powers, loosest first.

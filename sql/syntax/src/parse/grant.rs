@@ -1,11 +1,10 @@
 //! GRANT, REVOKE, ALTER DEFAULT PRIVILEGES, REASSIGN OWNED and DROP OWNED.
 
 use super::cursor::Parser;
-use super::lexer::Tok;
-use crate::PlanError;
 use crate::ast::{GrantOn, GrantStmt, Ident, PrivilegeItem, RoleSpec, RoutineClass, Stmt};
-use crate::error::Result;
-use catalog::{MembershipOptions, SecurableKind};
+use crate::error::{PlanError, Result};
+use crate::lexer::Tok;
+use crate::schema::{MembershipOptions, SecurableKind};
 
 /// In the singular and in the plural.
 const ROUTINES: [(&str, &str, RoutineClass); 3] = [

@@ -7,10 +7,9 @@
 //! ```
 
 use super::cursor::Parser;
-use super::lexer::Tok;
-use crate::ast::{RestoreStmt, RestoreTarget, Stmt};
+use crate::ast::{JobStmt, RestoreStmt, RestoreTarget, Stmt};
 use crate::error::Result;
-use crate::plan::JobPlan;
+use crate::lexer::Tok;
 
 impl Parser<'_> {
     pub(super) fn backup(&mut self) -> Result<Stmt> {
@@ -25,7 +24,7 @@ impl Parser<'_> {
                 Some(0) => is_full = true,
                 Some(_) => is_detached = true,
                 None if needs_option => return Err(self.unexpected()),
-                None => return Ok(Stmt::Job(JobPlan::Backup { url, is_full, is_detached })),
+                None => return Ok(Stmt::Job(JobStmt::Backup { url, is_full, is_detached })),
             }
             needs_option = self.accept(&Tok::Comma);
         }
@@ -71,11 +70,11 @@ impl Parser<'_> {
 
     /// After SHOW BACKUPS IN.
     pub(super) fn show_backups(&mut self) -> Result<Stmt> {
-        Ok(Stmt::Job(JobPlan::ShowBackups { url: self.string()? }))
+        Ok(Stmt::Job(JobStmt::ShowBackups { url: self.string()? }))
     }
 
     pub(super) fn cancel_job(&mut self) -> Result<Stmt> {
         self.expect_words(&["cancel", "job"])?;
-        Ok(Stmt::Job(JobPlan::Cancel { job: self.integer()? }))
+        Ok(Stmt::Job(JobStmt::Cancel { job: self.integer()? }))
     }
 }

@@ -1,9 +1,9 @@
 //! MERGE.
 
 use super::cursor::Parser;
-use super::lexer::Tok;
 use crate::ast::{Merge, MergeAction, MergeClause, MergeMatch, TableRef, With};
 use crate::error::{PlanError, Result};
+use crate::lexer::Tok;
 
 const CLAUSES_MAX: usize = 1000;
 

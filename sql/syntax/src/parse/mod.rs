@@ -1,12 +1,11 @@
 //! Text into statements: a recursive-descent parser of PostgreSQL's grammar.
 //!
 //! ```text
-//! scanner.rs   sqlparser's tokenizer          escapes.rs    escapes in strings
-//! lexer.rs     tokens                         cursor.rs     Parser: looking, expecting, errors, names, lists
+//! cursor.rs    Parser: looking, expecting, errors, names, lists
 //! types.rs     type names                     expr.rs       expressions, by precedence
 //! call.rs      functions and SQL's own call syntax
 //! sql_json.rs  SQL/JSON syntax                xml.rs        XMLELEMENT and its kind
-//! numbers.rs   numeric constants              unnamed.rs    aliases for subqueries without one
+//! unnamed.rs   aliases for subqueries without one
 //! query.rs     SELECT, VALUES, WITH, FROM     dml.rs        INSERT, UPDATE, DELETE
 //! statement.rs which statement it is          session.rs    transactions, settings, cursors
 //! utility.rs   COPY, VACUUM, EXPLAIN, ...
@@ -16,7 +15,7 @@
 //! grant.rs     privileges                     jobs.rs       BACKUP, RESTORE, CANCEL JOB
 //! routines.rs  functions, CALL, DO            triggers.rs   triggers and policies
 //! partitions.rs  partition keys and bounds    statistics.rs  statistics objects
-//! role.rs      roles                          fingerprint.rs  a statement without its literals
+//! role.rs      roles
 //! ```
 //!
 //! Each node carries its position; the binder's errors need them, and no general SQL parser keeps
@@ -33,22 +32,17 @@ mod cursor;
 mod defined_types;
 mod dml;
 mod drop;
-mod escapes;
 mod expr;
-mod fingerprint;
 mod grant;
 mod jobs;
-pub(crate) mod lexer;
 mod merge;
-mod numbers;
 mod operators;
-mod options;
+pub(crate) mod options;
 mod partitions;
 mod query;
 mod replication;
 mod role;
-mod routines;
-mod scanner;
+pub(crate) mod routines;
 mod session;
 mod sql_json;
 mod statement;
@@ -56,19 +50,15 @@ mod statistics;
 mod triggers;
 mod types;
 mod unnamed;
-mod utility;
+pub(crate) mod utility;
 mod xml;
 
-pub use fingerprint::Fingerprint;
-pub(crate) use options::set_view_option;
-pub(crate) use routines::parallel_named;
-pub(crate) use utility::option_is_on;
-
-use crate::ast::Stmt;
-use crate::error::Result;
-use crate::{Interrupt, Statement};
+use crate::ast::{Statement, Stmt};
+use crate::error::{Interrupt, Result};
+use crate::fingerprint::Fingerprint;
+use crate::lexer::{Tok, tokenize, tokenize_interruptible};
 use cursor::Parser;
-use lexer::{Tok, tokenize, tokenize_interruptible};
+use options::TableOptionRules;
 use std::sync::Arc;
 
 /// How deep expressions and queries may nest.
@@ -77,14 +67,18 @@ pub const NESTING_MAX: usize = 1000;
 /// All statements of a query string. Positions of errors count in the whole string.
 ///
 /// An empty statement (`;;`) is left out; a string of nothing else gives an empty list.
-pub fn parse(sql: &str) -> Result<Vec<Statement>> {
-    parse_interruptible(sql, &|| Ok(()))
+pub fn parse(sql: &str, rules: TableOptionRules) -> Result<Vec<Statement>> {
+    parse_interruptible(sql, rules, &|| Ok(()))
 }
 
 /// As [`parse`], for text that may be long.
-pub fn parse_interruptible(sql: &str, interrupt: Interrupt<'_>) -> Result<Vec<Statement>> {
+pub fn parse_interruptible(
+    sql: &str,
+    rules: TableOptionRules,
+    interrupt: Interrupt<'_>,
+) -> Result<Vec<Statement>> {
     let tokens = tokenize_interruptible(sql, interrupt)?;
-    let mut parser = Parser::new(sql, &tokens, interrupt);
+    let mut parser = Parser::new(sql, &tokens, rules, interrupt);
     let mut statements = Vec::new();
     loop {
         while parser.accept(&Tok::Semicolon) {}
@@ -99,8 +93,8 @@ pub fn parse_interruptible(sql: &str, interrupt: Interrupt<'_>) -> Result<Vec<St
 }
 
 /// Exactly one statement, or the empty one: what Parse and PREPARE take.
-pub fn parse_one(sql: &str) -> Result<Statement> {
-    let mut statements = parse(sql)?;
+pub fn parse_one(sql: &str, rules: TableOptionRules) -> Result<Statement> {
+    let mut statements = parse(sql, rules)?;
     match statements.len() {
         0 => Ok(Statement {
             text: sql.into(),
@@ -112,23 +106,23 @@ pub fn parse_one(sql: &str) -> Result<Statement> {
             ignored: Vec::new(),
         }),
         1 => Ok(statements.remove(0)),
-        _ => Err(crate::PlanError::syntax(
+        _ => Err(crate::error::PlanError::syntax(
             "cannot insert multiple commands into a prepared statement",
         )),
     }
 }
 
 /// The statements of `BEGIN ATOMIC ... END`. `RETURN expression` becomes a SELECT.
-pub fn parse_standard_body(sql: &str) -> Result<Vec<Statement>> {
+pub fn parse_standard_body(sql: &str, rules: TableOptionRules) -> Result<Vec<Statement>> {
     let tokens = tokenize(sql)?;
-    Parser::new(sql, &tokens, &|| Ok(()))
+    Parser::new(sql, &tokens, rules, &|| Ok(()))
         .standard_body(|p| p.statement_with_text(Parser::body_statement))
 }
 
 /// An expression alone: a default, a check.
 pub fn parse_expr(sql: &str) -> Result<crate::ast::Expr> {
     let tokens = tokenize(sql)?;
-    let mut parser = Parser::new(sql, &tokens, &|| Ok(()));
+    let mut parser = Parser::new(sql, &tokens, TableOptionRules::NONE, &|| Ok(()));
     let expr = parser.expr()?;
     match parser.peek() {
         Tok::End => Ok(expr),
@@ -137,14 +131,14 @@ pub fn parse_expr(sql: &str) -> Result<crate::ast::Expr> {
 }
 
 /// A type's name alone, as `regtype` takes it.
-pub(crate) fn parse_type_name(text: &str) -> Option<crate::ast::TypeName> {
+pub fn parse_type_name(text: &str) -> Option<crate::ast::TypeName> {
     let tokens = tokenize(text).ok()?;
-    let mut parser = Parser::new(text, &tokens, &|| Ok(()));
+    let mut parser = Parser::new(text, &tokens, TableOptionRules::NONE, &|| Ok(()));
     parser.type_name().ok().filter(|_| parser.peek() == &Tok::End)
 }
 
 /// The parts of `schema."Name"`, folded as in a statement; `None` if it is not a name.
-pub(crate) fn identifiers(text: &str) -> Option<Vec<String>> {
+pub fn identifiers(text: &str) -> Option<Vec<String>> {
     let tokens = tokenize(text).ok()?;
     let mut parts = Vec::new();
     for (i, token) in tokens.iter().enumerate() {

@@ -1,13 +1,13 @@
 //! CREATE OPERATOR and CREATE CAST, and how other statements name an operator or a cast.
 
 use super::cursor::Parser;
-use super::lexer::Tok;
 use crate::ast::{
     AlterRoutineAction, AttributeValue, CreateCastStmt, CreateOperatorStmt, Ident, ObjectName,
     ParameterClause, RoutineClass, RoutineRef, RoutineStmt, Stmt, TypeName, TypeRef,
 };
 use crate::error::{PlanError, Result};
-use catalog::operator::CastContext;
+use crate::lexer::Tok;
+use crate::schema::CastContext;
 
 impl Parser<'_> {
     pub(super) fn create_operator(&mut self) -> Result<Stmt> {

@@ -2,9 +2,9 @@
 //! accepted; the client is warned of each one that asks for something that does not happen.
 
 use super::cursor::Parser;
-use super::lexer::Tok;
 use crate::error::{PlanError, Result};
-use catalog::CheckOption;
+use crate::lexer::Tok;
+use crate::schema::CheckOption;
 
 /// <https://www.postgresql.org/docs/15/sql-createindex.html#SQL-CREATEINDEX-STORAGE-PARAMETERS>
 const INDEX_PARAMETERS: [&str; 11] = [
@@ -27,9 +27,23 @@ const ONE_LAYOUT: &str = "all tables and indexes are stored in the same way";
 pub(super) const SAME_STATISTICS: &str = "ANALYZE treats all columns in the same way";
 pub(super) const KEY_ORDER: &str = "rows are stored in the order of the primary key";
 
+/// The catalog's rules for a table's `WITH (name = value)`. The parser applies them, so a bad value fails the whole query
+/// string before any of its statements runs.
+#[derive(Clone, Copy)]
+pub struct TableOptionRules {
+    pub check_value: fn(name: &str, value: &str) -> Result<()>,
+    /// The client is warned of an option that has none.
+    pub has_effect: fn(name: &str) -> bool,
+}
+
+impl TableOptionRules {
+    /// For text that cannot define a table.
+    pub(crate) const NONE: Self = Self { check_value: |_, _| Ok(()), has_effect: |_| true };
+}
+
 impl Parser<'_> {
     pub(super) fn ignore(&mut self, what: impl std::fmt::Display, why: &str) {
-        self.ignored.push(crate::ignored_text(what, why));
+        self.ignored.push(crate::error::ignored_text(what, why));
     }
 
     /// UNLOGGED, if it comes next.
@@ -72,8 +86,9 @@ impl Parser<'_> {
     /// A table's `(name = value, ...)`.
     pub(super) fn table_options(&mut self) -> Result<Vec<(String, String)>> {
         let options = self.storage_options()?;
-        options.iter().try_for_each(|(name, value)| catalog::check_option_value(name, value))?;
-        for (name, value) in options.iter().filter(|(name, _)| !catalog::has_effect(name)) {
+        let TableOptionRules { check_value, has_effect } = self.option_rules;
+        options.iter().try_for_each(|(name, value)| check_value(name, value))?;
+        for (name, value) in options.iter().filter(|(name, _)| !has_effect(name)) {
             self.ignore_storage_parameter(name, value);
         }
         Ok(options)
@@ -115,8 +130,8 @@ impl Parser<'_> {
         Ok(())
     }
 
-    pub(super) fn view_parameters(&mut self) -> Result<catalog::ViewOptions> {
-        let mut options = catalog::ViewOptions::default();
+    pub(super) fn view_parameters(&mut self) -> Result<crate::schema::ViewOptions> {
+        let mut options = crate::schema::ViewOptions::default();
         for (name, value) in self.storage_options()? {
             set_view_option(&mut options, &name, Some(&value))?;
         }
@@ -146,8 +161,8 @@ impl Parser<'_> {
 }
 
 /// `None` resets the option. <https://www.postgresql.org/docs/15/sql-createview.html>
-pub(crate) fn set_view_option(
-    options: &mut catalog::ViewOptions,
+pub fn set_view_option(
+    options: &mut crate::schema::ViewOptions,
     name: &str,
     value: Option<&str>,
 ) -> Result<()> {
@@ -167,5 +182,5 @@ pub(crate) fn set_view_option(
 }
 
 fn is_off(value: &str) -> bool {
-    !super::option_is_on(&crate::ast::OptionValue::Word(value.to_owned()))
+    !super::utility::option_is_on(&crate::ast::OptionValue::Word(value.to_owned()))
 }

@@ -1,10 +1,10 @@
 //! PARTITION BY, PARTITION OF, ATTACH PARTITION and DETACH PARTITION.
 
 use super::cursor::Parser;
-use super::lexer::Tok;
 use crate::ast::{AlterTableAction, Expr, ExprKind, Ident, IndexElement, TableElement};
 use crate::error::{PlanError, Result};
-use catalog::partition::{PartitionBound, PartitionStrategy, RangeValue};
+use crate::lexer::Tok;
+use crate::schema::{PartitionBound, PartitionStrategy, RangeValue};
 
 impl Parser<'_> {
     /// PARTITION BY, if it comes next.

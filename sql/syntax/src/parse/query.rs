@@ -1,14 +1,15 @@
 //! SELECT, VALUES, set operations, WITH, FROM.
 
 use super::cursor::Parser;
-use super::lexer::Tok;
 use crate::ast::{
     ColumnDefItem, CteBody, CteDef, Cycle, Distinct, Expr, ExprKind, FromItem, GroupItem, Ident,
     IntoTable, JoinCondition, JoinType, Locking, ObjectName, Pos, Query, SampleClause, Search,
     Select, SelectItem, SetExpr, TableAlias, TableRef, With,
 };
 use crate::error::Result;
-use crate::plan::{RowLockWait, SetOperator};
+use crate::lexer::Tok;
+use crate::locks::RowLockWait;
+use crate::options::SetOperator;
 use core_domain::LockMode;
 use std::sync::Arc;
 
@@ -389,9 +390,9 @@ impl Parser<'_> {
                 self.advance();
                 Ok(Some((text, pos)))
             }
-            Tok::Param(_) | Tok::LParen => {
-                Err(crate::PlanError::unsupported("AS OF SYSTEM TIME with anything but a constant"))
-            }
+            Tok::Param(_) | Tok::LParen => Err(crate::error::PlanError::unsupported(
+                "AS OF SYSTEM TIME with anything but a constant",
+            )),
             _ => Err(self.unexpected()),
         }
     }

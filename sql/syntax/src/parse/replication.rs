@@ -1,13 +1,11 @@
 //! CREATE, ALTER and DROP of publications and subscriptions, and REPLICA IDENTITY.
 
 use super::cursor::Parser;
-use super::lexer::Tok;
-use crate::ast::{PublicationAction, PublicationObject, PublicationStmt, Stmt};
+use crate::ast::{JobStmt, PublicationAction, PublicationObject, PublicationStmt, Stmt};
 use crate::error::{PlanError, Result};
-use crate::plan::{JobPlan, SubscriptionAction};
-use catalog::change::ListEdit;
-use catalog::feeds::Secret;
-use catalog::publication::ReplicaIdentity;
+use crate::lexer::Tok;
+use crate::options::SubscriptionAction;
+use crate::schema::{ListEdit, ReplicaIdentity, Secret};
 use std::collections::HashSet;
 
 impl Parser<'_> {
@@ -54,7 +52,7 @@ impl Parser<'_> {
         self.expect_word("connection")?;
         let (connection, publications) = (Secret(self.string()?), self.publication_names()?);
         let action = SubscriptionAction::Create { connection, publications };
-        Ok(Stmt::Job(JobPlan::Subscription { name, action, options: self.options_after_with()? }))
+        Ok(Stmt::Job(JobStmt::Subscription { name, action, options: self.options_after_with()? }))
     }
 
     pub(super) fn alter_subscription(&mut self) -> Result<Stmt> {
@@ -81,7 +79,7 @@ impl Parser<'_> {
                 }
             }
         };
-        Ok(Stmt::Job(JobPlan::Subscription { name, action, options }))
+        Ok(Stmt::Job(JobStmt::Subscription { name, action, options }))
     }
 
     /// After DROP SUBSCRIPTION.
@@ -89,7 +87,7 @@ impl Parser<'_> {
         let (action, name) =
             (SubscriptionAction::Drop { if_exists: self.if_exists() }, self.name()?.name);
         self.cascade();
-        Ok(Stmt::Job(JobPlan::Subscription { name, action, options: Vec::new() }))
+        Ok(Stmt::Job(JobStmt::Subscription { name, action, options: Vec::new() }))
     }
 
     /// After REPLICA IDENTITY.

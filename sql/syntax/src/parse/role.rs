@@ -1,10 +1,10 @@
 //! Roles.
 
 use super::cursor::Parser;
-use super::lexer::Tok;
 use crate::ast::{RoleSpec, Stmt};
 use crate::error::Result;
-use crate::plan::RoleOptions;
+use crate::lexer::Tok;
+use crate::options::RoleOptions;
 
 impl Parser<'_> {
     pub(super) fn role_spec(&mut self) -> Result<RoleSpec> {
@@ -116,7 +116,7 @@ impl Parser<'_> {
             self.expect_word("user")?;
             let to = self.role_specs()?;
             let RoleSpec::Name(role) = role else { return Err(self.unexpected()) };
-            let options = catalog::MembershipOptions::default();
+            let options = crate::schema::MembershipOptions::default();
             return Ok(Stmt::GrantRole {
                 roles: vec![role],
                 to,

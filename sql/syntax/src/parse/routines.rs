@@ -1,15 +1,15 @@
 //! CREATE, ALTER and DROP of functions, procedures and aggregates; CALL and DO.
 
 use super::cursor::Parser;
-use super::lexer::Tok;
 use crate::ast::{
     AlterRoutineAction, AttributeValue, BodyClause, CreateAggregateStmt, CreateRoutineStmt,
     ExprKind, ObjectName, ParameterClause, Pos, RoutineClass, RoutineRef, RoutineStmt, Stmt,
     TypeRef,
 };
 use crate::error::{PlanError, Result};
-use crate::plan::RoutineOption;
-use catalog::routine::{Parallel, ParameterMode, Volatility};
+use crate::lexer::Tok;
+use crate::options::RoutineOption;
+use crate::schema::{Parallel, ParameterMode, Volatility};
 use std::mem::discriminant;
 
 /// The options that consist of keywords.
@@ -364,7 +364,7 @@ impl Parser<'_> {
     }
 }
 
-pub(crate) fn parallel_named(word: &str) -> Result<Parallel> {
+pub fn parallel_named(word: &str) -> Result<Parallel> {
     match word {
         "safe" => Ok(Parallel::Safe),
         "restricted" => Ok(Parallel::Restricted),

@@ -1,10 +1,12 @@
 //! Transactions, settings, prepared statements, cursors, notifications.
 
 use super::cursor::Parser;
-use super::lexer::Tok;
 use crate::ast::Stmt;
 use crate::error::Result;
-use crate::plan::{DiscardTarget, FetchDirection, SettingScope, SettingValue, TxnModes, TxnPlan};
+use crate::lexer::Tok;
+use crate::options::{
+    DiscardTarget, FetchDirection, SettingScope, SettingValue, TxnModes, TxnPlan,
+};
 use core_domain::IsolationLevel;
 
 impl Parser<'_> {
@@ -194,7 +196,7 @@ impl Parser<'_> {
         }
         let name = self.setting_name()?;
         if self.at_words(&["from", "current"]) {
-            return Err(crate::PlanError::unsupported("SET ... FROM CURRENT"));
+            return Err(crate::error::PlanError::unsupported("SET ... FROM CURRENT"));
         }
         if !self.accept_op("=") {
             self.expect_word("to")?;

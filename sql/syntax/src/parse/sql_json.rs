@@ -5,13 +5,13 @@
 
 use super::cursor::Parser;
 use super::expr::node;
-use super::lexer::Tok;
 use crate::ast::{
     Arg, Call, Expr, ExprKind, FromItem, Ident, JsonCall, JsonClauses, JsonColumn, JsonColumnValue,
     JsonFallback, JsonFormat, JsonKind, JsonRows, Pos, SetExpr, TableAlias,
 };
 use crate::error::Result;
-use ::expr::sql_json::{Behavior, ItemType, PathFunction, Wrapper};
+use crate::lexer::Tok;
+use expr::sql_json::{Behavior, ItemType, PathFunction, Wrapper};
 
 /// The deepest nesting of NESTED PATH. Everything that reads the columns recurses.
 const NESTED_PATHS_MAX: usize = 64;

@@ -1,9 +1,9 @@
 //! Which statement it is.
 
 use super::cursor::Parser;
-use super::lexer::Tok;
 use crate::ast::{CreateAsSource, CreateTableAsStmt, ObjectName, Query, SetExpr, Stmt};
 use crate::error::Result;
+use crate::lexer::Tok;
 
 impl Parser<'_> {
     pub(super) fn statement(&mut self) -> Result<Stmt> {
@@ -85,7 +85,11 @@ impl Parser<'_> {
 
     /// Fails with 0A000 if a clause that Shanghai lacks starts with `words` here.
     pub(super) fn refuse(&self, words: &[&str], feature: &str) -> Result<()> {
-        if self.at_words(words) { Err(crate::PlanError::unsupported(feature)) } else { Ok(()) }
+        if self.at_words(words) {
+            Err(crate::error::PlanError::unsupported(feature))
+        } else {
+            Ok(())
+        }
     }
 
     /// `USER MAPPING`, as opposed to a role named `mapping`.

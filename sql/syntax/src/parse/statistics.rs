@@ -1,9 +1,9 @@
 //! CREATE, ALTER and DROP STATISTICS.
 
 use super::cursor::Parser;
-use super::lexer::Tok;
 use crate::ast::{CreateStatisticsStmt, StatisticsAction, StatisticsStmt, Stmt};
 use crate::error::{PlanError, Result};
+use crate::lexer::Tok;
 
 impl Parser<'_> {
     pub(super) fn create_statistics(&mut self) -> Result<Stmt> {

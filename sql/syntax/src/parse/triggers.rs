@@ -1,15 +1,15 @@
 //! CREATE, ALTER and DROP of triggers and policies, and the ALTER TABLE actions that enable them.
 
 use super::cursor::Parser;
-use super::lexer::Tok;
 use crate::ast::{
     AlterTableAction, ConstraintClause, ConstraintClauseKind, Ident, NameOnTable, ObjectName,
     PolicyAction, PolicyClauses, Stmt, StoredText, TriggerAction, TriggerClauses,
 };
 use crate::error::{PlanError, Result};
-use catalog::change::TriggerSelector;
-use catalog::policy::PolicyCommand;
-use catalog::trigger::{TriggerConstraint, TriggerEnabled, TriggerEvent, TriggerTiming};
+use crate::lexer::Tok;
+use crate::schema::{
+    PolicyCommand, TriggerConstraint, TriggerEnabled, TriggerEvent, TriggerSelector, TriggerTiming,
+};
 
 impl Parser<'_> {
     pub(super) fn create_trigger(&mut self, or_replace: bool) -> Result<Stmt> {

@@ -1,9 +1,9 @@
 //! Type names, with SQL's many-worded spellings.
 
 use super::cursor::Parser;
-use super::lexer::Tok;
 use crate::ast::{Ident, ObjectName, Pos, TypeName};
 use crate::error::Result;
+use crate::lexer::Tok;
 
 /// PostgreSQL's interval field masks (`INTERVAL_MASK`).
 const YEAR: u32 = 1 << 2;

@@ -3,8 +3,8 @@
 //! No word of the statement is such an alias, so the statement can neither refer to one nor clash with it.
 
 use super::cursor::Parser;
-use super::lexer::Tok;
 use crate::ast::{Ident, Pos, TableAlias};
+use crate::lexer::Tok;
 use std::collections::HashSet;
 
 const STEM: &str = "unnamed_subquery";

@@ -1,11 +1,12 @@
 //! EXPLAIN, COPY, VACUUM, ANALYZE, LOCK and their kind.
 
 use super::cursor::Parser;
-use super::lexer::Tok;
 use super::options::KEY_ORDER;
 use crate::ast::{CopySource, CopyStmt, ExplainWords, Ident, ObjectName, OptionValue, Stmt};
 use crate::error::Result;
-use crate::plan::{CopyTarget, ObjectKind, TableLockMode};
+use crate::lexer::Tok;
+use crate::locks::TableLockMode;
+use crate::options::{CopyTarget, ObjectKind};
 
 /// They tune work that is not needed here: old versions of rows go by themselves.
 const VACUUM_OPTIONS: [&str; 11] = [
@@ -222,7 +223,7 @@ impl Parser<'_> {
         Ok(Stmt::Analyze { tables, verbose })
     }
 
-    fn unknown_option(&self, statement: &str, name: &Ident) -> crate::PlanError {
+    fn unknown_option(&self, statement: &str, name: &Ident) -> crate::error::PlanError {
         self.error_at(
             "42601",
             format!("unrecognized {statement} option \"{}\"", name.name),
@@ -316,7 +317,7 @@ fn ident(name: &str, pos: u32) -> Ident {
 }
 
 /// `(full)`, `(full on)`, `(full true)`, `(full 1)`.
-pub(crate) fn option_is_on(value: &OptionValue) -> bool {
+pub fn option_is_on(value: &OptionValue) -> bool {
     match value.text() {
         None => true,
         Some(text) => !matches!(text.to_ascii_lowercase().as_str(), "off" | "false" | "0" | "no"),

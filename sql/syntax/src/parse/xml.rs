@@ -2,9 +2,9 @@
 
 use super::cursor::Parser;
 use super::expr::node;
-use super::lexer::Tok;
 use crate::ast::{Expr, ExprKind, Ident, Pos};
 use crate::error::{PlanError, Result};
+use crate::lexer::Tok;
 use std::collections::HashSet;
 
 impl Parser<'_> {

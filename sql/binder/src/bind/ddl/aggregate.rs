@@ -1,20 +1,19 @@
 //! CREATE AGGREGATE. Its functions, user-defined or built in, must take the declared types without a conversion.
 
 use super::signature::{check_determined, invalid, is_array};
-use crate::ast::{
-    AttributeValue, CreateAggregateStmt, ObjectName, ParameterClause, TypeName, TypeRef,
-};
 use crate::bind::Binder;
 use crate::bind::routine_call::pattern;
-use crate::error::{PlanError, Result};
-use crate::parse::{parallel_named, parse_type_name};
-use crate::plan::RoutineChange;
 use catalog::routine::{
     Aggregate, FunctionRef, Language, PseudoType, RoutineDescriptor, RoutineKind, RoutineType,
     Volatility,
 };
 use datum::SqlType;
 use expr::{ArgPattern, Resolver};
+use plan::RoutineChange;
+use syntax::ast::{
+    AttributeValue, CreateAggregateStmt, ObjectName, ParameterClause, TypeName, TypeRef,
+};
+use syntax::{PlanError, Result, parallel_named, parse_type_name};
 
 const USED_ATTRIBUTES: [&str; 8] = [
     "basetype",
@@ -50,20 +49,22 @@ impl Binder<'_> {
         let mut routine =
             Box::new(RoutineDescriptor::new(schema, stmt.name.name(), Language::Internal));
         routine.volatility = Volatility::Immutable;
-        let state = stmt.required("stype")?;
-        routine.parameters = self.routine_parameters(&stmt.parameter_clauses()?, false)?;
-        if let Some(word) = stmt.text("parallel") {
+        let attributes = Attributes { stmt };
+        let state = attributes.required("stype")?;
+        routine.parameters = self.routine_parameters(&attributes.parameter_clauses()?, false)?;
+        if let Some(word) = attributes.text("parallel") {
             routine.parallel = parallel_named(word)?;
         }
         let state = self.routine_type(&TypeRef::Named(state))?;
         check_determined(&state, &routine, "transition")?;
-        let initial = stmt.text("initcond").map(str::to_owned);
+        let initial = attributes.text("initcond").map(str::to_owned);
         if let (Some(text), Some(ty)) = (&initial, state.concrete()) {
             expr::cast::parse_input(ty, text, self.resolver.ctx)?;
         }
         let inputs = routine.inputs().map(|own| own.ty.clone());
         let args = Vec::from_iter(std::iter::once(state.clone()).chain(inputs));
-        let transition = self.state_step("transition", &stmt.required("sfunc")?.name, &args)?;
+        let transition =
+            self.state_step("transition", &attributes.required("sfunc")?.name, &args)?;
         let starts_with_input =
             args.get(1).is_some_and(|first| is_same_value(&pattern(first), &pattern(&state)));
         if transition.is_strict && initial.is_none() && !starts_with_input {
@@ -71,12 +72,13 @@ impl Binder<'_> {
                 "must not omit initial value when transition function is strict and transition type is not compatible with input type",
             ));
         }
-        let combine = stmt
+        let combine = attributes
             .named("combinefunc")?
             .map(|own| self.state_step("combine", &own.name, &[state.clone(), state.clone()]));
-        let final_extra =
-            stmt.text("finalfunc_extra").is_some_and(|text| !matches!(text, "false" | "off" | "0"));
-        let finish = stmt
+        let final_extra = attributes
+            .text("finalfunc_extra")
+            .is_some_and(|text| !matches!(text, "false" | "off" | "0"));
+        let finish = attributes
             .named("finalfunc")?
             .map(|own| self.final_step(&own.name, &args, final_extra))
             .transpose()?;
@@ -200,10 +202,16 @@ impl Step {
     }
 }
 
-impl CreateAggregateStmt {
+/// Reads the `name = value` list of CREATE AGGREGATE.
+struct Attributes<'s> {
+    stmt: &'s CreateAggregateStmt,
+}
+
+impl Attributes<'_> {
     /// SFUNC1, STYPE1 and INITCOND1 are old spellings.
     fn attribute(&self, name: &str) -> Option<&AttributeValue> {
-        let found = self.attributes.iter().rfind(|(own, _)| own.name.trim_end_matches('1') == name);
+        let found =
+            self.stmt.attributes.iter().rfind(|(own, _)| own.name.trim_end_matches('1') == name);
         found.map(|(_, value)| value)
     }
 
@@ -233,7 +241,7 @@ impl CreateAggregateStmt {
     }
 
     fn parameter_clauses(&self) -> Result<Vec<ParameterClause>> {
-        match (&self.parameters, self.text("basetype")) {
+        match (&self.stmt.parameters, self.text("basetype")) {
             (Some(parameters), None) => Ok(parameters.clone()),
             (Some(_), Some(_)) => {
                 Err(invalid("basetype is redundant with aggregate input type specification"))

@@ -1,13 +1,13 @@
 //! LIKE in CREATE TABLE.
 
-use crate::ast::ObjectName;
 use crate::bind::Binder;
-use crate::error::{PlanError, Result};
 use catalog::change::{AutoIncrement, NewExclusion, SequenceOptions};
 use catalog::{
     ConstraintKind, IndexDescriptor, NewCheck, NewColumn, NewIndex, NewIndexColumn,
     NewKeyConstraint, NewTable, Relation, TableDescriptor,
 };
+use syntax::ast::ObjectName;
+use syntax::{PlanError, Result};
 
 impl Binder<'_> {
     pub(in crate::bind) fn like_source(

@@ -1,16 +1,8 @@
 //! CREATE OPERATOR and CREATE CAST, and finding the operator or cast that a statement names.
 
 use super::signature::invalid;
-use crate::ast::{
-    AttributeValue, CreateCastStmt, CreateOperatorStmt, ObjectName, RoutineClass, RoutineRef,
-    TypeName, TypeRef,
-};
 use crate::bind::Binder;
 use crate::bind::routine_call::pattern;
-use crate::error::{PlanError, Result};
-use crate::parse::parse_type_name;
-use crate::plan::RoutineChange;
-use catalog::RoutineBody;
 use catalog::deparse::Names;
 use catalog::extension::Extension;
 use catalog::operator::{Cast, CastContext, Operator};
@@ -19,9 +11,15 @@ use catalog::routine::{
     Volatility,
 };
 use catalog::temporary::is_temporary;
-use catalog::{Oid, SystemSchema};
+use catalog::{Oid, RoutineBody, SystemSchema};
 use datum::{Category, SqlType};
 use expr::{ArgPattern, CoercionContext, FunctionKind, Resolver};
+use plan::RoutineChange;
+use syntax::ast::{
+    AttributeValue, CreateCastStmt, CreateOperatorStmt, ObjectName, RoutineClass, RoutineRef,
+    TypeName, TypeRef,
+};
+use syntax::{PlanError, Result, parse_type_name};
 
 const ATTRIBUTES: [&str; 10] = [
     "commutator",
@@ -53,9 +51,10 @@ impl<'a> Binder<'a> {
             );
         }
         let schema = self.creation_schema(&stmt.name)?;
-        let function = stmt.named("function")?.or(stmt.named("procedure")?);
+        let attributes = Attributes { stmt };
+        let function = attributes.named("function")?.or(attributes.named("procedure")?);
         let function = function.ok_or_else(|| invalid("operator function must be specified"))?;
-        let (left, right) = match (stmt.named("leftarg")?, stmt.named("rightarg")?) {
+        let (left, right) = match (attributes.named("leftarg")?, attributes.named("rightarg")?) {
             (None, None) => return Err(invalid("operator argument types must be specified")),
             (_, None) => return Err(invalid("operator right argument type must be specified")),
             (left, Some(right)) => (left, right),
@@ -65,12 +64,12 @@ impl<'a> Binder<'a> {
         let (function, returns) = self.implementing_function(&function.name, &types)?;
         let operator = Operator {
             function,
-            commutator: stmt.symbol("commutator")?,
-            negator: stmt.symbol("negator")?,
-            restrict: stmt.estimator("restrict")?,
-            join: stmt.estimator("join")?,
-            hashes: stmt.flag("hashes"),
-            merges: stmt.flag("merges"),
+            commutator: attributes.symbol("commutator")?,
+            negator: attributes.symbol("negator")?,
+            restrict: attributes.estimator("restrict")?,
+            join: attributes.estimator("join")?,
+            hashes: attributes.flag("hashes"),
+            merges: attributes.flag("merges"),
         };
         check_hints(
             &operator,
@@ -332,9 +331,14 @@ impl<'a> Binder<'a> {
     }
 }
 
-impl CreateOperatorStmt {
+/// Reads the `name = value` list of CREATE OPERATOR.
+struct Attributes<'s> {
+    stmt: &'s CreateOperatorStmt,
+}
+
+impl Attributes<'_> {
     fn attribute(&self, name: &str) -> Option<&AttributeValue> {
-        self.attributes.iter().rfind(|(own, _)| own.name == name).map(|(_, value)| value)
+        self.stmt.attributes.iter().rfind(|(own, _)| own.name == name).map(|(_, value)| value)
     }
 
     /// An attribute that names a type or a function.

@@ -1,16 +1,17 @@
 //! Partition keys and bounds. The catalog checks how they fit the table and its other partitions.
 
-use crate::ast::{ColumnConstraint, Expr as Ast, ExprKind, Ident, IndexElement, ObjectName};
 use crate::bind::Binder;
 use crate::bind::alter::ddl;
 use crate::bind::scope::Clause;
 use crate::bind::table::NamedType;
-use crate::error::{PlanError, Result};
-use crate::plan::{DdlPlan, NewConstraint, ObjectKind, Planned};
 use catalog::change::NewPartitionKey;
 use catalog::partition::{KeyPart, KeySource, PartitionBound, PartitionStrategy};
 use catalog::{NewTable, TableDescriptor};
 use expr::{CoercionContext, Expr};
+use plan::{DdlPlan, NewConstraint, Planned};
+use syntax::ast::{ColumnConstraint, Expr as Ast, ExprKind, Ident, IndexElement, ObjectName};
+use syntax::options::ObjectKind;
+use syntax::{PlanError, Result};
 
 impl Binder<'_> {
     pub(in crate::bind) fn new_partition_key(
@@ -137,7 +138,7 @@ impl Binder<'_> {
     }
 }
 
-pub(in crate::bind) fn no_inherit_on_partitioned(table: &str) -> PlanError {
+pub(crate) fn no_inherit_on_partitioned(table: &str) -> PlanError {
     PlanError::new(
         "42P16",
         format!("cannot add NO INHERIT constraint to partitioned table \"{table}\""),

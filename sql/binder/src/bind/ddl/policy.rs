@@ -1,16 +1,17 @@
 //! CREATE, ALTER and DROP POLICY.
 
-use crate::ast::{NameOnTable, PolicyAction, RoleSpec, StoredText};
+use super::trigger::{missing, notice_if_missing};
 use crate::bind::Binder;
 use crate::bind::alter::{ddl, skip};
 use crate::bind::deparse::{Tree, check_definition};
 use crate::bind::scope::{Clause, Scope};
-use crate::error::{PlanError, Result};
-use crate::plan::{CommentTarget, DdlPlan, Planned, PolicyChange};
 use catalog::definitions::{Context, Definition};
 use catalog::policy::{PolicyDescriptor, PolicyExpression};
 use catalog::privileges::PUBLIC;
 use catalog::{Oid, TableDescriptor};
+use plan::{CommentTarget, DdlPlan, Planned, PolicyChange};
+use syntax::ast::{NameOnTable, PolicyAction, RoleSpec, StoredText};
+use syntax::{PlanError, Result};
 
 impl Binder<'_> {
     pub(super) fn policy_statement(
@@ -19,7 +20,7 @@ impl Binder<'_> {
         action: &PolicyAction,
     ) -> Result<Planned> {
         if matches!(action, PolicyAction::Drop { if_exists: true })
-            && let Some(notice) = on.notice_if_missing("policy", self.existing_policy(on))?
+            && let Some(notice) = notice_if_missing(on, "policy", self.existing_policy(on))?
         {
             return Ok(skip(notice, "DROP POLICY"));
         }
@@ -74,7 +75,7 @@ impl Binder<'_> {
             .into_iter()
             .flat_map(|own| &own.row_security.policies);
         let found = all.find(|own| own.name == on.name.name);
-        Ok(CommentTarget::Policy { table, policy: found.ok_or_else(|| on.missing("policy"))?.oid })
+        Ok(CommentTarget::Policy { table, policy: found.ok_or_else(|| missing(on, "policy"))?.oid })
     }
 
     /// The table's row, under a name that follows when the table is renamed.

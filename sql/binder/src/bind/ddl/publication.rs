@@ -1,17 +1,17 @@
 //! CREATE, ALTER and DROP PUBLICATION.
 
-use crate::ast::{
-    Ident, PublicationAction, PublicationObject, PublicationStmt, StoredText, TableRef,
-};
 use crate::bind::Binder;
 use crate::bind::alter::ddl;
 use crate::bind::scope::Clause;
 use crate::bind::table::row_of;
-use crate::error::{PlanError, Result};
-use crate::plan::{DdlPlan, Planned};
 use catalog::change::{NewListing, PublicationChange, PublicationObjects};
 use catalog::{Oid, Relation};
+use plan::{DdlPlan, Planned};
 use std::collections::HashMap;
+use syntax::ast::{
+    Ident, PublicationAction, PublicationObject, PublicationStmt, StoredText, TableRef,
+};
+use syntax::{PlanError, Result};
 
 impl Binder<'_> {
     pub(super) fn publication_statement(&mut self, stmt: &PublicationStmt) -> Result<Planned> {

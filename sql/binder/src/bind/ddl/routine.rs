@@ -1,19 +1,20 @@
 //! CREATE FUNCTION and CREATE PROCEDURE; ALTER and DROP of all routines; finding a routine by its signature.
 
 use super::signature::{check_pseudo_types, invalid};
-use crate::ast::{
-    AlterRoutineAction, BodyClause, CreateRoutineStmt, ObjectName, RoutineClass, RoutineRef,
-    RoutineStmt, Stmt,
-};
 use crate::bind::Binder;
 use crate::bind::alter::ddl;
-use crate::error::{PlanError, Result};
-use crate::plan::{AlterRoutine, DdlPlan, Planned, RoutineChange, RoutineOption};
 use catalog::RoutineBody;
 use catalog::routine::{
     Language, ParameterMode, RoutineDescriptor, RoutineKind, RoutineType, StandardBody,
 };
+use plan::{AlterRoutine, DdlPlan, Planned, RoutineChange};
 use std::sync::Arc;
+use syntax::ast::{
+    AlterRoutineAction, BodyClause, CreateRoutineStmt, ObjectName, RoutineClass, RoutineRef,
+    RoutineStmt, Stmt,
+};
+use syntax::options::RoutineOption;
+use syntax::{PlanError, Result};
 
 /// The estimate for a set-returning function without ROWS.
 const DEFAULT_ROWS: f32 = 1000.0;
@@ -31,10 +32,10 @@ impl<'a> Binder<'a> {
             RoutineStmt::CreateOperator(stmt) => (self.create_operator(stmt)?, "CREATE OPERATOR"),
             RoutineStmt::CreateCast(stmt) => (self.create_cast(stmt)?, "CREATE CAST"),
             RoutineStmt::Alter { routine, action } => {
-                (self.alter_routine(routine, action)?, routine.class.tags().0)
+                (self.alter_routine(routine, action)?, class_tags(routine.class).0)
             }
             RoutineStmt::Drop { class, routines, if_exists, cascade } => {
-                (self.drop_routines(routines, *if_exists, *cascade)?, class.tags().1)
+                (self.drop_routines(routines, *if_exists, *cascade)?, class_tags(*class).1)
             }
         };
         Ok(ddl(DdlPlan::Routine(change), tag))
@@ -90,7 +91,7 @@ impl<'a> Binder<'a> {
         if matches!(class, RoutineClass::Operator | RoutineClass::Cast) {
             return self.find_operator_or_cast(wanted);
         }
-        let (mut found, word) = (self.routines_named(name)?, class.word());
+        let (mut found, word) = (self.routines_named(name)?, class_word(*class));
         let mut signature = None;
         if let Some(parameters) = parameters {
             let inputs = parameters.iter().filter(|own| own.mode != Some(ParameterMode::Out));
@@ -105,10 +106,10 @@ impl<'a> Binder<'a> {
             });
             signature = Some(self.signature_text(name, &types));
         } else {
-            found.retain(|own| class.includes(own));
+            found.retain(|own| class_includes(*class, own));
         }
         Err(match (&found[..], signature) {
-            (&[only], _) if class.includes(only) => return Ok(only),
+            (&[only], _) if class_includes(*class, only) => return Ok(only),
             ([], None) => {
                 PlanError::new("42883", format!("could not find a {word} named \"{name}\""))
             }
@@ -200,7 +201,7 @@ impl<'a> Binder<'a> {
 
     /// Also makes the routine depend on the columns that only the stored form names, such as those of INSERT.
     fn bind_stored_body(&mut self, routine: &RoutineDescriptor) -> Result<()> {
-        let statements = crate::parse::parse_standard_body(&routine.body)?;
+        let statements = syntax::parse_standard_body(&routine.body, catalog::TABLE_OPTIONS)?;
         let bind =
             |b: &mut Self| statements.iter().try_for_each(|own| b.statement(&own.ast).map(drop));
         self.apart(None, |b| b.with_parameters(routine, |b| b.noting(bind))).map(drop)
@@ -259,39 +260,37 @@ impl<'a> Binder<'a> {
     }
 }
 
-impl RoutineClass {
-    pub(in crate::bind) fn includes(self, routine: &RoutineDescriptor) -> bool {
-        match self {
-            Self::Operator => routine.operator().is_some(),
-            Self::Cast => routine.cast().is_some(),
-            _ if routine.is_syntax() => false,
-            Self::Function => !routine.is_procedure(),
-            Self::Procedure => routine.is_procedure(),
-            Self::Aggregate => routine.aggregate().is_some(),
-            Self::Routine => true,
-        }
+pub(in crate::bind) fn class_includes(class: RoutineClass, routine: &RoutineDescriptor) -> bool {
+    match class {
+        RoutineClass::Operator => routine.operator().is_some(),
+        RoutineClass::Cast => routine.cast().is_some(),
+        _ if routine.is_syntax() => false,
+        RoutineClass::Function => !routine.is_procedure(),
+        RoutineClass::Procedure => routine.is_procedure(),
+        RoutineClass::Aggregate => routine.aggregate().is_some(),
+        RoutineClass::Routine => true,
     }
+}
 
-    fn word(self) -> &'static str {
-        match self {
-            Self::Function | Self::Routine => "function",
-            Self::Procedure => "procedure",
-            Self::Aggregate => "aggregate",
-            Self::Operator => "operator",
-            Self::Cast => "cast",
-        }
+fn class_word(class: RoutineClass) -> &'static str {
+    match class {
+        RoutineClass::Function | RoutineClass::Routine => "function",
+        RoutineClass::Procedure => "procedure",
+        RoutineClass::Aggregate => "aggregate",
+        RoutineClass::Operator => "operator",
+        RoutineClass::Cast => "cast",
     }
+}
 
-    /// The command tags of ALTER and DROP.
-    fn tags(self) -> (&'static str, &'static str) {
-        match self {
-            Self::Function => ("ALTER FUNCTION", "DROP FUNCTION"),
-            Self::Procedure => ("ALTER PROCEDURE", "DROP PROCEDURE"),
-            Self::Aggregate => ("ALTER AGGREGATE", "DROP AGGREGATE"),
-            Self::Routine => ("ALTER ROUTINE", "DROP ROUTINE"),
-            Self::Operator => ("ALTER OPERATOR", "DROP OPERATOR"),
-            Self::Cast => ("ALTER CAST", "DROP CAST"),
-        }
+/// The command tags of ALTER and DROP.
+fn class_tags(class: RoutineClass) -> (&'static str, &'static str) {
+    match class {
+        RoutineClass::Function => ("ALTER FUNCTION", "DROP FUNCTION"),
+        RoutineClass::Procedure => ("ALTER PROCEDURE", "DROP PROCEDURE"),
+        RoutineClass::Aggregate => ("ALTER AGGREGATE", "DROP AGGREGATE"),
+        RoutineClass::Routine => ("ALTER ROUTINE", "DROP ROUTINE"),
+        RoutineClass::Operator => ("ALTER OPERATOR", "DROP OPERATOR"),
+        RoutineClass::Cast => ("ALTER CAST", "DROP CAST"),
     }
 }
 

@@ -1,19 +1,18 @@
 //! The parameters and result of a routine that is being defined, and the rules that they must obey.
 
-use crate::ast::{CreateRoutineStmt, ObjectName, ParameterClause, StoredText, TypeRef};
 use crate::bind::Binder;
 use crate::bind::deparse::Tree;
 use crate::bind::routine_call::pattern;
 use crate::bind::scope::Clause;
-use crate::error::{PlanError, Result};
-use catalog::BoundSql;
 use catalog::deparse::Names;
 use catalog::routine::{
     Language, Parameter, ParameterMode, PseudoType, RoutineDescriptor, RoutineType,
 };
-use catalog::{CatalogError, Relation};
+use catalog::{BoundSql, CatalogError, Relation};
 use datum::{ColumnType, SqlType};
 use expr::{CoercionContext, Resolver};
+use syntax::ast::{CreateRoutineStmt, ObjectName, ParameterClause, StoredText, TypeRef};
+use syntax::{PlanError, Result};
 
 const INPUTS_MAX: usize = 100;
 

@@ -1,13 +1,13 @@
 //! CREATE, ALTER and DROP STATISTICS.
 
-use crate::ast::{CreateStatisticsStmt, Ident, ObjectName, StatisticsAction, StatisticsStmt};
 use crate::bind::Binder;
 use crate::bind::alter::ddl;
-use crate::error::{PlanError, Result};
-use crate::plan::{DdlPlan, Planned};
 use catalog::change::{AlterStatistics, NewStatistics, StatisticsChange};
 use catalog::temporary::is_temporary;
 use catalog::{Oid, Relation};
+use plan::{DdlPlan, Planned};
+use syntax::ast::{CreateStatisticsStmt, Ident, ObjectName, StatisticsAction, StatisticsStmt};
+use syntax::{PlanError, Result};
 
 impl Binder<'_> {
     pub(super) fn statistics_statement(&mut self, stmt: &StatisticsStmt) -> Result<Planned> {

@@ -1,22 +1,20 @@
 //! CREATE, ALTER and DROP TRIGGER. The catalog checks which kinds of trigger a relation can have.
 
-use crate::ast::{NameOnTable, ObjectName, StoredText, TriggerAction, TriggerClauses};
 use crate::bind::Binder;
 use crate::bind::alter::{ddl, skip};
 use crate::bind::deparse::Tree;
 use crate::bind::instead::view_as_table;
 use crate::bind::scope::{Clause, Scope};
-use crate::error::{PlanError, Result};
-use crate::parse::lexer::{Tok, tokenize};
-use crate::plan::{CommentTarget, DdlPlan, Planned, TriggerChange};
-use catalog::BoundSql;
 use catalog::routine::FunctionRef;
 use catalog::trigger::{
     BUILT_IN_FUNCTIONS, TriggerConstraint, TriggerDescriptor, TriggerEnabled, TriggerEvent,
     TriggerTiming,
 };
-use catalog::{Relation, TableDescriptor};
+use catalog::{BoundSql, Relation, TableDescriptor};
+use plan::{CommentTarget, DdlPlan, Planned, TriggerChange};
 use std::sync::Arc;
+use syntax::ast::{NameOnTable, ObjectName, StoredText, TriggerAction, TriggerClauses};
+use syntax::{PlanError, Result, Tok, tokenize};
 
 impl Binder<'_> {
     pub(super) fn trigger_statement(
@@ -25,7 +23,7 @@ impl Binder<'_> {
         action: &TriggerAction,
     ) -> Result<Planned> {
         if matches!(action, TriggerAction::Drop { if_exists: true })
-            && let Some(notice) = on.notice_if_missing("trigger", self.existing_trigger(on))?
+            && let Some(notice) = notice_if_missing(on, "trigger", self.existing_trigger(on))?
         {
             return Ok(skip(notice, "DROP TRIGGER"));
         }
@@ -52,7 +50,7 @@ impl Binder<'_> {
             self.context.catalog.triggers_on(relation).iter().find(|own| own.name == on.name.name);
         Ok(CommentTarget::Trigger {
             relation,
-            trigger: found.ok_or_else(|| on.missing("trigger"))?.oid,
+            trigger: found.ok_or_else(|| missing(on, "trigger"))?.oid,
         })
     }
 
@@ -173,26 +171,24 @@ fn reads_new_tableoid(sql: &str) -> Result<bool> {
     Ok(tokenize(sql)?.windows(3).any(|name| name.iter().map(|own| &own.tok).eq(&wanted)))
 }
 
-impl NameOnTable {
-    pub(super) fn missing(&self, kind: &str) -> PlanError {
-        let (name, table) = (&self.name.name, self.table.name());
-        PlanError::new("42704", format!("{kind} \"{name}\" for table \"{table}\" does not exist"))
-    }
+pub(super) fn missing(on: &NameOnTable, kind: &str) -> PlanError {
+    let (name, table) = (&on.name.name, on.table.name());
+    PlanError::new("42704", format!("{kind} \"{name}\" for table \"{table}\" does not exist"))
+}
 
-    /// The notice of DROP ... IF EXISTS if `lookup` has missed the object or its table.
-    pub(super) fn notice_if_missing(
-        &self,
-        kind: &str,
-        lookup: Result<CommentTarget>,
-    ) -> Result<Option<String>> {
-        let Err(error) = lookup else { return Ok(None) };
-        let (name, table) = (&self.name.name, &self.table);
-        match error.sqlstate {
-            "42P01" => Ok(Some(format!("{error}, skipping"))),
-            "42704" => Ok(Some(format!(
-                "{kind} \"{name}\" for relation \"{table}\" does not exist, skipping"
-            ))),
-            _ => Err(error),
+/// The notice of DROP ... IF EXISTS if `lookup` has missed the object or its table.
+pub(super) fn notice_if_missing(
+    on: &NameOnTable,
+    kind: &str,
+    lookup: Result<CommentTarget>,
+) -> Result<Option<String>> {
+    let Err(error) = lookup else { return Ok(None) };
+    let (name, table) = (&on.name.name, &on.table);
+    match error.sqlstate {
+        "42P01" => Ok(Some(format!("{error}, skipping"))),
+        "42704" => {
+            Ok(Some(format!("{kind} \"{name}\" for relation \"{table}\" does not exist, skipping")))
         }
+        _ => Err(error),
     }
 }

@@ -3,16 +3,15 @@
 //! Format 7 may also have a body as it was typed, with schemas added. It is printed anew before the first schema change
 //! that would give it another meaning.
 
-use super::{Notes, Style, Tree, with_binder};
-use crate::ast::{BodyClause, SelectItem, SetExpr, Stmt};
+use super::notes::Notes;
+use super::{Style, Tree, with_binder};
 use crate::bind::Binder;
-use crate::error::Result;
-use crate::parse::parse_standard_body;
-use catalog::BoundSql;
-use catalog::Catalog;
 use catalog::deparse::Names;
 use catalog::routine::RoutineDescriptor;
+use catalog::{BoundSql, Catalog};
 use datum::TypeContext;
+use syntax::ast::{BodyClause, SelectItem, SetExpr, Stmt};
+use syntax::{Result, parse_standard_body};
 
 /// Binds each statement of the body and passes it to `visit`.
 pub(super) fn with_statements<T>(
@@ -21,7 +20,7 @@ pub(super) fn with_statements<T>(
     types: &TypeContext,
     visit: impl Fn(&Binder<'_>, Tree<'_>, &Notes) -> Result<T>,
 ) -> Result<Vec<T>> {
-    let bind = |statement: &crate::Statement| {
+    let bind = |statement: &syntax::Statement| {
         with_binder(catalog, routine.database, None, &statement.text, types, |binder| {
             if let Some(body) = &routine.standard_body {
                 binder.search_path.clone_from(&body.search_path);
@@ -31,7 +30,7 @@ pub(super) fn with_statements<T>(
             visit(binder, tree_of(&statement.ast, &statement.text, routine), &notes)
         })
     };
-    parse_standard_body(&routine.body)?.iter().map(bind).collect()
+    parse_standard_body(&routine.body, catalog::TABLE_OPTIONS)?.iter().map(bind).collect()
 }
 
 impl Binder<'_> {
@@ -43,7 +42,8 @@ impl Binder<'_> {
         notes: &Notes,
     ) -> Result<BoundSql> {
         let (catalog, names) = (self.context.catalog, Names::qualifying(self.context.database));
-        let statements = body.statements.iter().zip(parse_standard_body(&body.sql)?);
+        let statements =
+            body.statements.iter().zip(parse_standard_body(&body.sql, catalog::TABLE_OPTIONS)?);
         let texts = statements.map(|(ast, typed)| {
             self.print(tree_of(ast, &typed.text, routine), notes, catalog, names, Style::Stored)
         });

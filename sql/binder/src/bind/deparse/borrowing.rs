@@ -1,14 +1,16 @@
 //! Finds what a definition could do with the privileges of the role that runs it, and not with those of its author.
 
-use super::{Binder, Notes, with_binder, with_bound};
-use crate::ast::Stmt;
-use crate::error::Result;
+use super::notes::Notes;
+use super::{with_binder, with_bound};
+use crate::bind::Binder;
 use catalog::definitions::{Context, Definition};
 use catalog::routine::{FunctionRef, Language, RoutineDescriptor, Volatility};
 use catalog::{Catalog, FIRST_NORMAL_OID, Oid, Privileges, Rights, Securable};
 use datum::{Datum, TypeContext};
 use std::cell::RefCell;
 use std::collections::HashSet;
+use syntax::Result;
+use syntax::ast::Stmt;
 
 /// The volatile built-ins whose names start like this do the same for every role. All others count as using privileges.
 const UNPRIVILEGED: [&str; 9] = [
@@ -90,7 +92,7 @@ impl Borrower<'_> {
         });
         let all = objects.into_iter().filter_map(|oid| self.catalog.definitions_in_statement(oid));
         all.flat_map(|(_, definitions)| definitions)
-            .find_map(|own| crate::stack::with_stack(|| self.in_definition(own)).transpose())
+            .find_map(|own| plan::stack::with_stack(|| self.in_definition(own)).transpose())
             .transpose()
     }
 
@@ -101,7 +103,7 @@ impl Borrower<'_> {
         if routine.language != Language::Sql || !has_known_names {
             return false;
         }
-        let statements = crate::body_statements(routine).unwrap_or_default();
+        let statements = crate::bind::inline::body_statements(routine).unwrap_or_default();
         let [statement] = &statements[..] else { return false };
         let Stmt::Query(query) = &*statement.ast else { return false };
         let inspect = |binder: &mut Binder<'_>| {

@@ -1,16 +1,16 @@
 //! Function calls, with the syntax that some have of their own, and windows.
 
 use super::{Printer, Style};
-use crate::ast::{Call, Expr as Ast, ExprKind, FrameEdge, OrderItem, Over, WindowSpec};
 use crate::bind::built_in_names::StoredName;
 use crate::bind::routine_call::{choose, overload_mark};
-use crate::error::Result;
-use crate::plan::{FrameExclude, FrameMode};
 use catalog::definitions::BUILT_IN_MARK;
 use catalog::routine::ParameterMode;
 use datum::SqlType;
 use datum::keywords::quote_identifier;
 use expr::{CallOptions, Expr, ResolvedCall};
+use syntax::Result;
+use syntax::ast::{Call, Expr as Ast, ExprKind, FrameEdge, OrderItem, Over, WindowSpec};
+use syntax::options::{FrameExclude, FrameMode};
 
 impl Printer<'_> {
     pub(super) fn call(&mut self, ast: &Ast, call: &Call) -> Result<String> {

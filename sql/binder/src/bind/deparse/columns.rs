@@ -9,10 +9,10 @@
 
 use super::notes::{ColumnSource, RowPart};
 use super::{Printer, Style};
-use crate::ast::{Ident, Pos};
 use catalog::{Catalog, Oid};
 use datum::keywords::quote_identifier;
 use std::collections::{HashMap, HashSet};
+use syntax::ast::{Ident, Pos};
 
 /// Leaves room for a number within the length of an identifier.
 const STEM_BYTES_MAX: usize = 48;

@@ -2,12 +2,12 @@
 
 use super::expr::{Shape, Text};
 use super::{Printer, Style};
-use crate::ast::{Expr as Ast, ExprKind};
-use crate::error::{PlanError, Result};
 use catalog::Oid;
 use catalog::deparse::qualified;
 use catalog::routine::RoutineDescriptor;
 use datum::SqlType;
+use syntax::ast::{Expr as Ast, ExprKind};
+use syntax::{PlanError, Result};
 
 impl Printer<'_> {
     /// `None` unless `ast` applies an operator or a cast of the catalog.

@@ -1,17 +1,17 @@
 //! The expression by which a table's rows expire. A statement gives it as a string, among the table's options.
 
-use super::{Notes, Tree, with_binder_of, with_context};
-use crate::ast::StoredText;
+use super::notes::Notes;
+use super::{Tree, with_binder_of, with_context};
 use crate::bind::Binder;
 use crate::bind::scope::Clause;
 use crate::bind::table::{NamedType, row_of};
-use crate::error::{PlanError, Result};
-use crate::parse::parse_expr;
-use crate::{BindContext, Tok, tokenize};
+use crate::context::BindContext;
 use catalog::expiry::EXPRESSION;
 use catalog::{BoundSql, Catalog, ColumnId, NewTable, Rights, TableDescriptor};
 use datum::{SqlType, TypeContext};
 use std::sync::atomic::Ordering;
+use syntax::ast::StoredText;
+use syntax::{PlanError, Result, Tok, parse_expr, tokenize};
 
 /// Binds the stored expression of `table`, if it has one, and returns the columns that it reads.
 ///

@@ -3,10 +3,10 @@
 use super::literal::quoted;
 use super::reference::is_star;
 use super::{Printer, Style};
-use crate::ast::{Expr as Ast, ExprKind, LikeKind, Quantified, Query, Subscript};
-use crate::error::{PlanError, Result};
 use datum::keywords::quote_identifier;
 use datum::{ColumnType, SqlType};
+use syntax::ast::{Expr as Ast, ExprKind, LikeKind, Quantified, Query, Subscript};
+use syntax::{PlanError, Result};
 
 /// A printed expression.
 pub(super) struct Text {

@@ -3,16 +3,16 @@
 use super::columns::numbered;
 use super::notes::Qualifier;
 use super::{Printer, Style, Tree};
-use crate::ast::{
-    ColumnDefItem, Expr as Ast, ExprKind, FromItem, Ident, JoinCondition, JoinType, JsonKind,
-    ObjectName, Pos, SampleClause, TableAlias,
-};
 use crate::bind::call::column_name;
-use crate::error::Result;
 use catalog::Oid;
 use datum::SqlType;
 use datum::keywords::quote_identifier;
 use std::collections::BTreeSet;
+use syntax::Result;
+use syntax::ast::{
+    ColumnDefItem, Expr as Ast, ExprKind, FromItem, Ident, JoinCondition, JoinType, JsonKind,
+    ObjectName, Pos, SampleClause, TableAlias,
+};
 
 impl Printer<'_> {
     /// The clause that begins with `keyword`, if it has `items`.

@@ -2,10 +2,10 @@
 
 use super::expr::{Parent, Shape, Text};
 use super::{Printer, Style};
-use crate::ast::{Expr as Ast, ExprKind, TypeName};
-use crate::error::{PlanError, Result};
 use datum::defined::ARRAY_OID_OFFSET;
 use datum::{Category, ColumnType, Datum, SqlType, TypeContext, codec};
+use syntax::ast::{Expr as Ast, ExprKind, TypeName};
+use syntax::{PlanError, Result};
 
 impl Printer<'_> {
     /// The type that the binder found, before any conversion.

@@ -22,43 +22,39 @@
 //! ```
 
 mod body;
-mod borrowing;
+pub(crate) mod borrowing;
 mod call;
 mod columns;
 mod defined;
-mod expiration;
+pub(crate) mod expiration;
 mod expr;
 mod from;
 mod literal;
-mod notes;
+pub(super) mod notes;
 mod query;
 mod reference;
 mod sql_json;
 mod write;
 mod xml;
 
-pub use borrowing::{Borrower, objects_within};
-pub use expiration::check_expiration;
-pub(super) use notes::Notes;
-
+use super::Binder;
+use super::facts::BindFacts;
 use super::scope::{Clause, Scope};
 use super::table::{NamedType, named_scope};
-use super::{BindFacts, Binder};
-use crate::BindContext;
-use crate::ast::{Expr as Ast, Query, Stmt};
-use crate::error::{PlanError, Result};
-use crate::parse::{parse_expr, parse_one};
+use crate::context::BindContext;
 use ::expr::{EvalContext, ParamTypes, Resolver};
-use catalog::BoundSql;
 use catalog::definitions::{Context, Definition};
 use catalog::deparse::Names;
 use catalog::routine::RoutineDescriptor;
 use catalog::view_shape::ViewShape;
-use catalog::{Catalog, Oid, Rights, ViewDescriptor};
+use catalog::{BoundSql, Catalog, Oid, Rights, ViewDescriptor};
 use datum::{ColumnType, TypeContext};
+use notes::Notes;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use syntax::ast::{Expr as Ast, Query, Stmt};
+use syntax::{PlanError, Result, parse_expr, parse_one};
 
 /// Stands for a line break of the layout until the end, when the blanks before it are dropped. SQL text has none.
 const BREAK: char = '\0';
@@ -177,7 +173,7 @@ impl Printer<'_> {
 
     fn deeper<T>(&mut self, inner: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         self.resolver.ctx.charge(super::STEP_UNITS)?;
-        crate::stack::with_stack(|| inner(self))
+        plan::stack::with_stack(|| inner(self))
     }
 
     /// `a, b, c`.
@@ -291,6 +287,7 @@ fn with_binder_of<T>(
         rights: &Rights::for_stored_text(owner),
         row_security: false,
         privilege_rules: types.version,
+        optimizer: None,
         interrupt: &|| Ok(()),
     };
     with_context(&context, sql, |binder| {
@@ -363,7 +360,7 @@ fn bind_and_print<T>(
 ) -> Result<T> {
     let scope = match definition.context {
         Context::Query(_) => {
-            let statement = parse_one(definition.sql)?;
+            let statement = parse_one(definition.sql, catalog::TABLE_OPTIONS)?;
             let (Stmt::Query(query), Some(view)) = (&*statement.ast, binder.view.clone()) else {
                 return Err(PlanError::new("XX000", "a view's definition is not a query"));
             };
@@ -440,7 +437,7 @@ pub fn objects_used(
 /// A [`catalog::view_shape::Inspector`].
 pub fn view_shape(catalog: &Catalog, oid: Oid) -> Option<ViewShape> {
     let view = catalog.as_view(oid)?;
-    let statement = parse_one(&view.definition).ok()?;
+    let statement = parse_one(&view.definition, catalog::TABLE_OPTIONS).ok()?;
     let Stmt::Query(query) = &*statement.ast else { return None };
     let inspect = |binder: &mut Binder<'_>| {
         binder.policies.is_off = true;

@@ -1,6 +1,5 @@
 //! What the binder records for the printer: the types of expressions, and what names stand for.
 
-use crate::ast::{Expr as Ast, ExprKind, Ident, Pos};
 use crate::bind::Binder;
 use crate::bind::scope::{Scope, ScopeTable};
 use catalog::Oid;
@@ -9,10 +8,11 @@ use expr::Expr;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::mem::{Discriminant, discriminant};
+use syntax::ast::{Expr as Ast, ExprKind, Ident, Pos};
 
 /// Positions are those of the text, since the binder copies parts of the tree.
 #[derive(Default)]
-pub(in crate::bind) struct Notes {
+pub(crate) struct Notes {
     exprs: HashMap<NodeKey, Note>,
     pub relations: HashMap<Pos, Oid>,
     /// With the type that each argument is converted to.

@@ -5,16 +5,17 @@ use super::from::quoted_names;
 use super::notes::StarPart;
 use super::reference::is_star;
 use super::{BREAK, Printer, Style, Tree};
-use crate::ast::{
+use crate::bind::call::column_name;
+use crate::bind::locking::words;
+use datum::keywords::quote_identifier;
+use datum::{PgVersion, SqlType};
+use syntax::ast::{
     CteBody, CteDef, Distinct, Expr as Ast, ExprKind, FromItem, GroupItem, Query, Select,
     SelectItem, SetExpr, With,
 };
-use crate::bind::call::column_name;
-use crate::bind::locking::words;
-use crate::error::{PlanError, Result};
-use crate::plan::{RowLockWait, SetOperator};
-use datum::keywords::quote_identifier;
-use datum::{PgVersion, SqlType};
+use syntax::locks::RowLockWait;
+use syntax::options::SetOperator;
+use syntax::{PlanError, Result};
 
 /// What each level of queries is indented by.
 pub(super) const LEVEL: usize = 8;

@@ -2,10 +2,10 @@
 
 use super::notes::{ColumnSource, Qualifier};
 use super::{Printer, Style, Tree};
-use crate::ast::{Expr as Ast, ExprKind, Ident, Pos};
-use crate::error::Result;
 use datum::SqlType;
 use datum::keywords::quote_identifier;
+use syntax::Result;
+use syntax::ast::{Expr as Ast, ExprKind, Ident, Pos};
 
 /// In a list of values, it stands for several.
 pub(super) fn is_star(ast: &Ast) -> bool {

@@ -2,14 +2,14 @@
 
 use super::literal::quoted;
 use super::{Printer, Style};
-use crate::ast::{
-    Call, Expr as Ast, ExprKind, JsonCall, JsonClauses, JsonColumn, JsonFormat, JsonKind, JsonRows,
-};
-use crate::error::Result;
-use ::expr::sql_json::{Behavior, ItemType, PathFunction, Wrapper};
 use datum::keywords::quote_identifier;
 use datum::{ColumnType, SqlType, TypeContext};
+use expr::sql_json::{Behavior, ItemType, PathFunction, Wrapper};
 use std::collections::HashSet;
+use syntax::Result;
+use syntax::ast::{
+    Call, Expr as Ast, ExprKind, JsonCall, JsonClauses, JsonColumn, JsonFormat, JsonKind, JsonRows,
+};
 
 /// Names for the paths of a JSON_TABLE that have none.
 struct PathNames {

@@ -3,16 +3,16 @@
 use super::notes::Qualifier;
 use super::query::LEVEL;
 use super::{Printer, Style};
-use crate::ast::{
+use crate::bind::indirection::Part;
+use catalog::Oid;
+use datum::keywords::quote_identifier;
+use datum::{ColumnType, SqlType};
+use syntax::ast::{
     AssignedColumn, Assignment, ConflictTarget, Delete, Expr as Ast, ExprKind, Ident, Indirection,
     Insert, InsertFrom, Merge, MergeAction, MergeMatch, ObjectName, OnConflictClause, Overriding,
     Query, ReturningClause, SetExpr, Stmt, Update, With,
 };
-use crate::bind::indirection::Part;
-use crate::error::{PlanError, Result};
-use catalog::Oid;
-use datum::keywords::quote_identifier;
-use datum::{ColumnType, SqlType};
+use syntax::{PlanError, Result};
 
 impl Printer<'_> {
     pub(super) fn statement(&mut self, statement: &Stmt) -> Result<String> {

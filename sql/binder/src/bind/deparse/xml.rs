@@ -1,7 +1,7 @@
 //! The syntax of XMLELEMENT and its kind, from the arguments that the parser made of it.
 
-use crate::ast::{Expr as Ast, ExprKind};
 use datum::keywords::quote_identifier;
+use syntax::ast::{Expr as Ast, ExprKind};
 
 /// `args` are the `values`, printed. `None` for any other function.
 pub(super) fn xml_syntax(function: &str, values: &[&Ast], args: &[String]) -> Option<String> {

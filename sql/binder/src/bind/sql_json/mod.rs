@@ -7,12 +7,12 @@ mod table;
 
 use super::Binder;
 use super::call::Bound;
-use crate::ast::{Call, Expr as Ast, JsonCall, JsonFormat, JsonKind, Pos};
-use crate::error::Result;
-use crate::plan::Collation;
 use datum::{Category, ColumnType, SqlType};
 use expr::sql_json::{self, ItemType};
 use expr::{CallOptions, CoercionContext, Expr};
+use plan::Collation;
+use syntax::Result;
+use syntax::ast::{Call, Expr as Ast, JsonCall, JsonFormat, JsonKind, Pos};
 
 impl Binder<'_> {
     /// The SQL/JSON form of a call, unless it has none or a user's routine of that name hides it.
@@ -157,7 +157,7 @@ impl Binder<'_> {
     }
 
     /// The type after RETURNING, or of a column of JSON_TABLE.
-    fn json_type(&self, name: &crate::ast::TypeName, format: JsonFormat) -> Result<ColumnType> {
+    fn json_type(&self, name: &syntax::ast::TypeName, format: JsonFormat) -> Result<ColumnType> {
         let ty = self.ty(name)?;
         let element = ty.ty.element_type().unwrap_or_else(|| ty.ty.clone());
         let holds_json =

@@ -1,12 +1,12 @@
 //! JSON_EXISTS, JSON_VALUE and JSON_QUERY, and the clauses that they share with the columns of JSON_TABLE.
 
 use super::is_string;
-use crate::ast::{Call, Expr as Ast, JsonCall, JsonClauses, JsonFallback, JsonFormat, Pos};
 use crate::bind::Binder;
-use crate::error::{PlanError, Result};
 use datum::{ColumnType, SqlType};
 use expr::sql_json::{Behavior, PathCall, PathFunction, PathOptions, Wrapper};
 use expr::{CoercionContext, Expr};
+use syntax::ast::{Call, Expr as Ast, JsonCall, JsonClauses, JsonFallback, JsonFormat, Pos};
+use syntax::{PlanError, Result};
 
 /// A query function or a column, before its clauses are bound.
 pub(super) struct PathSite<'s> {

@@ -2,14 +2,14 @@
 //! from its item as JSON_VALUE, JSON_QUERY or JSON_EXISTS would.
 
 use super::path::PathSite;
-use crate::ast::{Call, JsonCall, JsonKind, JsonRows, Pos};
 use crate::bind::Binder;
-use crate::error::{PlanError, Result};
-use crate::plan::{Field, Rel, RelNode, SetCall, TableFunctionCall, TableFunctionSource};
 use datum::{ColumnType, SqlType};
 use expr::Expr;
 use expr::sql_json::{Behavior, table_function};
+use plan::{Field, Rel, RelNode, SetCall, TableFunctionCall, TableFunctionSource};
 use std::collections::HashSet;
+use syntax::ast::{Call, JsonCall, JsonKind, JsonRows, Pos};
+use syntax::{PlanError, Result};
 
 impl Binder<'_> {
     pub(in crate::bind) fn misplaced_json_table(&self, pos: Pos) -> PlanError {
@@ -39,7 +39,7 @@ impl Binder<'_> {
         };
         let mut levels = Vec::new();
         flatten(root, &mut levels);
-        crate::limits::check_columns("JSON_TABLE", 2 * levels.len() + json.variables.len())?;
+        syntax::limits::check_columns("JSON_TABLE", 2 * levels.len() + json.variables.len())?;
         self.check_json_names(&levels)?;
         let document = self.json_document(call, json)?;
         let variables = self.json_variables(call, json)?;
@@ -89,7 +89,7 @@ impl Binder<'_> {
         let (mut exprs, mut fields) = (Vec::new(), Vec::new());
         for (level, (rows, _)) in levels.iter().enumerate() {
             for column in &rows.columns {
-                crate::limits::check_columns("JSON_TABLE", exprs.len() + 1)?;
+                syntax::limits::check_columns("JSON_TABLE", exprs.len() + 1)?;
                 let expr = match &column.value {
                     None => Expr::column(2 * level + 1, ColumnType::plain(SqlType::Int4)),
                     Some(value) => {

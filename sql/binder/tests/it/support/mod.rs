@@ -1,9 +1,11 @@
 //! A catalog made by SQL, and plans made against it.
 
+use binder::BindContext;
 use catalog::Catalog;
 use datum::{SqlType, TypeContext};
-use planner::{BindContext, DdlPlan, Plan, PlanError, Planned};
+use plan::{DdlPlan, Plan, Planned};
 use std::sync::Arc;
+use syntax::PlanError;
 
 pub struct World {
     pub catalog: Arc<Catalog>,
@@ -66,7 +68,7 @@ impl World {
     }
 
     pub fn plan_with(&self, sql: &str, param_types: &[SqlType]) -> Result<Planned, PlanError> {
-        let statement = planner::parse_one(sql)?;
+        let statement = syntax::parse_one(sql, catalog::TABLE_OPTIONS)?;
         let path = ["public".to_string()];
         let types = TypeContext::default();
         let context = BindContext {
@@ -80,9 +82,10 @@ impl World {
             rights: &catalog::Rights::unrestricted(catalog::bootstrap::BOOTSTRAP_ROLE),
             row_security: true,
             privilege_rules: datum::PgVersion::V15,
+            optimizer: Some(&optimizer::CostBased),
             interrupt: &|| Ok(()),
         };
-        planner::bind(&statement, &context)
+        binder::bind(&statement, &context)
     }
 
     /// The plan's shape in one line: what finds the rows.
@@ -106,10 +109,10 @@ fn shape(plan: &Plan) -> String {
         Plan::Oltp(oltp) => access(&oltp.access),
         Plan::Query(_) => "relational".to_string(),
         Plan::Write(write) => match &write.op {
-            planner::WriteOp::Merge(_) => "merge".to_string(),
-            planner::WriteOp::Insert(_) => "insert".to_string(),
-            planner::WriteOp::Update(op) => format!("update {}", source(&op.source)),
-            planner::WriteOp::Delete(op) => format!("delete {}", source(&op.source)),
+            plan::WriteOp::Merge(_) => "merge".to_string(),
+            plan::WriteOp::Insert(_) => "insert".to_string(),
+            plan::WriteOp::Update(op) => format!("update {}", source(&op.source)),
+            plan::WriteOp::Delete(op) => format!("delete {}", source(&op.source)),
         },
         Plan::WithValues { first, queries, body } => {
             let queries: Vec<String> = queries.iter().map(shape).collect();
@@ -119,17 +122,17 @@ fn shape(plan: &Plan) -> String {
     }
 }
 
-fn source(source: &planner::TargetSource) -> String {
+fn source(source: &plan::TargetSource) -> String {
     match source {
-        planner::TargetSource::Keys { access: a, .. } => access(a),
-        planner::TargetSource::Rel { .. } => "relational".to_string(),
-        planner::TargetSource::CurrentOf(_) => "cursor".to_string(),
+        plan::TargetSource::Keys { access: a, .. } => access(a),
+        plan::TargetSource::Rel { .. } => "relational".to_string(),
+        plan::TargetSource::CurrentOf(_) => "cursor".to_string(),
     }
 }
 
-fn access(access: &planner::Access) -> String {
-    use planner::{Access, KeyBound, KeyPart};
-    let range = |range: &planner::KeyRange| {
+fn access(access: &plan::Access) -> String {
+    use plan::{Access, KeyBound, KeyPart};
+    let range = |range: &plan::KeyRange| {
         let index = if range.index == catalog::table::ROWS_INDEX { "rows" } else { "index" };
         let prefix = range.prefix.iter().map(|part| match part {
             KeyPart::Equal(_) => "=".to_owned(),

@@ -14,8 +14,8 @@ use super::portable::with_inputs;
 use crate::relational::lower::{Needed, is_plain, reading};
 use datum::{Datum, SqlType};
 use expr::Expr;
-use planner::physical::{Aggregate, Estimate, Node, Op, Routing, Step};
-use planner::{AggregateCall, Field};
+use plan::physical::{Aggregate, Estimate, Node, Op, Routing, Step};
+use plan::{AggregateCall, Field};
 use std::sync::Arc;
 
 /// The coordinator merges so many groups.

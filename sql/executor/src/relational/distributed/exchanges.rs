@@ -10,7 +10,7 @@ use crate::rows::{QueryContext, readers_max};
 use arrow::array::new_null_array;
 use datafusion_common::{Result, internal_datafusion_err};
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
-use planner::physical::{Exchange, Node, Routing};
+use plan::physical::{Exchange, Node, Routing};
 use std::sync::Arc;
 
 impl Lowering {

@@ -22,8 +22,8 @@ use crate::rows::QueryContext;
 use core_domain::probes::CodeProbe;
 use core_domain::{NodeId, RoundTrips};
 use futures::TryStreamExt;
-use planner::physical::{Node, Op};
-use planner::stack::with_stack;
+use plan::physical::{Node, Op};
+use plan::stack::with_stack;
 use sql_base::{SqlError, SqlResult};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -96,7 +96,7 @@ async fn read_input(exchange: &Numbered, context: &QueryContext) -> SqlResult<(A
         let mut lowering = Lowering::new(context.clone(), None);
         let plan = lowering.sent_rows(&exchange.plan)?.plan;
         let mut batches = with_stack(|| execute(plan, lowering.row_bytes))?;
-        while let Some(batch) = planner::stack::Deep::new(Box::pin(batches.try_next())).await? {
+        while let Some(batch) = plan::stack::Deep::new(Box::pin(batches.try_next())).await? {
             rows.push(batch)?;
         }
         Ok(())

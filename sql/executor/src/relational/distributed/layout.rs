@@ -1,6 +1,6 @@
 //! Numbers the nodes of a run's plan, alike on every participant.
 
-use planner::physical::{Division, Exchange, JoinMethod, Node, Op, Read};
+use plan::physical::{Division, Exchange, JoinMethod, Node, Op, Read};
 use std::sync::Arc;
 
 #[derive(Default)]
@@ -21,7 +21,7 @@ pub(super) struct Numbered {
 impl Layout {
     pub fn of(gather: &Arc<Node>) -> Self {
         let mut layout = Self::default();
-        planner::stack::with_stack(|| layout.add(gather));
+        plan::stack::with_stack(|| layout.add(gather));
         layout
     }
 

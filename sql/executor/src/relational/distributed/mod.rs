@@ -44,9 +44,9 @@ use crate::context::ExecContext;
 use crate::rows::{QueryContext, table_plan};
 use core_domain::{KvCommitted, SharedSnapshot};
 use placer::Placer;
-use planner::OltpPlan;
-use planner::optimize::Executor;
-use planner::physical::{Node, Op, Routing, Step};
+use plan::OltpPlan;
+use plan::optimize::Executor;
+use plan::physical::{Node, Op, Routing, Step};
 use settings::Distribution;
 use std::sync::Arc;
 

@@ -12,8 +12,8 @@ use core_domain::NodeId;
 use core_domain::limits::Limit;
 use futures::future::{try_join, try_join_all};
 use futures::{FutureExt, StreamExt};
-use planner::physical::Routing;
-use planner::stack::with_stack;
+use plan::physical::Routing;
+use plan::stack::with_stack;
 use std::future::poll_fn;
 use tokio::sync::mpsc;
 

@@ -25,7 +25,7 @@ use datafusion_physical_expr::PhysicalExpr;
 use expr::{Expr, OwnedContext};
 use futures::{FutureExt, StreamExt};
 use parking_lot::Mutex;
-use planner::physical::{Division, Exchange, Node, Op, Routing};
+use plan::physical::{Division, Exchange, Node, Op, Routing};
 use sql_base::{SqlError, SqlResult};
 use std::collections::{BTreeMap, HashMap};
 use std::panic::AssertUnwindSafe;
@@ -204,7 +204,7 @@ impl Participant {
         context: QueryContext,
     ) -> Result<(), Failure> {
         let (plan, row_bytes) = lowered?;
-        let batches = planner::stack::with_stack(|| execute(plan, row_bytes)).map_err(into_sql)?;
+        let batches = plan::stack::with_stack(|| execute(plan, row_bytes)).map_err(into_sql)?;
         let is_reported = number == 0 && self.runs.node != self.run.coordinator;
         let end = || {
             self.start(self.layout.exchanges[number].last_below);

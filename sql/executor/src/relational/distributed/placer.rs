@@ -12,12 +12,12 @@ use crate::relational::lower::{Needed, TOP_ROWS_MAX, reading};
 use crate::rows::{QueryContext, counts};
 use datum::{Datum, SqlType};
 use expr::Expr;
-use planner::access::key_column;
-use planner::physical::{
+use plan::keys::key_column;
+use plan::physical::{
     Apply, Division, Estimate, Exchange, Join, JoinMethod, JoinType, Limit, Node, Op, Routing, Sort,
 };
-use planner::stack::with_stack;
-use planner::{ApplyKind, ProjectItem};
+use plan::stack::with_stack;
+use plan::{ApplyKind, ProjectItem};
 use std::collections::HashMap;
 use std::sync::Arc;
 

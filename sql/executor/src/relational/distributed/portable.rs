@@ -6,8 +6,8 @@ use catalog::Catalog;
 use core_domain::record;
 use datum::codec;
 use expr::EvalContext;
-use planner::physical::{Node, Op};
-use planner::stack::with_stack;
+use plan::physical::{Node, Op};
+use plan::stack::with_stack;
 use sha2::{Digest, Sha256};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
@@ -33,7 +33,7 @@ pub(super) fn with_inputs(
     Arc::new(node)
 }
 
-fn placeholder(node: &Node, fields: Vec<planner::Field>) -> Arc<Node> {
+fn placeholder(node: &Node, fields: Vec<plan::Field>) -> Arc<Node> {
     Arc::new(Node { op: Op::Values(Arc::default()), fields, estimate: node.estimate })
 }
 

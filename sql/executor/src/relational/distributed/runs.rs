@@ -10,7 +10,7 @@ use bytes::Bytes;
 use core_domain::{KvStore, NodeId};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use planner::physical::Node;
+use plan::physical::Node;
 use sql_base::SqlError;
 use std::collections::HashMap;
 use std::sync::Arc;

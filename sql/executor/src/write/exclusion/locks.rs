@@ -11,7 +11,7 @@
 
 use crate::context::ExecContext;
 use core_domain::{Key, KvError, LockMode, SavepointKind, WaitPolicy};
-use planner::access::inverted::{Interval, TermKeys};
+use plan::access::inverted::{Interval, TermKeys};
 use sql_base::SqlResult;
 use std::collections::BTreeMap;
 

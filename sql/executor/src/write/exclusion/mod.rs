@@ -25,7 +25,7 @@ use core_domain::{Key, KvError, LockMode, LockedValue, ReadAt, SavepointKind, Wa
 use datum::Datum;
 use locks::IntervalLocks;
 use parking_lot::Mutex;
-use planner::access::inverted::Interval;
+use plan::access::inverted::Interval;
 use sql_base::{SqlError, SqlResult};
 use std::collections::{BTreeMap, HashMap};
 use std::slice::from_ref;

@@ -15,7 +15,7 @@ use crate::write::{Change, Effects};
 use catalog::trigger::TriggerEvent;
 use core_domain::{Key, LockMode};
 use datum::Datum;
-use planner::Check;
+use plan::Check;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 

@@ -26,7 +26,7 @@ use catalog::trigger::{TriggerEvent, TriggerTiming};
 use catalog::{Oid, TableDescriptor};
 use core_domain::Key;
 use datum::Datum;
-use planner::{PolicyChecks, RowCheck, WritePlan};
+use plan::{PolicyChecks, RowCheck, WritePlan};
 use sql_base::SqlResult;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -119,7 +119,7 @@ impl<'a> Modifier<'a> {
         // A batch of mixed operations, or of several leaves, would queue its triggers out of order.
         let is_mixed = operations.len() > 1
             || plan.table.is_partitioned()
-                && matches!(&plan.op, planner::WriteOp::Insert(op) if op.on_conflict.is_some());
+                && matches!(&plan.op, plan::WriteOp::Insert(op) if op.on_conflict.is_some());
         modifier.is_row_by_row |= plan.instead || is_mixed && modifier.has_triggers;
         if ctx.calls_routines {
             modifier.is_row_by_row |= super::volatile::runs_between_rows(plan);

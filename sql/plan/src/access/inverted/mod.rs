@@ -7,13 +7,11 @@
 //! interval.rs    the same for ranges and networks
 //! query.rs       the terms that a row must have to satisfy an operator
 //! postings.rs    such requirements as unions and intersections
-//! conditions.rs  which conditions of a statement the indexes can answer
 //! ```
 //!
 //! `tags @> $1` is planned as a [`Match`]. When `$1` is `{a,b}`, it becomes the intersection of the rows with the term
 //! `a` and those with the term `b`. If terms cannot decide a condition, the scan rechecks the rows that they find.
 
-mod conditions;
 mod interval;
 mod jsonb;
 mod keys;
@@ -21,10 +19,10 @@ mod postings;
 mod query;
 mod terms;
 
-pub(crate) use conditions::searches;
 pub use interval::Interval;
 pub use keys::{TermKeys, fingerprint, row_suffix};
 pub use postings::{Postings, TermQuery};
+pub use query::serves;
 pub use terms::terms_of;
 
 use catalog::IndexId;
@@ -80,7 +78,7 @@ impl Search {
         }
     }
 
-    pub(crate) fn values_mut(&mut self) -> Vec<&mut Expr> {
+    pub fn values_mut(&mut self) -> Vec<&mut Expr> {
         match self {
             Search::Match(own) => vec![&mut own.value],
             Search::All(parts) | Search::Any(parts) => {

@@ -2,8 +2,8 @@
 
 use super::terms::{self, trigram_term};
 use super::{Interval, Match, Postings, TermKeys, TermQuery, jsonb};
-use crate::access::compares_exactly;
 use crate::access::spans::{Fit, fit};
+use crate::keys::compares_exactly;
 use catalog::index_method::TermClass;
 use core_domain::TableId;
 use datum::search::{Node, Operator};
@@ -14,7 +14,7 @@ use expr::{EvalContext, Result, trigram};
 const SIMILARITY_ROUNDING: f64 = 1e-6;
 
 /// Whether terms of this class can narrow `key <operator> value`.
-pub(super) fn serves(class: TermClass, operator: &str, key: &SqlType, value: &SqlType) -> bool {
+pub fn serves(class: TermClass, operator: &str, key: &SqlType, value: &SqlType) -> bool {
     match class {
         TermClass::Scalar => {
             matches!(operator, "=" | "<" | "<=" | ">" | ">=") && compares_exactly(value, key)

@@ -1,10 +1,10 @@
 //! Changes of routines, triggers and policies.
 
-use crate::plan::SettingValue;
 use catalog::Oid;
 use catalog::policy::{PolicyDescriptor, PolicyExpression};
-use catalog::routine::{Parallel, RoutineDescriptor, Volatility};
+use catalog::routine::RoutineDescriptor;
 use catalog::trigger::TriggerDescriptor;
+use syntax::options::RoutineOption;
 
 #[derive(Clone, Debug)]
 pub enum RoutineChange {
@@ -29,22 +29,6 @@ pub enum AlterRoutine {
     SetSchema(Oid),
     Owner(Oid),
     Options(Vec<RoutineOption>),
-}
-
-/// What both CREATE FUNCTION and ALTER FUNCTION can set.
-#[derive(Clone, Debug)]
-pub enum RoutineOption {
-    Volatility(Volatility),
-    Strict(bool),
-    SecurityDefiner(bool),
-    Leakproof(bool),
-    Parallel(Parallel),
-    Cost(f32),
-    Rows(f32),
-    /// DEFAULT and RESET remove the clause.
-    Set(String, SettingValue),
-    SetFromCurrent(String),
-    ResetAll,
 }
 
 #[derive(Clone, Debug)]

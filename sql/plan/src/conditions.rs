@@ -1,0 +1,152 @@
+//! Facts about expressions on which the binder, the optimizer and the executors must agree.
+
+use crate::keys::key_column;
+use datum::{ColumnType, SqlType};
+use expr::{BoolTest, Expr, Volatility};
+use std::sync::Arc;
+
+/// Whether `expr` reads a column for which `test` holds.
+pub fn reads(expr: &Expr, test: impl Fn(usize) -> bool) -> bool {
+    expr.any(&mut |part| matches!(part, Expr::Column { index, .. } if test(*index)))
+}
+
+/// Whether `expr` is NULL whenever the columns for which `is_null` holds are.
+pub fn is_null_with(expr: &Expr, is_null: &dyn Fn(usize) -> bool) -> bool {
+    match expr {
+        Expr::Column { index, .. } => is_null(*index),
+        Expr::Call { func, args, .. } => {
+            func.def.strict && args.iter().any(|arg| is_null_with(arg, is_null))
+        }
+        Expr::Cast { arg, .. } | Expr::Not(arg) => is_null_with(arg, is_null),
+        Expr::InList { arg, list, .. } => !list.is_empty() && is_null_with(arg, is_null),
+        _ => false,
+    }
+}
+
+/// Whether `condition` cannot be true when those columns are NULL.
+pub fn rejects_nulls(condition: &Expr, is_null: &dyn Fn(usize) -> bool) -> bool {
+    match condition {
+        Expr::And(all) => all.iter().any(|term| rejects_nulls(term, is_null)),
+        Expr::Or(all) => all.iter().all(|term| rejects_nulls(term, is_null)),
+        Expr::IsNull { arg, negated: true }
+        | Expr::IsBool { arg, test: BoolTest::True | BoolTest::False, negated: false } => {
+            is_null_with(arg, is_null)
+        }
+        Expr::AnyAll { op, left, all: false, .. } => op.def.strict && is_null_with(left, is_null),
+        _ => is_null_with(condition, is_null),
+    }
+}
+
+/// Whether `condition` raises an error for some values of its columns, as a cast from text or a division does.
+/// Operators other than arithmetic count as safe, since indexes serve many of them.
+pub fn may_fail_for_a_row(condition: &Expr) -> bool {
+    condition.any(&mut |part| {
+        let may_fail = match part {
+            Expr::Cast { cast, .. } => !cast.is_relabel() && key_column(part).is_none(),
+            Expr::AnyAll { op, .. } => !op.def.is_operator,
+            Expr::Call { func, args, .. } => match func.def.name {
+                _ if func.routine.is_some() => true,
+                "lower" | "upper" | "starts_with" => false,
+                "+" | "-" | "*" | "/" | "%" | "^" => !args[0].sql_type().is_text_like(),
+                name => name.starts_with(|first: char| first.is_ascii_alphabetic()),
+            },
+            _ => false,
+        };
+        may_fail && reads(part, |_| true)
+    })
+}
+
+/// Equal but for casts that change only the label: dumps write `lower((email)::text)` for `lower(email)`.
+pub fn is_same(a: &Expr, b: &Expr) -> bool {
+    unlabelled(a).sql_type() == unlabelled(b).sql_type()
+        && a.columns() == b.columns()
+        && plain(a) == plain(b)
+}
+
+pub fn unlabelled(expr: &Expr) -> &Expr {
+    match expr {
+        Expr::Cast { cast, arg, .. } if cast.is_relabel() => unlabelled(arg),
+        other => other,
+    }
+}
+
+fn plain(expr: &Expr) -> Expr {
+    let mut plain = expr.clone();
+    plain.transform(&mut |part| match part {
+        Expr::Cast { cast, .. } if cast.is_relabel() => *part = unlabelled(part).clone(),
+        Expr::Call { func, .. } => {
+            Arc::make_mut(func)
+                .arg_types
+                .iter_mut()
+                .for_each(|ty| *ty = ColumnType::plain(ty.ty.clone()));
+        }
+        _ => {}
+    });
+    plain
+}
+
+/// Whether `condition` has an OR that parameters can decide.
+pub fn has_switch(condition: &Expr) -> bool {
+    condition.any(&mut |part| matches!(part, Expr::Or(branches) if branches.iter().any(is_switch)))
+}
+
+/// A null test or comparison of parameters and constants, or a boolean parameter: cheap enough for every execution.
+pub fn is_switch(branch: &Expr) -> bool {
+    let is_other = |part: &Expr| {
+        let is_plain = matches!(
+            part,
+            Expr::Param { .. }
+                | Expr::Const(..)
+                | Expr::Cast { .. }
+                | Expr::IsNull { .. }
+                | Expr::Not(_)
+        );
+        !is_plain && part.as_comparison().is_none()
+    };
+    !branch.any(&mut |part| is_other(part))
+        && branch.any(&mut |part| matches!(part, Expr::Param { .. }))
+        && branch.volatility() != Volatility::Volatile
+}
+
+/// Whether `condition` reveals nothing of the columns for which `is_secret` holds, except through its result.
+pub fn is_leakproof(condition: &Expr, is_secret: &dyn Fn(usize) -> bool) -> bool {
+    !condition.is_volatile() && keeps_secrets(condition, is_secret)
+}
+
+fn keeps_secrets(expr: &Expr, is_secret: &dyn Fn(usize) -> bool) -> bool {
+    if !reads(expr, is_secret) || key_column(expr).is_some() {
+        return true;
+    }
+    let cannot_fail = match expr {
+        // A branch that runs only for some values would show them, even if it reads no column.
+        Expr::And(terms) | Expr::Or(terms) => {
+            !terms.iter().any(|term| term.calls_routine() && !reads(term, is_secret))
+        }
+        Expr::Not(_) | Expr::IsNull { .. } | Expr::IsBool { .. } => true,
+        Expr::InList { arg: left, .. } | Expr::IsDistinct { left, .. } => {
+            is_scalar(left.sql_type())
+        }
+        Expr::AnyAll { op, left, .. } => {
+            op.def.comparison().is_some() && is_scalar(left.sql_type())
+        }
+        Expr::RowCompare { pairs, .. } => pairs.iter().all(|pair| is_scalar(pair.left.sql_type())),
+        Expr::Call { func, args, .. } => {
+            func.routine.is_none()
+                && func.def.comparison().is_some()
+                && args.iter().all(|arg| is_scalar(arg.sql_type()))
+        }
+        _ => false,
+    };
+    cannot_fail && expr.children().into_iter().all(|child| keeps_secrets(child, is_secret))
+}
+
+/// Comparing arrays or records can fail on their elements.
+pub fn is_scalar(ty: &SqlType) -> bool {
+    !ty.is_array() && !ty.is_record()
+}
+
+/// `CASE WHEN condition THEN value END`
+pub fn only_if(condition: &Expr, value: &Expr) -> Expr {
+    let branches = vec![(condition.clone(), value.clone())];
+    Expr::Case { branches, otherwise: None, ty: value.ty().clone() }
+}

@@ -1,0 +1,159 @@
+//! The interface of the optimizer: what it is told, and what it answers.
+
+use crate::access::Access;
+use crate::physical::{Estimate, Node};
+use crate::rel::{Rel, SortKey};
+use catalog::statistics::TableStatistics;
+use catalog::{IndexId, TableDescriptor};
+use expr::{EvalContext, Expr};
+use std::any::Any;
+use std::sync::{Arc, OnceLock};
+use syntax::Result;
+
+/// Makes physical plans. Callers see only this trait, so a change to the optimizer does not recompile them.
+pub trait Optimizer: Sync {
+    /// Plans a query once.
+    ///
+    /// # Errors
+    /// 57014 if the statement is cancelled; 54001 if the query grows too large.
+    fn optimize(&self, rel: &Rel, env: Environment<'_>) -> Result<Arc<Node>>;
+
+    /// The same, but takes the plan from `plans` if one there fits. `rel` must be the same query at every call with them.
+    fn optimize_cached(&self, rel: &Rel, plans: &Plans, env: Environment<'_>) -> Result<Arc<Node>>;
+
+    /// The cheapest access for `conjuncts`, which are over the table's row, as `order` is.
+    fn choose_access(
+        &self,
+        table: &Arc<TableDescriptor>,
+        conjuncts: Vec<Expr>,
+        order: &[SortKey],
+        env: Environment<'_>,
+    ) -> Choice;
+
+    /// The estimate of an access that is already chosen, and of its filter.
+    fn estimate_access(
+        &self,
+        table: &Arc<TableDescriptor>,
+        access: &Access,
+        filter: Option<&Expr>,
+        env: Environment<'_>,
+    ) -> Estimate;
+}
+
+/// What the optimizer knows of tables beyond their descriptors.
+pub trait Tables {
+    fn statistics(&self, table: &TableDescriptor) -> Option<Arc<TableStatistics>>;
+
+    /// Changes whenever `statistics` does.
+    fn statistics_version(&self) -> u64;
+
+    /// The predicate of a partial index, over the table's row.
+    fn index_predicate(&self, table: &Arc<TableDescriptor>, index: IndexId) -> Option<Expr>;
+
+    /// The same for the expressions among an index's keys.
+    fn index_expressions(
+        &self,
+        _table: &Arc<TableDescriptor>,
+        _index: IndexId,
+    ) -> Option<Vec<Expr>> {
+        None
+    }
+}
+
+#[derive(Clone, Copy)]
+pub struct Environment<'a> {
+    pub tables: &'a dyn Tables,
+    /// With the statement's parameters. Planning stops when its statement is cancelled.
+    pub eval: &'a EvalContext<'a>,
+    pub options: Options,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Options {
+    pub executor: Executor,
+    /// `enable_indexscan = off`: every table is read whole.
+    pub avoids_indexes: bool,
+    pub vector_indexes: VectorIndexes,
+    /// The input of a sort or aggregate runs in parallel from this estimated cost on; `None`: never.
+    pub parallel_cost: Option<u64>,
+    /// The size of the column cache. Zero if scans do not use it.
+    pub column_cache_bytes: usize,
+    /// What the transient indexes of one plan may take.
+    pub transient_bytes: usize,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum VectorIndexes {
+    #[default]
+    ByCost,
+    /// `enable_seqscan = off`: no table is read whole if one serves.
+    Preferred,
+    /// The transaction cannot search them.
+    Unusable,
+}
+
+/// The setting `executor`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Executor {
+    /// DataFusion for large sorts, aggregates and joins, else the row executor.
+    #[default]
+    Auto,
+    Row,
+    /// DataFusion for every operator that it has.
+    Vectorized,
+}
+
+/// The plans that have been made for one query. A copy starts empty.
+#[derive(Default)]
+pub struct Plans(OnceLock<Box<dyn Any + Send + Sync>>);
+
+impl Plans {
+    /// The optimizer's own record of them, whose type this crate does not know.
+    pub fn get_or_default<T: Any + Default + Send + Sync>(&self) -> &T {
+        let kept = self.0.get_or_init(|| Box::new(T::default()));
+        kept.downcast_ref().expect("only one optimizer plans a query")
+    }
+}
+
+impl Clone for Plans {
+    fn clone(&self) -> Self {
+        Self::default()
+    }
+}
+
+impl std::fmt::Debug for Plans {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Plans")
+    }
+}
+
+/// How the whole rows of one table are found.
+pub struct Choice {
+    pub access: Access,
+    /// What the access does not guarantee.
+    pub filter: Option<Expr>,
+    pub estimate: Estimate,
+    /// So many of the wanted sort keys are in order.
+    pub sorted: usize,
+    /// No two rows agree in those keys, unless the transaction has reused a unique value.
+    pub is_total_order: bool,
+    /// Other statistics might lead to another access.
+    pub is_contested: bool,
+}
+
+/// Tables of which only the descriptors are known.
+pub struct Unknown;
+
+impl Tables for Unknown {
+    fn statistics(&self, _: &TableDescriptor) -> Option<Arc<TableStatistics>> {
+        None
+    }
+
+    fn statistics_version(&self) -> u64 {
+        0
+    }
+
+    fn index_predicate(&self, _: &Arc<TableDescriptor>, _: IndexId) -> Option<Expr> {
+        None
+    }
+}
