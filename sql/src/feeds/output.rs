@@ -1,17 +1,17 @@
 //! What a consumer's publications send of one table: under which name, which columns, and which rows.
 
 use super::options::StreamOptions;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::change_log::LoggedRoute;
-use crate::exec::outcome::Row;
 use crate::session::reg_name_in;
 use catalog::publication::{Action, ReplicaIdentity};
 use catalog::rows::RowDecoder;
 use catalog::{Catalog, TableDescriptor};
 use core_domain::Value;
 use datum::{Datum, SqlType, TypeContext};
+use executor::change_log::LoggedRoute;
+use executor::outcome::Row;
 use expr::{EvalContext, Expr, NoSession};
 use pgstream::pgoutput::{Column, Field, Message, OldRow, Relation, Tuple};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
 pub(super) struct TableOutput {
@@ -60,7 +60,7 @@ impl TableOutput {
                 // The text of a listing that still exists has followed renames.
                 let listing = relation.publishing.listings.iter().find(|own| own.oid == *listing);
                 let sql = listing.and_then(|own| own.filter.as_deref()).unwrap_or(logged.as_str());
-                planner::row_filter(catalog, relation, sql)
+                binder::row_filter(catalog, relation, sql)
             });
             selections.push((route.actions.clone(), filter.transpose()?));
         }

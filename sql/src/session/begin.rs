@@ -16,10 +16,6 @@ use super::facts::Facts;
 use super::tables::mode_of_reading;
 use super::transaction::Block;
 use super::{Session, now_micros};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::limits::{Deadline, Limits};
-use crate::exec::write::provisional::resolves;
 use crate::locks::table_locks::TableGuards;
 use crate::session::prepared::{Prepared, VersionedPlan};
 use catalog::FIRST_NORMAL_OID;
@@ -29,8 +25,12 @@ use core_domain::{
     ReplicationMode, Span, StatementMode, Timestamp, TxnId, TxnSettings,
 };
 use datum::{Datum, TypeContext};
-use planner::{Access, Plan};
+use executor::context::ExecContext;
+use executor::limits::{Deadline, Limits};
+use executor::write::provisional::resolves;
+use plan::{Access, Plan};
 use snapshot_schema::concurrent_schema_change;
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -438,7 +438,7 @@ impl Session {
         self.last_actor = plan.made_for.actor;
         let types = self.transaction_types();
         let current_row = self.current_row(&plan.planned, &params)?;
-        let is_system = |used: &planner::RelationUse| used.relation < FIRST_NORMAL_OID;
+        let is_system = |used: &plan::RelationUse| used.relation < FIRST_NORMAL_OID;
         let reads_system = plan.planned.uses.iter().any(is_system);
         let limits = self.limits();
         let deadline = Arc::new(Deadline::at(limits.statement));

@@ -4,12 +4,12 @@
 
 use super::prepared::{Statement, VersionedPlan};
 use super::{Session, now_micros};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::table_code::TableCode;
-use crate::settings::Effective;
 use core_domain::{KvTransaction, StatementMode};
+use executor::context::ExecContext;
+use executor::table_code::TableCode;
 use futures::future::BoxFuture;
+use settings::Effective;
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -72,7 +72,7 @@ impl Session {
         sql: &'a str,
     ) -> BoxFuture<'a, SqlResult<(Arc<VersionedPlan>, Arc<ExecContext>)>> {
         Box::pin(async move {
-            let parsed = Arc::new(planner::parse_one(sql)?);
+            let parsed = Arc::new(syntax::parse_one(sql, catalog::TABLE_OPTIONS)?);
             let statement = Statement { text: parsed.text.clone(), offset: 0, parsed };
             let prepared = self.plan_cached(&statement, &[]).await?;
             self.hold_and_begin(&prepared.plan(), &prepared, &Arc::from([])).await

@@ -14,18 +14,19 @@ use super::point_sequences::TentativeValues;
 use super::recent::BackOff;
 use super::tables::mode_of_reading;
 use super::transaction::Block;
-use crate::exec::context::ExecContext;
-use crate::exec::outcome::{ColumnDesc, Outcome, RowStream};
-use crate::exec::table_code::TableCode;
-use crate::exec::write::single_row::{Execution, SingleRow};
 use crate::session::prepared::{Prepared, VersionedPlan};
 use catalog::Catalog;
 use core_domain::{Guarantee, KvTransaction, ReplicationMode, TxnSettings};
 use datum::Datum;
+use executor::context::ExecContext;
+use executor::outcome::{ColumnDesc, Outcome, RowStream};
+use executor::table_code::TableCode;
+use executor::write::single_row::{Execution, SingleRow};
 use expr::EvalContext;
 use futures::FutureExt;
-use planner::{Plan, Planned, TxnModes, TxnPlan};
+use plan::{Plan, Planned};
 use std::sync::{Arc, OnceLock};
+use syntax::options::{TxnModes, TxnPlan};
 
 /// A transaction that holds more is looked after.
 const BUFFERED_BYTES_MAX: u64 = 1 << 20;

@@ -4,21 +4,22 @@ use super::Session;
 use super::own_catalog::OwnCatalog;
 use super::schema_locks::{BegunDdl, LockedChange};
 use super::transaction::Block;
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::ddl::{self, SchemaChange};
-use crate::exec::write::fire_truncate;
 use crate::server::Server;
 use crate::server::audit::audit_kind;
 use crate::server::peers::{Signal, authorize_signal_to};
 use crate::session::prepared::Prepared;
-use crate::settings::{Effective, Restriction, UNPRIVILEGED};
 use catalog::trigger::TriggerTiming;
 use catalog::{Catalog, TableDescriptor};
 use core_domain::Key;
-use planner::{DdlPlan, Plan, TableLockMode};
+use executor::context::ExecContext;
+use executor::ddl::{self, SchemaChange};
+use executor::write::fire_truncate;
+use plan::{DdlPlan, Plan};
+use settings::{Effective, Restriction, UNPRIVILEGED};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use syntax::locks::TableLockMode;
 
 /// How long DROP DATABASE waits for other sessions to end, as in PostgreSQL.
 const DEPARTURE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -53,7 +54,7 @@ pub(super) async fn execute(
     let updated_rows = change.updated_rows();
     let (created_routine, job_index) = (change.created_routine(), change.job_index());
     let work = session.carry_out(change, &truncated, ctx).await?;
-    crate::exec::change_log::log_schema_change(plan, &changed, ctx)?;
+    executor::change_log::log_schema_change(plan, &changed, ctx)?;
     ctx.warn_of_ignored(planned);
     session.txn.at_commit.append(work);
     let shared = session.note_change(&ctx.catalog, &changed);
@@ -273,7 +274,10 @@ impl Session {
             .table(table)
             .ok_or_else(|| SqlError::internal("the materialized view is gone"))?;
         let name = catalog::deparse::qualified(&ctx.catalog, view.schema, &view.name);
-        let statement = planner::parse_one(&format!("REFRESH MATERIALIZED VIEW {name}"))?;
+        let statement = syntax::parse_one(
+            &format!("REFRESH MATERIALIZED VIEW {name}"),
+            catalog::TABLE_OPTIONS,
+        )?;
         let mut as_owner = Effective::clone(&self.effective);
         as_owner.identity.actor.role = view.owner;
         let own = std::mem::replace(&mut self.effective, Arc::new(as_owner));

@@ -15,22 +15,23 @@ use super::prepared::{Prepared, VersionedPlan};
 use super::tables::mode_of_reading;
 use super::transaction::Block;
 use super::{Session, now_micros, schema};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
-use crate::exec::ddl::{self, SchemaChange};
 use crate::locks::table_locks::{TableGuards, changed_despite_lock};
 use crate::server::catalog_commit;
 use catalog::Catalog;
 use catalog::private::{PrivateCatalog, SchemaLocks};
 use core_domain::{Feature, KvTransaction, LockMode, StatementMode, Timestamp};
 use datum::Datum;
-use planner::{DdlPlan, Plan, TableLockMode};
+use executor::context::ExecContext;
+use executor::ddl::{self, SchemaChange};
+use plan::{DdlPlan, Plan};
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
+use syntax::locks::TableLockMode;
 
 /// What a DDL statement is planned from.
 #[derive(Clone, Copy)]
 pub(super) struct Source<'a> {
-    pub parsed: &'a planner::Statement,
+    pub parsed: &'a syntax::Statement,
     /// `None` for an element of CREATE SCHEMA.
     pub prepared: Option<&'a Prepared>,
 }

@@ -5,8 +5,6 @@
 
 use super::transaction::Block;
 use super::{Session, now_micros};
-use crate::error::{SqlError, SqlResult};
-use crate::exec::context::ExecContext;
 use crate::locks::prepared::{self, PreparedTransaction};
 use crate::locks::table_locks::TableGuards;
 use catalog::Catalog;
@@ -17,9 +15,12 @@ use core_domain::{
     IsolationLevel, Key, KvStore, KvTransaction, LockMode, LockedValue, ReplicationMode, Span,
     TxnOptions, WaitPolicy,
 };
-use planner::{DdlPlan, TableLockMode};
+use executor::context::ExecContext;
+use plan::DdlPlan;
+use sql_base::{SqlError, SqlResult};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use syntax::locks::TableLockMode;
 
 /// PostgreSQL's GIDSIZE, less its terminator.
 const NAME_BYTES_MAX: usize = 199;

@@ -2,8 +2,6 @@
 
 use super::built_ins;
 use super::facts::Facts;
-use crate::error::SqlResult;
-use crate::exec::context::ExecContext;
 use crate::handoff::record::conflicts;
 use crate::locks::lock_view::Locks;
 use crate::locks::prepared;
@@ -17,6 +15,8 @@ use catalog::statistics::Analysis;
 use catalog::virtual_tables::{
     PreparedTransactionInfo, SessionInfo, Sought, SpanInfo, StatementsInfo, UsageInfo, VirtualTable,
 };
+use executor::context::ExecContext;
+use sql_base::SqlResult;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -128,9 +128,9 @@ impl Facts {
         }
         let named = |name| ctx.named.as_ref().filter(|_| table.name == name);
         let mut context = VirtualContext {
-            printer: Some(planner::print_definition),
-            call_finder: Some(planner::objects_used),
-            view_inspector: Some(planner::view_shape),
+            printer: Some(binder::print_definition),
+            call_finder: Some(binder::objects_used),
+            view_inspector: Some(binder::view_shape),
             token_mapper: Some(expr::search::token_dictionaries),
             prepared: named("pg_prepared_statements").map_or_else(Vec::new, |n| n.prepared.clone()),
             cursors: named("pg_cursors").map_or_else(Vec::new, |n| n.cursors.clone()),

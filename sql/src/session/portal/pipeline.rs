@@ -3,17 +3,15 @@
 //! The statements between two Syncs share an implicit transaction. As in PostgreSQL, the first of them is not inside a
 //! transaction block, whatever follows it: VACUUM works there, and LOCK TABLE does not.
 
-use crate::error::SqlError;
 use crate::locks::advisory::SessionLocks;
 use crate::session::Session;
 use crate::session::core::NoticeMark;
 use crate::session::prepared::Prepared;
 use crate::session::transaction::Block;
-use planner::{
-    CopyDirection, DdlPlan, DiscardTarget, JobPlan, Plan, SessionPlan, SettingScope, TxnPlan,
-    UtilityPlan,
-};
+use plan::{CopyDirection, DdlPlan, JobPlan, Plan, SessionPlan, UtilityPlan};
+use sql_base::SqlError;
 use std::sync::atomic::Ordering;
+use syntax::options::{DiscardTarget, SettingScope, TxnPlan};
 
 /// The session's state before the first statement of a pipeline.
 pub struct PipelineStart {

@@ -1,0 +1,657 @@
+//! A DDL plan in the words of `catalog::CatalogChange`.
+
+use super::{programs, role};
+use crate::context::ExecContext;
+use catalog::change::{DatabaseCopy, TypeChange};
+use catalog::keys::SequenceState;
+use catalog::partition::PartitionBound;
+use catalog::shadowing::{TRUSTED_OWNER, trust_mark};
+use catalog::temporary::TEMPORARY_SCHEMA;
+use catalog::virtual_tables::{VirtualTable, constraint_row};
+use catalog::{Catalog, CatalogChange, CommentKey, DropBehavior, PrimaryKeyPlacement, placement};
+use expr::Expr;
+use plan::{
+    AlterDatabase, AlterRelation, AlterSchema, AlterSequence, AlterTable, CommentTarget, DdlPlan,
+    NewConstraint,
+};
+use sql_base::{SqlError, SqlResult};
+use std::collections::HashMap;
+use syntax::options::{ObjectKind, SettingValue};
+
+/// What the executor must know besides the catalog's own update.
+#[derive(Default)]
+pub(super) struct More {
+    pub created_table: Option<u32>,
+    pub created_routine: Option<u32>,
+    pub created_index: Option<u32>,
+    pub altered_sequences: Vec<u32>,
+    /// RESTART: values to store.
+    pub sequence_values: Vec<(u32, SequenceState)>,
+    /// Sent when the change is carried out: it may be worked out several times.
+    pub warnings: Vec<SqlError>,
+    /// ALTER COLUMN TYPE: table to (column name, value over the old row).
+    pub conversions: HashMap<u32, Vec<(String, Expr)>>,
+    /// CREATE DATABASE of a template with contents.
+    pub copy: Option<DatabaseCopy>,
+    /// The rows of `pg_constraint` that an UPDATE has matched.
+    pub updated_rows: usize,
+}
+
+pub(super) fn apply(
+    plan: &DdlPlan,
+    change: &mut CatalogChange,
+    ctx: &ExecContext,
+) -> SqlResult<More> {
+    let mut more = More::default();
+    match plan {
+        DdlPlan::Skip { notice } => change.notice(notice.clone()),
+        DdlPlan::CreateDatabase {
+            name,
+            owner,
+            connection_limit,
+            is_template,
+            allow_connections,
+            locale,
+            template,
+        } => {
+            let owner = owner.unwrap_or(owner_of(ctx));
+            let oid = match template {
+                Some(template) => {
+                    let copy =
+                        change.copy_database(*template, (name, owner), binder::objects_used)?;
+                    more.copy.insert(copy).restored.database
+                }
+                None => change.create_database(name, owner)?,
+            };
+            change.alter_database(oid, |database| {
+                database.connection_limit = connection_limit.unwrap_or(-1);
+                database.is_template = is_template.unwrap_or(false);
+                database.locale.clone_from(locale);
+                database.allow_connections = allow_connections.unwrap_or(true);
+            })?;
+        }
+        DdlPlan::DropDatabase { name, if_exists, force } => {
+            drop_database(name, *if_exists, *force, change, ctx)?;
+        }
+        DdlPlan::AlterDatabase { database, action } => match action {
+            AlterDatabase::Rename(to) => change.rename_database(*database, to)?,
+            AlterDatabase::Owner(role) => change.set_database_owner(*database, *role)?,
+            AlterDatabase::ConnectionLimit(limit) => {
+                change.alter_database(*database, |d| d.connection_limit = *limit)?;
+            }
+            AlterDatabase::IsTemplate(is) => {
+                change.alter_database(*database, |d| d.is_template = *is)?;
+            }
+            AlterDatabase::AllowConnections(allow) => {
+                change.alter_database(*database, |d| d.allow_connections = *allow)?;
+            }
+        },
+        DdlPlan::CreateSchema { name, if_not_exists, owner, .. } => {
+            if ctx.catalog.schema_oid(ctx.database, name).is_some() && *if_not_exists {
+                let message = format!("schema \"{name}\" already exists, skipping");
+                change.notice(message);
+            } else {
+                change.create_schema(name, owner.unwrap_or(owner_of(ctx)))?;
+            }
+        }
+        DdlPlan::AlterSchema { schema: TEMPORARY_SCHEMA, .. } => {
+            return Err(changed_temporary_schema());
+        }
+        DdlPlan::AlterSchema { schema, action } => match action {
+            AlterSchema::Rename(to) => change.rename_schema(*schema, to)?,
+            AlterSchema::Owner(role) => change.set_schema_owner(*schema, *role)?,
+        },
+        DdlPlan::CreateTable { table, if_not_exists, partition_of, .. } => {
+            if !skip_existing(table.schema, &table.name, *if_not_exists, change) {
+                refuse_deferred(table)?;
+                let mut table = table.clone();
+                if let Some((parent, bound)) = partition_of {
+                    table.partition_of = Some((*parent, evaluated(bound, ctx)?));
+                }
+                more.created_table = Some(change.create_table(table)?);
+            }
+        }
+        DdlPlan::CreateTableAs { table, if_not_exists, .. } => {
+            if !skip_existing(table.schema, &table.name, *if_not_exists, change) {
+                more.created_table = Some(change.create_table(table.clone())?);
+            }
+        }
+        DdlPlan::AlterTable { table, actions, only } => {
+            change.set_only(*only);
+            for action in actions {
+                alter_table(*table, action, change, &mut more, ctx)?;
+            }
+            convert_partitions(*table, &ctx.catalog, &mut more);
+        }
+        DdlPlan::Routine(own) => more.created_routine = programs::change_routine(own, change, ctx)?,
+        DdlPlan::Trigger(relation, own) => programs::change_trigger(*relation, own, change)?,
+        DdlPlan::Policy(table, own) => programs::change_policy(*table, own, change)?,
+        DdlPlan::Publication(own) => {
+            change.change_publication(own)?;
+        }
+        DdlPlan::Statistics(own) => {
+            change.change_statistics(own)?;
+        }
+        DdlPlan::AttachIndex { parent, index } => change.attach_partition_index(*parent, *index)?,
+        DdlPlan::CreateIndex { index, if_not_exists, only, .. } => {
+            change.set_only(*only);
+            let schema = ctx.catalog.table(index.table).map_or(0, |table| table.schema);
+            let name = index.name.as_deref().unwrap_or_default();
+            if name.is_empty() || !skip_existing(schema, name, *if_not_exists, change) {
+                more.created_index = Some(change.create_index(index.clone())?);
+            }
+        }
+        DdlPlan::CreateSequence { sequence, if_not_exists } => {
+            if !skip_existing(sequence.schema, &sequence.name, *if_not_exists, change) {
+                change.create_sequence(sequence.clone())?;
+            }
+        }
+        DdlPlan::AlterSequence { sequence, change: alter } => {
+            alter_sequence(*sequence, alter, change, &mut more)?;
+        }
+        DdlPlan::CreateView { view, becomes_temporary } => {
+            if *becomes_temporary {
+                change.notice(format!("view \"{}\" will be a temporary view", view.name));
+            }
+            change.create_view(view.clone())?;
+        }
+        DdlPlan::Refresh { table, query } => change.refresh(*table, query.is_some())?,
+        DdlPlan::CreateType(new) => _ = change.create_type(new.clone())?,
+        DdlPlan::AlterType { ty, changes } => alter_type(*ty, changes, change, ctx)?,
+        DdlPlan::DropTypes { types, missing, cascade } => {
+            missing.iter().for_each(|message| change.notice(format!("{message}, skipping")));
+            change.drop_types(types, behavior(*cascade))?;
+        }
+        DdlPlan::Collation(own) => change.change_collation(own)?,
+        DdlPlan::CreateExtension { extension, schema } => {
+            change.create_extension(extension, *schema)?
+        }
+        DdlPlan::DropExtensions { extensions, missing, cascade } => {
+            missing.iter().for_each(|message| change.notice(format!("{message}, skipping")));
+            change.drop_extensions(extensions, behavior(*cascade))?;
+        }
+        DdlPlan::AlterRelation { relation, action } => match action {
+            AlterRelation::Rename(to) => change.rename_relation(*relation, to)?,
+            AlterRelation::RenameColumn { from, to } => {
+                change.rename_column(*relation, from, to)?;
+            }
+            AlterRelation::ViewOptions(options) => change.set_view_options(*relation, *options)?,
+            AlterRelation::IndexOptions(options) => change.set_index_options(*relation, options)?,
+            AlterRelation::SetSchema(schema) => change.set_schema(*relation, *schema)?,
+            AlterRelation::Owner(role) => change.set_owner(*relation, *role)?,
+        },
+        DdlPlan::CreateRole { .. }
+        | DdlPlan::AlterRole { .. }
+        | DdlPlan::RenameRole { .. }
+        | DdlPlan::DropRoles { .. }
+        | DdlPlan::GrantRole { .. } => role::apply(plan, change, ctx)?,
+        DdlPlan::AlterSettings { role, database, setting, value } => {
+            alter_settings(*role, *database, setting.as_deref(), value, change, ctx)?;
+        }
+        DdlPlan::Grant { grant, targets } => {
+            for (object, privileges) in targets {
+                change.grant(grant, *object, *privileges, ctx.host.rights())?;
+            }
+            warn_if_open("privileges are stored", &mut more, ctx);
+        }
+        DdlPlan::DefaultPrivileges { grant, kind, privileges, roles, schemas } => {
+            let or = |given: &[u32], default| {
+                if given.is_empty() { vec![default] } else { given.to_vec() }
+            };
+            for role in or(roles, owner_of(ctx)) {
+                for schema in or(schemas, 0) {
+                    change.grant_by_default(grant, (role, schema, *kind), *privileges)?;
+                }
+            }
+            warn_if_open("privileges are stored", &mut more, ctx);
+        }
+        DdlPlan::ReassignOwned { roles, to } => {
+            roles.iter().try_for_each(|role| change.reassign_owned(*role, *to))?;
+        }
+        DdlPlan::DropOwned { roles, cascade } => change.drop_owned(
+            roles,
+            behavior(*cascade),
+            ctx.host.rights(),
+            ctx.host.membership_rules(),
+        )?,
+        DdlPlan::Drop { kind, objects, missing, cascade, .. } => {
+            for name in missing {
+                let word = kind.word();
+                change.notice(format!("{word} \"{name}\" does not exist, skipping"));
+            }
+            let behavior = behavior(*cascade);
+            match kind {
+                ObjectKind::Schema if objects.contains(&TEMPORARY_SCHEMA) => {
+                    return Err(changed_temporary_schema());
+                }
+                ObjectKind::Schema => change.drop_schemas(objects, behavior)?,
+                _ => change.drop_relations(objects, behavior)?,
+            }
+        }
+        DdlPlan::Truncate { tables, descendants, restart_identity, cascade } => {
+            change.truncate(&[&tables[..], descendants].concat(), *restart_identity, *cascade)?;
+        }
+        DdlPlan::InvalidateConstraints { catalog, filter } => {
+            more.updated_rows = invalidate_constraints(catalog.0, filter.as_ref(), change, ctx)?;
+        }
+        DdlPlan::Comment { target, text } => {
+            let mut key = comment_key(target);
+            if let CommentTarget::Routine(oid) = target
+                && let Some(routine) = change.catalog().routine(*oid)
+            {
+                key.class = routine.class();
+            }
+            change.set_comment(key, text.clone());
+        }
+    }
+    Ok(more)
+}
+
+/// The owner of what the statement creates.
+pub(super) fn owner_of(ctx: &ExecContext) -> u32 {
+    match ctx.host.rights().role() {
+        0 => catalog::bootstrap::BOOTSTRAP_ROLE,
+        role => role,
+    }
+}
+
+fn warn_if_open(what: &str, more: &mut More, ctx: &ExecContext) {
+    if !ctx.host.rights().is_enforced() {
+        let message =
+            format!("{what} but not enforced, because the setting \"privileges\" is 'open'");
+        more.warnings.push(
+            SqlError::warning("01000", message)
+                .with_hint("Use ALTER SYSTEM SET privileges = 'enforced'."),
+        );
+    }
+}
+
+fn evaluated(bound: &PartitionBound<Expr>, ctx: &ExecContext) -> SqlResult<PartitionBound> {
+    let eval = ctx.eval();
+    Ok(bound.try_map(|_, value| value.eval(&[], &eval))?)
+}
+
+/// Returns the number of constraints whose rows in `pg_constraint` pass `filter`.
+fn invalidate_constraints(
+    pg_constraint: &VirtualTable,
+    filter: Option<&Expr>,
+    change: &mut CatalogChange,
+    ctx: &ExecContext,
+) -> SqlResult<usize> {
+    let (mut count, eval) = (0, ctx.eval());
+    for table in ctx.catalog.tables_of(ctx.database) {
+        for constraint in &table.constraints {
+            let row = constraint_row(pg_constraint, &ctx.catalog, table, constraint);
+            if crate::oltp::passes(filter, &row, &eval)? {
+                change.invalidate_constraint(table.oid, constraint.oid)?;
+                count += 1;
+            }
+        }
+    }
+    Ok(count)
+}
+
+/// Gives each partition or descendant the conversions of `table`, over its own order of columns.
+fn convert_partitions(table: u32, catalog: &Catalog, more: &mut More) {
+    let (Some(parent), Some(conversions)) = (catalog.table(table), more.conversions.remove(&table))
+    else {
+        return;
+    };
+    for leaf in catalog.table_tree(table).into_iter().filter(|own| !own.is_partitioned()) {
+        let (ordinals, mut own) = (parent.ordinals_in(leaf), conversions.clone());
+        own.iter_mut().for_each(|(_, value)| value.map_columns(&|at| ordinals[at]));
+        more.conversions.insert(leaf.oid, own);
+    }
+}
+
+pub(super) fn behavior(cascade: bool) -> DropBehavior {
+    if cascade { DropBehavior::Cascade } else { DropBehavior::Restrict }
+}
+
+fn changed_temporary_schema() -> SqlError {
+    SqlError::unsupported("altering or dropping the temporary schema")
+        .with_hint("DISCARD TEMP drops all temporary relations.")
+}
+
+fn refuse_deferred(table: &catalog::NewTable) -> SqlResult<()> {
+    match table.primary_key.iter().any(|key| key.initially_deferred) {
+        true => Err(SqlError::unsupported("PRIMARY KEY ... INITIALLY DEFERRED")),
+        false => Ok(()),
+    }
+}
+
+/// IF NOT EXISTS: whether the name is taken, with the notice.
+fn skip_existing(schema: u32, name: &str, if_not_exists: bool, change: &mut CatalogChange) -> bool {
+    let exists = if_not_exists && change.catalog().relation(schema, name).is_some();
+    if exists {
+        change.notice(format!("relation \"{name}\" already exists, skipping"));
+    }
+    exists
+}
+
+fn drop_database(
+    name: &str,
+    if_exists: bool,
+    force: bool,
+    change: &mut CatalogChange,
+    ctx: &ExecContext,
+) -> SqlResult<()> {
+    let Some(database) = ctx.catalog.database_named(name) else {
+        if if_exists {
+            change.notice(format!("database \"{name}\" does not exist, skipping"));
+            return Ok(());
+        }
+        return Err(SqlError::new("3D000", format!("database \"{name}\" does not exist")));
+    };
+    if database.oid == ctx.database {
+        return Err(SqlError::new("55006", "cannot drop the currently open database"));
+    }
+    let count = ctx.host.sessions_in(name);
+    if count > 0 && !force {
+        let detail = match count {
+            1 => "There is 1 other session using the database.".to_owned(),
+            _ => format!("There are {count} other sessions using the database."),
+        };
+        return Err(SqlError::new(
+            "55006",
+            format!("database \"{name}\" is being accessed by other users"),
+        )
+        .with_detail(detail));
+    }
+    ctx.host.terminate_sessions_in(name)?;
+    Ok(change.drop_database(database.oid)?)
+}
+
+/// Definitions follow each dropped attribute at once, so that one which is added next cannot take its place.
+fn alter_type(
+    ty: u32,
+    steps: &[TypeChange],
+    change: &mut CatalogChange,
+    ctx: &ExecContext,
+) -> SqlResult<()> {
+    let drops = |step: &TypeChange| matches!(step, TypeChange::DropAttribute { .. });
+    for steps in steps.chunk_by(|step, next| !drops(step) && !drops(next)) {
+        change.link_types()?;
+        let before = change.catalog().clone();
+        steps.iter().try_for_each(|own| change.alter_type(ty, own))?;
+        super::respell(
+            change,
+            &before,
+            ctx.database,
+            steps.iter().any(TypeChange::affects_definitions),
+        )?;
+    }
+    Ok(())
+}
+
+fn alter_sequence(
+    sequence: u32,
+    alter: &AlterSequence,
+    change: &mut CatalogChange,
+    more: &mut More,
+) -> SqlResult<()> {
+    if alter.no_min || alter.no_max {
+        return Err(SqlError::unsupported("ALTER SEQUENCE ... NO MINVALUE/NO MAXVALUE"));
+    }
+    change.alter_sequence(sequence, alter.ty.clone(), &alter.options)?;
+    match &alter.owned_by {
+        None => {}
+        Some(None) => change.set_sequence_owner(sequence, None)?,
+        Some(Some((table, column))) => {
+            change.set_sequence_owner(sequence, Some((*table, column)))?;
+        }
+    }
+    if let Some(restart) = alter.restart
+        && let Some(altered) = change.catalog().sequence(sequence)
+    {
+        let last_value = restart.unwrap_or(altered.start);
+        altered.check_bounds("RESTART", last_value)?;
+        let state = SequenceState { last_value, is_called: false };
+        more.sequence_values.push((sequence, state));
+    }
+    more.altered_sequences.push(sequence);
+    Ok(())
+}
+
+fn alter_table(
+    table: u32,
+    action: &AlterTable,
+    change: &mut CatalogChange,
+    more: &mut More,
+    ctx: &ExecContext,
+) -> SqlResult<()> {
+    match action {
+        AlterTable::AddColumn { column, constraints, if_not_exists } => {
+            let existing = change.catalog().table(table);
+            if *if_not_exists
+                && let Some(existing) = existing
+                && existing.column_named(&column.name).is_some()
+            {
+                let message = format!(
+                    "column \"{}\" of relation \"{}\" already exists, skipping",
+                    column.name, existing.name
+                );
+                change.notice(message);
+                return Ok(());
+            }
+            change.add_column(table, column.clone())?;
+            for constraint in constraints {
+                add_constraint(table, constraint, change)?;
+            }
+        }
+        AlterTable::DropColumn { column, if_exists, cascade } => {
+            change.drop_column(table, column, *if_exists, behavior(*cascade))?;
+        }
+        AlterTable::AddConstraint(constraint) => add_constraint(table, constraint, change)?,
+        AlterTable::DropConstraint { name, if_exists, cascade } => {
+            change.drop_constraint(table, name, *if_exists, behavior(*cascade))?;
+        }
+        AlterTable::ValidateConstraint(name) => change.validate_constraint(table, name)?,
+        AlterTable::AlterConstraint { name, deferral, enforced } => {
+            if let Some((deferrable, initially_deferred)) = *deferral {
+                change.set_deferral(table, name, deferrable, initially_deferred)?;
+            }
+            if let Some(is_enforced) = *enforced {
+                change.set_enforced(table, name, is_enforced)?;
+            }
+        }
+        AlterTable::RenameConstraint { from, to } => {
+            change.rename_constraint(table, from, to)?;
+        }
+        AlterTable::SetDefault { column, default } => {
+            change.set_default(table, column, default.as_ref())?;
+        }
+        AlterTable::SetNotNull { column, not_null: true } => {
+            change.set_not_null(table, column)?;
+        }
+        AlterTable::SetNotNull { column, not_null: false } => {
+            change.drop_not_null(table, column)?;
+        }
+        AlterTable::SetType { column, ty, collation, using, explicit_using } => {
+            let found = change.catalog().table(table);
+            let default = found
+                .and_then(|table| table.column_named(column))
+                .and_then(|(_, column)| column.default.clone());
+            change.set_type(table, column, ty.clone(), default, *explicit_using)?;
+            change.set_collation(table, column, *collation)?;
+            let conversions = more.conversions.entry(table).or_default();
+            conversions.push((column.clone(), using.clone()));
+        }
+        AlterTable::AddIdentity { column, auto } => {
+            change.add_identity(table, column, auto.clone())?;
+        }
+        AlterTable::SetIdentityAlways { column, always } => {
+            change.set_identity_always(table, column, *always)?;
+        }
+        AlterTable::AlterIdentity { column, change: alter } => {
+            alter_sequence(change.identity_sequence(table, column)?, alter, change, more)?
+        }
+        AlterTable::DropIdentity { column, if_exists } => {
+            change.drop_identity(table, column, *if_exists)?;
+        }
+        AlterTable::SetExpression { column, sql, uses } => {
+            change.set_expression(table, column, sql, uses)?;
+        }
+        AlterTable::DropExpression { column } => change.drop_expression(table, column)?,
+        AlterTable::SetOptions { plain, expiration } => {
+            if let Some(expiration) = expiration {
+                change.set_expiration(table, expiration.clone())?;
+            }
+            change.set_options(table, plain)?;
+        }
+        AlterTable::EnableTriggers(selector, enabled) => {
+            change.enable_triggers(table, selector, *enabled)?
+        }
+        AlterTable::EnableRowSecurity(on) => {
+            change.set_row_security(table, Some(*on), None)?;
+            if *on {
+                warn_if_open("row-level security is enabled", more, ctx);
+            }
+        }
+        AlterTable::SetUnlogged(is) => change.set_unlogged(table, *is)?,
+        AlterTable::ReplicaIdentity(identity) => change.set_replica_identity(table, identity)?,
+        AlterTable::ForceRowSecurity(on) => change.set_row_security(table, None, Some(*on))?,
+        AlterTable::AttachPartition(partition, bound) => {
+            change.attach_partition(table, *partition, evaluated(bound, ctx)?)?
+        }
+        AlterTable::DetachPartition(partition) => change.detach_partition(table, *partition)?,
+        AlterTable::Inherit(parent) => change.inherit(table, *parent)?,
+        AlterTable::NoInherit(parent) => change.disinherit(table, *parent)?,
+        AlterTable::Owner(role) => change.set_owner(table, *role)?,
+    }
+    Ok(())
+}
+
+fn add_constraint(
+    table: u32,
+    constraint: &NewConstraint,
+    change: &mut CatalogChange,
+) -> SqlResult<()> {
+    if let NewConstraint::PrimaryKey(key) | NewConstraint::UsingIndex { key, primary: true, .. } =
+        constraint
+        && key.initially_deferred
+    {
+        return Err(SqlError::unsupported("PRIMARY KEY ... INITIALLY DEFERRED"));
+    }
+    match constraint {
+        NewConstraint::PrimaryKey(key) => {
+            change.add_primary_key(table, key.clone(), PrimaryKeyPlacement::Rewrite)?;
+        }
+        NewConstraint::Unique(key) => {
+            change.add_unique(table, key.clone())?;
+        }
+        NewConstraint::UsingIndex { key, index, primary } => {
+            change.add_unique_using_index(*index, key, *primary)?;
+        }
+        NewConstraint::Exclusion(exclusion) => {
+            change.add_exclusion(table, exclusion.clone())?;
+        }
+        NewConstraint::NotNull { column, name } => {
+            change.add_not_null(table, column, name.as_deref())?;
+        }
+        NewConstraint::Check(check) => {
+            change.add_check(table, check.clone())?;
+        }
+        NewConstraint::ForeignKey(key) => {
+            change.add_foreign_key(table, key.clone())?;
+        }
+    }
+    Ok(())
+}
+
+fn alter_settings(
+    role: u32,
+    database: u32,
+    setting: Option<&str>,
+    value: &SettingValue,
+    change: &mut CatalogChange,
+    ctx: &ExecContext,
+) -> SqlResult<()> {
+    let Some(name) = setting else {
+        // As in PostgreSQL, those that the role may not change stay.
+        let stored = ctx.catalog.settings().filter(|(scope, _)| **scope == (database, role));
+        for (name, _) in stored.flat_map(|(_, list)| list) {
+            if ctx.host.authorize_stored_setting(name).is_ok() {
+                change.set_setting(database, role, name, None);
+            }
+        }
+        return Ok(());
+    };
+    ctx.host.authorize_stored_setting(name)?;
+    if role != 0 && name.eq_ignore_ascii_case(TRUSTED_OWNER) {
+        let mark = match value {
+            SettingValue::Default => None,
+            SettingValue::Values(values) => Some(trust_mark(&values.join(","))?),
+        };
+        change.set_setting(database, role, TRUSTED_OWNER, mark);
+        return Ok(());
+    }
+    if placement::is_placement(&name.to_ascii_lowercase()) {
+        return alter_placement(role, database, &name.to_ascii_lowercase(), value, change);
+    }
+    let value = stored_value(name, value, ctx)?;
+    let name = settings::Settings::canonical_name(name);
+    change.set_setting(database, role, &name, value);
+    Ok(())
+}
+
+/// The checked value of a setting for a role, a database or a routine. `None` for DEFAULT.
+pub(super) fn stored_value(
+    name: &str,
+    value: &SettingValue,
+    ctx: &ExecContext,
+) -> SqlResult<Option<String>> {
+    let SettingValue::Values(values) = value else { return Ok(None) };
+    if settings::is_causal_token(name) {
+        return Err(SqlError::new("55P02", "parameter \"causal_token\" cannot be stored"));
+    }
+    let text = settings::join_values(name, values);
+    let (_, value) = ctx.host.settings().lock().check(name, &text)?;
+    let setting = settings::registry::position(name);
+    if let Some(warning) = setting.and_then(|at| settings::ignored(at, &value)) {
+        ctx.host.warn_once(&warning);
+    }
+    Ok(Some(value))
+}
+
+fn alter_placement(
+    role: u32,
+    database: u32,
+    name: &str,
+    value: &SettingValue,
+    change: &mut CatalogChange,
+) -> SqlResult<()> {
+    if role != 0 || database == 0 {
+        let error =
+            SqlError::new("55P02", format!("parameter \"{name}\" cannot be set for a role"));
+        return Err(error.with_hint("Use ALTER DATABASE ... SET, or ALTER TABLE ... SET."));
+    }
+    let value = match value {
+        SettingValue::Default => None,
+        // Each value of a list is one choice of locality.
+        SettingValue::Values(values) => Some(values.join("; ")),
+    };
+    value.iter().try_for_each(|value| placement::check(name, value))?;
+    change.set_setting(database, 0, name, value);
+    Ok(())
+}
+
+/// Class OIDs of PostgreSQL's catalogs.
+fn comment_key(target: &CommentTarget) -> CommentKey {
+    let (class, object, sub) = match target {
+        CommentTarget::Relation(oid) => (1259, *oid, 0),
+        CommentTarget::Column { relation, attnum } => (1259, *relation, i32::from(*attnum)),
+        CommentTarget::Database(oid) => (1262, *oid, 0),
+        CommentTarget::Schema(oid) => (2615, *oid, 0),
+        CommentTarget::Constraint(oid) => (2606, *oid, 0),
+        CommentTarget::Role(oid) => (1260, *oid, 0),
+        CommentTarget::Type(oid) => (1247, *oid, 0),
+        CommentTarget::Publication(oid) => (catalog::virtual_tables::class::PUBLICATION, *oid, 0),
+        CommentTarget::Extension(oid) => (3079, *oid, 0),
+        CommentTarget::Collation(oid) => (3456, *oid, 0),
+        CommentTarget::Routine(oid) => (1255, *oid, 0),
+        CommentTarget::Trigger { trigger, .. } => (2620, *trigger, 0),
+        CommentTarget::Policy { policy, .. } => (3256, *policy, 0),
+    };
+    CommentKey { class, object, sub }
+}

@@ -1,0 +1,123 @@
+//! Fills a new index. Each core reads pieces of the table and sorts their entries, and one merge writes all of them in key order.
+
+use super::code_of;
+use super::loader::Loader;
+use super::sorter::{Run, Sorter};
+use crate::access::Cursor;
+use crate::context::ExecContext;
+use crate::nearest;
+use crate::rows::{cut_span, readers_max};
+use crate::table_code::TableCode;
+use crate::write::exclusion;
+use catalog::IndexId;
+use core_domain::{ReadAt, Span};
+use datum::Datum;
+use parking_lot::Mutex;
+use sql_base::cpu::supervised;
+use sql_base::{SqlError, SqlResult};
+use std::sync::Arc;
+use tokio::task::JoinSet;
+
+const PAGE_ROWS: usize = 4096;
+
+/// What the readers share.
+struct Build {
+    ctx: Arc<ExecContext>,
+    code: Arc<TableCode>,
+    index: IndexId,
+    /// The parts of the table that have yet to be read, the first one last.
+    unread: Mutex<Vec<Span>>,
+    readers: usize,
+}
+
+/// Fills the inverted and vector indexes of a table whose rows have been rewritten.
+pub(super) async fn fill_inverted(table: u32, ctx: &Arc<ExecContext>) -> SqlResult<()> {
+    for index in &code_of(table, ctx)?.inverted {
+        fill_index(table, index.index.id, ctx).await?;
+    }
+    Ok(())
+}
+
+/// Puts every row of the table into a new index, and validates its exclusion constraint if it has one.
+pub(super) async fn fill_index(
+    table: u32,
+    index: IndexId,
+    ctx: &Arc<ExecContext>,
+) -> SqlResult<()> {
+    let code = code_of(table, ctx)?;
+    // The same statement may have dropped it again.
+    let Ok(own) = code.index(index) else { return Ok(()) };
+    if own.vector.is_some() {
+        return Box::pin(nearest::build(&code, index, ctx)).await;
+    }
+    // Routines run one at a time, in the statement's own task.
+    let readers = if own.calls_routine() { 1 } else { readers_max(ctx) };
+    // This read also waits for the transaction's own rows that are on their way, which readers cannot do side by side.
+    let mut pieces = cut_span(&code.row_keys.span(), readers, ReadAt::Latest, &*ctx.txn).await?;
+    pieces.reverse();
+    let unread = Mutex::new(pieces);
+    let build = Arc::new(Build { ctx: ctx.clone(), code: code.clone(), index, unread, readers });
+    let mut loader = Loader::new(&code, ctx);
+    // Once, unless a sorter gets full.
+    while !build.unread.lock().is_empty() {
+        loader.merge(build.read_on_all_cores().await?).await?;
+    }
+    loader.finish().await?;
+    if !own.index.exclusion.is_empty() {
+        exclusion::validate(&code, own, ctx).await?;
+    }
+    Ok(())
+}
+
+impl Build {
+    async fn read_on_all_cores(self: &Arc<Self>) -> SqlResult<Vec<Run>> {
+        if self.readers == 1 {
+            return self.clone().read().await;
+        }
+        let mut tasks = JoinSet::new();
+        for _ in 0..self.readers {
+            tasks.spawn(supervised(self.clone().read()));
+        }
+        let mut runs = Vec::new();
+        while let Some(own) = tasks.join_next().await {
+            runs.extend(own.map_err(|error| SqlError::internal(format!("index build: {error}")))??);
+        }
+        Ok(runs)
+    }
+
+    /// Sorts the entries of unread pieces, until there are none or the sorter is full.
+    async fn read(self: Arc<Self>) -> SqlResult<Vec<Run>> {
+        let (ctx, code, index) = (&self.ctx, &self.code, self.code.index(self.index)?);
+        let mut wanted: Vec<usize> = index.columns().collect();
+        wanted.sort_unstable();
+        wanted.dedup();
+        let (mut sorter, mut row) = (Sorter::new(self.readers), vec![Datum::Null; code.width()]);
+        let mut cursor = Cursor::by_key_prefix(code, &[], ReadAt::Latest)?;
+        cursor.read_instead(Vec::new());
+        let mut scratch = Vec::new();
+        loop {
+            let Some(mut hits) = cursor.hits(ctx, PAGE_ROWS).await? else {
+                let Some(piece) = self.unread.lock().pop() else { break };
+                cursor.read_instead(vec![piece]);
+                continue;
+            };
+            ctx.check_cancel()?;
+            let eval = ctx.eval();
+            while let Some(hit) = hits.take(code)? {
+                hit.decode(&wanted, &mut row)?;
+                if index.index.is_ordered() {
+                    let push = |key: &[u8], value: &[u8]| sorter.push(key, value);
+                    index.lend_entry((hit.stored_key(), &row), &eval, &mut scratch, push)?;
+                } else {
+                    let keys = index.term_entries(code, &row, &hit.row_key()?, &eval)?;
+                    keys.iter().for_each(|key| sorter.push(key.as_ref(), &[]));
+                }
+            }
+            if !sorter.make_room() {
+                self.unread.lock().extend(cursor.take_spans());
+                break;
+            }
+        }
+        Ok(sorter.finish())
+    }
+}

@@ -1,0 +1,155 @@
+//! All that execution may ask of the session and the server that run it.
+
+use crate::columns::ColumnCache;
+use crate::context::ExecContext;
+use crate::current_rows::CurrentRows;
+use crate::limits::{Deadline, Limits};
+use crate::nearest::Backlog;
+use crate::nested::TriggerCall;
+use crate::number_blocks::NumberBlocks;
+use crate::outcome::Row;
+use crate::relational::distributed::Runs;
+use crate::statistics::Statistics;
+use crate::statistics::uncommitted::Uncommitted;
+use crate::table_code::TableCodes;
+use crate::write::deferred::Deferred;
+use async_trait::async_trait;
+use catalog::virtual_tables::{RangeInfo, Sought, VirtualTable};
+use catalog::{Catalog, Rights, TableDescriptor, VirtualContext};
+use core_domain::{Feature, KvStore, KvTransaction, NodeId};
+use datum::Datum;
+use expr::{BoundRoutine, SessionFacts};
+use parking_lot::Mutex;
+use plan::optimize::Optimizer;
+use settings::{Delegate, Effective, Restriction, Settings};
+use sql_base::{Notice, SqlResult};
+use std::sync::Arc;
+
+/// What all executions of a process share.
+pub struct Shared {
+    pub kv: Arc<dyn KvStore>,
+    pub optimizer: &'static dyn Optimizer,
+    pub codes: TableCodes,
+    pub columns: Arc<ColumnCache>,
+    pub numbers: NumberBlocks,
+    pub statistics: Arc<Statistics>,
+    pub runs: Arc<Runs>,
+    pub vector_cache: Arc<vector_tree::Cache>,
+    pub vector_backlog: Arc<Backlog>,
+}
+
+datum::thread_safe!(Shared);
+
+impl Shared {
+    pub fn new(kv: Arc<dyn KvStore>, runs: Runs, optimizer: &'static dyn Optimizer) -> Self {
+        Self {
+            runs: Arc::new(runs),
+            optimizer,
+            codes: TableCodes::default(),
+            columns: Arc::default(),
+            numbers: NumberBlocks::new(kv.clone()),
+            statistics: Arc::default(),
+            vector_cache: Arc::new(vector_tree::Cache::new(0)),
+            vector_backlog: Arc::default(),
+            kv,
+        }
+    }
+}
+
+/// The session as one execution sees it. SQL functions see the [`SessionFacts`] part.
+#[async_trait]
+pub trait Host: SessionFacts {
+    fn shared(&self) -> &Shared;
+
+    /// Those of the role that the statement runs as.
+    fn rights(&self) -> &Rights;
+
+    /// That of the statement, or of the routines that it runs in.
+    fn restriction(&self) -> Restriction;
+
+    /// Whether the server has chosen the role that the plan runs as, as it does for a cascade.
+    fn is_delegated(&self) -> bool;
+
+    /// # Errors
+    /// 42501 if the statement's role may not give a session this setting.
+    fn authorize_stored_setting(&self, name: &str) -> SqlResult<()>;
+
+    /// Whether the transaction may have more statements than this one.
+    fn in_block(&self) -> bool;
+
+    fn settings(&self) -> &Mutex<Settings>;
+
+    fn effective(&self) -> Arc<Effective> {
+        self.settings().lock().effective().clone()
+    }
+
+    /// The constraint checks that wait for the transaction's end.
+    fn deferred(&self) -> &Mutex<Deferred>;
+
+    /// What the transaction contributes to statistics when it commits.
+    fn uncommitted(&self) -> &Mutex<Uncommitted>;
+
+    fn current_rows(&self) -> &CurrentRows;
+
+    fn notice(&self, notice: Notice);
+
+    /// Sends a WARNING, unless the same one is already waiting to be sent.
+    fn warn_once(&self, message: &str);
+
+    /// The number of this node's sessions that are connected to `database`.
+    fn sessions_in(&self, database: &str) -> usize;
+
+    /// # Errors
+    /// 42501, and none is ended, if the statement's role may not end one of them.
+    fn terminate_sessions_in(&self, database: &str) -> SqlResult<()>;
+
+    fn node(&self) -> NodeId;
+
+    fn membership_rules(&self) -> catalog::MembershipRules;
+
+    /// Whether every node of the cluster understands `feature`.
+    fn has_feature(&self, feature: Feature) -> bool;
+
+    /// Whether other nodes know the table in this form. They do not if it is temporary, or if the transaction has changed it.
+    fn is_committed(&self, table: &Arc<TableDescriptor>) -> bool;
+
+    /// The ranges that have a replica on this node.
+    fn local_ranges(&self) -> Vec<RangeInfo>;
+
+    /// The ranges of the cluster, as far as the other nodes answer.
+    async fn all_ranges(&self) -> Vec<RangeInfo>;
+
+    /// What the system relation `table` shows beyond the catalog.
+    async fn virtual_context(
+        &self,
+        ctx: &ExecContext,
+        table: &VirtualTable,
+        sought: Option<Sought>,
+    ) -> SqlResult<VirtualContext>;
+
+    /// Runs a user-defined function. Returns one value for each row.
+    async fn call_function(
+        &self,
+        routine: &Arc<BoundRoutine>,
+        args: &[Datum],
+    ) -> SqlResult<Vec<Datum>>;
+
+    async fn call_trigger(&self, call: TriggerCall) -> SqlResult<Option<Row>>;
+
+    fn nested_writes(&self) -> u64;
+
+    /// A copy whose functions read and write through `txn`.
+    fn with_txn(&self, txn: Arc<dyn KvTransaction>) -> Arc<dyn Host>;
+
+    /// A copy whose functions run as `delegate`.
+    fn acting_for(&self, delegate: Delegate) -> Arc<dyn Host>;
+
+    /// A copy whose functions keep their role when the session takes another.
+    fn keeping_role(&self) -> Arc<dyn Host>;
+
+    /// A copy whose functions are interrupted by these limits.
+    fn with_limits(&self, limits: Limits, deadline: Arc<Deadline>) -> Arc<dyn Host>;
+
+    /// A copy whose functions see `catalog`, in which the transaction has created `new_sequences`.
+    fn with_catalog(&self, catalog: Arc<Catalog>, new_sequences: &[u32]) -> Arc<dyn Host>;
+}

@@ -1,0 +1,93 @@
+//! Numbers handed out in blocks: hidden row ids.
+//!
+//! A block is taken in a small transaction of its own on `/system/row_ids`, so an id is never given
+//! twice in a cluster, whatever crashes; what is left of a block at a restart is lost, and nobody
+//! can tell.
+
+use core_domain::{
+    Key, KvStore, KvTransaction, LockMode, LockedValue, StatementMode, TxnOptions, Value,
+    WaitPolicy,
+};
+use parking_lot::Mutex;
+use sql_base::{SqlError, SqlResult};
+use std::ops::Range;
+use std::sync::Arc;
+
+const BLOCK: i64 = 1 << 20;
+
+pub struct NumberBlocks {
+    kv: Arc<dyn KvStore>,
+    block: Mutex<Range<i64>>,
+    filling: tokio::sync::Mutex<()>,
+}
+
+impl NumberBlocks {
+    pub fn new(kv: Arc<dyn KvStore>) -> Self {
+        Self { kv, block: Mutex::new(0..0), filling: tokio::sync::Mutex::new(()) }
+    }
+
+    /// `count` fresh row ids, ascending, none below `min`. The counter is never below a table's minimum.
+    pub async fn row_ids(&self, count: usize, min: i64) -> SqlResult<Range<i64>> {
+        let count = count as i64;
+        loop {
+            if let Some(ids) = self.take(count, min) {
+                return Ok(ids);
+            }
+            let _one_at_a_time = self.filling.lock().await;
+            if let Some(ids) = self.take(count, min) {
+                return Ok(ids);
+            }
+            let block = self.fetch(BLOCK.max(count)).await?;
+            *self.block.lock() = block;
+        }
+    }
+
+    /// The same, if they are in memory.
+    pub fn take(&self, count: i64, min: i64) -> Option<Range<i64>> {
+        let mut block = self.block.lock();
+        if block.end - block.start < count || block.start < min {
+            return None;
+        }
+        let ids = block.start..block.start + count;
+        block.start += count;
+        Some(ids)
+    }
+
+    async fn fetch(&self, count: i64) -> SqlResult<Range<i64>> {
+        loop {
+            let txn = self.kv.begin(TxnOptions::default()).await?;
+            txn.begin_statement(StatementMode::Strong).await?;
+            let start = advance(&*txn, |next| next + count).await?;
+            match txn.commit().await {
+                Ok(_) => return Ok(start..start + count),
+                Err(error) if error.is_retryable() => continue,
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+}
+
+pub fn key() -> Key {
+    Key::system("row_ids")
+}
+
+/// The next row id, by the value of [`key`].
+pub fn decode(stored: Option<&Value>) -> SqlResult<i64> {
+    let Some(stored) = stored else { return Ok(1) };
+    let bytes = stored
+        .as_ref()
+        .try_into()
+        .map_err(|_| SqlError::new("XX001", "data corrupted: the counter of row ids"))?;
+    Ok(i64::from_be_bytes(bytes))
+}
+
+/// Moves the counter within `txn`. Returns its value from before.
+pub async fn advance(txn: &dyn KvTransaction, to: impl FnOnce(i64) -> i64) -> SqlResult<i64> {
+    let locked = txn.lock(&[key()], LockMode::Exclusive, WaitPolicy::Wait(None)).await?;
+    let Some(LockedValue::Locked { value, .. }) = locked.first() else {
+        return Err(SqlError::internal("a lock was neither taken nor refused"));
+    };
+    let next = decode(value.as_ref())?;
+    txn.put(key(), Value::copy_from_slice(&to(next).to_be_bytes()))?;
+    Ok(next)
+}

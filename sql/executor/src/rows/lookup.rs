@@ -1,0 +1,183 @@
+//! Joins through an index of the right table, or a key of a system relation.
+//!
+//! The keys of a batch of left rows are read together, and the rows found are joined to that batch by hashing. If a batch
+//! turns out to have very many partners, the join goes on one left row at a time, and streams each one's partners.
+
+use super::context::QueryContext;
+use super::join::{Probes, Table};
+use super::operator::{ALL, BATCH_ROWS, Batch, Demand, Input, Operator};
+use super::read::Reader;
+use super::read_sizes::ReadSizes;
+use crate::outcome::Row;
+use crate::relational::row_bytes;
+use async_trait::async_trait;
+use plan::Access;
+use plan::physical::{Join, JoinType, Op};
+use sql_base::{SqlError, SqlResult};
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+/// A batch may have so many partners for each of its rows, or for each row that is wanted, and so many bytes of them.
+const PARTNERS_PER_ROW_MAX: usize = 32;
+const PARTNER_BYTES_MAX: usize = 8 << 20;
+
+/// Keys or spans of one batch, where IN lists give a left row several.
+const BATCH_KEYS_MAX: usize = 16 << 10;
+
+/// A batch of left rows is at most so many times the last one.
+const BATCH_GROWTH: usize = 2;
+
+/// A semi or anti join reads row by row if it expects more partners than this for each: of those in a scan, and of those that
+/// must be fetched one by one.
+const SCANNED_PARTNERS_MAX: f64 = 8.0;
+const FETCHED_PARTNERS_MAX: f64 = 2.0;
+
+pub(super) struct LookupJoin {
+    plan: Arc<Join>,
+    left: Input,
+    right: Option<Reader>,
+    table: Table,
+    /// Left rows whose partners are in `table`.
+    probes: Probes,
+    /// Left rows that are looked up one by one.
+    singles: VecDeque<Row>,
+    /// The one whose partners are being read, and whether it has had any.
+    single: Option<(Row, bool)>,
+    is_batching: bool,
+    /// It reads row by row only to stop at the first partner, which does not pay if each row costs a call to another node.
+    batches_if_remote: bool,
+    batch_sizes: ReadSizes,
+    batch_rows_max: usize,
+}
+
+impl LookupJoin {
+    pub fn new(plan: &Arc<Join>) -> Self {
+        let (right, keys_per_row) = match &plan.right.op {
+            Op::Read(read) => {
+                (Some(Reader::new(&plan.right, read)), read.access.spans_max().max(1))
+            }
+            _ => (None, 1),
+        };
+        // One partner decides a semi or anti join, and a batch would read them all.
+        let partners_max = match &plan.right.op {
+            Op::Read(read) if fetches_rows(&read.access) => FETCHED_PARTNERS_MAX,
+            _ => SCANNED_PARTNERS_MAX,
+        };
+        let needs_few = matches!(plan.kind, JoinType::Semi | JoinType::Anti)
+            && plan.right.estimate.rows > partners_max;
+        let is_system = right.is_none();
+        Self {
+            plan: plan.clone(),
+            left: Input::open(&plan.left, Demand::All),
+            right,
+            table: Table::new(plan),
+            probes: Probes::default(),
+            singles: VecDeque::new(),
+            single: None,
+            is_batching: is_system || (!plan.on.is_empty() && !needs_few),
+            batches_if_remote: !is_system && !plan.on.is_empty() && needs_few,
+            batch_sizes: ReadSizes::default(),
+            batch_rows_max: (BATCH_KEYS_MAX / keys_per_row).clamp(1, BATCH_ROWS),
+        }
+    }
+
+    fn reader(right: &mut Option<Reader>) -> SqlResult<&mut Reader> {
+        right.as_mut().ok_or_else(|| SqlError::internal("a lookup join's right side is no table"))
+    }
+
+    /// Reads the partners of `rows` into the table. False if they are too many.
+    async fn load(
+        &mut self,
+        context: &QueryContext,
+        rows: &[Row],
+        wanted: usize,
+    ) -> SqlResult<bool> {
+        self.table.clear();
+        let Some(reader) = &mut self.right else {
+            let partners = Box::pin(super::system::rows(&self.plan.right, rows, context)).await?;
+            if let Some(profile) = &context.exec.profile {
+                profile.record(&self.plan.right, |actual| {
+                    actual.loops += rows.len() as u64;
+                    actual.rows += partners.len() as u64;
+                });
+            }
+            return self.table.extend(partners, &context.eval.borrow()).map(|()| true);
+        };
+        reader.seek(context, rows.iter().map(Vec::as_slice))?;
+        let rows_max = PARTNERS_PER_ROW_MAX * rows.len().max(wanted.min(BATCH_ROWS));
+        let mut bytes = 0;
+        while let Some(partners) = reader.next(context, rows_max).await? {
+            bytes += partners.iter().map(|row| row_bytes(row)).sum::<usize>();
+            self.table.extend(partners, &context.eval.borrow())?;
+            if self.table.len() > rows_max || bytes > PARTNER_BYTES_MAX {
+                return Ok(false);
+            }
+        }
+        reader.count(context, rows.len(), self.table.len());
+        Ok(true)
+    }
+
+    /// The result for some more partners of a single left row.
+    async fn step(&mut self, context: &QueryContext, wanted: usize) -> SqlResult<Vec<Row>> {
+        let reader = Self::reader(&mut self.right)?;
+        let (row, had_partner) = match self.single.take() {
+            Some(single) => single,
+            None => {
+                let row = self.singles.pop_front().unwrap_or_default();
+                reader.seek(context, [&row[..]].into_iter())?;
+                reader.count(context, 1, 0);
+                (row, false)
+            }
+        };
+        let needs_one = matches!(self.plan.kind, JoinType::Semi | JoinType::Anti);
+        let partners = reader.next(context, if needs_one { 1 } else { wanted }).await?;
+        reader.count(context, 0, partners.as_ref().map_or(0, Vec::len));
+        let (eval, is_last, mut out) = (context.eval.borrow(), partners.is_none(), Vec::new());
+        self.table.clear();
+        self.table.extend(partners.unwrap_or_default(), &eval)?;
+        let mut probe = self.table.probe(row, &eval)?;
+        self.table.pairs(&mut probe, &mut out, ALL, &eval)?;
+        probe.has_partner |= had_partner;
+        match is_last || (needs_one && probe.has_partner) {
+            true => out.extend(self.table.conclude(probe)),
+            false => self.single = Some((probe.row, probe.has_partner)),
+        }
+        Ok(out)
+    }
+}
+
+fn fetches_rows(access: &Access) -> bool {
+    matches!(access, Access::Index { covering: false, .. }) && !access.is_by_row_key()
+}
+
+#[async_trait]
+impl Operator for LookupJoin {
+    async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
+        if self.batches_if_remote && self.single.is_none() && context.has_called_other_nodes() {
+            (self.batches_if_remote, self.is_batching) = (false, true);
+            self.left.unread(context, std::mem::take(&mut self.singles).into());
+        }
+        if self.probes.is_empty() && self.single.is_none() && self.singles.is_empty() {
+            let count = self.batch_sizes.next(context, wanted, BATCH_GROWTH, self.batch_rows_max);
+            let Some(rows) = self.left.next(context, count).await? else { return Ok(None) };
+            self.batch_sizes.count(rows.len(), 0);
+            self.is_batching = self.is_batching && self.load(context, &rows, wanted).await?;
+            *if self.is_batching { &mut self.probes.waiting } else { &mut self.singles } =
+                rows.into();
+        }
+        let mut out = match self.is_batching {
+            true => self.probes.run(&mut self.table, wanted, &context.eval.borrow())?,
+            false => Vec::new(),
+        };
+        while out.len() < wanted.min(BATCH_ROWS)
+            && (self.single.is_some() || !self.singles.is_empty())
+        {
+            out.append(&mut self.step(context, wanted - out.len()).await?);
+            if self.batches_if_remote && context.has_called_other_nodes() {
+                break;
+            }
+        }
+        self.batch_sizes.count(0, out.len());
+        Ok(Some(out))
+    }
+}

@@ -1,0 +1,269 @@
+//! Reads a table. The filter runs on the stored bytes as far as it can; a row is decoded only as far as it passes.
+
+mod cached;
+
+pub use cached::Use;
+
+use super::context::QueryContext;
+use super::operator::{Batch, Operator};
+use super::read_sizes::ReadSizes;
+use crate::access::Cursor;
+use crate::calls;
+use crate::columns::{ColumnScan, Columns};
+use crate::hits::{Hit, Hits};
+use crate::outcome::Row;
+use crate::relational::batch_bytes_max;
+use crate::stored_filter::StoredFilter;
+use crate::table_code::TableCode;
+use async_trait::async_trait;
+use datum::Datum;
+use expr::Expr;
+use expr::work::STEP;
+use plan::physical::{Division, Node, Read};
+use sql_base::{SqlError, SqlResult};
+use std::sync::Arc;
+
+/// The first page has as many rows as are wanted; each further one at most this many times more.
+const PAGE_GROWTH: usize = 4;
+const FIRST_PAGE_ROWS_MAX: usize = 1024;
+const PAGE_ROWS_MAX: usize = 8192;
+
+pub struct Reader {
+    node: Arc<Node>,
+    plan: Arc<Read>,
+    /// Both `None` until it is positioned.
+    cursor: Option<Cursor>,
+    filter: Option<Filter>,
+    /// If it reads through the column cache. The cursor then gets only the spans that this cannot serve.
+    columns: Option<Box<ColumnScan>>,
+    /// What that has given beyond one batch of rows.
+    undecoded: Option<Columns>,
+    hits: Hits,
+    page_sizes: ReadSizes,
+    /// The current row by ordinal, then its hidden id.
+    scratch: Row,
+}
+
+struct Filter {
+    code: Arc<TableCode>,
+    stored: Arc<StoredFilter>,
+    /// What is left to test of a stored row, and of an index entry.
+    of_row: Option<Condition>,
+    of_entry: Option<Condition>,
+}
+
+struct Condition {
+    expr: Expr,
+    ordinals: Vec<usize>,
+    calls_routine: bool,
+}
+
+impl Reader {
+    pub fn new(node: &Arc<Node>, plan: &Arc<Read>) -> Self {
+        Self {
+            node: node.clone(),
+            plan: plan.clone(),
+            cursor: None,
+            filter: None,
+            columns: None,
+            undecoded: None,
+            hits: Hits::default(),
+            page_sizes: ReadSizes::default(),
+            scratch: vec![Datum::Null; plan.table.columns.len() + 1],
+        }
+    }
+
+    /// Begins anew, with the keys that these left rows of a lookup join give.
+    pub fn seek<'r>(
+        &mut self,
+        context: &QueryContext,
+        rows: impl Iterator<Item = &'r [Datum]> + Clone,
+    ) -> SqlResult<()> {
+        let (exec, eval) = (&context.exec, context.eval.borrow());
+        let filter = match &mut self.filter {
+            Some(filter) => filter,
+            None => {
+                let (code, whole) = (exec.code(&self.plan.table)?, self.plan.filter.as_ref());
+                let (stored, rest) =
+                    StoredFilter::split(whole, Some(&self.plan.columns), &code, &eval);
+                let condition = |expr: Expr| Condition {
+                    ordinals: expr.columns(),
+                    calls_routine: exec.calls_routines && expr.calls_routine(),
+                    expr,
+                };
+                let of_entry =
+                    whole.filter(|_| !self.plan.access.is_by_row_key()).cloned().map(condition);
+                self.filter.insert(Filter {
+                    code,
+                    stored: Arc::new(stored),
+                    of_row: rest.map(condition),
+                    of_entry,
+                })
+            }
+        };
+        let mut cursor =
+            Cursor::for_rows(&self.plan.access, &filter.code, rows, &eval, exec.read_at)?;
+        cursor.push_down(filter.stored.clone());
+        cursor.prefetched.clone_from(&context.prefetched);
+        (self.cursor, self.hits) = (Some(cursor), Hits::default());
+        self.page_sizes = ReadSizes::default();
+        Ok(())
+    }
+
+    async fn open(&mut self, context: &QueryContext) -> SqlResult<()> {
+        self.seek(context, [&[][..]].into_iter())?;
+        if self.plan.division != Division::Whole
+            && let Some(cursor) = &mut self.cursor
+        {
+            let outside = || SqlError::internal("a divided read is outside its run");
+            cursor.read_instead(context.fragment.as_ref().ok_or_else(outside)?.share(&self.node));
+        }
+        match (context.shared_scan.as_ref().filter(|own| own.is_of(&self.node)), &mut self.cursor) {
+            (Some(shared), Some(cursor)) => Box::pin(shared.join(cursor, &context.exec)).await,
+            _ => Ok(()),
+        }
+    }
+
+    /// Makes sure that `hits` has been read. False if there was nothing left to read.
+    async fn read_page(&mut self, context: &QueryContext, wanted: usize) -> SqlResult<bool> {
+        if self.cursor.is_none() {
+            self.open(context).await?;
+        }
+        let Some(cursor) = self.cursor.as_mut().filter(|_| self.hits.left() == 0) else {
+            return Ok(true);
+        };
+        if let Some(shared) = context.shared_scan.as_ref().filter(|own| own.is_of(&self.node))
+            && cursor.is_at_end()
+            && !Box::pin(shared.refill(cursor)).await
+        {
+            return Ok(false);
+        }
+        // In a cursor, other statements may have run since the last page.
+        if context.exec.is_for_later() {
+            cursor.go_on_at(context.exec.read_at);
+        }
+        let wanted = wanted.min(FIRST_PAGE_ROWS_MAX);
+        let rows_max = self.page_sizes.next(context, wanted, PAGE_GROWTH, PAGE_ROWS_MAX);
+        let hits = cursor.hits(&context.exec, rows_max).await?;
+        Ok(hits.map(|hits| self.hits = hits).is_some())
+    }
+
+    /// Hands up to `wanted` rows of one page to `sink`, with room to decode them by ordinal, and returns how many. `None`
+    /// if there was nothing left to read.
+    pub async fn fill(
+        &mut self,
+        context: &QueryContext,
+        wanted: usize,
+        mut sink: impl FnMut(&Hit<'_>, &mut [Datum]) -> SqlResult<()> + Send,
+    ) -> SqlResult<Option<usize>> {
+        let has_read = self.read_page(context, wanted).await?;
+        let (Some(cursor), Some(filter), true) = (&mut self.cursor, &self.filter, has_read) else {
+            return Ok(None);
+        };
+        let eval = context.eval.borrow();
+        eval.charge(STEP * self.hits.left().min(wanted))?;
+        let (mut given, mut bytes, bytes_max) = (0, 0, batch_bytes_max());
+        let unread = self.hits.left();
+        while given < wanted
+            && bytes < bytes_max
+            && let Some(hit) = self.hits.take(&filter.code)?
+        {
+            let rest = if hit.row().is_some() { &filter.of_row } else { &filter.of_entry };
+            let mut passes = cursor.passes(&hit)?;
+            if let Some(rest) = rest.as_ref().filter(|_| passes) {
+                hit.decode(&rest.ordinals, &mut self.scratch)?;
+                passes = match rest.calls_routine {
+                    true => {
+                        Box::pin(calls::holds(&rest.expr, &self.scratch, &eval, &context.exec))
+                            .await?
+                    }
+                    false => rest.expr.holds(&self.scratch, &eval)?,
+                };
+            }
+            match passes {
+                true => {
+                    sink(&hit, &mut self.scratch)?;
+                    given += 1;
+                    bytes += hit.stored_bytes();
+                }
+                false => cursor.counts.removed += 1,
+            }
+        }
+        // A caller that wants a whole batch is likely to read to the end, so pages grow at the full rate.
+        if wanted < FIRST_PAGE_ROWS_MAX {
+            self.page_sizes.count(unread - self.hits.left(), given);
+        }
+        self.report(context);
+        Ok(Some(given))
+    }
+
+    /// As [`fill`](Self::fill), for a caller that only counts the rows.
+    pub async fn skip(
+        &mut self,
+        context: &QueryContext,
+        wanted: usize,
+    ) -> SqlResult<Option<usize>> {
+        if self.plan.filter.is_some() {
+            return self.fill(context, wanted, |_, _| Ok(())).await;
+        }
+        if !self.read_page(context, wanted).await? {
+            return Ok(None);
+        }
+        let skipped = self.hits.skip(wanted);
+        context.eval.borrow().charge(STEP * skipped)?;
+        self.report(context);
+        Ok(Some(skipped))
+    }
+
+    fn report(&mut self, context: &QueryContext) {
+        if let (Some(profile), Some(cursor)) = (&context.exec.profile, &mut self.cursor) {
+            profile.record(&self.node, |actual| actual.reads += std::mem::take(&mut cursor.counts));
+        }
+    }
+
+    /// For EXPLAIN ANALYZE, where the reader has no [`Input`](super::Input) around it.
+    pub fn count(&self, context: &QueryContext, loops: usize, rows: usize) {
+        if let Some(profile) = &context.exec.profile {
+            profile.record(&self.node, |actual| {
+                actual.loops += loops as u64;
+                actual.rows += rows as u64;
+            });
+        }
+    }
+}
+
+#[async_trait]
+impl Operator for Reader {
+    async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
+        if (wanted >= FIRST_PAGE_ROWS_MAX || self.columns.is_some())
+            && self.may_use_cache()
+            && let Some(rows) = Box::pin(self.cached_rows(context)).await?
+        {
+            return Ok(Some(rows));
+        }
+        let (plan, mut rows) = (self.plan.clone(), Vec::new());
+        let sink = |hit: &Hit<'_>, row: &mut [Datum]| {
+            hit.decode(&plan.columns, row)?;
+            rows.push(
+                plan.columns.iter().map(|ordinal| std::mem::take(&mut row[*ordinal])).collect(),
+            );
+            Ok(())
+        };
+        let given = self.fill(context, wanted.min(FIRST_PAGE_ROWS_MAX), sink).await?;
+        Ok(given.map(|_| rows))
+    }
+
+    fn take_offset(&mut self, context: &QueryContext, rows: usize) -> SqlResult<bool> {
+        // In a cursor, an entry does not tell whether its row has been written since.
+        let is_plain = self.plan.filter.is_none()
+            && self.plan.division == Division::Whole
+            && context.shared_scan.is_none()
+            && !context.exec.is_for_later();
+        if !is_plain || self.cursor.is_some() {
+            return Ok(false);
+        }
+        self.seek(context, [&[][..]].into_iter())?;
+        let cursor = self.cursor.as_mut().filter(|cursor| cursor.fetches_rows());
+        Ok(cursor.map(|cursor| cursor.skip(rows)).is_some())
+    }
+}

@@ -1,0 +1,71 @@
+//! The optimizer's entry points.
+
+use crate::cache::Cache;
+use crate::cost::Wanted;
+use crate::estimate::Estimator;
+use crate::logical::{Columns, Scan};
+use crate::read;
+use crate::steps::{as_written, cheapest};
+use catalog::TableDescriptor;
+use expr::Expr;
+use plan::optimize::{Choice, Environment, Optimizer, Plans};
+use plan::physical::{Estimate, Node};
+use plan::{Access, Rel, SortKey};
+use std::sync::Arc;
+use syntax::Result;
+
+/// Picks the plan with the lowest estimated cost.
+pub struct CostBased;
+
+impl Optimizer for CostBased {
+    fn optimize(&self, rel: &Rel, env: Environment<'_>) -> Result<Arc<Node>> {
+        Ok(cheapest(rel, &as_written(rel, env)?, env)?.node)
+    }
+
+    fn optimize_cached(&self, rel: &Rel, plans: &Plans, env: Environment<'_>) -> Result<Arc<Node>> {
+        plans.get_or_default::<Cache>().get(rel, env)
+    }
+
+    fn choose_access(
+        &self,
+        table: &Arc<TableDescriptor>,
+        conjuncts: Vec<Expr>,
+        order: &[SortKey],
+        env: Environment<'_>,
+    ) -> Choice {
+        let mut columns = Columns::default();
+        let scan = Scan { conjuncts, ..columns.add_table(table, &[]) };
+        let estimator = Estimator::new(&columns, env);
+        // Without a row count, an order that saves the sort is taken to be wanted for its first rows.
+        let wanted = Wanted::new(order, (!order.is_empty()).then_some(1.0));
+        let request = read::Request { needs_rows: true, ..read::Request::new(&scan, wanted) };
+        let best = read::best(&estimator, &request);
+        let may_be_partial = table.secondary_indexes().any(|index| index.predicate.is_some());
+        let may_be_computed = table.secondary_indexes().any(|index| !index.expressions.is_empty());
+        let has_rivals = best.rivals > 0
+            || ((may_be_partial || may_be_computed) && !scan.conjuncts.is_empty())
+            || (may_be_computed && !order.is_empty());
+        Choice {
+            filter: best.filter(&scan),
+            estimate: best.estimate,
+            sorted: best.path.sorted,
+            is_total_order: best.path.is_total_order,
+            is_contested: has_rivals && !best.path.access.is_point(),
+            access: best.path.access,
+        }
+    }
+
+    fn estimate_access(
+        &self,
+        table: &Arc<TableDescriptor>,
+        access: &Access,
+        filter: Option<&Expr>,
+        env: Environment<'_>,
+    ) -> Estimate {
+        let mut columns = Columns::default();
+        let scan = columns.add_table(table, &[]);
+        let estimator = Estimator::new(&columns, env);
+        let read = read::estimate_access(&estimator, &scan, access);
+        read.streamed(read.rows * estimator.of_scan(&scan, filter), 0.0)
+    }
+}

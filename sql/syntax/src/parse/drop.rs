@@ -1,0 +1,128 @@
+//! DROP.
+
+use super::cursor::Parser;
+use crate::ast::{ObjectName, Stmt};
+use crate::error::{PlanError, Result};
+use crate::lexer::Tok;
+use crate::options::ObjectKind;
+
+impl Parser<'_> {
+    pub(super) fn drop(&mut self) -> Result<Stmt> {
+        self.expect_word("drop")?;
+        if self.accept_word("database") {
+            let if_exists = self.if_exists();
+            let name = self.name()?;
+            let mut force = false;
+            self.accept_word("with");
+            if self.peek() == &Tok::LParen {
+                self.parenthesised(|p| p.list(|p| p.expect_word("force")))?;
+                force = true;
+            }
+            return Ok(Stmt::DropDatabase { name, if_exists, force });
+        }
+        if let Some(class) = self.routine_class() {
+            return self.drop_routines(class);
+        }
+        if self.at_one_of(&["trigger", "policy"]) {
+            return self.drop_trigger_or_policy();
+        }
+        if self.accept_word("operator") {
+            return self.drop_operators();
+        }
+        if self.accept_word("cast") {
+            return self.drop_cast();
+        }
+        if self.accept_word("statistics") {
+            return self.drop_statistics();
+        }
+        if self.accept_word("publication") {
+            return self.drop_publications();
+        }
+        if self.accept_word("subscription") {
+            return self.drop_subscription();
+        }
+        if self.at_word("owned") {
+            return self.drop_owned();
+        }
+        if self.at_user_mapping() {
+            return self.unsupported("DROP USER MAPPING");
+        }
+        if self.accept_one_of(&["role", "user", "group"]).is_some() {
+            let if_exists = self.if_exists();
+            let names = self.list(|p| p.role_spec())?;
+            return Ok(Stmt::DropRole { names, if_exists });
+        }
+        match self.accept_one_of(&["type", "domain", "extension", "collation"]) {
+            Some(3) => return self.drop_collations(),
+            Some(2) => return self.drop_extensions(),
+            Some(which) => return self.drop_types(which == 1),
+            None => {}
+        }
+        let kind = match self.accept_one_of(&["table", "view", "index", "sequence", "schema"]) {
+            Some(0) => ObjectKind::Table,
+            Some(1) => ObjectKind::View,
+            Some(2) => ObjectKind::Index,
+            Some(3) => ObjectKind::Sequence,
+            Some(_) => ObjectKind::Schema,
+            None if self.accept_words(&["materialized", "view"]) => ObjectKind::MaterializedView,
+            None => return self.drop_other(),
+        };
+        let concurrently = kind == ObjectKind::Index && self.accept_word("concurrently");
+        let if_exists = self.if_exists();
+        let names: Vec<ObjectName> = self.object_names()?;
+        let cascade = self.cascade();
+        if concurrently && names.len() > 1 {
+            let message = "DROP INDEX CONCURRENTLY does not support dropping multiple objects";
+            return Err(PlanError::new("0A000", message));
+        }
+        if concurrently && cascade {
+            return Err(PlanError::new(
+                "0A000",
+                "DROP INDEX CONCURRENTLY does not support CASCADE",
+            ));
+        }
+        Ok(Stmt::Drop { kind, names, if_exists, cascade, concurrently })
+    }
+
+    fn drop_other(&mut self) -> Result<Stmt> {
+        // No object of these kinds can exist, and scripts that clean up name them.
+        let absent: [(&[&str], &str); 5] = [
+            (&["rule"], "DROP RULE"),
+            (&["server"], "DROP SERVER"),
+            (&["event", "trigger"], "DROP EVENT TRIGGER"),
+            (&["foreign", "table"], "DROP FOREIGN TABLE"),
+            (&["foreign", "data", "wrapper"], "DROP FOREIGN DATA WRAPPER"),
+        ];
+        for (kind, tag) in absent {
+            if self.accept_words(&[kind, &["if", "exists"]].concat()) {
+                let names = self.object_names()?;
+                if kind == ["rule"] {
+                    self.expect_word("on")?;
+                    self.object_name()?;
+                }
+                self.cascade();
+                let notice =
+                    format!("{} \"{}\" does not exist, skipping", kind.join(" "), names[0]);
+                return Ok(Stmt::Skip { notice, tag });
+            }
+        }
+        let known = [
+            ("rule", "DROP RULE"),
+            ("tablespace", "DROP TABLESPACE"),
+            ("access", "DROP ACCESS METHOD"),
+            ("conversion", "DROP CONVERSION"),
+            ("event", "DROP EVENT TRIGGER"),
+            ("foreign", "DROP FOREIGN TABLE"),
+            ("language", "DROP LANGUAGE"),
+            ("server", "DROP SERVER"),
+            ("text", "DROP TEXT SEARCH"),
+        ];
+        if self.at_words(&["foreign", "data"]) {
+            return self.unsupported("DROP FOREIGN DATA WRAPPER");
+        }
+        match known.iter().find(|(word, _)| self.at_word(word)) {
+            Some((_, feature)) => self.unsupported(feature),
+            None => Err(self.unexpected()),
+        }
+    }
+}
