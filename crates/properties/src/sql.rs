@@ -130,6 +130,7 @@ fn bind(statement: &Statement, catalog: &Catalog) -> syntax::Result<Planned> {
         rights: &catalog::Rights::unrestricted(catalog::bootstrap::BOOTSTRAP_ROLE),
         interrupt: &|| Ok(()),
     };
+    functions::install();
     binder::bind(statement, &context)
 }
 

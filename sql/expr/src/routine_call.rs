@@ -9,9 +9,9 @@ use crate::context::EvalContext;
 use crate::error::{EvalResult, ExprError, Result};
 use crate::tree::{
     AggregateDef, AggregateSteps, ArgPattern, BoundFunction, Expr, FuncRef, FunctionDef,
-    FunctionKind, Invocation, RecordShape, Volatility,
+    FunctionKind, Invocation, Volatility,
 };
-use datum::{ColumnType, Datum, SqlType};
+use datum::{ColumnType, Datum, RecordShape, SqlType};
 use std::sync::{Arc, LazyLock};
 
 impl BoundRoutine {

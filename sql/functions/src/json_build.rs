@@ -1,9 +1,9 @@
 //! SQL values as JSON: to_json, row_to_json, json_build_*, json_agg and their jsonb twins.
 
-use datum::{Datum, Jsonb, SqlType};
+use datum::{Datum, Jsonb, SqlType, field_name};
 use expr::cast::{self, hstore};
 use expr::limits::{check_bytes, push_json_string};
-use expr::{EvalContext, ExprError, Result, field_name};
+use expr::{EvalContext, ExprError, Result};
 
 /// `to_json(value)`, appended.
 pub(crate) fn write_json(

@@ -4,9 +4,8 @@ use crate::ast::VariableId;
 use catalog::Oid;
 use catalog::deparse::Names;
 use catalog::routine::{ParameterMode, RoutineDescriptor, RoutineType};
-use datum::{ColumnType, SqlType};
+use datum::{ColumnType, RecordShape, SqlType};
 use executor::nested::Nested;
-use expr::RecordShape;
 use std::sync::Arc;
 
 pub(super) struct Signature {
@@ -61,7 +60,7 @@ impl Signature {
                 .filter(|at| has_mode(routine.parameters[*at].mode))
                 .collect()
         };
-        let search_path = host.eval().facts.current_schemas(false);
+        let search_path = host.eval().facts.object_names().current_schemas(false);
         let title = routine.signature(host.catalog(), Names::new(routine.database, &search_path));
         Self {
             name: routine.name.clone(),

@@ -329,6 +329,7 @@ pub(crate) fn may_be_on(pid: i32, node: u64) -> bool {
 
 impl Server {
     pub fn new(kv: Arc<dyn KvStore>, config: ServerConfig) -> Arc<Self> {
+        functions::install();
         config.spill.iter().for_each(spill::spill_to);
         let mut node = config.settings.clone();
         node.defaults.push(("query_memory", (config.query_bytes_max >> 10).to_string()));

@@ -3,8 +3,7 @@
 use super::facts::Facts;
 use catalog::deparse::{partition, routine, statistics, trigger};
 use datum::TypeContext;
-use expr::SessionFacts;
-use expr::session_facts::{DefinitionOf, ObjectKind};
+use expr::session_facts::{DefinitionOf, ObjectKind, ObjectNames};
 use sql_base::SqlResult;
 
 impl Facts {

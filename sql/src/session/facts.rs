@@ -20,7 +20,9 @@ use datum::{Datum, TypeContext};
 use executor::limits::{Deadline, Limits};
 use executor::sequence;
 use expr::session_facts::{
-    AdvisoryKey, DefinitionOf, ObjectKind, ObjectName, RelationSize, StatisticsReset,
+    Administration, AdvisoryKey, AdvisoryLocking, ConnectionInfo, DefinitionOf, NotifyChannels,
+    ObjectDefinitions, ObjectKind, ObjectName, ObjectNames, ObjectSizes, PrivilegeInquiry,
+    RelationSize, SequenceAccess, StatisticsReset, TransactionInfo,
 };
 use expr::{ExprError, SessionFacts};
 use settings::registry::{at, position};
@@ -115,98 +117,6 @@ impl SessionFacts for Facts {
         super::now_micros()
     }
 
-    fn current_user(&self) -> String {
-        let identity = &self.core.effective().identity;
-        role_name(self.actor(), &identity.user, &self.catalog).to_owned()
-    }
-
-    fn session_user(&self) -> String {
-        let identity = &self.core.effective().identity;
-        role_name(identity.session_actor, &identity.session_user, &self.catalog).to_owned()
-    }
-
-    fn system_user(&self) -> Option<String> {
-        self.core.system_user.clone()
-    }
-
-    fn current_database(&self) -> String {
-        self.core.database.clone()
-    }
-
-    fn current_schemas(&self, include_implicit: bool) -> Vec<String> {
-        let (catalog, path) = (&self.catalog, &self.authority.schemas);
-        let schemas = match include_implicit {
-            true => catalog.search_schemas(self.database, path),
-            false => {
-                path.iter().filter_map(|name| catalog.schema_oid(self.database, name)).collect()
-            }
-        };
-        schemas.into_iter().filter_map(|oid| catalog.schema_name(oid)).map(str::to_owned).collect()
-    }
-
-    fn temporary_schema(&self) -> u32 {
-        self.catalog.schema(catalog::temporary::TEMPORARY_SCHEMA).map_or(0, |schema| schema.oid)
-    }
-
-    fn version(&self) -> String {
-        settings::version::text(self.core.effective().types.version)
-    }
-
-    fn backend_pid(&self) -> i32 {
-        self.core.pid
-    }
-
-    fn postmaster_start_time(&self) -> i64 {
-        self.server.started_at
-    }
-
-    fn transaction_id(&self) -> expr::Result<i64> {
-        let id = self.wait_for(async { Ok(self.txn.assign_id().await?) })?.0;
-        self.core.assigned_id.store(id, std::sync::atomic::Ordering::Relaxed);
-        Ok(id as i64)
-    }
-
-    fn transaction_id_if_assigned(&self) -> Option<i64> {
-        self.txn.summary().has_writes.then(|| self.txn.id().0 as i64)
-    }
-
-    fn transaction_status(&self, id: i64) -> expr::Result<Option<String>> {
-        if id <= 0 {
-            return Ok(None);
-        }
-        if self.txn.id().0 == id as u64 {
-            return Ok(Some("in progress".to_owned()));
-        }
-        // One that has done nothing yet is known to its session alone. A session also shows one that it is committing.
-        let locks = block_on(self.locks.get(&self.server, &self.core))?;
-        let has_session = locks.sessions().iter().any(|session| session.txn == id as u64);
-        let status = async { Ok(self.server.kv.txn_status(TxnId(id as u64)).await?) };
-        let word = match self.wait_for(status)? {
-            TxnStatus::InProgress => Some("in progress"),
-            TxnStatus::Committed(_) => Some("committed"),
-            TxnStatus::RolledBack => Some("aborted"),
-            TxnStatus::Unknown => has_session.then_some("in progress"),
-        };
-        Ok(word.map(str::to_owned))
-    }
-
-    fn client_address(&self) -> Option<String> {
-        self.core.peer.map(|peer| peer.ip().to_string())
-    }
-
-    fn client_port(&self) -> Option<i32> {
-        self.core.peer.map(|peer| i32::from(peer.port()))
-    }
-
-    fn server_address(&self) -> Option<std::net::SocketAddr> {
-        let nodes = self.server.config.cluster_view.nodes();
-        nodes.iter().find(|node| node.is_local)?.sql_address.parse().ok()
-    }
-
-    fn current_query(&self) -> Option<String> {
-        Some(self.core.activity.lock().query.to_string())
-    }
-
     fn warn(&self, message: &str) {
         self.core.warn_once(message);
     }
@@ -258,6 +168,158 @@ impl SessionFacts for Facts {
         Ok(self.next_value(descriptor)?)
     }
 
+    fn sleep(&self, duration: Duration) -> expr::Result<()> {
+        block_on(async {
+            tokio::select! {
+                () = tokio::time::sleep(duration) => Ok(()),
+                error = self.interrupted() => Err(error.into()),
+            }
+        })
+    }
+
+    fn expect_long_computation(&self) {
+        sql_base::cpu::release_worker();
+    }
+
+    fn check_cancel(&self) -> expr::Result<()> {
+        let now = Instant::now();
+        self.check_limits(now)?;
+        metering::check()?;
+        sql_base::cpu::checkpoint(now.into_std(), || self.check_limits(Instant::now()).is_err());
+        Ok(())
+    }
+
+    fn connection_info(&self) -> &dyn ConnectionInfo {
+        self
+    }
+
+    fn transaction_info(&self) -> &dyn TransactionInfo {
+        self
+    }
+
+    fn sequence_access(&self) -> &dyn SequenceAccess {
+        self
+    }
+
+    fn object_names(&self) -> &dyn ObjectNames {
+        self
+    }
+
+    fn object_definitions(&self) -> &dyn ObjectDefinitions {
+        self
+    }
+
+    fn privilege_inquiry(&self) -> &dyn PrivilegeInquiry {
+        self
+    }
+
+    fn object_sizes(&self) -> &dyn ObjectSizes {
+        self
+    }
+
+    fn advisory_locking(&self) -> &dyn AdvisoryLocking {
+        self
+    }
+
+    fn notify_channels(&self) -> &dyn NotifyChannels {
+        self
+    }
+
+    fn administration(&self) -> &dyn Administration {
+        self
+    }
+}
+
+impl ConnectionInfo for Facts {
+    fn current_user(&self) -> String {
+        let identity = &self.core.effective().identity;
+        role_name(self.actor(), &identity.user, &self.catalog).to_owned()
+    }
+
+    fn session_user(&self) -> String {
+        let identity = &self.core.effective().identity;
+        role_name(identity.session_actor, &identity.session_user, &self.catalog).to_owned()
+    }
+
+    fn system_user(&self) -> Option<String> {
+        self.core.system_user.clone()
+    }
+
+    fn current_database(&self) -> String {
+        self.core.database.clone()
+    }
+
+    fn version(&self) -> String {
+        settings::version::text(self.core.effective().types.version)
+    }
+
+    fn backend_pid(&self) -> i32 {
+        self.core.pid
+    }
+
+    fn postmaster_start_time(&self) -> i64 {
+        self.server.started_at
+    }
+
+    fn client_address(&self) -> Option<String> {
+        self.core.peer.map(|peer| peer.ip().to_string())
+    }
+
+    fn client_port(&self) -> Option<i32> {
+        self.core.peer.map(|peer| i32::from(peer.port()))
+    }
+
+    fn server_address(&self) -> Option<std::net::SocketAddr> {
+        let nodes = self.server.config.cluster_view.nodes();
+        nodes.iter().find(|node| node.is_local)?.sql_address.parse().ok()
+    }
+
+    fn current_query(&self) -> Option<String> {
+        Some(self.core.activity.lock().query.to_string())
+    }
+}
+
+impl TransactionInfo for Facts {
+    fn transaction_id(&self) -> expr::Result<i64> {
+        let id = self.wait_for(async { Ok(self.txn.assign_id().await?) })?.0;
+        self.core.assigned_id.store(id, std::sync::atomic::Ordering::Relaxed);
+        Ok(id as i64)
+    }
+
+    fn transaction_id_if_assigned(&self) -> Option<i64> {
+        self.txn.summary().has_writes.then(|| self.txn.id().0 as i64)
+    }
+
+    fn transaction_status(&self, id: i64) -> expr::Result<Option<String>> {
+        if id <= 0 {
+            return Ok(None);
+        }
+        if self.txn.id().0 == id as u64 {
+            return Ok(Some("in progress".to_owned()));
+        }
+        // One that has done nothing yet is known to its session alone. A session also shows one that it is committing.
+        let locks = block_on(self.locks.get(&self.server, &self.core))?;
+        let has_session = locks.sessions().iter().any(|session| session.txn == id as u64);
+        let status = async { Ok(self.server.kv.txn_status(TxnId(id as u64)).await?) };
+        let word = match self.wait_for(status)? {
+            TxnStatus::InProgress => Some("in progress"),
+            TxnStatus::Committed(_) => Some("committed"),
+            TxnStatus::RolledBack => Some("aborted"),
+            TxnStatus::Unknown => has_session.then_some("in progress"),
+        };
+        Ok(word.map(str::to_owned))
+    }
+
+    fn export_snapshot(&self) -> expr::Result<String> {
+        let snapshot = self
+            .snapshot
+            .ok_or_else(|| ExprError::unsupported("pg_export_snapshot() in this statement"))?;
+        self.core.has_exported_snapshot.store(true, std::sync::atomic::Ordering::Relaxed);
+        Ok(snapshot.0.to_string())
+    }
+}
+
+impl SequenceAccess for Facts {
     fn currval(&self, sequence: u32) -> expr::Result<i64> {
         let descriptor = sequence::expect(&self.catalog, sequence)?;
         self.require(Privileges::USAGE | Privileges::SELECT, Securable::Relation(sequence))?;
@@ -294,26 +356,6 @@ impl SessionFacts for Facts {
             .ok_or_else(|| ExprError::new("55000", "lastval is not yet defined in this session"))
     }
 
-    fn serial_sequence(&self, table: &str, column: &str) -> expr::Result<Option<String>> {
-        let no_table = || ExprError::new("42P01", format!("relation \"{table}\" does not exist"));
-        let oid = self.relation_oid(table).ok_or_else(no_table)?;
-        let no_column = |relation: &str| {
-            ExprError::new(
-                "42703",
-                format!("column \"{column}\" of relation \"{relation}\" does not exist"),
-            )
-        };
-        if let Some(view) = self.catalog.view(oid) {
-            let is_there = view.columns.iter().any(|own| own.name == column);
-            return is_there.then_some(None).ok_or_else(|| no_column(&view.name));
-        }
-        let table = self.catalog.table(oid).ok_or_else(no_table)?;
-        let (_, found) = table.column_named(column).ok_or_else(|| no_column(&table.name))?;
-        let mut owned = self.catalog.sequences_owned_by(oid);
-        let sequence = owned.find(|s| s.owned_by.is_some_and(|(_, c)| c == found.id));
-        Ok(sequence.map(|s| deparse::qualified(&self.catalog, s.schema, &s.name)))
-    }
-
     fn sequence_data(&self, sequence: u32) -> expr::Result<(i64, bool)> {
         let descriptor = sequence::expect(&self.catalog, sequence)?;
         self.require(Privileges::SELECT, Securable::Relation(sequence))?;
@@ -322,19 +364,28 @@ impl SessionFacts for Facts {
         Ok((state.last_value, state.is_called))
     }
 
-    fn export_snapshot(&self) -> expr::Result<String> {
-        let snapshot = self
-            .snapshot
-            .ok_or_else(|| ExprError::unsupported("pg_export_snapshot() in this statement"))?;
-        self.core.has_exported_snapshot.store(true, std::sync::atomic::Ordering::Relaxed);
-        Ok(snapshot.0.to_string())
-    }
-
     fn sequence_last_value(&self, sequence: u32) -> expr::Result<Option<i64>> {
         let descriptor = sequence::expect(&self.catalog, sequence)?;
         self.require(Privileges::USAGE | Privileges::SELECT, Securable::Relation(sequence))?;
         let is_own = self.changed_sequences.contains(&sequence);
         Ok(self.wait_for(self.server.sequences.last_value(&*self.txn, descriptor, is_own))?)
+    }
+}
+
+impl ObjectNames for Facts {
+    fn current_schemas(&self, include_implicit: bool) -> Vec<String> {
+        let (catalog, path) = (&self.catalog, &self.authority.schemas);
+        let schemas = match include_implicit {
+            true => catalog.search_schemas(self.database, path),
+            false => {
+                path.iter().filter_map(|name| catalog.schema_oid(self.database, name)).collect()
+            }
+        };
+        schemas.into_iter().filter_map(|oid| catalog.schema_name(oid)).map(str::to_owned).collect()
+    }
+
+    fn temporary_schema(&self) -> u32 {
+        self.catalog.schema(catalog::temporary::TEMPORARY_SCHEMA).map_or(0, |schema| schema.oid)
     }
 
     fn authorize_lookup(&self, name: &str) -> expr::Result<()> {
@@ -380,12 +431,7 @@ impl SessionFacts for Facts {
         binder::type_named(self.authority.name_scope(self.database, &self.catalog), name)
     }
 
-    fn hides_built_in(
-        &self,
-        name: &str,
-        routine: u32,
-        built_in: &expr::registry::FunctionDef,
-    ) -> expr::Result<bool> {
+    fn hides_built_in(&self, name: &str, routine: u32, built_in: u32) -> expr::Result<bool> {
         let scope = self.authority.name_scope(self.database, &self.catalog);
         binder::hides_built_in(scope, name, routine, built_in)
     }
@@ -406,6 +452,32 @@ impl SessionFacts for Facts {
         self.spelling().regoper(&self.catalog, ty, oid, expr::regoper::is_built_in)
     }
 
+    fn is_visible(&self, kind: ObjectKind, oid: u32) -> Option<bool> {
+        self.is_on_search_path(kind, oid)
+    }
+}
+
+impl ObjectDefinitions for Facts {
+    fn serial_sequence(&self, table: &str, column: &str) -> expr::Result<Option<String>> {
+        let no_table = || ExprError::new("42P01", format!("relation \"{table}\" does not exist"));
+        let oid = self.relation_oid(table).ok_or_else(no_table)?;
+        let no_column = |relation: &str| {
+            ExprError::new(
+                "42703",
+                format!("column \"{column}\" of relation \"{relation}\" does not exist"),
+            )
+        };
+        if let Some(view) = self.catalog.view(oid) {
+            let is_there = view.columns.iter().any(|own| own.name == column);
+            return is_there.then_some(None).ok_or_else(|| no_column(&view.name));
+        }
+        let table = self.catalog.table(oid).ok_or_else(no_table)?;
+        let (_, found) = table.column_named(column).ok_or_else(|| no_column(&table.name))?;
+        let mut owned = self.catalog.sequences_owned_by(oid);
+        let sequence = owned.find(|s| s.owned_by.is_some_and(|(_, c)| c == found.id));
+        Ok(sequence.map(|s| deparse::qualified(&self.catalog, s.schema, &s.name)))
+    }
+
     fn definition(
         &self,
         of: DefinitionOf,
@@ -421,11 +493,6 @@ impl SessionFacts for Facts {
 
     fn partitions(&self, relation: u32) -> Option<Vec<u32>> {
         partitions::children(&self.catalog, relation)
-    }
-
-    fn is_bound_by_policies(&self, table: u32) -> bool {
-        let table = self.catalog.table(table);
-        table.is_some_and(|table| self.authority.rights.is_bound_by_policies(table, &self.catalog))
     }
 
     fn index_definition(
@@ -478,10 +545,6 @@ impl SessionFacts for Facts {
         self.catalog.comment(key).map(str::to_owned)
     }
 
-    fn is_visible(&self, kind: ObjectKind, oid: u32) -> Option<bool> {
-        self.is_on_search_path(kind, oid)
-    }
-
     fn rule_definition(&self, rule: u32, types: &TypeContext) -> Option<String> {
         deparse::rule_definition(&self.catalog, self.printing(types), rule)
     }
@@ -519,6 +582,13 @@ impl SessionFacts for Facts {
         let column = index.columns.get(usize::try_from(column).ok()?.checked_sub(1)?)?;
         Some((column.descending, column.nulls_first))
     }
+}
+
+impl PrivilegeInquiry for Facts {
+    fn is_bound_by_policies(&self, table: u32) -> bool {
+        let table = self.catalog.table(table);
+        table.is_some_and(|table| self.authority.rights.is_bound_by_policies(table, &self.catalog))
+    }
 
     fn has_privilege(
         &self,
@@ -538,7 +608,9 @@ impl SessionFacts for Facts {
     ) -> expr::Result<bool> {
         Ok(self.membership(user, role, privilege)?)
     }
+}
 
+impl ObjectSizes for Facts {
     fn analyzed_rows(&self, relation: u32) -> expr::Result<i64> {
         let (own, cache) = (self.core.uncommitted.lock(), &self.server.shared.statistics);
         cache.note_use();
@@ -570,7 +642,9 @@ impl SessionFacts for Facts {
             }
         })?))
     }
+}
 
+impl AdvisoryLocking for Facts {
     fn advisory_lock(
         &self,
         key: AdvisoryKey,
@@ -632,7 +706,23 @@ impl SessionFacts for Facts {
     fn advisory_unlock_all(&self) -> expr::Result<()> {
         Ok(block_on(self.core.advisory.unlock_all())?)
     }
+}
 
+impl NotifyChannels for Facts {
+    fn notify(&self, channel: &str, payload: &str) -> expr::Result<()> {
+        Ok(self.core.pending.lock().notify(channel, payload)?)
+    }
+
+    fn listening_channels(&self) -> Vec<String> {
+        self.core.mailbox.channels().into_iter().collect()
+    }
+
+    fn notification_queue_usage(&self) -> expr::Result<f64> {
+        Ok(self.wait_for(self.server.listeners.usage())?)
+    }
+}
+
+impl Administration for Facts {
     fn cancel_backend(&self, pid: i32, terminate: bool) -> expr::Result<bool> {
         block_on(self.server.authorize_signal(
             pid,
@@ -672,18 +762,6 @@ impl SessionFacts for Facts {
         Ok(block_on(self.locks.get(&self.server, &self.core))?.blocking(pid))
     }
 
-    fn notify(&self, channel: &str, payload: &str) -> expr::Result<()> {
-        Ok(self.core.pending.lock().notify(channel, payload)?)
-    }
-
-    fn listening_channels(&self) -> Vec<String> {
-        self.core.mailbox.channels().into_iter().collect()
-    }
-
-    fn notification_queue_usage(&self) -> expr::Result<f64> {
-        Ok(self.wait_for(self.server.listeners.usage())?)
-    }
-
     fn resolve_conflict(&self, id: &str, choice: &str) -> expr::Result<Option<String>> {
         self.refuse_if_read_only("resolve_conflict()")?;
         if self.in_block && !self.core.is_pipeline_start.load(std::sync::atomic::Ordering::Relaxed)
@@ -712,6 +790,7 @@ impl SessionFacts for Facts {
     fn replication(&self, call: expr::ReplicationCall<'_>) -> expr::Result<Vec<Vec<datum::Datum>>> {
         Ok(self.call_replication(call)?)
     }
+
     fn reset_statistics(&self, reset: StatisticsReset) -> expr::Result<()> {
         if !self.actor().is_superuser(&self.catalog) {
             return Err(ExprError::new("42501", "must be superuser to reset statistics"));
@@ -723,27 +802,6 @@ impl SessionFacts for Facts {
             }
         };
         block_on(self.server.reset_on_all(&question)).warn(&self.core, "statistics", "reset");
-        Ok(())
-    }
-
-    fn sleep(&self, duration: Duration) -> expr::Result<()> {
-        block_on(async {
-            tokio::select! {
-                () = tokio::time::sleep(duration) => Ok(()),
-                error = self.interrupted() => Err(error.into()),
-            }
-        })
-    }
-
-    fn expect_long_computation(&self) {
-        sql_base::cpu::release_worker();
-    }
-
-    fn check_cancel(&self) -> expr::Result<()> {
-        let now = Instant::now();
-        self.check_limits(now)?;
-        metering::check()?;
-        sql_base::cpu::checkpoint(now.into_std(), || self.check_limits(Instant::now()).is_err());
         Ok(())
     }
 }

@@ -6,8 +6,7 @@ use super::facts::Facts;
 use catalog::virtual_tables::{LANGUAGES, types};
 use catalog::{Oid, Privileges, Relation, Rights, Securable};
 use datum::blanks::TrimBlanks;
-use expr::SessionFacts;
-use expr::session_facts::{ObjectKind, ObjectName};
+use expr::session_facts::{ConnectionInfo, ObjectKind, ObjectName, ObjectNames};
 use settings::Actor;
 use sql_base::{SqlError, SqlResult};
 

@@ -25,7 +25,7 @@ pub struct Variables {
 pub struct VariableType {
     pub ty: ColumnType,
     /// Of a `record` that has been assigned.
-    pub fields: Option<Arc<expr::RecordShape>>,
+    pub fields: Option<Arc<datum::RecordShape>>,
     /// Of each of `fields`, or of a variable that is declared with `%TYPE`. The binder uses only nondeterministic ones.
     pub collations: Vec<Option<u32>>,
 }

@@ -8,7 +8,7 @@ use catalog::virtual_tables::SystemSchema;
 use catalog::{CatalogError, Oid};
 use datum::ColumnType;
 use expr::ExprError;
-use expr::registry::FunctionDef;
+use expr::FunctionDef;
 use expr::resolve::BuiltIns;
 use std::sync::Arc;
 use syntax::ast::{Call, ObjectName};
@@ -88,7 +88,7 @@ impl<'a> WrittenName<'a> {
     }
 }
 
-/// For [`expr::SessionFacts::hides_built_in`].
+/// For [`expr::session_facts::ObjectNames::hides_built_in`].
 ///
 /// # Errors
 /// 42725.
@@ -96,9 +96,10 @@ pub fn hides_built_in(
     scope: NameScope<'_>,
     name: &str,
     routine: Oid,
-    built_in: &FunctionDef,
+    built_in: u32,
 ) -> expr::Result<bool> {
     let Some(routine) = scope.catalog.routine(routine) else { return Ok(false) };
+    let Some(built_in) = expr::routines::built_in(built_in) else { return Ok(false) };
     let parts = syntax::identifiers(name).unwrap_or_default();
     let schema = parts.iter().nth_back(1).map(String::as_str);
     WrittenName::new(scope, schema, &[routine]).hides(built_in, built_in.since.is_late())

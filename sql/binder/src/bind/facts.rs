@@ -5,7 +5,7 @@ use crate::context::BindContext;
 use catalog::shadowing::NameScope;
 use catalog::{Privileges, Securable};
 use expr::SessionFacts;
-use expr::registry::FunctionDef;
+use expr::session_facts::{ConnectionInfo, ObjectNames};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// What literals of type regclass and the like may ask while a statement is bound.
@@ -32,6 +32,16 @@ impl SessionFacts for BindFacts<'_> {
         (self.context.interrupt)().map_err(|e| ::expr::ExprError::new(e.sqlstate, e.message))
     }
 
+    fn connection_info(&self) -> &dyn ConnectionInfo {
+        self
+    }
+
+    fn object_names(&self) -> &dyn ObjectNames {
+        self
+    }
+}
+
+impl ConnectionInfo for BindFacts<'_> {
     fn current_user(&self) -> String {
         self.context.user.to_string()
     }
@@ -40,7 +50,9 @@ impl SessionFacts for BindFacts<'_> {
         let own = self.context.catalog.database(self.context.database);
         own.map_or_else(String::new, |d| d.name.clone())
     }
+}
 
+impl ObjectNames for BindFacts<'_> {
     fn authorize_lookup(&self, name: &str) -> ::expr::Result<()> {
         let parts = syntax::identifiers(name).unwrap_or_default();
         let schema = parts.iter().nth_back(1).and_then(|schema| self.namespace_oid(schema));
@@ -78,12 +90,7 @@ impl SessionFacts for BindFacts<'_> {
         type_named(scope, name)
     }
 
-    fn hides_built_in(
-        &self,
-        name: &str,
-        routine: u32,
-        built_in: &FunctionDef,
-    ) -> ::expr::Result<bool> {
+    fn hides_built_in(&self, name: &str, routine: u32, built_in: u32) -> ::expr::Result<bool> {
         Ok(!self.binds_stored_text() && hides_built_in(self.name_scope(), name, routine, built_in)?)
     }
 

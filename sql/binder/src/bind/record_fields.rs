@@ -6,8 +6,8 @@
 use super::Binder;
 use super::from::Source;
 use super::scope::Placeholder;
-use datum::SqlType;
-use expr::{Expr, RecordShape};
+use datum::{RecordShape, SqlType};
+use expr::Expr;
 use plan::{Rel, RelNode};
 use std::sync::Arc;
 use syntax::Result;

@@ -239,7 +239,7 @@ impl<'a> Binder<'a> {
     fn function_call(
         &mut self,
         routine: &RoutineDescriptor,
-        Filled { mut bound, args, state_type }: Filled,
+        Filled { bound, args, state_type }: Filled,
         position: Option<u32>,
     ) -> Result<ResolvedCall> {
         if routine.is_syntax() {
@@ -256,7 +256,11 @@ impl<'a> Binder<'a> {
             let called = std::mem::take(&mut self.routines);
             let steps = self.aggregate_steps(routine, aggregate, &state, &types);
             self.routines = called;
-            bound.form = RoutineForm::Aggregate(Arc::new(steps?));
+            let bound = bound.into_aggregate(types, volatility(routine), routine.strict, steps?);
+            return Ok(ResolvedCall::Aggregate(expr::AggregateCall {
+                bound: Arc::new(bound),
+                args,
+            }));
         }
         let form = bound.form.clone();
         let bound = Arc::new(bound.into_function(types, volatility(routine), routine.strict));
@@ -265,9 +269,6 @@ impl<'a> Binder<'a> {
                 ResolvedCall::Scalar(Expr::Call { func: bound, args, position: Position(position) })
             }
             RoutineForm::Set => ResolvedCall::Set(expr::SetCall { bound, args }),
-            RoutineForm::Aggregate(_) => {
-                ResolvedCall::Aggregate(expr::AggregateCall { bound, args })
-            }
         })
     }
 

@@ -5,11 +5,9 @@ use super::Resolver;
 use crate::cast::CoercionContext;
 use crate::error::{ExprError, Result};
 use crate::tree::value_set::ValueSet;
-use crate::tree::{
-    BoolTest, BoundFunction, Comparison, Expr, Position, RecordShape, RowPair, Subscript,
-};
+use crate::tree::{BoolTest, BoundFunction, Comparison, Expr, Position, RowPair, Subscript};
 use datum::FigureType::{self, Line, Lseg, Point};
-use datum::{ColumnType, SqlType};
+use datum::{ColumnType, RecordShape, SqlType};
 use std::sync::Arc;
 
 impl Resolver<'_> {

@@ -1,12 +1,12 @@
 //! The operators and functions of the extension `hstore`. <https://www.postgresql.org/docs/15/hstore.html>
 
 use crate::args::{array, each_text, hstore, text, texts};
-use datum::{ArrayDim, ArrayValue, ColumnType, Datum, Hstore, SqlType};
+use datum::{ArrayDim, ArrayValue, ColumnType, Datum, Hstore, SqlType, field_name};
 use expr::cast::hstore::{from_array, from_datums, subscript_error, to_json};
 use expr::cast::{output_text, parse_input};
 use expr::limits::{check_bytes, check_items};
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Invocation, Result, field_name};
+use expr::{EvalResult, ExprError, Invocation, Result};
 use std::collections::HashSet;
 use std::sync::Arc;
 

@@ -5,7 +5,7 @@ use super::terms::is_free;
 use catalog::index_method::TermClass;
 use catalog::{IndexDescriptor, IndexState};
 use datum::SqlType;
-use expr::registry::BoundFunction;
+use expr::BoundFunction;
 use expr::{Ctype, Expr};
 use plan::access::inverted::{Match, Search, serves};
 use plan::conditions::is_same;

@@ -4,7 +4,7 @@ use super::{Join, JoinMethod, Node, Op, Routing};
 use crate::rel::{AggregateCall, ProjectItem, TableFunctionCall};
 use datum::SqlType;
 use expr::Expr;
-use expr::registry::FunctionKind;
+use expr::FunctionKind;
 use std::sync::Arc;
 
 /// The inputs of an operator, in the order of [`Node::inputs`], and its own expressions.

@@ -185,7 +185,7 @@ impl Parser<'_> {
     }
 
     fn relation(&self, name: &[String]) -> Option<Relation<'_>> {
-        let oid = self.host.eval().facts.relation_oid(&quoted(name))?;
+        let oid = self.host.eval().facts.object_names().relation_oid(&quoted(name))?;
         self.host.catalog().relation_by_oid(oid)
     }
 }

@@ -45,7 +45,7 @@ impl Frame<'_> {
         let Some(current) = self.altered(ty).filter(|own| own.ty.is_altered_from(&ty.ty)) else {
             return Ok(false);
         };
-        *value = expr::defined::redefine(value, &current.ty, &self.host.eval())?;
+        *value = expr::cast::redefine(value, &current.ty, &self.host.eval())?;
         *ty = current;
         Ok(true)
     }

@@ -6,9 +6,8 @@
 use super::context::within;
 use super::{Frame, Typed};
 use crate::ast::{Sql, SqlKind, VariableId};
-use datum::{Datum, SqlType};
+use datum::{Datum, RecordShape, SqlType};
 use executor::nested::{Executed, NestedPlan};
-use expr::RecordShape;
 use parking_lot::Mutex;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;

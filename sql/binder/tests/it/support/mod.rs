@@ -23,6 +23,7 @@ impl World {
 
     /// Only what every cluster has.
     pub fn bare() -> Self {
+        functions::install();
         let catalog = Arc::new(catalog::bootstrap::catalog());
         let database = catalog.database_named("postgres").expect("it is bootstrapped").oid;
         let role = catalog.role_named("shanghai").expect("it is bootstrapped").oid;

@@ -65,7 +65,7 @@ fn update_tsvector(
         texts.extend(new[at].as_str());
     }
     if is_outdated {
-        new[target] = expr::search::to_tsvector(config, texts, &on.ctx.eval())?;
+        new[target] = (expr::registry::library().to_tsvector)(config, &texts, &on.ctx.eval())?;
     }
     Ok(new)
 }
