@@ -1,21 +1,16 @@
 //! What a new cluster contains: role `shanghai`, databases `shanghai` and `postgres` with a schema
 //! `public` each, and the two templates that clients expect in their lists.
 
-use crate::database::{DatabaseDescriptor, RoleDescriptor, SchemaDescriptor};
-use crate::privileges::predefined;
-use crate::snapshot::Catalog;
-use crate::{FIRST_NORMAL_OID, Oid, persistence};
+use crate::builtin::{
+    BOOTSTRAP_ROLE, POSTGRES_DATABASE, PUBLIC_SCHEMA, SHANGHAI_DATABASE, TEMPLATE0_DATABASE,
+    TEMPLATE1_DATABASE, roles,
+};
+use crate::snapshot::role_graph;
+use crate::{
+    Catalog, DatabaseDescriptor, FIRST_NORMAL_OID, RoleDescriptor, SchemaDescriptor, persistence,
+};
 use core_domain::{Key, Value};
 use std::sync::Arc;
-
-/// Role `shanghai`, the superuser that owns what nobody else does (PostgreSQL's OID for it).
-pub const BOOTSTRAP_ROLE: Oid = 10;
-pub const TEMPLATE1_DATABASE: Oid = 1;
-pub const TEMPLATE0_DATABASE: Oid = 4;
-pub const POSTGRES_DATABASE: Oid = 5;
-pub const SHANGHAI_DATABASE: Oid = 6;
-/// Schema `public` of database `shanghai`; the other databases' follow.
-pub const PUBLIC_SCHEMA: Oid = 2200;
 
 /// The catalog of a new cluster.
 pub fn catalog() -> Catalog {
@@ -51,13 +46,13 @@ pub fn catalog() -> Catalog {
         oid,
         database: database.oid,
         name: "public".to_owned(),
-        owner: predefined::DATABASE_OWNER,
+        owner: roles::DATABASE_OWNER,
     });
     let mut catalog = Catalog::empty(1, FIRST_NORMAL_OID);
     schemas.for_each(|schema| catalog.put_schema(schema));
     catalog.databases = databases.into_iter().map(|d| (d.oid, Arc::new(d))).collect();
     catalog.put_role(role);
-    predefined::add_missing(&mut catalog);
+    role_graph::add_predefined_roles(&mut catalog);
     catalog
 }
 

@@ -10,18 +10,19 @@ pub mod routine;
 pub mod statistics;
 pub mod trigger;
 
-use crate::Oid;
-use crate::definitions::{Context, Definition, Printer};
-use crate::index_method::{class_of_key, operator_classes};
-use crate::snapshot::Catalog;
-use crate::table::{
-    ConstraintDescriptor, ConstraintKind, ForeignKey, ForeignKeyAction, ForeignKeyMatch,
-    IndexColumn, IndexDescriptor, TableDescriptor,
+use crate::builtin::types;
+use crate::derived_oids::{holders_of_not_null, view_of_rule};
+use crate::descriptor::definitions::{Context, Definition};
+use crate::descriptor::index_method::class_of_key;
+use crate::snapshot::extensions::class_schema;
+use crate::snapshot::references::{self, Reference};
+use crate::{
+    Catalog, ColumnId, ConstraintDescriptor, ConstraintKind, ForeignKey, IndexColumn,
+    IndexDescriptor, Oid, TableDescriptor, TemporalKey, temporary,
 };
-use crate::virtual_tables::{class, class_schema, not_null, policies, types, view_of_rule};
-use crate::{ColumnId, Relation};
 use datum::keywords::quote_identifier;
-use datum::{ColumnType, SqlType};
+use datum::{ColumnType, DateOrder, DateStyle, DateStyleFormat, SqlType, TypeContext};
+use syntax::schema::{ForeignKeyAction, ForeignKeyMatch};
 
 /// Where a session stands.
 #[derive(Clone, Copy, Debug)]
@@ -32,6 +33,9 @@ pub struct Names<'a> {
     /// How the session prints values. Without it, the default settings apply.
     pub types: Option<&'a datum::TypeContext>,
 }
+
+/// Prints a definition as PostgreSQL would; the flag asks for few parentheses. `None` if it does not bind.
+pub type Printer = fn(&Catalog, Names<'_>, Definition<'_>, bool) -> Option<String>;
 
 impl<'a> Names<'a> {
     pub fn new(database: Oid, search_path: &'a [String]) -> Self {
@@ -80,7 +84,7 @@ impl<'a> Names<'a> {
         let is_taken = || {
             self.search_path.is_empty()
                 && SqlType::from_name(place.name).is_some()
-                && crate::temporary::is_temporary(oid)
+                && temporary::is_temporary(oid)
         };
         let name = match self.find_type(catalog, place.name) {
             Some(found) if found.oid() == oid && !is_taken() => {
@@ -124,7 +128,7 @@ impl<'a> Names<'a> {
 
     /// Every search path finds a temporary relation, but stored text must name its schema like any other.
     fn hides(&self, oid: Oid) -> bool {
-        self.search_path.is_empty() && crate::temporary::is_temporary(oid)
+        self.search_path.is_empty() && temporary::is_temporary(oid)
     }
 
     /// The relation's name, qualified unless the search path finds it. `regclass` output.
@@ -272,8 +276,8 @@ fn index_columns(
     index.columns.iter().zip(keys).enumerate().map(one).collect()
 }
 
-fn column_list(table: &TableDescriptor, columns: &[crate::ColumnId]) -> String {
-    let name = |id: &crate::ColumnId| {
+fn column_list(table: &TableDescriptor, columns: &[ColumnId]) -> String {
+    let name = |id: &ColumnId| {
         table.column(*id).map_or(String::new(), |c| quote_identifier(&c.name).into_owned())
     };
     columns.iter().map(name).collect::<Vec<_>>().join(", ")
@@ -286,7 +290,7 @@ pub fn constraint_definition(
     oid: Oid,
     pretty: bool,
 ) -> Option<String> {
-    if let Some(text) = not_null::definition(catalog, names.database, oid) {
+    if let Some(text) = not_null_definition(catalog, names.database, oid) {
         return Some(text);
     }
     if let Some((ty, check)) = catalog.domain_check(oid) {
@@ -296,7 +300,7 @@ pub fn constraint_definition(
         return Some(format!("CHECK ({}){validity}", names.print(catalog, definition, pretty)));
     }
     let Some((table, constraint)) = catalog.constraint(oid) else {
-        let holders = catalog.holders_of(crate::snapshot::references::Reference::Part(oid));
+        let holders = references::holders_of(catalog, Reference::Part(oid));
         let own =
             holders.triggers().find_map(|(_, own)| own.constraint.filter(|own| own.oid == oid))?;
         return Some(format!("TRIGGER{}", deferral(own.deferrable, own.initially_deferred)));
@@ -304,7 +308,7 @@ pub fn constraint_definition(
     constraint_text(catalog, names, table, constraint, pretty)
 }
 
-pub(crate) fn constraint_text(
+fn constraint_text(
     catalog: &Catalog,
     names: Names<'_>,
     table: &TableDescriptor,
@@ -329,8 +333,8 @@ pub(crate) fn constraint_text(
         ConstraintKind::Exclusion { index } => {
             let index = table.index(*index)?;
             match index.temporal {
-                Some(crate::TemporalKey::Primary) => key_text("PRIMARY KEY", table, index),
-                Some(crate::TemporalKey::Unique) => key_text("UNIQUE", table, index),
+                Some(TemporalKey::Primary) => key_text("PRIMARY KEY", table, index),
+                Some(TemporalKey::Unique) => key_text("UNIQUE", table, index),
                 None => exclusion_text(catalog, names, table, index, pretty),
             }
         }
@@ -394,7 +398,7 @@ fn foreign_key_text(
     key: &ForeignKey,
 ) -> Option<String> {
     let referenced = catalog.table(key.referenced_table)?;
-    let list = |table: &TableDescriptor, columns: &[crate::ColumnId]| match columns.split_last() {
+    let list = |table: &TableDescriptor, columns: &[ColumnId]| match columns.split_last() {
         Some((period, others)) if key.has_period => {
             format!("{}, PERIOD {}", column_list(table, others), column_list(table, &[*period]))
         }
@@ -451,7 +455,7 @@ pub fn expression(
 }
 
 /// A default as `pg_attrdef.adbin` has it. `pg_get_expr` is not told the column, so a bare literal gets its type.
-pub(crate) fn typed_default(catalog: &Catalog, database: Oid, default: Definition<'_>) -> String {
+pub fn typed_default(catalog: &Catalog, database: Oid, default: Definition<'_>) -> String {
     let Definition { sql, context: Context::Default(ty) } = default else {
         return default.sql.to_owned();
     };
@@ -484,71 +488,6 @@ pub fn rule_definition(catalog: &Catalog, names: Names<'_>, oid: Oid) -> Option<
     let name = qualified(catalog, view.schema, &view.name);
     let query = view_definition(catalog, names, view.oid, false)?;
     Some(format!("CREATE RULE \"_RETURN\" AS\n    ON SELECT TO {name} DO INSTEAD {query}"))
-}
-
-/// pg_describe_object(class, oid, column); `None` if there is no such object.
-///
-/// # Errors
-/// 0A000 for the classes that are not described.
-pub fn describe_object(
-    catalog: &Catalog,
-    names: Names<'_>,
-    class: Oid,
-    oid: Oid,
-    column: i32,
-) -> crate::Result<Option<String>> {
-    let relation = |oid| {
-        Some(format!("{} {}", catalog.relation_by_oid(oid)?.kind(), names.relation(catalog, oid)?))
-    };
-    let column_name = || match catalog.relation_by_oid(oid)? {
-        Relation::Table(table) => {
-            Some(table.column(ColumnId(column.try_into().ok()?))?.name.clone())
-        }
-        Relation::View(view) => {
-            Some(view.columns.get(usize::try_from(column).ok()? - 1)?.name.clone())
-        }
-        Relation::Sequence(_) | Relation::Index(..) | Relation::Virtual(_) => None,
-    };
-    let within = |part: String, of| Some(format!("{part} {}", relation(of)?));
-    Ok(match class {
-        class::RELATION if column == 0 => relation(oid),
-        class::RELATION => column_name().and_then(|name| within(format!("column {name} of"), oid)),
-        class::CONSTRAINT => catalog.constraint(oid).and_then(|(table, constraint)| {
-            within(format!("constraint {} on", constraint.name), table.oid)
-        }),
-        class::REWRITE => within("rule _RETURN on".to_owned(), view_of_rule(oid)),
-        class::NAMESPACE => catalog.schema_name(oid).map(|name| format!("schema {name}")),
-        class::DATABASE => catalog.database(oid).map(|found| format!("database {}", found.name)),
-        class::AUTHID => catalog.role(oid).map(|role| format!("role {}", role.name)),
-        class::TYPE => {
-            catalog.column_type(oid).map(|ty| format!("type {}", names.type_name(catalog, &ty)))
-        }
-        class::PROC => names.regproc(catalog, oid, true).map(|name| format!("function {name}")),
-        class::OPERATOR | class::CAST => catalog
-            .routine(oid)
-            .filter(|own| own.class() == class)
-            .map(|own| own.description(catalog, names)),
-        class::TRIGGER => catalog
-            .trigger(oid)
-            .and_then(|(on, own)| within(format!("trigger {} on", own.name), on)),
-        class::POLICY => policies::all(catalog, names.database)
-            .find(|(_, own)| own.oid == oid)
-            .and_then(|(on, own)| within(format!("policy {} on", own.name), on.oid)),
-        class::OPFAMILY => crate::virtual_tables::describe_family(catalog, names.database, oid),
-        class::COLLATION => catalog.collation(oid).map(|own| format!("collation {}", own.name)),
-        class::STATISTICS => {
-            catalog.statistics_object(oid).map(|(_, own)| format!("statistics object {}", own.name))
-        }
-        class::OPCLASS => operator_classes()
-            .iter()
-            .find(|own| own.oid == oid)
-            .map(|own| format!("operator class {} for access method {}", own.name, own.method)),
-        class::EXTENSION => catalog.extension(oid).map(|own| format!("extension {}", own.name)),
-        other => {
-            let what = format_args!("pg_describe_object() for the catalog with OID {other}");
-            return Err(crate::CatalogError::unsupported(what));
-        }
-    })
 }
 
 /// pg_get_serial_sequence: the sequence that a column owns, with its schema.
@@ -597,4 +536,51 @@ fn is_wrapped(sql: &str) -> bool {
         }
     }
     depth == 0
+}
+
+/// pg_get_constraintdef(oid), if `oid` is that of a NOT NULL constraint in `database`.
+fn not_null_definition(catalog: &Catalog, database: Oid, oid: Oid) -> Option<String> {
+    let (mut holders, id) = holders_of_not_null(oid)?;
+    if id.0 == 0 {
+        let domain = holders.find_map(|ty| catalog.defined_type(ty)?.domain())?;
+        return domain.not_null.then(|| "NOT NULL".to_owned());
+    }
+    let column = holders
+        .filter_map(|table| catalog.table(table).filter(|own| own.database == database))
+        .find_map(|table| table.column(id).filter(|own| own.not_null))?;
+    Some(format!("NOT NULL {}", quote_identifier(&column.name)))
+}
+
+impl Names<'_> {
+    /// As SQL spells it, with its schema unless the search path finds it.
+    pub fn collation(&self, catalog: &Catalog, oid: Oid) -> Option<String> {
+        let own = catalog.collation(oid)?;
+        Some(match self.finds_collation(catalog, oid)? {
+            true => quote_identifier(&own.name).into_owned(),
+            false => qualified(catalog, own.schema, &own.name),
+        })
+    }
+
+    /// pg_collation_is_visible.
+    pub fn finds_collation(&self, catalog: &Catalog, oid: Oid) -> Option<bool> {
+        let name = &catalog.collation(oid)?.name;
+        let found = catalog.resolve_collation(self.database, self.search_path, name);
+        Some(found.is_some_and(|found| found.oid == oid))
+    }
+}
+
+impl TableDescriptor {
+    /// The expression for `reloptions`, and so for dumps. Format 8 stored it as typed, perhaps with dates such as
+    /// `'12/01/2020'`. Those are spelled out, since a dump may be loaded under another date style.
+    pub fn dumped_expiration(&self, catalog: &Catalog, printer: Option<Printer>) -> Option<String> {
+        let sql = self.expiration()?;
+        let readings = [DateOrder::Mdy, DateOrder::Dmy, DateOrder::Ymd].map(|order| {
+            let date_style = DateStyle { format: DateStyleFormat::Iso, order };
+            let types = TypeContext { date_style, ..TypeContext::default() };
+            let names = Names { printer, types: Some(&types), ..Names::qualifying(self.database) };
+            names.over_row(catalog, Some(self), sql, false)
+        });
+        let [by_job, others @ ..] = readings;
+        Some(if others.iter().all(|own| *own == by_job) { sql.to_string() } else { by_job })
+    }
 }

@@ -3,7 +3,6 @@
 //! Every refusal is an answer to the user and none can be retried, so one struct carries what the
 //! protocol shows; callers tell cases apart by SQLSTATE.
 
-use crate::{Catalog, Securable};
 use std::fmt;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -67,11 +66,6 @@ impl CatalogError {
 
     pub fn duplicate_relation(name: &str) -> Self {
         Self::new("42P07", format!("relation \"{name}\" already exists"))
-    }
-
-    pub fn permission_denied(object: Securable, catalog: &Catalog) -> Self {
-        let (kind, name) = catalog.describe(object);
-        Self::new("42501", format!("permission denied for {kind} {name}"))
     }
 
     pub fn unsupported(what: impl fmt::Display) -> Self {

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
-pub use syntax::schema::Secret;
+use syntax::schema::Secret;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Slot {

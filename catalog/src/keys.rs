@@ -24,10 +24,10 @@
 //!
 //! What keys do not do: hold a value exactly. `1.0` and `1.00` are one key; rows hold every column.
 
-use crate::error::CatalogError;
-use crate::relation::SequenceDescriptor;
-use crate::table::{IndexDescriptor, ROWS_INDEX, TableDescriptor};
-use crate::{Catalog, Oid, Result};
+use crate::descriptor::table::{self, ROWS_INDEX};
+use crate::{
+    Catalog, CatalogError, IndexDescriptor, Oid, Result, SequenceDescriptor, TableDescriptor,
+};
 use bytes::Bytes;
 use core_domain::key::TABLE_KEY_HEADER;
 use core_domain::{Key, Span, Value};
@@ -502,5 +502,15 @@ impl SequenceState {
             },
         };
         Ok((value, SequenceState { last_value: value, is_called: true }))
+    }
+}
+
+impl SequenceDescriptor {
+    /// Where its value is stored.
+    pub fn key(&self) -> core_domain::Key {
+        match self.storage {
+            Some(id) => core_domain::Key::index_prefix(id, table::ROWS_INDEX),
+            None => sequence_key(self.oid),
+        }
     }
 }

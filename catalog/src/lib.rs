@@ -1,109 +1,101 @@
-//! What tables are, and how rows become keys.
+//! The definitions of all objects, the immutable snapshot that holds them, and how rows become keys and values.
+//!
+//! The crate `schema_changes` derives new snapshots, and `system_tables` presents one as rows.
+//!
+//! From the top down; a module imports only those after it:
 //!
 //! ```text
-//! database.rs     DatabaseDescriptor, SchemaDescriptor, RoleDescriptor, settings, comments
-//! table.rs        TableDescriptor: columns, indexes, constraints
-//! relation.rs     SequenceDescriptor, ViewDescriptor, Relation (what a name in FROM may mean)
-//! types/          enums, domains, composite types and row types        extension.rs  extensions
-//! routine.rs      functions, procedures and aggregates      trigger.rs, policy.rs  parts of tables
-//! partition/      partition keys and bounds, and the routing of rows
-//! publication.rs  what change feeds carry                  feeds.rs  the records of slots and subscriptions
-//! definitions.rs  the SQL text that descriptors keep       bound_sql.rs  its type
-//! snapshot.rs     Catalog: one immutable version of everything, with its look-ups and reverse index
-//! maps.rs         the persistent maps of the look-ups      difference.rs  what differs between two catalogs
-//! bootstrap.rs    what a new cluster contains
-//! persistence.rs  /system/catalog/... keys and their values
-//! change/         CatalogChange: DDL as pure functions: a catalog in, a catalog and key writes out
-//! private/        a transaction's uncommitted changes, their locks, and their rebase on what others commit
-//! conflict/       what tables do with changes that did not know of each other
-//! privileges/     access control lists, and what a role may do
-//! index_method.rs access methods and operator classes
-//! options.rs      WITH (...)
-//! keys.rs         row keys and index entries        rows.rs   row values
-//! statistics.rs   what ANALYZE finds out about a table, its stored form, and statistics objects
-//! deparse.rs      pg_get_indexdef, pg_get_constraintdef, ... as functions of a catalog
-//! virtual_tables/ pg_catalog, information_schema, shanghai
+//! shadowing        when a user's object may take the place of a built-in one
+//! privileges       what a role may do
+//! usage            the objects that a stored definition uses
+//! sql_text         names inside stored SQL text
+//! deparse          objects as SQL text: pg_get_indexdef, pg_get_constraintdef, ...
+//! bootstrap        what a new cluster contains
+//! persistence      the records under /system/catalog
+//! difference       what differs between two snapshots
+//! options          checks of a table's WITH (...)
+//! conflict         how a table resolves conflicting provisional writes
+//! keys, rows       row keys and index entries; row values
+//! xmin             the system column that tells a row's versions apart
+//! statistics       the results of ANALYZE, and their stored form
+//! view_shape       which writes a view takes
+//! derived_oids     OIDs of defaults, rules and NOT NULL constraints
+//! expiry_effects   how row expiry reaches other tables
+//! index_checks     what each access method supports
+//! placement_rules  the placement rule of each span
+//! publishing       which publications carry a table's changes
+//! snapshot         Catalog: one version of all descriptors, its look-ups and its reverse index
+//! descriptor       tables, views, types, routines, roles, ... as plain data; exported at the crate's root
+//! placement        the options that make up a placement rule
+//! temporary        the OIDs and storage of temporary objects
+//! feeds            the records of slots and subscriptions
+//! builtin          system schemas and relations, built-in types and roles, class OIDs
+//! naming, error    generated names; CatalogError
 //! ```
 //!
-//! A DDL statement: the session holds `Arc<Catalog>`; it starts `catalog.change()`, calls
-//! `create_table(...)`, and `finish()` answers a new `Arc<Catalog>` together with the writes that
-//! make it durable. The session's own key-value transaction writes the changed records, so DDL
-//! commits and rolls back with everything else.
+//! Invariants:
 //!
-//! Invariants, as absences: nothing here performs I/O, waits, or reads a clock; nothing here
-//! parses SQL text (defaults, checks and view bodies are stored as the text the binder hands
-//! over); a published `Catalog` never changes; column ids, table ids and the OIDs of
-//! permanent objects are never reused.
+//! - Nothing here performs I/O, waits, or reads a clock.
+//! - Nothing here parses SQL. Defaults, checks and view bodies are stored as the text that the binder prints.
+//! - A published `Catalog` never changes.
+//! - Column ids, table ids and the OIDs of permanent objects are never reused.
 
 pub mod bootstrap;
-mod bound_sql;
-pub mod change;
-pub mod collation;
+pub mod builtin;
 pub mod conflict;
-pub mod database;
-pub mod definitions;
 pub mod deparse;
+pub mod derived_oids;
+mod descriptor;
 pub mod difference;
 pub mod error;
-pub mod expiry;
-pub mod extension;
+pub mod expiry_effects;
 pub mod feeds;
-pub mod index_method;
-pub mod inheritance;
+pub mod index_checks;
 pub mod keys;
-mod maps;
-pub mod operator;
-mod options;
-pub mod partition;
+pub mod naming;
+pub mod options;
 pub mod persistence;
 pub mod placement;
-pub mod policy;
-pub mod private;
+pub mod placement_rules;
 pub mod privileges;
-pub mod publication;
-pub mod relation;
-pub mod routine;
+pub mod publishing;
 pub mod rows;
-pub mod search_guard;
 pub mod shadowing;
 pub mod snapshot;
+pub mod sql_text;
 pub mod statistics;
-pub mod table;
 pub mod temporary;
-pub mod trigger;
-pub mod types;
+pub mod usage;
 pub mod view_shape;
-pub mod virtual_tables;
 pub mod xmin;
 
-pub use bound_sql::{BoundSql, RoutineBody};
-pub use change::{
-    AutoIncrement, CatalogChange, CatalogNotice, CatalogUpdate, DropBehavior, DropKind, Grant,
-    MembershipRules, NewCheck, NewColumn, NewExclusion, NewForeignKey, NewIndex, NewIndexColumn,
-    NewInheritance, NewKeyConstraint, NewPartitionKey, NewSequence, NewTable, NewView,
-    PrimaryKeyPlacement, Rewrite, RoleGrant, SequenceOptions, Validation,
-};
+pub use builtin::SystemSchema;
+pub use builtin::virtual_tables::{VirtualColumn, VirtualTable};
 pub use conflict::Resolution;
-pub use database::{
-    CommentKey, DatabaseDescriptor, MembershipOptions, RoleDescriptor, RoleMembership,
-    SchemaDescriptor,
+pub use descriptor::acl::{self, Privileges, Securable};
+pub use descriptor::bound_sql::{BoundSql, RoutineBody};
+pub use descriptor::database::{
+    self, CommentKey, DatabaseDescriptor, RoleDescriptor, RoleMembership, SchemaDescriptor,
+};
+pub use descriptor::index_method::{self, IndexKind};
+pub use descriptor::object_key::ObjectKey;
+pub use descriptor::relation::{
+    self, Dependency, Materialized, Relation, SequenceDescriptor, ViewColumn, ViewDescriptor,
+};
+pub use descriptor::table::{
+    self, CheckConstraint, ColumnDescriptor, ColumnId, ConstraintDescriptor, ConstraintKind,
+    ExclusionOperator, ForeignKey, Generated, Identity, IndexColumn, IndexDescriptor,
+    IndexExpression, IndexId, IndexState, RowKey, TableDescriptor, TemporalKey,
+};
+pub use descriptor::table_options::TableOptions;
+pub use descriptor::{
+    collation, definitions, expiry, extension, inheritance, operator, partition, policy,
+    publication, routine, statistics_object, trigger, types,
 };
 pub use error::CatalogError;
-pub use index_method::IndexKind;
-pub use options::{TABLE_OPTIONS, TableOptions, has_effect};
-pub use privileges::{Privileges, Rights, Securable, SecurableKind};
-pub use relation::{
-    CheckOption, Dependency, Materialized, Relation, SequenceDescriptor, ViewColumn,
-    ViewDescriptor, ViewOptions,
-};
+pub use options::{TABLE_OPTIONS, has_effect};
+pub use privileges::Rights;
 pub use snapshot::Catalog;
-pub use table::{
-    CheckConstraint, ColumnDescriptor, ColumnId, ConstraintDescriptor, ConstraintKind,
-    ExclusionOperator, ForeignKey, ForeignKeyAction, ForeignKeyMatch, Generated, Identity,
-    IndexColumn, IndexDescriptor, IndexExpression, IndexId, IndexState, RowKey, TableDescriptor,
-    TemporalKey,
-};
-pub use virtual_tables::{SystemSchema, VirtualColumn, VirtualContext, VirtualTable};
 
 /// A PostgreSQL object identifier. Ours start at [`FIRST_NORMAL_OID`]; below are PostgreSQL's own.
 pub type Oid = u32;

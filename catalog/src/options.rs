@@ -1,15 +1,10 @@
 //! What `WITH (...)` of a table may say.
 
-use crate::BoundSql;
-use crate::Result;
-use crate::conflict::{MERGE, RESOLUTION, Resolution};
-use crate::error::CatalogError;
-use crate::expiry;
-use crate::placement;
-use crate::table::TableDescriptor;
+use crate::conflict::{MERGE, RESOLUTION};
+use crate::descriptor::expiry;
+use crate::descriptor::table_options::boolean;
 use crate::temporary::is_temporary;
-use datum::{SqlType, TypeContext, text};
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use crate::{CatalogError, Resolution, Result, TableDescriptor, placement};
 
 /// False turns off the table's automatic analysis.
 const AUTOVACUUM: &str = "autovacuum_enabled";
@@ -44,48 +39,6 @@ const POSTGRESQLS: [&str; 23] = [
     "vacuum_index_cleanup",
     "vacuum_truncate",
 ];
-
-/// A table's options. They are stored as one list of names and texts.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct TableOptions {
-    /// Those that are not SQL, as given.
-    pub plain: Vec<(String, String)>,
-    /// The time at which a row expires.
-    pub expiration: Option<BoundSql>,
-}
-
-impl TableOptions {
-    /// The plain options.
-    pub fn iter(&self) -> impl Iterator<Item = &(String, String)> {
-        self.plain.iter()
-    }
-
-    /// All options, as `WITH (...)` would give them.
-    pub(crate) fn texts(&self) -> impl Iterator<Item = (&str, &str)> {
-        let expiration = self.expiration.iter().map(|sql| (expiry::EXPRESSION, sql.as_str()));
-        expiration.chain(self.iter().map(|(name, value)| (name.as_str(), value.as_str())))
-    }
-}
-
-impl Serialize for TableOptions {
-    fn serialize<S: Serializer>(&self, serializer: S) -> std::result::Result<S::Ok, S::Error> {
-        serializer.collect_seq(self.texts())
-    }
-}
-
-impl<'de> Deserialize<'de> for TableOptions {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> std::result::Result<Self, D::Error> {
-        let mut options = Self::default();
-        for (name, value) in Vec::<(String, BoundSql)>::deserialize(deserializer)? {
-            if name == expiry::EXPRESSION {
-                options.expiration.get_or_insert(value);
-            } else {
-                options.plain.push((name, value.to_string()));
-            }
-        }
-        Ok(options)
-    }
-}
 
 /// What an option that has an effect takes. None takes free text.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -145,13 +98,9 @@ impl TableDescriptor {
     }
 }
 
-pub(crate) fn boolean(value: &str) -> Option<bool> {
-    text::parse(&SqlType::Bool.into(), value, &TypeContext::default()).ok()?.as_bool()
-}
-
 /// # Errors
 /// 22023 for a name that is none, and what [`Resolution::of`] says.
-pub(crate) fn check(table: &TableDescriptor) -> Result<()> {
+pub fn check(table: &TableDescriptor) -> Result<()> {
     for (name, _) in &table.options.plain {
         if value_kind(name) == Some(ValueKind::Expression) {
             return Err(CatalogError::new("XX000", format!("option \"{name}\" was not bound")));
@@ -167,7 +116,7 @@ pub(crate) fn check(table: &TableDescriptor) -> Result<()> {
 
 /// # Errors
 /// 0A000 for an option that cannot be combined with another part of the table's definition.
-pub(crate) fn check_combinations(table: &TableDescriptor) -> Result<()> {
+pub fn check_combinations(table: &TableDescriptor) -> Result<()> {
     expiry::check(table)?;
     let has_partitioning = table.is_partitioned() || table.parent().is_some();
     if table.is_read_mostly() && (has_partitioning || is_temporary(table.oid)) {

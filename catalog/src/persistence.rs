@@ -27,38 +27,22 @@
 mod records;
 mod version1;
 
-use crate::database::{CommentKey, DatabaseDescriptor, RoleDescriptor, SchemaDescriptor};
-use crate::error::CatalogError;
-use crate::extension::ExtensionDescriptor;
-use crate::privileges::{DefaultAcl, Securable, predefined};
-use crate::relation::{SequenceDescriptor, ViewDescriptor};
-use crate::routine::RoutineDescriptor;
-use crate::snapshot::{Catalog, SettingScope};
-use crate::table::TableDescriptor;
-use crate::{Oid, Result};
+pub use records::{changed_records, with_records};
+
+use crate::descriptor::acl::DefaultAcl;
+use crate::descriptor::collation::CollationDescriptor;
+use crate::descriptor::extension::ExtensionDescriptor;
+use crate::descriptor::routine::RoutineDescriptor;
+use crate::snapshot::{link, role_graph};
+use crate::{
+    Catalog, CatalogError, CommentKey, DatabaseDescriptor, ObjectKey, Oid, Result, RoleDescriptor,
+    SchemaDescriptor, Securable, SequenceDescriptor, TableDescriptor, ViewDescriptor,
+};
 use core_domain::key::CATALOG_PATH;
 use core_domain::{Key, Span, Value, record};
-use serde::{Serialize, de::DeserializeOwned};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use std::sync::Arc;
-
-/// An object with a key of its own.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum ObjectKey {
-    Database(Oid),
-    Schema(Oid),
-    Role(Oid),
-    Table(Oid),
-    View(Oid),
-    Sequence(Oid),
-    Type(Oid),
-    Extension(Oid),
-    Collation(Oid),
-    Routine(Oid),
-    Comment(CommentKey),
-    Setting(SettingScope),
-    Acl(Securable),
-    DefaultAcl(Oid),
-}
 
 /// Everything to scan for [`Catalog::load`].
 pub fn span() -> Span {
@@ -108,8 +92,8 @@ impl Catalog {
             empty = false;
             load_one(&mut catalog, &key, &value)?;
         }
-        predefined::add_missing(&mut catalog);
-        catalog.link_all_types()?;
+        role_graph::add_predefined_roles(&mut catalog);
+        link::link_all_types(&mut catalog)?;
         Ok((!empty).then_some(catalog))
     }
 }
@@ -147,7 +131,7 @@ fn load_one(catalog: &mut Catalog, key: &Key, value: &[u8]) -> Result<()> {
             catalog.extensions.insert(extension.oid, Arc::new(extension));
         }
         ("collation", [_]) => {
-            let collation: crate::collation::CollationDescriptor = decode(key, value)?;
+            let collation: CollationDescriptor = decode(key, value)?;
             catalog.collations.insert(collation.oid, Arc::new(collation));
         }
         ("comment", &[class, object, sub]) => {
@@ -177,7 +161,7 @@ impl ObjectKey {
         Key::system(&format!("{CATALOG_PATH}{}", self.path()))
     }
 
-    pub(crate) fn path(self) -> String {
+    pub fn path(self) -> String {
         match self {
             ObjectKey::Database(oid) => format!("database/{oid:010}"),
             ObjectKey::Schema(oid) => format!("schema/{oid:010}"),
@@ -202,7 +186,7 @@ impl ObjectKey {
     }
 
     /// The object's value in `catalog`; `None` if it is not there (any more).
-    pub(crate) fn value(self, catalog: &Catalog) -> Option<Value> {
+    pub fn value(self, catalog: &Catalog) -> Option<Value> {
         match self {
             ObjectKey::Database(oid) => catalog.databases.get(&oid).map(|d| encode(&**d)),
             ObjectKey::Schema(oid) => catalog.schemas.get(&oid).map(|s| encode(&**s)),
@@ -223,7 +207,7 @@ impl ObjectKey {
 }
 
 /// The two counters as writes.
-pub(crate) fn counters(catalog: &Catalog) -> [(Key, Value); 2] {
+pub fn counters(catalog: &Catalog) -> [(Key, Value); 2] {
     [
         (version_key(), Value::copy_from_slice(&catalog.version.to_be_bytes())),
         (next_oid_key(), Value::copy_from_slice(&catalog.next_oid.to_be_bytes())),
@@ -236,7 +220,7 @@ pub fn snapshot(catalog: &Catalog) -> Vec<(Key, Value)> {
     counters(catalog).into_iter().chain(objects).collect()
 }
 
-pub(crate) fn objects(catalog: &Catalog) -> impl Iterator<Item = ObjectKey> {
+pub fn objects(catalog: &Catalog) -> impl Iterator<Item = ObjectKey> {
     (catalog.databases.keys().map(|o| ObjectKey::Database(*o)))
         .chain(catalog.schemas.keys().map(|o| ObjectKey::Schema(*o)))
         .chain(catalog.roles.keys().map(|o| ObjectKey::Role(*o)))

@@ -21,9 +21,8 @@
 //! 11  03 00  04  01 03 03  07 68 69
 //! ```
 
-use crate::Result;
-use crate::error::CatalogError;
-use crate::table::{ColumnId, TableDescriptor};
+use crate::xmin::{self, FROZEN};
+use crate::{CatalogError, ColumnDescriptor, ColumnId, Result, TableDescriptor};
 use core_domain::{Key, TxnId, Value};
 use datum::{ColumnType, Datum, SqlType, codec};
 
@@ -335,7 +334,7 @@ impl<'a> RowView<'a> {
         match self.xmin_slot() {
             Slot::Payload(bytes) => codec::read_datum(&SqlType::Xid, bytes)
                 .map_err(|e| CatalogError::corrupt(format_args!("xmin: {e}"))),
-            Slot::Absent | Slot::Null => Ok(Datum::Oid(crate::xmin::FROZEN)),
+            Slot::Absent | Slot::Null => Ok(Datum::Oid(xmin::FROZEN)),
         }
     }
 
@@ -392,7 +391,7 @@ impl<'a> RowView<'a> {
 }
 
 /// `ColumnDescriptor::missing`: one byte (0: NULL, 1: a value) and the payload.
-pub(crate) fn encode_missing(datum: &Datum, _ty: &ColumnType) -> Vec<u8> {
+pub fn encode_missing(datum: &Datum, _ty: &ColumnType) -> Vec<u8> {
     let mut out = vec![u8::from(!datum.is_null())];
     if !datum.is_null() {
         codec::write_datum(datum, &mut out);
@@ -410,5 +409,32 @@ pub fn decode_missing(bytes: &[u8], ty: &ColumnType) -> Result<Datum> {
         Some((1, payload)) => codec::read_datum(&ty.ty, payload)
             .map_err(|e| CatalogError::corrupt(format_args!("missing value: {e}"))),
         _ => Err(CatalogError::corrupt("missing value")),
+    }
+}
+
+impl TableDescriptor {
+    /// The table with `xmin` as its last column. It serves only to read rows.
+    #[must_use]
+    pub fn with_xmin(&self) -> Self {
+        let ty = ColumnType::plain(SqlType::Xid);
+        let mut table = self.clone();
+        table.columns.push(ColumnDescriptor {
+            id: ColumnId::XMIN,
+            name: "xmin".to_owned(),
+            not_null: false,
+            default: None,
+            missing: Some(encode_missing(&Datum::Oid(FROZEN), &ty)),
+            generated: None,
+            identity: None,
+            default_sequences: Vec::new(),
+            not_null_name: None,
+            collation: None,
+            ty,
+        });
+        table
+    }
+
+    pub fn has_xmin(&self) -> bool {
+        self.columns.last().is_some_and(|last| last.id == ColumnId::XMIN)
     }
 }

@@ -14,17 +14,16 @@
 //!
 //! [`NameScope`] alone decides this. Stored definitions do not ask it, because they name their objects exactly.
 
+use crate::builtin::virtual_tables;
 use crate::deparse::{Names, qualified};
-use crate::routine::RoutineDescriptor;
-use crate::virtual_tables::{self, SystemSchema};
-use crate::{Catalog, CatalogError, Oid, Result, Rights};
+use crate::descriptor::database::TRUSTED_OWNER;
+use crate::descriptor::routine::RoutineDescriptor;
+use crate::descriptor::table_options;
+use crate::{Catalog, CatalogError, Oid, Result, Rights, SystemSchema};
 use datum::ColumnType;
 use datum::keywords::quote_identifier;
 use std::collections::HashSet;
 use std::sync::{Arc, LazyLock};
-
-/// A mark that a superuser stores among the settings of a role. Sessions have no such setting, and earlier releases ignore it.
-pub const TRUSTED_OWNER: &str = "trusted_owner";
 
 /// PostgreSQL 18's that SQL can call, each with a number of arguments.
 static ABSENT_FUNCTIONS: LazyLock<HashSet<(&str, usize)>> = LazyLock::new(|| {
@@ -193,7 +192,6 @@ fn is_absent_type(name: &str) -> bool {
 /// 22023.
 pub fn trust_mark(value: &str) -> Result<String> {
     let message = format!("parameter \"{TRUSTED_OWNER}\" requires a Boolean value");
-    let is_on =
-        crate::options::boolean(value).ok_or_else(|| CatalogError::new("22023", message))?;
+    let is_on = table_options::boolean(value).ok_or_else(|| CatalogError::new("22023", message))?;
     Ok(if is_on { "on" } else { "off" }.to_owned())
 }

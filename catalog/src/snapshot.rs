@@ -10,65 +10,82 @@
 //! paths to the entries that it touches, and shares everything else with the version before.
 //!
 //! Names and OIDs in `pg_catalog`, `information_schema` and `shanghai` are not stored: they are the
-//! same in every database and come from `virtual_tables`.
+//! same in every database and come from `builtin`.
 
-pub(crate) mod references;
+pub mod acls;
+mod collations;
+pub mod extensions;
+mod inheritance;
+pub mod link;
+mod maps;
+pub mod partitions;
+pub mod references;
+pub mod role_graph;
+pub mod routines;
+pub mod search_guard;
+pub mod session_layer;
+pub mod types;
 
-use crate::database::{
-    CommentKey, DatabaseDescriptor, RoleDescriptor, RoleMembership, SchemaDescriptor,
+use crate::builtin::{class, virtual_tables};
+use crate::descriptor::acl::{Acl, DefaultAcl};
+use crate::descriptor::collation::CollationDescriptor;
+use crate::descriptor::database::{self, SettingScope};
+use crate::descriptor::definitions::Definition;
+use crate::descriptor::extension::ExtensionDescriptor;
+use crate::descriptor::policy::PolicyDescriptor;
+use crate::descriptor::publication::Publication;
+use crate::descriptor::trigger::TriggerDescriptor;
+use crate::descriptor::types::TypeDescriptor;
+use crate::temporary::{Layer, TEMPORARY_SCHEMA};
+use crate::{
+    CatalogError, CommentKey, ConstraintDescriptor, ConstraintKind, DatabaseDescriptor, ForeignKey,
+    IndexDescriptor, Oid, Relation, Result, RoleDescriptor, RoleMembership, SchemaDescriptor,
+    Securable, SequenceDescriptor, SystemSchema, TableDescriptor, ViewColumn, ViewDescriptor,
+    placement,
 };
-use crate::error::CatalogError;
-use crate::extension::ExtensionDescriptor;
-use crate::maps::{Multimap, Names};
-use crate::privileges::{Acl, DefaultAcl, Securable};
-use crate::relation::{Relation, SequenceDescriptor, ViewDescriptor};
-use crate::search_guard::SearchGuard;
-use crate::table::{
-    ConstraintDescriptor, ConstraintKind, ForeignKey, IndexDescriptor, TableDescriptor,
-};
-use crate::temporary::{Layer, TEMPORARY_SCHEMA, TEMPORARY_SCHEMA_NAME, names_temporary_schema};
-use crate::types::TypeDescriptor;
-use crate::virtual_tables::{self, SystemSchema};
-use crate::{Oid, Result};
 use core_domain::TableId;
 use imbl::OrdMap;
+use maps::{Multimap, Names};
+use partitions::{Partitions, children};
 use references::{Reference, References};
+use routines::Routines;
+use search_guard::SearchGuard;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-
-/// (database or zero, role or zero): what ALTER DATABASE/ROLE ... SET applies to.
-pub type SettingScope = (Oid, Oid);
+use syntax::schema::{TEMPORARY_SCHEMA_NAME, names_temporary_schema};
 
 /// The scope of the names of roles.
 const CLUSTER: Oid = 0;
 
+/// A schema change edits its own copy. It writes the public fields directly. Look-ups are derived from the other maps, which
+/// change only through the `put_` and `remove_` methods.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Catalog {
     /// Counts DDL transactions; a plan is valid for one version.
-    pub(crate) version: u64,
+    pub version: u64,
     /// The next OID to hand out; persisted, so never reused.
-    pub(crate) next_oid: Oid,
-    pub(crate) databases: OrdMap<Oid, Arc<DatabaseDescriptor>>,
+    pub next_oid: Oid,
+    pub databases: OrdMap<Oid, Arc<DatabaseDescriptor>>,
     pub(crate) schemas: OrdMap<Oid, Arc<SchemaDescriptor>>,
     pub(crate) roles: OrdMap<Oid, Arc<RoleDescriptor>>,
     pub(crate) tables: OrdMap<Oid, Arc<TableDescriptor>>,
     pub(crate) views: OrdMap<Oid, Arc<ViewDescriptor>>,
     pub(crate) sequences: OrdMap<Oid, Arc<SequenceDescriptor>>,
-    pub(crate) comments: OrdMap<CommentKey, String>,
-    pub(crate) settings: OrdMap<SettingScope, Vec<(String, String)>>,
-    pub(crate) acls: OrdMap<Securable, Acl>,
-    pub(crate) default_acls: OrdMap<Oid, DefaultAcl>,
+    pub comments: OrdMap<CommentKey, String>,
+    pub settings: OrdMap<SettingScope, Vec<(String, String)>>,
+    pub acls: OrdMap<Securable, Acl>,
+    pub default_acls: OrdMap<Oid, DefaultAcl>,
     pub(crate) types: OrdMap<Oid, Arc<TypeDescriptor>>,
-    pub(crate) extensions: OrdMap<Oid, Arc<ExtensionDescriptor>>,
+    pub extensions: OrdMap<Oid, Arc<ExtensionDescriptor>>,
     /// Present if the maps above have a session's temporary objects.
-    pub(crate) layer: Option<Layer>,
-    pub(crate) collations: OrdMap<Oid, Arc<crate::collation::CollationDescriptor>>,
-    pub(crate) routines: Arc<crate::routine::Routines>,
+    pub layer: Option<Layer>,
+    pub collations: OrdMap<Oid, Arc<CollationDescriptor>>,
+    pub(crate) routines: Arc<Routines>,
     // Everything below follows from the above.
     /// Over all schemas.
     pub(crate) routine_names: OrdMap<String, BTreeSet<Oid>>,
     /// By the OID of the partitioned table.
-    pub(crate) partitions: OrdMap<Oid, crate::partition::Partitions>,
+    pub(crate) partitions: OrdMap<Oid, Partitions>,
     names: Names<Entry>,
     /// By database.
     schema_names: Names<Oid>,
@@ -138,6 +155,10 @@ impl Catalog {
         }
     }
 
+    pub fn schemas(&self) -> impl Iterator<Item = &Arc<SchemaDescriptor>> {
+        self.schemas.values()
+    }
+
     pub fn schemas_of(&self, database: Oid) -> impl Iterator<Item = &Arc<SchemaDescriptor>> {
         self.schemas.values().filter(move |s| s.database == database)
     }
@@ -184,7 +205,9 @@ impl Catalog {
     }
 
     pub fn constraint(&self, oid: Oid) -> Option<(&Arc<TableDescriptor>, &ConstraintDescriptor)> {
-        self.holders_of(Reference::Part(oid)).tables().find_map(|t| Some((t, t.constraint(oid)?)))
+        references::holders_of(self, Reference::Part(oid))
+            .tables()
+            .find_map(|t| Some((t, t.constraint(oid)?)))
     }
 
     /// The table whose rows are under `/table/<id>`.
@@ -199,25 +222,6 @@ impl Catalog {
         Self { tables, ..self.clone() }
     }
 
-    /// A copy for binding the defaults that the old rows of a rewritten table get. `None` if it would be the same.
-    pub fn with_added_defaults(&self, rewrite: &crate::Rewrite) -> Option<Self> {
-        let current = self.table(rewrite.table)?;
-        let mut table = TableDescriptor::clone(current);
-        for added in &rewrite.added {
-            if let Some(column) = table.columns.iter_mut().find(|own| own.id == added.id) {
-                column.default.clone_from(&added.default);
-                column.default_sequences.clone_from(&added.default_sequences);
-                column.identity = added.identity;
-            }
-        }
-        if table.columns == current.columns {
-            return None;
-        }
-        let mut copy = self.clone();
-        copy.put_table(table);
-        Some(copy)
-    }
-
     pub fn tables(&self) -> impl Iterator<Item = &Arc<TableDescriptor>> {
         self.tables.values()
     }
@@ -226,8 +230,16 @@ impl Catalog {
         self.tables.values().filter(move |t| t.database == database)
     }
 
+    pub fn views(&self) -> impl Iterator<Item = &Arc<ViewDescriptor>> {
+        self.views.values()
+    }
+
     pub fn views_of(&self, database: Oid) -> impl Iterator<Item = &Arc<ViewDescriptor>> {
         self.views.values().filter(move |v| v.database == database)
+    }
+
+    pub fn sequences(&self) -> impl Iterator<Item = &Arc<SequenceDescriptor>> {
+        self.sequences.values()
     }
 
     pub fn sequences_of(&self, database: Oid) -> impl Iterator<Item = &Arc<SequenceDescriptor>> {
@@ -236,7 +248,7 @@ impl Catalog {
 
     /// Sequences owned by a table's columns.
     pub fn sequences_owned_by(&self, table: Oid) -> impl Iterator<Item = &Arc<SequenceDescriptor>> {
-        self.referrers(Reference::Owner(table)).filter_map(|oid| self.sequence(oid))
+        references::referrers(self, Reference::Owner(table)).filter_map(|oid| self.sequence(oid))
     }
 
     /// Foreign keys that point at `table`, with the tables that hold them.
@@ -370,11 +382,8 @@ impl Catalog {
 
     /// The comment that PostgreSQL gives a new database's first schema, unless the schema has another.
     pub fn initial_comment(&self, database: Oid) -> Option<(CommentKey, &'static str)> {
-        let schema = self
-            .schemas_of(database)
-            .find(|schema| crate::privileges::is_initial_schema(schema))?;
-        let key =
-            CommentKey { class: virtual_tables::class::NAMESPACE, object: schema.oid, sub: 0 };
+        let schema = self.schemas_of(database).find(|schema| acls::is_initial_schema(schema))?;
+        let key = CommentKey { class: class::NAMESPACE, object: schema.oid, sub: 0 };
         self.comment(key).is_none().then_some((key, "standard public schema"))
     }
 
@@ -400,9 +409,9 @@ impl Catalog {
     pub fn settings_for(&self, database: Oid, role: Oid) -> Vec<(&str, &str)> {
         let scopes = [(database, 0), (0, role), (database, role)];
         let lists = scopes.iter().filter_map(|scope| self.settings.get(scope));
-        let of_sessions = lists.flatten().filter(|(name, _)| {
-            !crate::placement::is_placement(name) && name != crate::shadowing::TRUSTED_OWNER
-        });
+        let of_sessions = lists
+            .flatten()
+            .filter(|(name, _)| !placement::is_placement(name) && name != database::TRUSTED_OWNER);
         of_sessions.map(|(name, value)| (name.as_str(), value.as_str())).collect()
     }
 
@@ -410,41 +419,129 @@ impl Catalog {
         self.settings.iter().map(|(scope, list)| (scope, list.as_slice()))
     }
 
-    // ---- for `bootstrap`, `change` and `persistence` ----
+    /// The query of a view or a materialized view.
+    pub fn query_of(&self, relation: Oid) -> Option<Definition<'_>> {
+        match self.view(relation) {
+            Some(view) => Some(view.query()),
+            None => self.table(relation)?.query(),
+        }
+    }
 
-    pub(crate) fn empty(version: u64, next_oid: Oid) -> Self {
+    /// A view, or a materialized view as if it were one.
+    pub fn as_view(&self, relation: Oid) -> Option<Arc<ViewDescriptor>> {
+        let Some(table) = self.table(relation) else { return self.view(relation).cloned() };
+        let view = table.materialized.as_ref()?;
+        let columns = table.columns.iter().map(|c| ViewColumn {
+            name: c.name.clone(),
+            ty: c.ty.clone(),
+            collation: c.collation,
+        });
+        Some(Arc::new(ViewDescriptor {
+            oid: table.oid,
+            database: table.database,
+            schema: table.schema,
+            name: table.name.clone(),
+            owner: table.owner,
+            columns: columns.collect(),
+            definition: view.definition.clone(),
+            search_path: view.search_path.clone(),
+            dependencies: view.dependencies.clone(),
+            version: table.version,
+            options: Default::default(),
+            triggers: Vec::new(),
+        }))
+    }
+
+    /// The name of a table's or view's column.
+    pub fn column_name(&self, relation: Oid, ordinal: usize) -> Option<&str> {
+        match self.table(relation) {
+            Some(table) => Some(&table.columns.get(ordinal)?.name),
+            None => Some(&self.view(relation)?.columns.get(ordinal)?.name),
+        }
+    }
+
+    /// Every policy of every database, with its table.
+    pub fn policies(&self) -> impl Iterator<Item = (&TableDescriptor, &PolicyDescriptor)> {
+        self.tables()
+            .flat_map(|table| table.row_security.policies.iter().map(move |own| (&**table, own)))
+    }
+
+    /// The triggers of a table or view, in the order of their names.
+    pub fn triggers_on(&self, relation: Oid) -> &[TriggerDescriptor] {
+        match self.table(relation) {
+            Some(table) => &table.triggers,
+            None => self.view(relation).map_or(&[], |view| &view.triggers),
+        }
+    }
+
+    /// A trigger, with the OID of its relation.
+    pub fn trigger(&self, oid: Oid) -> Option<(Oid, &TriggerDescriptor)> {
+        references::holders_of(self, Reference::Part(oid))
+            .triggers()
+            .find(|(_, trigger)| trigger.oid == oid)
+    }
+
+    /// The lowest OID that no object has, nor any node has leased.
+    pub fn next_oid(&self) -> Oid {
+        self.next_oid
+    }
+
+    /// A copy whose changes number new objects from `first` on.
+    #[must_use]
+    pub fn numbering_from(&self, first: Oid) -> Self {
+        let mut copy = self.clone();
+        copy.next_oid = first;
+        copy
+    }
+
+    pub fn publications_of(&self, database: Oid) -> &[Publication] {
+        self.database(database).map_or(&[], |own| &own.publications)
+    }
+
+    /// # Errors
+    /// 42704.
+    pub fn publication_named(&self, database: Oid, name: &str) -> Result<&Publication> {
+        let found = self.publications_of(database).iter().find(|own| own.name == name);
+        found.ok_or_else(|| {
+            CatalogError::new("42704", format!("publication \"{name}\" does not exist"))
+        })
+    }
+
+    // ---- for `bootstrap`, `schema_changes` and `persistence` ----
+
+    pub fn empty(version: u64, next_oid: Oid) -> Self {
         Self { version, next_oid, ..Self::default() }
     }
 
-    pub(crate) fn put_schema(&mut self, schema: impl Into<Arc<SchemaDescriptor>>) {
+    pub fn put_schema(&mut self, schema: impl Into<Arc<SchemaDescriptor>>) {
         let schema = schema.into();
         self.remove_schema(schema.oid);
         self.schema_names.insert(schema.database, &schema.name, schema.oid);
         self.schemas.insert(schema.oid, schema);
     }
 
-    pub(crate) fn remove_schema(&mut self, oid: Oid) {
+    pub fn remove_schema(&mut self, oid: Oid) {
         let Some(schema) = self.schemas.remove(&oid) else { return };
         self.schema_names.remove(schema.database, &schema.name, oid);
     }
 
-    pub(crate) fn put_role(&mut self, role: impl Into<Arc<RoleDescriptor>>) {
+    pub fn put_role(&mut self, role: impl Into<Arc<RoleDescriptor>>) {
         let role = role.into();
         self.remove_role(role.oid);
         self.role_names.insert(CLUSTER, &role.name, role.oid);
         self.roles.insert(role.oid, role);
     }
 
-    pub(crate) fn remove_role(&mut self, oid: Oid) {
+    pub fn remove_role(&mut self, oid: Oid) {
         let Some(role) = self.roles.remove(&oid) else { return };
         self.role_names.remove(CLUSTER, &role.name, oid);
     }
 
-    pub(crate) fn put_table(&mut self, table: impl Into<Arc<TableDescriptor>>) {
+    pub fn put_table(&mut self, table: impl Into<Arc<TableDescriptor>>) {
         let table = table.into();
         let old = self.tables.insert(table.oid, table.clone());
         old.iter().for_each(|old| self.forget_table(old));
-        self.track_partitions(old.as_deref(), Some(&table));
+        children::track_partitions(self, old.as_deref(), Some(&table));
         self.references.update(table.oid, old.as_deref(), Some(&table));
         self.names.insert(table.schema, &table.name, Entry::Table(table.oid));
         for index in &table.indexes {
@@ -458,11 +555,11 @@ impl Catalog {
         self.storage.insert(table.id, table.oid);
     }
 
-    pub(crate) fn remove_table(&mut self, oid: Oid) -> Option<Arc<TableDescriptor>> {
+    pub fn remove_table(&mut self, oid: Oid) -> Option<Arc<TableDescriptor>> {
         self.tables.get(&oid)?;
         let table = self.tables.remove(&oid)?;
         self.forget_table(&table);
-        self.track_partitions(Some(&table), None);
+        children::track_partitions(self, Some(&table), None);
         self.references.update(oid, Some(&*table), None);
         Some(table)
     }
@@ -482,7 +579,7 @@ impl Catalog {
         self.storage.remove(&table.id);
     }
 
-    pub(crate) fn put_view(&mut self, view: impl Into<Arc<ViewDescriptor>>) {
+    pub fn put_view(&mut self, view: impl Into<Arc<ViewDescriptor>>) {
         let view = view.into();
         self.remove_view(view.oid);
         self.names.insert(view.schema, &view.name, Entry::View(view.oid));
@@ -490,7 +587,7 @@ impl Catalog {
         self.views.insert(view.oid, view);
     }
 
-    pub(crate) fn remove_view(&mut self, oid: Oid) -> Option<Arc<ViewDescriptor>> {
+    pub fn remove_view(&mut self, oid: Oid) -> Option<Arc<ViewDescriptor>> {
         self.views.get(&oid)?;
         let view = self.views.remove(&oid)?;
         self.names.remove(view.schema, &view.name, Entry::View(oid));
@@ -498,7 +595,7 @@ impl Catalog {
         Some(view)
     }
 
-    pub(crate) fn put_sequence(&mut self, sequence: impl Into<Arc<SequenceDescriptor>>) {
+    pub fn put_sequence(&mut self, sequence: impl Into<Arc<SequenceDescriptor>>) {
         let sequence = sequence.into();
         self.remove_sequence(sequence.oid);
         self.names.insert(sequence.schema, &sequence.name, Entry::Sequence(sequence.oid));
@@ -506,7 +603,7 @@ impl Catalog {
         self.sequences.insert(sequence.oid, sequence);
     }
 
-    pub(crate) fn remove_sequence(&mut self, oid: Oid) -> Option<Arc<SequenceDescriptor>> {
+    pub fn remove_sequence(&mut self, oid: Oid) -> Option<Arc<SequenceDescriptor>> {
         self.sequences.get(&oid)?;
         let sequence = self.sequences.remove(&oid)?;
         self.names.remove(sequence.schema, &sequence.name, Entry::Sequence(oid));

@@ -1,77 +1,9 @@
-//! Names that PostgreSQL chooses, and names inside stored SQL text.
+//! Finds and replaces names inside stored SQL text, token by token.
 
 use crate::deparse::qualified;
-use crate::snapshot::Catalog;
-use crate::{ConstraintKind, Oid, TableDescriptor};
+use crate::{BoundSql, Catalog, ConstraintKind, Oid, TableDescriptor};
 use datum::blanks::is_blank;
 use datum::keywords::quote_identifier;
-
-/// Bytes of an identifier, at most (NAMEDATALEN - 1).
-const NAME_BYTES_MAX: usize = 63;
-
-/// `name1_name2_label`, shortened from the longer of the two names until it fits: PostgreSQL's
-/// makeObjectName.
-pub(super) fn object_name(name1: &str, name2: &str, label: &str) -> String {
-    let mut overhead = 0;
-    if !name2.is_empty() {
-        overhead += 1;
-    }
-    if !label.is_empty() {
-        overhead += label.len() + 1;
-    }
-    let available = NAME_BYTES_MAX.saturating_sub(overhead);
-    let (mut len1, mut len2) = (name1.len(), name2.len());
-    while len1 + len2 > available {
-        if len1 > len2 {
-            len1 -= 1;
-        } else {
-            len2 -= 1;
-        }
-    }
-    let mut name = clip(name1, len1).to_owned();
-    for part in [clip(name2, len2), label] {
-        if !part.is_empty() {
-            name.push('_');
-            name.push_str(part);
-        }
-    }
-    name
-}
-
-fn clip(text: &str, bytes_max: usize) -> &str {
-    &text[..text.floor_char_boundary(bytes_max)]
-}
-
-/// The first of `name1_name2_label`, `..._label1`, `..._label2`, ... that is not `taken`.
-pub(super) fn free_name(
-    name1: &str,
-    name2: &str,
-    label: &str,
-    taken: impl Fn(&str) -> bool,
-) -> String {
-    let mut name = object_name(name1, name2, label);
-    let mut pass = 0;
-    while taken(&name) {
-        pass += 1;
-        name = object_name(name1, name2, &format!("{label}{pass}"));
-    }
-    name
-}
-
-/// `a_b_c`, as far as it makes sense for a name.
-pub(super) fn joined<'a>(columns: impl IntoIterator<Item = &'a str>) -> String {
-    let mut name = String::new();
-    for column in columns {
-        if !name.is_empty() {
-            name.push('_');
-        }
-        name.push_str(column);
-        if name.len() >= NAME_BYTES_MAX {
-            break;
-        }
-    }
-    clip(&name, NAME_BYTES_MAX).to_owned()
-}
 
 /// Replaces the identifier `from` by `to` in SQL text over one table's columns. Strings, function names and `x.from` with another
 /// `x` than the table stay.
@@ -110,7 +42,7 @@ fn rename_in_sql(sql: &str, table: &str, from: &str, to: &str) -> String {
 }
 
 /// Gives `table` a new name, also where its checks, generated columns and partial indexes qualify a column with it.
-pub(super) fn rename_table(table: &mut TableDescriptor, to: &str) {
+pub fn rename_table(table: &mut TableDescriptor, to: &str) {
     let checks = table.constraints.iter_mut().filter_map(|constraint| match &mut constraint.kind {
         ConstraintKind::Check(check) => Some(&mut check.sql),
         _ => None,
@@ -124,7 +56,7 @@ pub(super) fn rename_table(table: &mut TableDescriptor, to: &str) {
     table.name = to.to_owned();
 }
 
-pub(super) fn requalified(sql: &str, from: &str, to: &str) -> String {
+pub fn requalified(sql: &str, from: &str, to: &str) -> String {
     let tokens: Vec<Token<'_>> = Tokens { rest: sql }.collect();
     let texts = tokens.iter().enumerate().map(|(at, token)| {
         let mut rest = tokens[at + 1..]
@@ -141,12 +73,12 @@ pub(super) fn requalified(sql: &str, from: &str, to: &str) -> String {
 }
 
 /// Whether SQL text over one table's columns reads this one.
-pub(super) fn mentions_column(sql: &str, table: &str, column: &str) -> bool {
+pub fn mentions_column(sql: &str, table: &str, column: &str) -> bool {
     rename_in_sql(sql, table, column, "") != sql
 }
 
 /// Whether stored SQL text names `schema.name`. It names every type, and every function of an extension, in this way.
-pub(crate) fn mentions(sql: &str, schema: &str, name: &str) -> bool {
+pub fn mentions(sql: &str, schema: &str, name: &str) -> bool {
     if !sql.contains(&*quote_identifier(name)) {
         return false;
     }
@@ -167,14 +99,14 @@ pub(crate) fn mentions(sql: &str, schema: &str, name: &str) -> bool {
 }
 
 /// The schema and the name of each `schema.name(` in stored text.
-pub(crate) fn qualified_calls(sql: &str) -> Vec<(String, String)> {
+pub fn qualified_calls(sql: &str) -> Vec<(String, String)> {
     let tokens: Vec<Token<'_>> = Tokens { rest: sql }.collect();
     let calls = tokens.windows(4).filter(|four| four[1].text() == "." && four[3].text() == "(");
     calls.filter_map(|four| four[0].identifier().zip(four[2].identifier())).collect()
 }
 
 /// A `schema.name` in stored text.
-pub(crate) struct QualifiedName {
+pub struct QualifiedName {
     pub schema: String,
     pub name: String,
     /// False if it is a relation in FROM, or else `alias.column`, which looks the same.
@@ -182,7 +114,7 @@ pub(crate) struct QualifiedName {
 }
 
 /// Also those in the literals that name objects, such as `'s.t'::regclass`.
-pub(crate) fn qualified_names(sql: &str) -> Vec<QualifiedName> {
+pub fn qualified_names(sql: &str) -> Vec<QualifiedName> {
     let mut names = dotted_pairs(&significant_tokens(sql), false);
     for (_, text) in object_constants(sql) {
         names.extend(dotted_pairs(&significant_tokens(&text), true));
@@ -191,7 +123,7 @@ pub(crate) fn qualified_names(sql: &str) -> Vec<QualifiedName> {
 }
 
 /// The names in the constants of type `ty`, which is `regnamespace` or `regrole`.
-pub(crate) fn unqualified_constants(sql: &str, ty: &str) -> Vec<String> {
+pub fn unqualified_constants(sql: &str, ty: &str) -> Vec<String> {
     let names =
         |text: &str| significant_tokens(text).iter().filter_map(Token::identifier).collect();
     let constants = object_constants(sql).into_iter().filter(|(own, _)| own == ty);
@@ -217,7 +149,7 @@ fn object_constants(sql: &str) -> Vec<(String, String)> {
 }
 
 /// Whether a literal has `name`, either bare or after `schema`. It ignores case and quotes, so it errs towards yes.
-pub(super) fn has_in_literal(sql: &str, schema: Option<&str>, name: &str) -> bool {
+pub fn has_in_literal(sql: &str, schema: Option<&str>, name: &str) -> bool {
     let plain = |text: &str| text.replace(['\'', '"', '\\'], "").to_lowercase();
     let (name, prefix) = (plain(name), format!("{}.", plain(schema.unwrap_or_default())));
     let is_word = |c: char| c.is_alphanumeric() || c == '_';
@@ -263,7 +195,7 @@ fn dotted_pairs(tokens: &[Token<'_>], are_certain: bool) -> Vec<QualifiedName> {
 }
 
 /// Whether stored text has `COLLATE schema.name`.
-pub(crate) fn mentions_collation(sql: &str, schema: &str, name: &str) -> bool {
+pub fn mentions_collation(sql: &str, schema: &str, name: &str) -> bool {
     if !sql.contains(&*quote_identifier(name)) {
         return false;
     }
@@ -277,7 +209,7 @@ pub(crate) fn mentions_collation(sql: &str, schema: &str, name: &str) -> bool {
 
 /// Finds `nextval('...')` in a default, resolves the names, and answers the text with qualified
 /// names (so that it means the same under every search path) and the sequences' OIDs.
-pub(super) fn bind_sequences(
+pub fn bind_sequences(
     sql: &str,
     catalog: &Catalog,
     database: Oid,
@@ -309,7 +241,7 @@ pub(super) fn bind_sequences(
 }
 
 /// `'schema.name'`: how stored defaults spell a sequence.
-pub(crate) fn quoted_qualified(catalog: &Catalog, sequence: Oid) -> String {
+pub fn quoted_qualified(catalog: &Catalog, sequence: Oid) -> String {
     let Some(sequence) = catalog.sequence(sequence) else { return "''".to_owned() };
     let name = qualified(catalog, sequence.schema, &sequence.name);
     format!("'{}'", name.replace('\'', "''"))
@@ -410,19 +342,17 @@ fn quoted_len(text: &str, quote: char) -> usize {
     bytes.len()
 }
 
+impl BoundSql {
+    /// The default of a SERIAL column.
+    pub fn next_value(catalog: &Catalog, sequence: Oid) -> Self {
+        let name = quoted_qualified(catalog, sequence);
+        Self(format!("nextval({name}::regclass)"))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn names_are_shortened_as_postgresql_does() {
-        assert_eq!(object_name("album", "artist_id", "fkey"), "album_artist_id_fkey");
-        assert_eq!(object_name("t", "", "pkey"), "t_pkey");
-        let long = object_name(&"t".repeat(60), &"c".repeat(60), "idx");
-        assert_eq!(long.len(), 63);
-        assert_eq!(long, format!("{}_{}_idx", "t".repeat(29), "c".repeat(29)));
-        assert_eq!(free_name("t", "a", "idx", |n| n == "t_a_idx"), "t_a_idx1");
-    }
 
     #[test]
     fn a_renamed_column_is_renamed_in_stored_sql_and_nowhere_else() {

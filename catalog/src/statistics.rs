@@ -1,11 +1,10 @@
 //! What sampling has found out about a table's rows. The planner estimates with it; no result depends on it.
 
-mod objects;
 pub mod stored;
 
-pub use objects::{StatisticsKind, StatisticsObject};
-
-use crate::table::{ColumnId, TableDescriptor};
+use crate::descriptor::statistics_object::StatisticsObject;
+use crate::snapshot::references::{self, Reference};
+use crate::{Catalog, ColumnId, Oid, TableDescriptor};
 use core_domain::{TableId, Timestamp};
 use datum::{ColumnType, Datum};
 use std::sync::Arc;
@@ -88,4 +87,42 @@ impl Analysis {
         let groups = groups.cloned().collect();
         Arc::new(TableStatistics { rows: self.statistics.rows, columns, groups })
     }
+}
+
+pub fn statistics_object(
+    catalog: &Catalog,
+    oid: Oid,
+) -> Option<(&TableDescriptor, &StatisticsObject)> {
+    let mut tables =
+        references::referrers(catalog, Reference::Part(oid)).filter_map(|own| catalog.table(own));
+    tables.find_map(|on| Some((&**on, on.statistics.iter().find(|own| own.oid == oid)?)))
+}
+
+pub fn statistics_named<'c>(
+    catalog: &'c Catalog,
+    schema: Oid,
+    name: &str,
+) -> Option<(&'c TableDescriptor, &'c StatisticsObject)> {
+    statistics_in(catalog, schema).find(|(_, own)| own.name == name)
+}
+
+/// What a name without a schema means in a session.
+pub fn resolve_statistics<'c>(
+    catalog: &'c Catalog,
+    database: Oid,
+    search_path: &[String],
+    name: &str,
+) -> Option<(&'c TableDescriptor, &'c StatisticsObject)> {
+    let mut schemas = catalog.search_schemas(database, search_path).into_iter();
+    schemas.find_map(|schema| statistics_named(catalog, schema, name))
+}
+
+pub fn statistics_in(
+    catalog: &Catalog,
+    schema: Oid,
+) -> impl Iterator<Item = (&TableDescriptor, &StatisticsObject)> {
+    let tables = references::referrers(catalog, Reference::StatisticsIn(schema));
+    let tables = tables.filter_map(move |oid| catalog.table(oid));
+    let all = tables.flat_map(|on| on.statistics.iter().map(move |own| (&**on, own)));
+    all.filter(move |(_, own)| own.schema == schema)
 }

@@ -1,7 +1,7 @@
 //! Where a view's columns come from, and which writes it takes. Only the binder can tell, so it supplies an [`Inspector`].
 
-use crate::trigger::{TriggerEvent, TriggerTiming};
 use crate::{Catalog, Oid};
+use syntax::schema::{TriggerEvent, TriggerTiming};
 
 /// The bits of `pg_relation_is_updatable`.
 pub const UPDATE: i32 = 4;
@@ -20,7 +20,7 @@ pub type Inspector = fn(&Catalog, Oid) -> Option<ViewShape>;
 
 impl ViewShape {
     /// As much of PostgreSQL's `pg_rewrite.ev_action` as PostgREST reads to find the keys of a view.
-    pub(crate) fn node_tree(&self) -> String {
+    pub fn node_tree(&self) -> String {
         let entries = self.origins.iter().zip(1..).map(|(origin, number): (_, usize)| {
             let (relation, column) = origin.unwrap_or_default();
             format!("{{TARGETENTRY :resno {number} :resorigtbl {relation} :resorigcol {column} :resjunk false}}")
@@ -84,11 +84,11 @@ impl Writes {
     }
 
     /// The standard asks for UPDATE and DELETE.
-    pub(crate) fn is_updatable(&self, column: Option<i16>) -> bool {
+    pub fn is_updatable(&self, column: Option<i16>) -> bool {
         self.commands(column) & (UPDATE | DELETE) == UPDATE | DELETE
     }
 
-    pub(crate) fn is_insertable(&self) -> bool {
+    pub fn is_insertable(&self) -> bool {
         self.commands(None) & INSERT != 0
     }
 }

@@ -3,10 +3,8 @@
 //! A stored row ends with four bytes that derive from the id of the transaction that wrote it. A scan that needs them
 //! reads the table through a descriptor with one more column, so the executors treat `xmin` like any other.
 
-use crate::rows::encode_missing;
-use crate::{ColumnDescriptor, ColumnId, TableDescriptor};
+use crate::ColumnId;
 use core_domain::TxnId;
-use datum::{ColumnType, Datum, SqlType};
 
 /// `xmin` of a row that has none stored, as of a frozen row in PostgreSQL.
 pub const FROZEN: u32 = 2;
@@ -25,31 +23,4 @@ pub fn of(txn: TxnId) -> u32 {
 impl ColumnId {
     /// Above the id of any declared column.
     pub const XMIN: Self = Self(0xf000);
-}
-
-impl TableDescriptor {
-    /// The table with `xmin` as its last column. It serves only to read rows.
-    #[must_use]
-    pub fn with_xmin(&self) -> Self {
-        let ty = ColumnType::plain(SqlType::Xid);
-        let mut table = self.clone();
-        table.columns.push(ColumnDescriptor {
-            id: ColumnId::XMIN,
-            name: "xmin".to_owned(),
-            not_null: false,
-            default: None,
-            missing: Some(encode_missing(&Datum::Oid(FROZEN), &ty)),
-            generated: None,
-            identity: None,
-            default_sequences: Vec::new(),
-            not_null_name: None,
-            collation: None,
-            ty,
-        });
-        table
-    }
-
-    pub fn has_xmin(&self) -> bool {
-        self.columns.last().is_some_and(|last| last.id == ColumnId::XMIN)
-    }
 }

@@ -1,13 +1,13 @@
 //! What the binder hands over to create things. Names are already folded and truncated.
 
-use crate::BoundSql;
-use crate::Oid;
-use crate::partition::{PartitionBound, PartitionStrategy};
-use crate::relation::{Dependency, ViewColumn};
-use crate::table::{
-    ExclusionOperator, ForeignKeyAction, ForeignKeyMatch, IndexColumn, TableDescriptor, TemporalKey,
+use catalog::{
+    BoundSql, ColumnDescriptor, ColumnId, Dependency, ExclusionOperator, IndexColumn, Materialized,
+    Oid, TableDescriptor, TemporalKey, ViewColumn,
 };
 use datum::{ColumnType, Datum, SqlType};
+use syntax::schema::{
+    ForeignKeyAction, ForeignKeyMatch, OnCommit, PartitionBound, PartitionStrategy, ViewOptions,
+};
 
 #[derive(Clone, Debug, Default)]
 pub struct NewTable {
@@ -26,8 +26,8 @@ pub struct NewTable {
     /// Without the expiry expression.
     pub options: Vec<(String, String)>,
     pub expiration: Option<BoundSql>,
-    pub materialized: Option<crate::Materialized>,
-    pub on_commit: crate::temporary::OnCommit,
+    pub materialized: Option<Materialized>,
+    pub on_commit: OnCommit,
     pub is_unlogged: bool,
     pub exclusions: Vec<NewExclusion>,
     pub partition_key: Option<NewPartitionKey>,
@@ -96,7 +96,7 @@ impl NewColumn {
 
     /// The columns that a partition or a child gets from `parent`. As in PostgreSQL 15, it does not get their identity.
     pub fn inherited(parent: &TableDescriptor) -> Vec<Self> {
-        let inherit = |column: &crate::ColumnDescriptor| Self {
+        let inherit = |column: &ColumnDescriptor| Self {
             not_null: column.not_null,
             not_null_name: parent.not_null_name(column),
             is_virtual: column.is_virtual(),
@@ -197,7 +197,7 @@ pub struct NewIndexColumn {
 }
 
 impl NewIndexColumn {
-    pub(super) fn place(&self, column: crate::table::ColumnId) -> IndexColumn {
+    pub(crate) fn place(&self, column: ColumnId) -> IndexColumn {
         let nulls_first = self.nulls_first.unwrap_or(self.descending);
         IndexColumn { column, descending: self.descending, nulls_first }
     }
@@ -235,5 +235,5 @@ pub struct NewView {
     pub definition: BoundSql,
     pub dependencies: Vec<Dependency>,
     pub or_replace: bool,
-    pub options: crate::ViewOptions,
+    pub options: ViewOptions,
 }

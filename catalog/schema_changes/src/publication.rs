@@ -1,15 +1,15 @@
 //! CREATE, ALTER and DROP PUBLICATION, REPLICA IDENTITY, and the storage of a database's change log.
 
-use super::CatalogChange;
-use crate::BoundSql;
-use crate::definitions::{Context, Definition};
-use crate::publication::{Action, Listing, Publication, PublishedSchema, ReplicaIdentity};
-use crate::virtual_tables::class;
-use crate::{Catalog, ColumnId, Oid, TableDescriptor};
-use crate::{CatalogError, Result};
+use crate::{CatalogChange, namespace};
+use catalog::builtin::class;
+use catalog::definitions::{Context, Definition};
+use catalog::publication::{Action, Listing, Publication, PublishedSchema};
+use catalog::{
+    BoundSql, Catalog, CatalogError, ColumnId, Oid, Result, TableDescriptor, temporary, usage,
+};
 use core_domain::{Key, Span};
 use std::collections::BTreeSet;
-pub use syntax::schema::ListEdit;
+use syntax::schema::{ListEdit, ReplicaIdentity};
 
 /// Existing publications are named by their OIDs.
 #[derive(Clone, Debug)]
@@ -65,283 +65,276 @@ impl PublicationChange {
     }
 }
 
-impl CatalogChange {
-    /// # Errors
-    /// PostgreSQL's.
-    pub fn change_publication(&mut self, change: &PublicationChange) -> Result<()> {
-        let changed = match change {
-            PublicationChange::Create { name, has_all_tables, objects, options } => {
-                let empty = Publication {
-                    oid: self.allocate_oid(),
-                    name: self.free_publication_name(name)?,
-                    owner: self.role,
-                    has_all_tables: *has_all_tables,
-                    schemas: Vec::new(),
-                    actions: Action::ALL.into(),
-                    via_root: false,
-                    has_generated_columns: false,
-                };
-                self.add_objects(with_options(empty, options)?, objects)?
-            }
-            PublicationChange::Objects(oid, edit, objects) => {
-                self.edit_objects(self.publication(*oid)?, *edit, objects)?
-            }
-            PublicationChange::Options(oid, options) => {
-                with_options(self.publication(*oid)?, options)?
-            }
-            PublicationChange::Rename(oid, name) => {
-                Publication { name: self.free_publication_name(name)?, ..self.publication(*oid)? }
-            }
-            PublicationChange::Owner(oid, owner) => {
-                Publication { owner: *owner, ..self.publication(*oid)? }
-            }
-            PublicationChange::Drop { publications, missing } => {
-                missing.iter().for_each(|message| self.notice(format!("{message}, skipping")));
-                return publications.iter().try_for_each(|oid| self.remove_publication(*oid));
-            }
-        };
-        self.check_listings(&changed)?;
-        self.alter_database(self.database, |database| {
-            database.publications.retain(|own| own.oid != changed.oid);
-            database.publications.push(changed);
-            database.publications.sort_by_key(|own| own.oid);
-        })
-    }
-
-    /// # Errors
-    /// 42704, 42809 or 0A000 for an index that does not tell all rows apart.
-    pub fn set_replica_identity(
-        &mut self,
-        table: Oid,
-        identity: &ReplicaIdentity<String>,
-    ) -> Result<()> {
-        let mut table = self.edit_table(table)?;
-        table.publishing.identity = match identity {
-            ReplicaIdentity::Default => ReplicaIdentity::Default,
-            ReplicaIdentity::Nothing => ReplicaIdentity::Nothing,
-            ReplicaIdentity::Full => ReplicaIdentity::Full,
-            ReplicaIdentity::Index(name) => ReplicaIdentity::Index(identity_index(&table, name)?),
-        };
-        self.put_table(table);
-        Ok(())
-    }
-
-    /// Has no effect on a partitioned or temporary table, or while older nodes would still publish the table.
-    ///
-    /// # Errors
-    /// 42P01.
-    pub fn set_unlogged(&mut self, table: Oid, is_unlogged: bool) -> Result<()> {
-        let mut table = self.edit_table(table)?;
-        if table.is_publishable() && !table.is_partitioned() && !self.has_older_nodes {
-            table.publishing.is_unlogged = is_unlogged;
-            self.put_table(table);
-        }
-        Ok(())
-    }
-
-    /// Gives the database a change log in new storage, or drops the one that it has.
-    ///
-    /// # Errors
-    /// 3D000.
-    pub fn set_change_log(&mut self, is_wanted: bool) -> Result<()> {
-        let new = match (
-            self.catalog.database(self.database).and_then(|own| own.change_log),
-            is_wanted,
-        ) {
-            (None, true) => Some(self.allocate_storage(self.database, 0)?),
-            (Some(old), false) => {
-                self.update.dropped_spans.push(Span::prefix(Key::table_prefix(old)));
-                None
-            }
-            (unchanged, _) => unchanged,
-        };
-        self.alter_database(self.database, |database| database.change_log = new)
-    }
-
-    pub(super) fn remove_publication(&mut self, oid: Oid) -> Result<()> {
-        listed_tables(&self.catalog, oid)
-            .into_iter()
-            .for_each(|table| self.remove_listing(table, oid));
-        self.drop_comments(class::PUBLICATION, oid, None);
-        self.alter_database(self.database, |database| {
-            database.publications.retain(|own| own.oid != oid)
-        })
-    }
-
-    pub(super) fn remove_listing(&mut self, table: Oid, publication: Oid) {
-        let Ok(mut table) = self.edit_table(table) else { return };
-        table.publishing.listings.retain(|own| own.publication != publication);
-        self.put_table(table);
-    }
-
-    /// For a schema that is dropped.
-    pub(super) fn unpublish_schema(&mut self, schema: Oid) -> Result<()> {
-        let publications = self.catalog.publications_of(self.database);
-        if publications.iter().flat_map(|own| &own.schemas).all(|own| own.schema != schema) {
-            return Ok(());
-        }
-        self.alter_database(self.database, |database| {
-            database
-                .publications
-                .iter_mut()
-                .for_each(|own| own.schemas.retain(|it| it.schema != schema));
-        })
-    }
-
-    pub(super) fn publication(&self, oid: Oid) -> Result<Publication> {
-        let found = self.catalog.publications_of(self.database).iter().find(|own| own.oid == oid);
-        found.cloned().ok_or_else(|| {
-            CatalogError::new("42704", format!("publication with OID {oid} does not exist"))
-        })
-    }
-
-    fn free_publication_name(&self, name: &str) -> Result<String> {
-        match self.catalog.publication_named(self.database, name) {
-            Ok(_) => {
-                Err(CatalogError::new("42710", format!("publication \"{name}\" already exists")))
-            }
-            Err(_) => Ok(name.to_owned()),
-        }
-    }
-
-    fn edit_objects(
-        &mut self,
-        mut publication: Publication,
-        edit: ListEdit,
-        objects: &PublicationObjects,
-    ) -> Result<Publication> {
-        if publication.has_all_tables {
-            let message =
-                format!("publication \"{}\" is defined as FOR ALL TABLES", publication.name);
-            return Err(CatalogError::new("55000", message));
-        }
-        match edit {
-            ListEdit::Add => self.add_objects(publication, objects),
-            ListEdit::Set => {
-                publication.schemas.clear();
-                for table in listed_tables(&self.catalog, publication.oid) {
-                    self.remove_listing(table, publication.oid);
-                }
-                self.add_objects(publication, objects)
-            }
-            ListEdit::Drop => self.remove_objects(publication, objects),
-        }
-    }
-
-    fn add_objects(
-        &mut self,
-        mut publication: Publication,
-        objects: &PublicationObjects,
-    ) -> Result<Publication> {
-        let duplicate = |kind: &str, name: &str| {
-            let message = format!(
-                "{kind} \"{name}\" is already member of publication \"{}\"",
-                publication.name
-            );
-            Err(CatalogError::new("42710", message))
-        };
-        for new in &objects.tables {
-            let mut table = self.edit_table(new.table)?;
-            if table.listing(publication.oid).is_some() {
-                return duplicate("relation", &table.name);
-            }
-            let (filter, read) = new.filter.clone().unzip();
-            filter.iter().try_for_each(|sql| self.refuse_routines(&table, sql))?;
-            let (columns, filter_columns) =
-                (column_ids(&table, &new.columns)?, column_ids(&table, &read.unwrap_or_default())?);
-            let oid = self.allocate_oid();
-            table.publishing.listings.push(Listing {
-                oid,
-                publication: publication.oid,
-                columns,
-                filter,
-                filter_columns,
-            });
-            self.put_table(table);
-        }
-        for &schema in &objects.schemas {
-            let name = self.catalog.schema_name(schema).unwrap_or_default();
-            if self.catalog.schema(schema).is_none() || crate::temporary::is_temporary(schema) {
-                return Err(CatalogError::new(
-                    "22023",
-                    format!("cannot add schema \"{name}\" to publication"),
-                ));
-            }
-            if publication.schemas.iter().any(|own| own.schema == schema) {
-                return duplicate("schema", name);
-            }
-            publication.schemas.push(PublishedSchema { oid: self.allocate_oid(), schema });
-        }
-        Ok(publication)
-    }
-
-    fn remove_objects(
-        &mut self,
-        mut publication: Publication,
-        objects: &PublicationObjects,
-    ) -> Result<Publication> {
-        for old in &objects.tables {
-            if old.filter.is_some() || !old.columns.is_empty() {
-                let message = "cannot use a WHERE clause or a column list when removing a table from a publication";
-                return Err(CatalogError::new("42601", message));
-            }
-            let table = self.table(old.table)?;
-            if table.listing(publication.oid).is_none() {
-                return Err(CatalogError::new(
-                    "42704",
-                    format!("relation \"{}\" is not part of the publication", table.name),
-                ));
-            }
-            self.remove_listing(old.table, publication.oid);
-        }
-        for &schema in &objects.schemas {
-            let Some(at) = publication.schemas.iter().position(|own| own.schema == schema) else {
-                let name = self.catalog.schema_name(schema).unwrap_or_default();
-                return Err(CatalogError::new(
-                    "42704",
-                    format!("tables from schema \"{name}\" are not part of the publication"),
-                ));
+/// # Errors
+/// PostgreSQL's.
+pub fn change_publication(change: &mut CatalogChange, action: &PublicationChange) -> Result<()> {
+    let changed = match action {
+        PublicationChange::Create { name, has_all_tables, objects, options } => {
+            let empty = Publication {
+                oid: change.allocate_oid(),
+                name: free_publication_name(change, name)?,
+                owner: change.role,
+                has_all_tables: *has_all_tables,
+                schemas: Vec::new(),
+                actions: Action::ALL.into(),
+                via_root: false,
+                has_generated_columns: false,
             };
-            publication.schemas.remove(at);
+            add_objects(change, with_options(empty, options)?, objects)?
         }
-        Ok(publication)
-    }
-
-    /// A filter runs in the session of the slot's reader, which must not run the code of the table's owner.
-    fn refuse_routines(&self, table: &TableDescriptor, sql: &str) -> Result<()> {
-        let definition = Definition { sql, context: Context::Row(Some(table)) };
-        let used = self.catalog.objects_used(table.database, definition, self.call_finder);
-        if used.iter().any(|oid| self.catalog.routine(*oid).is_some()) {
-            return Err(CatalogError::new("0A000", "invalid publication WHERE expression")
-                .detail("User-defined or built-in mutable functions are not allowed."));
+        PublicationChange::Objects(oid, edit, objects) => {
+            edit_objects(change, publication(change, *oid)?, *edit, objects)?
         }
-        Ok(())
-    }
+        PublicationChange::Options(oid, options) => {
+            with_options(publication(change, *oid)?, options)?
+        }
+        PublicationChange::Rename(oid, name) => {
+            Publication { name: free_publication_name(change, name)?, ..publication(change, *oid)? }
+        }
+        PublicationChange::Owner(oid, owner) => {
+            Publication { owner: *owner, ..publication(change, *oid)? }
+        }
+        PublicationChange::Drop { publications, missing } => {
+            missing.iter().for_each(|message| change.notice(format!("{message}, skipping")));
+            return publications.iter().try_for_each(|oid| remove_publication(change, *oid));
+        }
+    };
+    check_listings(change, &changed)?;
+    namespace::alter_database(change, change.database, |database| {
+        database.publications.retain(|own| own.oid != changed.oid);
+        database.publications.push(changed);
+        database.publications.sort_by_key(|own| own.oid);
+    })
+}
 
-    /// Refuses the filters and column lists that would have no effect.
-    fn check_listings(&self, publication: &Publication) -> Result<()> {
-        for table in self.catalog.tables_of(self.database) {
-            let Some(listing) = table.listing(publication.oid) else { continue };
-            let has_list = !listing.columns.is_empty();
-            let why = if table.is_partitioned()
-                && !publication.via_root
-                && (has_list || listing.filter.is_some())
-            {
-                "A partitioned table can have one only with publish_via_partition_root."
-            } else if has_list && !publication.schemas.is_empty() {
-                "Column lists cannot be specified in publications containing FOR TABLES IN SCHEMA elements."
-            } else {
-                continue;
-            };
-            let what = if has_list { "column list" } else { "publication WHERE clause" };
+/// # Errors
+/// 42704, 42809 or 0A000 for an index that does not tell all rows apart.
+pub fn set_replica_identity(
+    change: &mut CatalogChange,
+    table: Oid,
+    identity: &ReplicaIdentity<String>,
+) -> Result<()> {
+    let mut table = change.edit_table(table)?;
+    table.publishing.identity = match identity {
+        ReplicaIdentity::Default => ReplicaIdentity::Default,
+        ReplicaIdentity::Nothing => ReplicaIdentity::Nothing,
+        ReplicaIdentity::Full => ReplicaIdentity::Full,
+        ReplicaIdentity::Index(name) => ReplicaIdentity::Index(identity_index(&table, name)?),
+    };
+    change.put_table(table);
+    Ok(())
+}
+
+/// Has no effect on a partitioned or temporary table, or while older nodes would still publish the table.
+///
+/// # Errors
+/// 42P01.
+pub fn set_unlogged(change: &mut CatalogChange, table: Oid, is_unlogged: bool) -> Result<()> {
+    let mut table = change.edit_table(table)?;
+    if table.is_publishable() && !table.is_partitioned() && !change.has_older_nodes {
+        table.publishing.is_unlogged = is_unlogged;
+        change.put_table(table);
+    }
+    Ok(())
+}
+
+/// Gives the database a change log in new storage, or drops the one that it has.
+///
+/// # Errors
+/// 3D000.
+pub fn set_change_log(change: &mut CatalogChange, is_wanted: bool) -> Result<()> {
+    let new = match (
+        change.catalog.database(change.database).and_then(|own| own.change_log),
+        is_wanted,
+    ) {
+        (None, true) => Some(change.allocate_storage(change.database, 0)?),
+        (Some(old), false) => {
+            change.update.dropped_spans.push(Span::prefix(Key::table_prefix(old)));
+            None
+        }
+        (unchanged, _) => unchanged,
+    };
+    namespace::alter_database(change, change.database, |database| database.change_log = new)
+}
+
+pub(crate) fn remove_publication(change: &mut CatalogChange, oid: Oid) -> Result<()> {
+    listed_tables(&change.catalog, oid)
+        .into_iter()
+        .for_each(|table| remove_listing(change, table, oid));
+    change.drop_comments(class::PUBLICATION, oid, None);
+    namespace::alter_database(change, change.database, |database| {
+        database.publications.retain(|own| own.oid != oid)
+    })
+}
+
+pub(crate) fn remove_listing(change: &mut CatalogChange, table: Oid, publication: Oid) {
+    let Ok(mut table) = change.edit_table(table) else { return };
+    table.publishing.listings.retain(|own| own.publication != publication);
+    change.put_table(table);
+}
+
+/// For a schema that is dropped.
+pub(crate) fn unpublish_schema(change: &mut CatalogChange, schema: Oid) -> Result<()> {
+    let publications = change.catalog.publications_of(change.database);
+    if publications.iter().flat_map(|own| &own.schemas).all(|own| own.schema != schema) {
+        return Ok(());
+    }
+    namespace::alter_database(change, change.database, |database| {
+        database
+            .publications
+            .iter_mut()
+            .for_each(|own| own.schemas.retain(|it| it.schema != schema));
+    })
+}
+
+pub(crate) fn publication(change: &CatalogChange, oid: Oid) -> Result<Publication> {
+    let found = change.catalog.publications_of(change.database).iter().find(|own| own.oid == oid);
+    found.cloned().ok_or_else(|| {
+        CatalogError::new("42704", format!("publication with OID {oid} does not exist"))
+    })
+}
+
+fn free_publication_name(change: &CatalogChange, name: &str) -> Result<String> {
+    match change.catalog.publication_named(change.database, name) {
+        Ok(_) => Err(CatalogError::new("42710", format!("publication \"{name}\" already exists"))),
+        Err(_) => Ok(name.to_owned()),
+    }
+}
+
+fn edit_objects(
+    change: &mut CatalogChange,
+    mut publication: Publication,
+    edit: ListEdit,
+    objects: &PublicationObjects,
+) -> Result<Publication> {
+    if publication.has_all_tables {
+        let message = format!("publication \"{}\" is defined as FOR ALL TABLES", publication.name);
+        return Err(CatalogError::new("55000", message));
+    }
+    match edit {
+        ListEdit::Add => add_objects(change, publication, objects),
+        ListEdit::Set => {
+            publication.schemas.clear();
+            for table in listed_tables(&change.catalog, publication.oid) {
+                remove_listing(change, table, publication.oid);
+            }
+            add_objects(change, publication, objects)
+        }
+        ListEdit::Drop => remove_objects(change, publication, objects),
+    }
+}
+
+fn add_objects(
+    change: &mut CatalogChange,
+    mut publication: Publication,
+    objects: &PublicationObjects,
+) -> Result<Publication> {
+    let duplicate = |kind: &str, name: &str| {
+        let message =
+            format!("{kind} \"{name}\" is already member of publication \"{}\"", publication.name);
+        Err(CatalogError::new("42710", message))
+    };
+    for new in &objects.tables {
+        let mut table = change.edit_table(new.table)?;
+        if table.listing(publication.oid).is_some() {
+            return duplicate("relation", &table.name);
+        }
+        let (filter, read) = new.filter.clone().unzip();
+        filter.iter().try_for_each(|sql| refuse_routines(change, &table, sql))?;
+        let (columns, filter_columns) =
+            (column_ids(&table, &new.columns)?, column_ids(&table, &read.unwrap_or_default())?);
+        let oid = change.allocate_oid();
+        table.publishing.listings.push(Listing {
+            oid,
+            publication: publication.oid,
+            columns,
+            filter,
+            filter_columns,
+        });
+        change.put_table(table);
+    }
+    for &schema in &objects.schemas {
+        let name = change.catalog.schema_name(schema).unwrap_or_default();
+        if change.catalog.schema(schema).is_none() || temporary::is_temporary(schema) {
             return Err(CatalogError::new(
                 "22023",
-                format!("cannot use {what} for relation \"{}\"", table.name),
-            )
-            .detail(why));
+                format!("cannot add schema \"{name}\" to publication"),
+            ));
         }
-        Ok(())
+        if publication.schemas.iter().any(|own| own.schema == schema) {
+            return duplicate("schema", name);
+        }
+        publication.schemas.push(PublishedSchema { oid: change.allocate_oid(), schema });
     }
+    Ok(publication)
+}
+
+fn remove_objects(
+    change: &mut CatalogChange,
+    mut publication: Publication,
+    objects: &PublicationObjects,
+) -> Result<Publication> {
+    for old in &objects.tables {
+        if old.filter.is_some() || !old.columns.is_empty() {
+            let message = "cannot use a WHERE clause or a column list when removing a table from a publication";
+            return Err(CatalogError::new("42601", message));
+        }
+        let table = change.table(old.table)?;
+        if table.listing(publication.oid).is_none() {
+            return Err(CatalogError::new(
+                "42704",
+                format!("relation \"{}\" is not part of the publication", table.name),
+            ));
+        }
+        remove_listing(change, old.table, publication.oid);
+    }
+    for &schema in &objects.schemas {
+        let Some(at) = publication.schemas.iter().position(|own| own.schema == schema) else {
+            let name = change.catalog.schema_name(schema).unwrap_or_default();
+            return Err(CatalogError::new(
+                "42704",
+                format!("tables from schema \"{name}\" are not part of the publication"),
+            ));
+        };
+        publication.schemas.remove(at);
+    }
+    Ok(publication)
+}
+
+/// A filter runs in the session of the slot's reader, which must not run the code of the table's owner.
+fn refuse_routines(change: &CatalogChange, table: &TableDescriptor, sql: &str) -> Result<()> {
+    let definition = Definition { sql, context: Context::Row(Some(table)) };
+    let used = usage::objects_used(&change.catalog, table.database, definition, change.call_finder);
+    if used.iter().any(|oid| change.catalog.routine(*oid).is_some()) {
+        return Err(CatalogError::new("0A000", "invalid publication WHERE expression")
+            .detail("User-defined or built-in mutable functions are not allowed."));
+    }
+    Ok(())
+}
+
+/// Refuses the filters and column lists that would have no effect.
+fn check_listings(change: &CatalogChange, publication: &Publication) -> Result<()> {
+    for table in change.catalog.tables_of(change.database) {
+        let Some(listing) = table.listing(publication.oid) else { continue };
+        let has_list = !listing.columns.is_empty();
+        let why = if table.is_partitioned()
+            && !publication.via_root
+            && (has_list || listing.filter.is_some())
+        {
+            "A partitioned table can have one only with publish_via_partition_root."
+        } else if has_list && !publication.schemas.is_empty() {
+            "Column lists cannot be specified in publications containing FOR TABLES IN SCHEMA elements."
+        } else {
+            continue;
+        };
+        let what = if has_list { "column list" } else { "publication WHERE clause" };
+        return Err(CatalogError::new(
+            "22023",
+            format!("cannot use {what} for relation \"{}\"", table.name),
+        )
+        .detail(why));
+    }
+    Ok(())
 }
 
 /// The value of an option of a publication, a subscription or a stream.

@@ -1,123 +1,121 @@
 //! Keeps the meaning of stored SQL text through schema changes: renames, added and dropped columns, and new overloads.
 
-use super::CatalogChange;
-use crate::BoundSql;
-use crate::definitions::{Context, Definition};
-use crate::extension::Extension;
-use crate::persistence::ObjectKey;
-use crate::snapshot::references::Holders;
-use crate::types::{TypeDescriptor, TypeKind};
-use crate::{Catalog, CatalogError, Oid, Result};
+use crate::{CatalogChange, routine};
+use catalog::definitions::{Context, Definition};
+use catalog::extension::Extension;
+use catalog::snapshot::references::{self, Holders};
+use catalog::snapshot::session_layer;
+use catalog::types::{TypeDescriptor, TypeKind};
+use catalog::{BoundSql, Catalog, CatalogError, ObjectKey, Oid, Result, difference};
 use datum::ColumnType;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
-impl CatalogChange {
-    /// `respell` gets each definition that the change may affect as it was in `before`, the catalog that this change
-    /// started from, then as it is now, and the catalog as it is now. It returns the text that keeps the definition's
-    /// meaning, unless the present text does. `renames` says whether the change renames or moves something.
-    ///
-    /// # Errors
-    /// 0A000 if a definition no longer `binds`.
-    pub fn respell_definitions(
-        &mut self,
-        before: &Catalog,
-        renames: bool,
-        respell: impl Fn([Definition<'_>; 2], &Catalog) -> Option<BoundSql>,
-        binds: impl Fn(Definition<'_>, &Catalog) -> bool,
-    ) -> Result<()> {
-        let keys: Vec<ObjectKey> = before.changed_objects(&self.catalog).collect();
-        let reached = self.catalog.containing(keys.iter().filter_map(|key| key.holder()));
-        let changed = match renames {
-            false => Some(changed_names(before, &self.catalog, &reached, self.database)),
-            // Temporary objects catch up with any number of changes at once.
-            true if self.is_local => None,
-            true => renamed_names(before, &self.catalog, &reached),
-        };
-        if changed.as_ref().is_some_and(HashSet::is_empty) {
-            return Ok(());
+/// `respell` gets each definition that the change may affect as it was in `before`, the catalog that this change
+/// started from, then as it is now, and the catalog as it is now. It returns the text that keeps the definition's
+/// meaning, unless the present text does. `renames` says whether the change renames or moves something.
+///
+/// # Errors
+/// 0A000 if a definition no longer `binds`.
+pub fn respell_definitions(
+    change: &mut CatalogChange,
+    before: &Catalog,
+    renames: bool,
+    respell: impl Fn([Definition<'_>; 2], &Catalog) -> Option<BoundSql>,
+    binds: impl Fn(Definition<'_>, &Catalog) -> bool,
+) -> Result<()> {
+    let keys: Vec<ObjectKey> = difference::changed_objects(before, &change.catalog).collect();
+    let reached =
+        references::containing(&change.catalog, keys.iter().filter_map(|key| key.holder()));
+    let changed = match renames {
+        false => Some(changed_names(before, &change.catalog, &reached, change.database)),
+        // Temporary objects catch up with any number of changes at once.
+        true if change.is_local => None,
+        true => renamed_names(before, &change.catalog, &reached),
+    };
+    if changed.as_ref().is_some_and(HashSet::is_empty) {
+        return Ok(());
+    }
+    let holders = exposed_holders(change, before, &keys, &reached);
+    change.link_types()?;
+    let after = change.catalog.clone();
+    let present = references::holders(&after, holders.clone()).definitions().into_iter();
+    let present: HashMap<_, _> = present.map(|(oid, place, own)| ((oid, place), own)).collect();
+    let mut sound = HashSet::new();
+    for (oid, place, old) in references::holders(before, holders.clone()).definitions() {
+        let Some(&new) = present.get(&(oid, place)) else { continue };
+        // A definition that the statement itself has replaced is left alone.
+        let is_affected = |names| (renames || old.sql == new.sql) && may_name(old, names);
+        if !changed.as_ref().is_none_or(is_affected) || !binds(old, before) {
+            continue;
         }
-        let holders = self.exposed_holders(before, &keys, &reached);
-        self.link_types()?;
-        let after = self.catalog.clone();
-        let present = after.holders(holders.clone()).definitions().into_iter();
-        let present: HashMap<_, _> = present.map(|(oid, place, own)| ((oid, place), own)).collect();
-        let mut sound = HashSet::new();
-        for (oid, place, old) in before.holders(holders.clone()).definitions() {
-            let Some(&new) = present.get(&(oid, place)) else { continue };
-            // A definition that the statement itself has replaced is left alone.
-            let is_affected = |names| (renames || old.sql == new.sql) && may_name(old, names);
-            if !changed.as_ref().is_none_or(is_affected) || !binds(old, before) {
-                continue;
-            }
-            sound.insert((oid, place));
-            let Some(sql) = respell([old, new], &after) else { continue };
-            if after.routine(oid).is_some() {
-                self.alter_routine(oid, |own| {
-                    own.definition_mut(place).into_iter().for_each(|text| text.clone_from(&sql))
-                })?;
-            } else if after.table(oid).is_some() {
-                let mut table = self.edit_table(oid)?;
-                table.definition_mut(place).into_iter().for_each(|text| text.clone_from(&sql));
-                self.put_table(table);
-            } else if after.view(oid).is_some() {
-                let mut view = self.edit_view(oid)?;
-                view.definition_mut(place).into_iter().for_each(|text| text.clone_from(&sql));
-                self.put_view(view);
-            } else {
-                let mut ty = self.edit_type(oid)?;
-                ty.definition_mut(place).into_iter().for_each(|text| text.clone_from(&sql));
-                self.put_type(ty);
-            }
-        }
-        let mut all = self.catalog.holders(holders).definitions().into_iter();
-        match all.find(|(oid, place, text)| {
-            sound.contains(&(*oid, *place)) && !binds(*text, &self.catalog)
-        }) {
-            Some((oid, ..)) => {
-                let name =
-                    self.catalog.type_place(self.database, oid).map_or("", |place| place.name);
-                let name = self.catalog.routine(oid).map_or(name, |routine| &routine.name);
-                Err(CatalogError::unsupported(format_args!(
-                    "this change, which would break the definition of \"{name}\","
-                )))
-            }
-            None => Ok(()),
+        sound.insert((oid, place));
+        let Some(sql) = respell([old, new], &after) else { continue };
+        if after.routine(oid).is_some() {
+            routine::alter_routine(change, oid, |own| {
+                own.definition_mut(place).into_iter().for_each(|text| text.clone_from(&sql))
+            })?;
+        } else if after.table(oid).is_some() {
+            let mut table = change.edit_table(oid)?;
+            table.definition_mut(place).into_iter().for_each(|text| text.clone_from(&sql));
+            change.put_table(table);
+        } else if after.view(oid).is_some() {
+            let mut view = change.edit_view(oid)?;
+            view.definition_mut(place).into_iter().for_each(|text| text.clone_from(&sql));
+            change.put_view(view);
+        } else {
+            let mut ty = change.edit_type(oid)?;
+            ty.definition_mut(place).into_iter().for_each(|text| text.clone_from(&sql));
+            change.put_type(ty);
         }
     }
+    let mut all = references::holders(&change.catalog, holders).definitions().into_iter();
+    match all.find(|(oid, place, text)| {
+        sound.contains(&(*oid, *place)) && !binds(*text, &change.catalog)
+    }) {
+        Some((oid, ..)) => {
+            let name =
+                change.catalog.type_place(change.database, oid).map_or("", |place| place.name);
+            let name = change.catalog.routine(oid).map_or(name, |routine| &routine.name);
+            Err(CatalogError::unsupported(format_args!(
+                "this change, which would break the definition of \"{name}\","
+            )))
+        }
+        None => Ok(()),
+    }
+}
 
-    /// The holders of the definitions that a change of the objects `keys` can affect. `reached` has those objects, and
-    /// all that contain their types. A definition meets one of these by belonging to it, or by naming it.
-    fn exposed_holders(
-        &self,
-        before: &Catalog,
-        keys: &[ObjectKey],
-        reached: &Holders<'_>,
-    ) -> BTreeSet<Oid> {
-        if self.is_local {
-            let routines = self.catalog.temporary_routines().map(|own| own.oid);
-            return self.catalog.temporary_relations().chain(routines).collect();
-        }
-        let mut oids = Vec::from_iter(reached.oids.iter().copied());
-        for key in keys {
-            match key {
-                ObjectKey::Schema(_) | ObjectKey::Collation(_) | ObjectKey::Extension(_) => {
-                    return before.all_holders(self.database).oids;
-                }
-                ObjectKey::Sequence(oid) => oids.push(*oid),
-                _ => {}
-            }
-        }
-        let mut names: HashSet<&str> = HashSet::new();
-        for (catalog, &oid) in oids.iter().flat_map(|oid| [(before, oid), (&self.catalog, oid)]) {
-            names.extend(catalog.type_place(self.database, oid).map(|place| place.name));
-            names.extend(catalog.routine(oid).map(|own| &*own.name));
-            names.extend(catalog.sequence(oid).map(|own| &*own.name));
-            let indexes = catalog.table(oid).into_iter().flat_map(|own| &own.indexes);
-            names.extend(indexes.map(|own| &*own.name));
-        }
-        &before.mentioning(self.database, names).oids | &reached.oids
+/// The holders of the definitions that a change of the objects `keys` can affect. `reached` has those objects, and
+/// all that contain their types. A definition meets one of these by belonging to it, or by naming it.
+fn exposed_holders(
+    change: &CatalogChange,
+    before: &Catalog,
+    keys: &[ObjectKey],
+    reached: &Holders<'_>,
+) -> BTreeSet<Oid> {
+    if change.is_local {
+        let routines = session_layer::temporary_routines(&change.catalog).map(|own| own.oid);
+        return session_layer::temporary_relations(&change.catalog).chain(routines).collect();
     }
+    let mut oids = Vec::from_iter(reached.oids.iter().copied());
+    for key in keys {
+        match key {
+            ObjectKey::Schema(_) | ObjectKey::Collation(_) | ObjectKey::Extension(_) => {
+                return references::all_holders(before, change.database).oids;
+            }
+            ObjectKey::Sequence(oid) => oids.push(*oid),
+            _ => {}
+        }
+    }
+    let mut names: HashSet<&str> = HashSet::new();
+    for (catalog, &oid) in oids.iter().flat_map(|oid| [(before, oid), (&change.catalog, oid)]) {
+        names.extend(catalog.type_place(change.database, oid).map(|place| place.name));
+        names.extend(catalog.routine(oid).map(|own| &*own.name));
+        names.extend(catalog.sequence(oid).map(|own| &*own.name));
+        let indexes = catalog.table(oid).into_iter().flat_map(|own| &own.indexes);
+        names.extend(indexes.map(|own| &*own.name));
+    }
+    &references::mentioning(before, change.database, names).oids | &reached.oids
 }
 
 /// The old and the new name of the column, table, view or routine that a statement has renamed. `None` if it has renamed or

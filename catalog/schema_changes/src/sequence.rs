@@ -1,132 +1,116 @@
 //! Sequences: CREATE, ALTER, OWNED BY.
 
-use super::CatalogChange;
-use super::definition::{NewSequence, SequenceOptions};
-use crate::error::CatalogError;
-use crate::relation::SequenceDescriptor;
-use crate::table::ColumnId;
-use crate::{Oid, Result, Securable};
+use crate::{CatalogChange, NewSequence, SequenceOptions, grant};
+use catalog::snapshot::references::{self, Reference};
+use catalog::{CatalogError, ColumnId, Oid, Result, Securable, SequenceDescriptor, sql_text};
 use datum::SqlType;
 
-impl CatalogChange {
-    pub fn create_sequence(&mut self, new: NewSequence) -> Result<Oid> {
-        self.expect_schema(new.schema, &new.name)?;
-        self.expect_free_name(new.schema, &new.name)?;
-        let owned_by = match new.owned_by {
-            Some((table, column)) => Some(self.owning_column(table, &column)?),
-            None => None,
-        };
-        let oid = self.allocate_oid();
-        let mut sequence = SequenceDescriptor {
-            oid,
-            database: self.database,
-            schema: new.schema,
-            name: new.name,
-            owner: owned_by
-                .map_or(self.role, |(table, _)| self.catalog.owner(Securable::Relation(table))),
-            type_oid: new.ty.oid(),
-            start: 1,
-            increment: 1,
-            min: 1,
-            max: i64::MAX,
-            cache: 1,
-            cycle: false,
-            owned_by,
-            storage: self.temporary_storage(oid)?,
-        };
-        apply_options(&mut sequence, &new.options, true)?;
-        self.put_sequence(sequence);
-        self.apply_default_acl(Securable::Relation(oid), new.schema);
-        self.update.new_sequences.push(oid);
-        Ok(oid)
-    }
-
-    /// ALTER SEQUENCE: what is None stays. RESTART is the executor's: it changes the value.
-    pub fn alter_sequence(
-        &mut self,
-        oid: Oid,
-        ty: Option<SqlType>,
-        options: &SequenceOptions,
-    ) -> Result<()> {
-        let mut sequence = self.edit_sequence(oid)?;
-        if let Some(ty) = ty {
-            let old = limits(&sequence.ty())?;
-            let new = limits(&ty)?;
-            // Limits that were the old type's become the new type's.
-            if sequence.max == old.1 {
-                sequence.max = new.1;
-            }
-            if sequence.min == old.0 {
-                sequence.min = new.0;
-            }
-            sequence.type_oid = ty.oid();
-        }
-        apply_options(&mut sequence, options, false)?;
-        self.put_sequence(sequence);
-        Ok(())
-    }
-
-    /// OWNED BY table.column, or NONE.
-    pub fn set_sequence_owner(&mut self, oid: Oid, owner: Option<(Oid, &str)>) -> Result<()> {
-        let mut sequence = self.edit_sequence(oid)?;
-        sequence.owned_by = match owner {
-            Some((table, column)) => Some(self.owning_column(table, column)?),
-            None => None,
-        };
-        self.put_sequence(sequence);
-        Ok(())
-    }
-
-    fn owning_column(&self, table: Oid, column: &str) -> Result<(Oid, ColumnId)> {
-        let table = self.catalog.table(table);
-        let table = table.ok_or_else(|| {
-            let what = "sequence must be owned by a column of a table";
-            CatalogError::new("42809", what)
-        })?;
-        let found = table.column_named(column).map(|(_, c)| c.id);
-        let column = found.ok_or_else(|| CatalogError::no_column(column, &table.name))?;
-        Ok((table.oid, column))
-    }
-
-    /// Puts a renamed or moved sequence back and mends the defaults that name it.
-    pub(super) fn replace_sequence(&mut self, sequence: SequenceDescriptor) {
-        let oid = sequence.oid;
-        let old = super::name::quoted_qualified(&self.catalog, oid);
-        self.put_sequence(sequence);
-        self.respell_sequence(oid, &old);
-    }
-
-    /// Replaces a sequence's old spelling in the defaults that call it.
-    pub(super) fn respell_sequence(&mut self, oid: Oid, old: &str) {
-        let new = super::name::quoted_qualified(&self.catalog, oid);
-        let users = self.catalog.holders_of(crate::snapshot::references::Reference::Use(oid));
-        let users =
-            users.tables().filter(|t| t.columns.iter().any(|c| c.default_sequences.contains(&oid)));
-        let users: Vec<Oid> = users.map(|t| t.oid).collect();
-        for table in users {
-            let Ok(mut table) = self.edit_table(table) else { continue };
-            for column in &mut table.columns {
-                if let Some(default) = &mut column.default {
-                    *default = default.renamed(|sql| sql.replace(old, &new));
-                }
-            }
-            self.put_table(table);
-        }
-    }
+pub fn create_sequence(change: &mut CatalogChange, new: NewSequence) -> Result<Oid> {
+    change.expect_schema(new.schema, &new.name)?;
+    change.expect_free_name(new.schema, &new.name)?;
+    let owned_by = match new.owned_by {
+        Some((table, column)) => Some(owning_column(change, table, &column)?),
+        None => None,
+    };
+    let oid = change.allocate_oid();
+    let mut sequence = SequenceDescriptor {
+        oid,
+        database: change.database,
+        schema: new.schema,
+        name: new.name,
+        owner: owned_by
+            .map_or(change.role, |(table, _)| change.catalog.owner(Securable::Relation(table))),
+        type_oid: new.ty.oid(),
+        start: 1,
+        increment: 1,
+        min: 1,
+        max: i64::MAX,
+        cache: 1,
+        cycle: false,
+        owned_by,
+        storage: change.temporary_storage(oid)?,
+    };
+    apply_options(&mut sequence, &new.options, true)?;
+    change.put_sequence(sequence);
+    grant::apply_default_acl(change, Securable::Relation(oid), new.schema);
+    change.update.new_sequences.push(oid);
+    Ok(oid)
 }
 
-impl SequenceDescriptor {
-    /// # Errors
-    /// 22023 if the value of `clause`, START or RESTART, is outside the sequence's bounds.
-    pub fn check_bounds(&self, clause: &str, value: i64) -> Result<()> {
-        let problem = if value < self.min {
-            format!("less than MINVALUE ({})", self.min)
-        } else if value > self.max {
-            format!("greater than MAXVALUE ({})", self.max)
-        } else {
-            return Ok(());
-        };
-        Err(invalid(format!("{clause} value ({value}) cannot be {problem}")))
+/// ALTER SEQUENCE: what is None stays. RESTART is the executor's: it changes the value.
+pub fn alter_sequence(
+    change: &mut CatalogChange,
+    oid: Oid,
+    ty: Option<SqlType>,
+    options: &SequenceOptions,
+) -> Result<()> {
+    let mut sequence = change.edit_sequence(oid)?;
+    if let Some(ty) = ty {
+        let old = limits(&sequence.ty())?;
+        let new = limits(&ty)?;
+        // Limits that were the old type's become the new type's.
+        if sequence.max == old.1 {
+            sequence.max = new.1;
+        }
+        if sequence.min == old.0 {
+            sequence.min = new.0;
+        }
+        sequence.type_oid = ty.oid();
+    }
+    apply_options(&mut sequence, options, false)?;
+    change.put_sequence(sequence);
+    Ok(())
+}
+
+/// OWNED BY table.column, or NONE.
+pub fn set_sequence_owner(
+    change: &mut CatalogChange,
+    oid: Oid,
+    owner: Option<(Oid, &str)>,
+) -> Result<()> {
+    let mut sequence = change.edit_sequence(oid)?;
+    sequence.owned_by = match owner {
+        Some((table, column)) => Some(owning_column(change, table, column)?),
+        None => None,
+    };
+    change.put_sequence(sequence);
+    Ok(())
+}
+
+fn owning_column(change: &CatalogChange, table: Oid, column: &str) -> Result<(Oid, ColumnId)> {
+    let table = change.catalog.table(table);
+    let table = table.ok_or_else(|| {
+        let what = "sequence must be owned by a column of a table";
+        CatalogError::new("42809", what)
+    })?;
+    let found = table.column_named(column).map(|(_, c)| c.id);
+    let column = found.ok_or_else(|| CatalogError::no_column(column, &table.name))?;
+    Ok((table.oid, column))
+}
+
+/// Puts a renamed or moved sequence back and mends the defaults that name it.
+pub(crate) fn replace_sequence(change: &mut CatalogChange, sequence: SequenceDescriptor) {
+    let oid = sequence.oid;
+    let old = sql_text::quoted_qualified(&change.catalog, oid);
+    change.put_sequence(sequence);
+    respell_sequence(change, oid, &old);
+}
+
+/// Replaces a sequence's old spelling in the defaults that call it.
+pub(crate) fn respell_sequence(change: &mut CatalogChange, oid: Oid, old: &str) {
+    let new = sql_text::quoted_qualified(&change.catalog, oid);
+    let users = references::holders_of(&change.catalog, Reference::Use(oid));
+    let users =
+        users.tables().filter(|t| t.columns.iter().any(|c| c.default_sequences.contains(&oid)));
+    let users: Vec<Oid> = users.map(|t| t.oid).collect();
+    for table in users {
+        let Ok(mut table) = change.edit_table(table) else { continue };
+        for column in &mut table.columns {
+            if let Some(default) = &mut column.default {
+                *default = default.renamed(|sql| sql.replace(old, &new));
+            }
+        }
+        change.put_table(table);
     }
 }
 

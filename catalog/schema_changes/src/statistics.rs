@@ -1,12 +1,10 @@
 //! CREATE, ALTER and DROP STATISTICS.
 
-use super::CatalogChange;
-use super::name::{free_name, joined};
-use crate::deparse::qualified;
-use crate::statistics::{StatisticsKind, StatisticsObject};
-use crate::temporary::is_temporary;
-use crate::{Catalog, CatalogError, ColumnId, Oid, Result, TableDescriptor};
-use datum::keywords::quote_identifier;
+use crate::CatalogChange;
+use catalog::naming::{free_name, joined};
+use catalog::statistics_object::{StatisticsKind, StatisticsObject};
+use catalog::temporary::is_temporary;
+use catalog::{Catalog, CatalogError, ColumnId, Oid, Result, TableDescriptor, statistics};
 
 /// PostgreSQL's limit for one object.
 const COLUMNS_MAX: usize = 8;
@@ -50,7 +48,10 @@ impl StatisticsChange {
             Self::Alter(oid, _) => std::slice::from_ref(oid),
             Self::Drop { objects, .. } => objects.as_slice(),
         };
-        objects.iter().filter_map(|oid| Some(catalog.statistics_object(*oid)?.0.oid)).collect()
+        objects
+            .iter()
+            .filter_map(|oid| Some(statistics::statistics_object(catalog, *oid)?.0.oid))
+            .collect()
     }
 
     /// Whether it changes temporary tables only.
@@ -63,107 +64,97 @@ impl StatisticsChange {
     }
 }
 
-impl CatalogChange {
-    /// # Errors
-    /// 42710 if the name is taken; 42703, 42701, 42P17, 54011 or 0A000 for the columns; 42601 for an unknown kind.
-    pub fn change_statistics(&mut self, change: &StatisticsChange) -> Result<()> {
-        match change {
-            StatisticsChange::Create(new) => self.create_statistics(new),
-            StatisticsChange::Alter(oid, action) => self.alter_statistics(*oid, action),
-            StatisticsChange::Drop { objects, missing } => {
-                missing.iter().for_each(|message| self.notice(format!("{message}, skipping")));
-                objects.iter().try_for_each(|oid| self.remove_statistics(*oid))
-            }
+/// # Errors
+/// 42710 if the name is taken; 42703, 42701, 42P17, 54011 or 0A000 for the columns; 42601 for an unknown kind.
+pub fn change_statistics(change: &mut CatalogChange, action: &StatisticsChange) -> Result<()> {
+    match action {
+        StatisticsChange::Create(new) => create_statistics(change, new),
+        StatisticsChange::Alter(oid, action) => alter_statistics(change, *oid, action),
+        StatisticsChange::Drop { objects, missing } => {
+            missing.iter().for_each(|message| change.notice(format!("{message}, skipping")));
+            objects.iter().try_for_each(|oid| remove_statistics(change, *oid))
         }
     }
+}
 
-    /// Does nothing if the object has gone with its table or a column.
-    pub(super) fn remove_statistics(&mut self, oid: Oid) -> Result<()> {
-        let Some((table, _)) = self.catalog.statistics_object(oid) else { return Ok(()) };
-        let mut table = self.edit_table(table.oid)?;
-        table.statistics.retain(|own| own.oid != oid);
-        self.put_table(table);
-        Ok(())
-    }
+/// Does nothing if the object has gone with its table or a column.
+pub(crate) fn remove_statistics(change: &mut CatalogChange, oid: Oid) -> Result<()> {
+    let Some((table, _)) = statistics::statistics_object(&change.catalog, oid) else {
+        return Ok(());
+    };
+    let mut table = change.edit_table(table.oid)?;
+    table.statistics.retain(|own| own.oid != oid);
+    change.put_table(table);
+    Ok(())
+}
 
-    /// Its name, qualified if the search path does not find it.
-    pub(super) fn shown_statistics(&self, oid: Oid) -> Option<String> {
-        let (_, object) = self.catalog.statistics_object(oid)?;
-        let found = self.catalog.resolve_statistics(self.database, &self.search_path, &object.name);
-        Some(match found {
-            Some((_, own)) if own.oid == oid => quote_identifier(&object.name).into_owned(),
-            _ => qualified(&self.catalog, object.schema, &object.name),
-        })
-    }
-
-    fn create_statistics(&mut self, new: &NewStatistics) -> Result<()> {
-        let mut table = self.edit_table(new.table)?;
-        let is_taken = |name: &str| self.catalog.statistics_named(new.schema, name).is_some();
-        let name = new.name.clone().unwrap_or_else(|| {
-            let columns = joined(new.columns.iter().map(String::as_str));
-            free_name(&table.name, &columns, "stat", is_taken)
-        });
-        if is_taken(&name) {
-            let message = format!("statistics object \"{name}\" already exists");
-            if !new.if_not_exists {
-                return Err(CatalogError::new("42710", message));
-            }
-            self.notices_push("42710", format!("{message}, skipping"), None);
-            return Ok(());
-        }
-        self.expect_statistics_schema(&table, new.schema, &name)?;
-        let (columns, kinds) = (columns_of(&table, &new.columns)?, kinds_of(&new.kinds)?);
-        let oid = self.allocate_oid();
-        table.statistics.push(StatisticsObject { oid, schema: new.schema, name, columns, kinds });
-        self.put_table(table);
-        Ok(())
-    }
-
-    fn alter_statistics(&mut self, oid: Oid, action: &AlterStatistics) -> Result<()> {
-        let (table, old) = self.catalog.statistics_object(oid).ok_or_else(|| {
-            CatalogError::new("42704", format!("statistics object with OID {oid} does not exist"))
-        })?;
-        let mut new = old.clone();
-        match action {
-            AlterStatistics::Rename(name) => new.name.clone_from(name),
-            AlterStatistics::SetSchema(schema) if *schema == old.schema => return Ok(()),
-            AlterStatistics::SetSchema(schema) => new.schema = *schema,
-            AlterStatistics::Owner(role) if *role == table.owner => return Ok(()),
-            AlterStatistics::Owner(_) => {
-                return Err(CatalogError::unsupported("ALTER STATISTICS OWNER TO")
-                    .detail("A statistics object belongs to the owner of its table."));
-            }
-        }
-        self.expect_statistics_schema(table, new.schema, &new.name)?;
-        if self.catalog.statistics_named(new.schema, &new.name).is_some() {
-            let (name, schema) = (&new.name, self.catalog.schema_name(new.schema));
-            let schema = schema.unwrap_or_default();
-            let message =
-                format!("statistics object \"{name}\" already exists in schema \"{schema}\"");
+fn create_statistics(change: &mut CatalogChange, new: &NewStatistics) -> Result<()> {
+    let mut table = change.edit_table(new.table)?;
+    let is_taken =
+        |name: &str| statistics::statistics_named(&change.catalog, new.schema, name).is_some();
+    let name = new.name.clone().unwrap_or_else(|| {
+        let columns = joined(new.columns.iter().map(String::as_str));
+        free_name(&table.name, &columns, "stat", is_taken)
+    });
+    if is_taken(&name) {
+        let message = format!("statistics object \"{name}\" already exists");
+        if !new.if_not_exists {
             return Err(CatalogError::new("42710", message));
         }
-        let mut table = self.edit_table(table.oid)?;
-        table.statistics.retain(|own| own.oid != oid);
-        table.statistics.push(new);
-        self.put_table(table);
-        Ok(())
+        change.notices_push("42710", format!("{message}, skipping"), None);
+        return Ok(());
     }
+    expect_statistics_schema(change, &table, new.schema, &name)?;
+    let (columns, kinds) = (columns_of(&table, &new.columns)?, kinds_of(&new.kinds)?);
+    let oid = change.allocate_oid();
+    table.statistics.push(StatisticsObject { oid, schema: new.schema, name, columns, kinds });
+    change.put_table(table);
+    Ok(())
+}
 
-    /// Other sessions see every name in a permanent schema, and no temporary table.
-    fn expect_statistics_schema(
-        &self,
-        table: &TableDescriptor,
-        schema: Oid,
-        name: &str,
-    ) -> Result<()> {
-        match (is_temporary(table.oid), is_temporary(schema)) {
-            (true, true) => Ok(()),
-            (false, false) => self.expect_schema(schema, name),
-            _ => Err(CatalogError::new(
-                "0A000",
-                "a statistics object and its table must both be temporary or both be permanent",
-            )),
+fn alter_statistics(change: &mut CatalogChange, oid: Oid, action: &AlterStatistics) -> Result<()> {
+    let (table, old) = statistics::statistics_object(&change.catalog, oid).ok_or_else(|| {
+        CatalogError::new("42704", format!("statistics object with OID {oid} does not exist"))
+    })?;
+    let mut new = old.clone();
+    match action {
+        AlterStatistics::Rename(name) => new.name.clone_from(name),
+        AlterStatistics::SetSchema(schema) if *schema == old.schema => return Ok(()),
+        AlterStatistics::SetSchema(schema) => new.schema = *schema,
+        AlterStatistics::Owner(role) if *role == table.owner => return Ok(()),
+        AlterStatistics::Owner(_) => {
+            return Err(CatalogError::unsupported("ALTER STATISTICS OWNER TO")
+                .detail("A statistics object belongs to the owner of its table."));
         }
+    }
+    expect_statistics_schema(change, table, new.schema, &new.name)?;
+    if statistics::statistics_named(&change.catalog, new.schema, &new.name).is_some() {
+        let (name, schema) = (&new.name, change.catalog.schema_name(new.schema));
+        let schema = schema.unwrap_or_default();
+        let message = format!("statistics object \"{name}\" already exists in schema \"{schema}\"");
+        return Err(CatalogError::new("42710", message));
+    }
+    let mut table = change.edit_table(table.oid)?;
+    table.statistics.retain(|own| own.oid != oid);
+    table.statistics.push(new);
+    change.put_table(table);
+    Ok(())
+}
+
+/// Other sessions see every name in a permanent schema, and no temporary table.
+fn expect_statistics_schema(
+    change: &CatalogChange,
+    table: &TableDescriptor,
+    schema: Oid,
+    name: &str,
+) -> Result<()> {
+    match (is_temporary(table.oid), is_temporary(schema)) {
+        (true, true) => Ok(()),
+        (false, false) => change.expect_schema(schema, name),
+        _ => Err(CatalogError::new(
+            "0A000",
+            "a statistics object and its table must both be temporary or both be permanent",
+        )),
     }
 }
 

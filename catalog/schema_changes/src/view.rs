@@ -1,81 +1,82 @@
 //! Views.
 
-use super::CatalogChange;
-use super::definition::NewView;
-use crate::error::CatalogError;
-use crate::relation::ViewDescriptor;
-use crate::{Oid, Relation, Result, Securable};
+use crate::{CatalogChange, NewView, grant, types};
+use catalog::{CatalogError, Oid, Relation, Result, Securable, ViewDescriptor};
+use syntax::schema::ViewOptions;
 
-impl CatalogChange {
-    /// CREATE [OR REPLACE] VIEW.
-    pub fn create_view(&mut self, new: NewView) -> Result<Oid> {
-        self.expect_schema(new.schema, &new.name)?;
-        let existing = match self.catalog.relation(new.schema, &new.name) {
-            None => None,
-            Some(_) if !new.or_replace => {
-                return Err(CatalogError::duplicate_relation(&new.name));
-            }
-            Some(Relation::View(view)) => Some(view.clone()),
-            Some(other) => {
-                let what = format!("\"{}\" is not a view", other.name());
-                return Err(CatalogError::new("42809", what));
-            }
-        };
-        let mut view = ViewDescriptor {
-            oid: 0,
-            database: self.database,
-            schema: new.schema,
-            name: new.name,
-            owner: self.role,
-            columns: new.columns,
-            definition: new.definition,
-            search_path: self.search_path.clone(),
-            dependencies: new.dependencies,
-            version: 0,
-            options: new.options,
-            triggers: Vec::new(),
-        };
-        match &existing {
-            None => {
-                self.expect_free_type_name(view.schema, &view.name)?;
-                view.oid = self.allocate_oid();
-            }
-            Some(old) => {
-                check_replacement(old, &view)?;
-                view.oid = old.oid;
-                view.owner = old.owner;
-                view.triggers.clone_from(&old.triggers);
-                view.version = old.version + 1;
-            }
+/// CREATE [OR REPLACE] VIEW.
+pub fn create_view(change: &mut CatalogChange, new: NewView) -> Result<Oid> {
+    change.expect_schema(new.schema, &new.name)?;
+    let existing = match change.catalog.relation(new.schema, &new.name) {
+        None => None,
+        Some(_) if !new.or_replace => {
+            return Err(CatalogError::duplicate_relation(&new.name));
         }
-        let oid = view.oid;
-        self.put_view(view);
-        if existing.is_none() {
-            self.apply_default_acl(Securable::Relation(oid), new.schema);
+        Some(Relation::View(view)) => Some(view.clone()),
+        Some(other) => {
+            let what = format!("\"{}\" is not a view", other.name());
+            return Err(CatalogError::new("42809", what));
         }
-        Ok(oid)
+    };
+    let mut view = ViewDescriptor {
+        oid: 0,
+        database: change.database,
+        schema: new.schema,
+        name: new.name,
+        owner: change.role,
+        columns: new.columns,
+        definition: new.definition,
+        search_path: change.search_path.clone(),
+        dependencies: new.dependencies,
+        version: 0,
+        options: new.options,
+        triggers: Vec::new(),
+    };
+    match &existing {
+        None => {
+            types::expect_free_type_name(change, view.schema, &view.name)?;
+            view.oid = change.allocate_oid();
+        }
+        Some(old) => {
+            check_replacement(old, &view)?;
+            view.oid = old.oid;
+            view.owner = old.owner;
+            view.triggers.clone_from(&old.triggers);
+            view.version = old.version + 1;
+        }
     }
+    let oid = view.oid;
+    change.put_view(view);
+    if existing.is_none() {
+        grant::apply_default_acl(change, Securable::Relation(oid), new.schema);
+    }
+    Ok(oid)
+}
 
-    /// ALTER VIEW ... SET and RESET.
-    pub fn set_view_options(&mut self, oid: Oid, options: crate::ViewOptions) -> Result<()> {
-        self.put_view(ViewDescriptor { options, ..self.edit_view(oid)? });
-        Ok(())
-    }
+/// ALTER VIEW ... SET and RESET.
+pub fn set_view_options(change: &mut CatalogChange, oid: Oid, options: ViewOptions) -> Result<()> {
+    change.put_view(ViewDescriptor { options, ..change.edit_view(oid)? });
+    Ok(())
+}
 
-    /// # Errors
-    /// 42703 if the view has no column `from`, 42701 if it has one called `to`.
-    pub(super) fn rename_view_column(&mut self, oid: Oid, from: &str, to: &str) -> Result<()> {
-        let mut view = self.edit_view(oid)?;
-        let position = |name: &str| view.columns.iter().position(|column| column.name == name);
-        let at = position(from).ok_or_else(|| CatalogError::no_column(from, &view.name))?;
-        if position(to).is_some() {
-            let what = format!("column \"{to}\" of relation \"{}\" already exists", view.name);
-            return Err(CatalogError::new("42701", what));
-        }
-        to.clone_into(&mut view.columns[at].name);
-        self.put_view(view);
-        Ok(())
+/// # Errors
+/// 42703 if the view has no column `from`, 42701 if it has one called `to`.
+pub(crate) fn rename_view_column(
+    change: &mut CatalogChange,
+    oid: Oid,
+    from: &str,
+    to: &str,
+) -> Result<()> {
+    let mut view = change.edit_view(oid)?;
+    let position = |name: &str| view.columns.iter().position(|column| column.name == name);
+    let at = position(from).ok_or_else(|| CatalogError::no_column(from, &view.name))?;
+    if position(to).is_some() {
+        let what = format!("column \"{to}\" of relation \"{}\" already exists", view.name);
+        return Err(CatalogError::new("42701", what));
     }
+    to.clone_into(&mut view.columns[at].name);
+    change.put_view(view);
+    Ok(())
 }
 
 fn check_replacement(old: &ViewDescriptor, new: &ViewDescriptor) -> Result<()> {

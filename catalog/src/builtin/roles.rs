@@ -1,7 +1,6 @@
 //! The roles that every cluster has, with PostgreSQL's OIDs (manual, 22.5 "Predefined Roles").
 
-use crate::bootstrap::BOOTSTRAP_ROLE;
-use crate::{Catalog, Oid, RoleDescriptor, RoleMembership};
+use crate::Oid;
 
 pub const MONITOR: Oid = 3373;
 pub const READ_ALL_SETTINGS: Oid = 3374;
@@ -19,7 +18,7 @@ pub const MAINTAIN: Oid = 6337;
 pub const CREATE_SUBSCRIPTION: Oid = 6304;
 
 /// Each with the roles that it is a member of.
-const ROLES: [(Oid, &str, &[Oid]); 11] = [
+pub(crate) const ROLES: [(Oid, &str, &[Oid]); 11] = [
     (MONITOR, "pg_monitor", &[READ_ALL_SETTINGS, READ_ALL_STATS, STAT_SCAN_TABLES]),
     (READ_ALL_SETTINGS, "pg_read_all_settings", &[]),
     (READ_ALL_STATS, "pg_read_all_stats", &[]),
@@ -35,16 +34,4 @@ const ROLES: [(Oid, &str, &[Oid]); 11] = [
 
 pub fn is_predefined(role: Oid) -> bool {
     ROLES.iter().any(|(oid, ..)| *oid == role)
-}
-
-/// Adds those that the catalog has not stored, as one of format 1 or 2 has not.
-pub(crate) fn add_missing(catalog: &mut Catalog) {
-    let membership = |role: &Oid| RoleMembership::new(*role, BOOTSTRAP_ROLE);
-    for (oid, name, member_of) in ROLES {
-        let member_of = member_of.iter().map(membership).collect();
-        let role = RoleDescriptor { oid, member_of, ..RoleDescriptor::named(name) };
-        if catalog.role(oid).is_none() {
-            catalog.put_role(role);
-        }
-    }
 }

@@ -1,4 +1,4 @@
-//! System relations: `pg_catalog`, `information_schema` and `shanghai`, computed when read.
+//! System relations: `pg_catalog`, `information_schema` and `shanghai`. The crate `system_tables` computes their rows.
 //!
 //! Their names, OIDs and columns are in `definitions.txt` (one line per relation: schema, name,
 //! OID, relkind, columns with types), the same in every database. Kind `f` is a function without
@@ -8,169 +8,11 @@
 //!
 //! Those definitions follow PostgreSQL 15. `definitions_18.txt` repeats the relations that have other columns in 18. Names and
 //! OIDs resolve to the former, and [`VirtualTable::at`] gives the latter.
-//!
-//! ```text
-//! context.rs              what rows need to know beyond the catalog: sessions, settings, functions
-//! row.rs                  builds a row by column names              lookup.rs  reads by a key
-//! operators.rs            pg_operator, pg_cast
-//! types.rs                pg_type
-//! defined_types.rs        the types that the catalog defines, pg_enum
-//! extensions.rs           pg_extension and what is available        depend.rs  pg_depend
-//! relations.rs            pg_class, pg_attribute, pg_attrdef, pg_index, ...
-//! cluster.rs              pg_database, pg_roles, ..., pg_settings, pg_stat_activity, shanghai.*
-//! activity.rs             pg_stat_statements, pg_stat_database, pg_stat_*_tables, shanghai.last_trace
-//! operations.rs           shanghai.jobs, shanghai.versions, shanghai.encryption_keys, shanghai.check_ranges()
-//! programs.rs             pg_am, pg_opclass                         text_search.rs  pg_ts_*
-//! families.rs             pg_opfamily, pg_amop                      shared_depend.rs  pg_shdepend
-//! routines.rs             pg_proc, pg_aggregate, pg_language
-//! triggers.rs             pg_trigger                                policies.rs  pg_policy
-//! partitions.rs           pg_partitioned_table, pg_inherits         constraints.rs  pg_constraint
-//! collations.rs           pg_collation                              not_null.rs  NOT NULL in pg_constraint
-//! memberships.rs          pg_auth_members
-//! publications.rs         pg_publication*                           feeds.rs  slots and subscriptions
-//! listings.rs             pg_tables, pg_views, pg_indexes, pg_sequences, pg_timezone_*
-//! statistics.rs           pg_stats, pg_statistic_ext
-//! privileges.rs           ACL columns, pg_default_acl, the standard's views of grants
-//! information_schema.rs
-//! ```
 
-mod activity;
-mod cluster;
-mod collations;
-mod constraints;
-mod context;
-mod defined_types;
-mod depend;
-mod extensions;
-mod families;
-mod feeds;
-mod information_schema;
-mod listings;
-mod lookup;
-mod memberships;
-pub(crate) mod not_null;
-mod operations;
-mod operators;
-pub mod partitions;
-pub(crate) mod policies;
-mod privileges;
-mod programs;
-mod publications;
-mod relations;
-mod routines;
-mod row;
-mod shared_depend;
-mod statistics;
-mod text_search;
-mod triggers;
-pub mod type_comments;
-pub mod types;
-
-pub use activity::{
-    DatabaseUsage, PreparedTransactionInfo, RelationUsage, SpanInfo, StatementInfo, StatementsInfo,
-    TimesInfo, UsageInfo,
-};
-pub use constraints::constraint_row;
-pub use context::{
-    ConflictInfo, CursorInfo, EventInfo, FunctionInfo, LockInfo, NodeInfo, PreparedInfo,
-    ProvisionalInfo, RangeInfo, SessionInfo, SettingInfo, VirtualContext,
-};
-pub(crate) use families::describe_family;
-pub use lookup::Sought;
-pub use operations::{JobInfo, KeyUsage, RangeCheckInfo, VersionInfo};
-pub use operators::{CastInfo, OperatorInfo};
-pub(crate) use programs::{class_schema, has_btree_class};
-pub use programs::{is_default_operator_class, operator_class_accepts};
-pub use publications::column_numbers;
-pub(crate) use relations::view_of_rule;
-pub use routines::LANGUAGES;
-
-use crate::Oid;
-use crate::snapshot::Catalog;
-use datum::{Datum, PgVersion, SqlType};
+use crate::{Oid, SystemSchema};
+use datum::{PgVersion, SqlType};
 use std::collections::HashMap;
 use std::sync::LazyLock;
-
-/// Stands for a statement of another role.
-pub const HIDDEN_TEXT: &str = "<insufficient privilege>";
-
-/// OIDs of the catalogs that list objects: pg_description.classoid and the like.
-pub mod class {
-    use crate::Oid;
-
-    pub const DEFAULT_ACL: Oid = 826;
-    pub const TYPE: Oid = 1247;
-    pub const ATTRIBUTE: Oid = 1249;
-    pub const PROC: Oid = 1255;
-    pub const RELATION: Oid = 1259;
-    pub const AUTHID: Oid = 1260;
-    pub const AUTH_MEMBERS: Oid = 1261;
-    pub const DATABASE: Oid = 1262;
-    pub const ATTRDEF: Oid = 2604;
-    pub const CAST: Oid = 2605;
-    pub const CONSTRAINT: Oid = 2606;
-    pub const NAMESPACE: Oid = 2615;
-    pub const OPCLASS: Oid = 2616;
-    pub const OPERATOR: Oid = 2617;
-    pub const REWRITE: Oid = 2618;
-    pub const TRIGGER: Oid = 2620;
-    pub const OPFAMILY: Oid = 2753;
-    pub const EXTENSION: Oid = 3079;
-    pub const POLICY: Oid = 3256;
-    pub const STATISTICS: Oid = 3381;
-    pub const COLLATION: Oid = 3456;
-    pub const PUBLICATION: Oid = 6104;
-}
-
-/// The schemas that exist in every database and hold nothing stored.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum SystemSchema {
-    PgCatalog,
-    PgToast,
-    InformationSchema,
-    Shanghai,
-}
-
-impl SystemSchema {
-    pub const ALL: [SystemSchema; 4] = [
-        SystemSchema::PgToast,
-        SystemSchema::PgCatalog,
-        SystemSchema::InformationSchema,
-        SystemSchema::Shanghai,
-    ];
-
-    /// The catalogs leave out `shanghai` and its relations. Tools know only PostgreSQL's system schemas, and would dump or
-    /// migrate any other.
-    pub fn listed() -> impl Iterator<Item = Self> {
-        Self::ALL.into_iter().filter(|schema| *schema != Self::Shanghai)
-    }
-
-    pub fn name(self) -> &'static str {
-        match self {
-            SystemSchema::PgCatalog => "pg_catalog",
-            SystemSchema::PgToast => "pg_toast",
-            SystemSchema::InformationSchema => "information_schema",
-            SystemSchema::Shanghai => "shanghai",
-        }
-    }
-
-    pub fn oid(self) -> Oid {
-        match self {
-            SystemSchema::PgCatalog => 11,
-            SystemSchema::PgToast => 99,
-            SystemSchema::InformationSchema => 13_000,
-            SystemSchema::Shanghai => 13_900,
-        }
-    }
-
-    pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|s| s.name() == name)
-    }
-
-    pub fn by_oid(oid: Oid) -> Option<Self> {
-        Self::ALL.into_iter().find(|s| s.oid() == oid)
-    }
-}
 
 /// Relations that are empty although what they describe exists.
 const UNFILLED: &[&str] = &[
@@ -192,7 +34,6 @@ pub struct VirtualTable {
     /// The first version that has these columns.
     pub version: PgVersion,
     pub columns: Vec<VirtualColumn>,
-    rows: fn(&VirtualTable, &Catalog, &VirtualContext) -> Vec<Vec<Datum>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -200,6 +41,34 @@ pub struct VirtualColumn {
     pub name: &'static str,
     pub ty: SqlType,
 }
+
+/// By relation, best first.
+const KEYS: [(&str, &[&str]); 24] = [
+    ("columns", &["table_name"]),
+    ("key_column_usage", &["table_name"]),
+    ("pg_attrdef", &["adrelid"]),
+    ("pg_attribute", &["attrelid"]),
+    ("pg_class", &["oid", "relname"]),
+    ("pg_collation", &["oid", "collname"]),
+    ("pg_constraint", &["conrelid", "confrelid", "contypid"]),
+    ("pg_depend", &["refobjid", "objid"]),
+    ("pg_description", &["objoid"]),
+    ("pg_enum", &["enumtypid"]),
+    ("pg_index", &["indexrelid", "indrelid"]),
+    ("pg_indexes", &["indexname", "tablename"]),
+    ("pg_inherits", &["inhrelid"]),
+    ("pg_partitioned_table", &["partrelid"]),
+    ("pg_policy", &["polrelid"]),
+    ("pg_proc", &["oid", "proname"]),
+    ("pg_rewrite", &["ev_class"]),
+    ("pg_sequence", &["seqrelid"]),
+    ("pg_tables", &["tablename"]),
+    ("pg_trigger", &["tgrelid"]),
+    ("pg_type", &["oid", "typname", "typrelid"]),
+    ("pg_views", &["viewname"]),
+    ("table_constraints", &["table_name"]),
+    ("tables", &["table_name"]),
+];
 
 impl VirtualTable {
     /// The same relation with the columns of `version`.
@@ -237,20 +106,10 @@ impl VirtualTable {
         }
     }
 
-    /// The rows that `context` seeks, each as wide as `columns`.
-    pub fn rows(&self, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
-        // A role may use the row type of a table that it cannot read, and a routine may take or return it.
-        let hides_relations = self.schema == SystemSchema::InformationSchema
-            && !matches!(
-                self.name,
-                "routines" | "parameters" | "udt_privileges" | "role_udt_grants"
-            );
-        let mut rows = match hides_relations && !context.rights.is_unrestricted() {
-            true => (self.rows)(self, &privileges::accessible(catalog, context), context),
-            false => (self.rows)(self, catalog, context),
-        };
-        context.sought.iter().for_each(|sought| rows.retain(|row| sought.has_key_of(row)));
-        rows
+    /// The ordinals of the columns by which its rows can be looked up, best first.
+    pub fn keys(&self) -> impl Iterator<Item = usize> {
+        let names = KEYS.iter().filter(|(name, _)| *name == self.name).flat_map(|(_, keys)| *keys);
+        names.filter_map(|name| self.column_index(name))
     }
 }
 
@@ -260,7 +119,7 @@ pub fn lookup(schema: &str, name: &str) -> Option<&'static VirtualTable> {
     TABLES.by_name.get(&(schema, name)).map(|at| &TABLES.all[*at])
 }
 
-/// The rows of `FROM schema.name()`.
+/// The relation of `FROM schema.name()`.
 pub fn function(schema: &str, name: &str) -> Option<&'static VirtualTable> {
     TABLES
         .functions
@@ -316,38 +175,5 @@ fn define(line: &'static str) -> VirtualTable {
         VirtualColumn { name, ty }
     });
     let columns = columns.collect();
-    let rows = rows_of(schema, name);
-    VirtualTable { oid, schema, name, is_view, version: PgVersion::V15, columns, rows }
-}
-
-type Rows = fn(&VirtualTable, &Catalog, &VirtualContext) -> Vec<Vec<Datum>>;
-
-fn rows_of(schema: SystemSchema, name: &str) -> Rows {
-    match schema {
-        SystemSchema::PgCatalog => relations::rows_of(name)
-            .or_else(|| cluster::rows_of(name))
-            .or_else(|| activity::rows_of(name))
-            .or_else(|| programs::rows_of(name))
-            .or_else(|| operators::rows_of(name))
-            .or_else(|| routines::rows_of(name))
-            .or_else(|| triggers::rows_of(name))
-            .or_else(|| policies::rows_of(name))
-            .or_else(|| publications::rows_of(name))
-            .or_else(|| partitions::rows_of(name))
-            .or_else(|| text_search::rows_of(name))
-            .or_else(|| defined_types::rows_of(name))
-            .or_else(|| extensions::rows_of(name))
-            .or_else(|| listings::rows_of(name))
-            .or_else(|| privileges::rows_of(name))
-            .or_else(|| (name == "pg_stats").then_some(statistics::pg_stats as Rows))
-            .or_else(|| (name == "pg_statistic_ext").then_some(statistics::objects as Rows))
-            .or_else(|| (name == "pg_type").then_some(types::rows as Rows)),
-        SystemSchema::InformationSchema => information_schema::rows_of(name)
-            .or_else(|| triggers::rows_of(name))
-            .or_else(|| privileges::rows_of(name)),
-        SystemSchema::Shanghai => cluster::shanghai_rows_of(name),
-        SystemSchema::PgToast => None,
-    }
-    .or_else(|| feeds::of_slots(name).or(feeds::of_subscriptions(name)))
-    .unwrap_or(|_, _, _| Vec::new())
+    VirtualTable { oid, schema, name, is_view, version: PgVersion::V15, columns }
 }

@@ -7,8 +7,7 @@
 //! ```
 
 use super::{Conflict, Verdict};
-use crate::Result;
-use crate::error::CatalogError;
+use crate::{CatalogError, Result};
 use datum::{Datum, Numeric, SqlType};
 
 /// How two changes of one column become one. NULL counts as nothing.

@@ -13,14 +13,12 @@ mod strategies;
 
 pub use merge::{Merge, merge_columns};
 
-use crate::Result;
-use crate::error::CatalogError;
-use crate::table::{RowKey, TableDescriptor};
+use crate::{CatalogError, Result, RowKey, TableDescriptor};
 use datum::{Datum, DatumError, typmod};
 use std::fmt::Debug;
-use strategies::STRATEGIES;
+use strategies::{MergeColumns, STRATEGIES};
 
-pub(crate) const RESOLUTION: &str = "conflict_resolution";
+pub const RESOLUTION: &str = "conflict_resolution";
 pub(crate) const MERGE: &str = "merge.";
 
 /// One row that was written on two sides. `None`: there is no such row.
@@ -93,7 +91,7 @@ pub struct Resolution {
 }
 
 /// The option of a column: it is renamed and dropped along with it.
-pub(crate) fn rename_merge(table: &mut TableDescriptor, from: &str, to: Option<&str>) {
+pub fn rename_merge(table: &mut TableDescriptor, from: &str, to: Option<&str>) {
     let old = format!("{MERGE}{from}");
     match to {
         None => table.options.plain.retain(|(name, _)| *name != old),
@@ -142,8 +140,7 @@ impl Resolution {
             }
             None => None,
         };
-        if merges_columns
-            && strategy.is_none_or(|strategy| strategy.name() != strategies::MergeColumns.name())
+        if merges_columns && strategy.is_none_or(|strategy| strategy.name() != MergeColumns.name())
         {
             let message = "merge options need conflict_resolution = 'merge_columns'";
             return Err(CatalogError::new("22023", message));

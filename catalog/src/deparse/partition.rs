@@ -7,9 +7,10 @@
 //! ```
 
 use super::{Names, as_key, column_list, quote_literal};
-use crate::partition::{KeyPart, PartitionBound, PartitionStrategy, RangeValue};
+use crate::descriptor::partition::KeyPart;
 use crate::{Catalog, Oid, TableDescriptor};
 use datum::{ColumnType, Datum, SqlType, TypeContext};
+use syntax::schema::{PartitionBound, PartitionStrategy, RangeValue};
 
 /// pg_get_partkeydef.
 pub fn key(catalog: &Catalog, names: Names<'_>, table: Oid) -> Option<String> {
@@ -27,7 +28,7 @@ pub fn key(catalog: &Catalog, names: Names<'_>, table: Oid) -> Option<String> {
 }
 
 /// `pg_class.relpartbound`, which pg_get_expr returns unchanged.
-pub(crate) fn bound(
+pub fn bound(
     catalog: &Catalog,
     partition: &TableDescriptor,
     types: &TypeContext,

@@ -1,10 +1,12 @@
 //! Routines as SQL text: pg_get_functiondef and its parts, and the text forms of `regproc` and `regprocedure`.
 
 use super::{Names, qualified, quote_literal};
-use crate::definitions::{Context, Definition};
-use crate::routine::{Parallel, Parameter, ParameterMode, RoutineDescriptor, Volatility};
+use crate::descriptor::definitions::{Context, Definition};
+use crate::descriptor::routine::{Parameter, RoutineDescriptor, RoutineType};
 use crate::{Catalog, CatalogError, Oid, Result};
+use datum::SqlType;
 use datum::keywords::quote_identifier;
+use syntax::schema::{Parallel, ParameterMode, Volatility};
 
 const DEFAULT_COST: f32 = 100.0;
 const DEFAULT_ROWS: f32 = 1000.0;
@@ -41,6 +43,28 @@ impl Names<'_> {
         let schema = before.last().map(String::as_str);
         let found = catalog.resolve_routines(self.database, self.search_path, schema, name);
         found.into_iter().map(|routine| (routine.oid, routine.input_oids())).collect()
+    }
+
+    /// The output of `regoperator`, or of `regoper`, which qualifies an overloaded symbol.
+    /// `is_built_in` tells whether a built-in operator has a symbol.
+    pub fn regoper(
+        &self,
+        catalog: &Catalog,
+        ty: &SqlType,
+        oid: Oid,
+        is_built_in: fn(&str) -> bool,
+    ) -> Option<String> {
+        let own = catalog
+            .routine(oid)
+            .filter(|own| own.database == self.database && own.operator().is_some())?;
+        if *ty == SqlType::Regoperator {
+            return Some(own.operator_signature(catalog, *self));
+        }
+        let overloads = catalog.resolve_routines(self.database, self.search_path, None, &own.name);
+        if overloads.len() == 1 && !is_built_in(&own.name) {
+            return Some(own.qualified_symbol(catalog, *self));
+        }
+        Some(format!("{}.{}", quote_identifier(catalog.schema_name(own.schema)?), own.name))
     }
 }
 
@@ -173,4 +197,56 @@ fn setting_value(name: &str, value: &str) -> String {
         quote_literal(&inside.unwrap_or(schema).replace("\"\"", "\""))
     });
     Vec::from_iter(literals).join(", ")
+}
+
+impl RoutineDescriptor {
+    /// As messages name it: `function f(integer)`, `operator ===(integer,text)` or `cast from text to mood`.
+    pub fn description(&self, catalog: &Catalog, names: Names<'_>) -> String {
+        if self.cast().is_some() {
+            let types = self.operand_list(catalog, names);
+            return format!("cast from {types} to {}", self.returns.name(catalog, names));
+        }
+        if self.operator().is_none() {
+            return format!("function {}", self.signature(catalog, names));
+        }
+        format!("operator {}", self.operator_signature(catalog, names))
+    }
+
+    /// An operator's symbol, after its schema unless the search path finds it.
+    pub fn qualified_symbol(&self, catalog: &Catalog, names: Names<'_>) -> String {
+        let is_visible = catalog.is_routine_visible(names.search_path, self);
+        match catalog.schema_name(self.schema).filter(|_| !is_visible) {
+            Some(schema) => format!("{}.{}", quote_identifier(schema), self.name),
+            None => self.name.clone(),
+        }
+    }
+
+    /// `name(integer,text)`, as `regprocedure` prints it.
+    pub fn signature(&self, catalog: &Catalog, names: Names<'_>) -> String {
+        let types: Vec<_> = self.inputs().map(|input| input.ty.name(catalog, names)).collect();
+        let name = match catalog.is_routine_visible(names.search_path, self) {
+            true => quote_identifier(&self.name).into_owned(),
+            false => qualified(catalog, self.schema, &self.name),
+        };
+        format!("{name}({})", types.join(","))
+    }
+
+    fn operand_list(&self, catalog: &Catalog, names: Names<'_>) -> String {
+        Vec::from_iter(self.inputs().map(|own| own.ty.name(catalog, names))).join(",")
+    }
+
+    fn operator_signature(&self, catalog: &Catalog, names: Names<'_>) -> String {
+        let types = self.operand_list(catalog, names);
+        let left = if self.parameters.len() == 1 { "NONE," } else { "" };
+        format!("{}({left}{types})", self.qualified_symbol(catalog, names))
+    }
+}
+
+impl RoutineType {
+    pub fn name(&self, catalog: &Catalog, names: Names<'_>) -> String {
+        match self {
+            Self::Concrete(ty) => names.format_type(catalog, ty.oid(), None),
+            Self::Pseudo(ty) => ty.name().to_owned(),
+        }
+    }
 }

@@ -1,11 +1,12 @@
 //! Triggers as SQL text: pg_get_triggerdef and its parts.
 
 use super::{Names, qualified, quote_literal};
-use crate::definitions::{Context, Definition};
-use crate::routine::FunctionRef;
-use crate::trigger::{TriggerDescriptor, TriggerEvent};
+use crate::descriptor::definitions::{Context, Definition};
+use crate::descriptor::routine::FunctionRef;
+use crate::descriptor::trigger::TriggerDescriptor;
 use crate::{Catalog, Oid};
 use datum::keywords::quote_identifier;
+use syntax::schema::TriggerEvent;
 
 /// pg_get_triggerdef.
 pub fn definition(catalog: &Catalog, names: Names<'_>, oid: Oid, pretty: bool) -> Option<String> {
@@ -45,12 +46,12 @@ pub fn definition(catalog: &Catalog, names: Names<'_>, oid: Oid, pretty: bool) -
     Some(clauses.join(" "))
 }
 
-pub(crate) fn orientation(trigger: &TriggerDescriptor) -> &'static str {
+pub fn orientation(trigger: &TriggerDescriptor) -> &'static str {
     if trigger.for_each_row { "ROW" } else { "STATEMENT" }
 }
 
 /// The expression after WHEN. On a view only statement triggers have one, and it names no column.
-pub(crate) fn condition(
+pub fn condition(
     catalog: &Catalog,
     names: Names<'_>,
     on: Oid,
@@ -62,11 +63,7 @@ pub(crate) fn condition(
 }
 
 /// `EXECUTE FUNCTION name('argument')`.
-pub(crate) fn action(
-    catalog: &Catalog,
-    names: Names<'_>,
-    trigger: &TriggerDescriptor,
-) -> Option<String> {
+pub fn action(catalog: &Catalog, names: Names<'_>, trigger: &TriggerDescriptor) -> Option<String> {
     let function = match &trigger.function {
         FunctionRef::Routine(oid) => names.routine(catalog, catalog.routine(*oid)?),
         FunctionRef::BuiltIn(name) => name.clone(),
@@ -92,11 +89,7 @@ fn events(catalog: &Catalog, on: Oid, trigger: &TriggerDescriptor) -> String {
 }
 
 /// The names after UPDATE OF.
-pub(crate) fn update_columns(
-    catalog: &Catalog,
-    on: Oid,
-    trigger: &TriggerDescriptor,
-) -> Vec<String> {
+pub fn update_columns(catalog: &Catalog, on: Oid, trigger: &TriggerDescriptor) -> Vec<String> {
     let Some(relation) = catalog.relation_by_oid(on) else { return Vec::new() };
     let columns = relation.columns();
     let named =

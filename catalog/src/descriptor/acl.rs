@@ -7,7 +7,8 @@
 //! Here the owner ann lets bob read and pass that on (`*`), and bob lets eve read. Revoking bob's grant option also
 //! revokes what he has granted with it. An owner has every grant option, whatever the list says.
 
-use crate::{Catalog, CatalogError, Oid, Result};
+use crate::builtin::class;
+use crate::{ColumnId, Oid};
 use bitflags::bitflags;
 use datum::PgVersion;
 use serde::{Deserialize, Serialize};
@@ -41,7 +42,30 @@ bitflags! {
 }
 
 /// In the order of the bits.
-const LETTERS: &str = "arwdDxtXUCTcm";
+pub(crate) const LETTERS: &str = "arwdDxtXUCTcm";
+
+/// An object that has an ACL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Securable {
+    Database(Oid),
+    Schema(Oid),
+    /// A table, view or sequence.
+    Relation(Oid),
+    Column(Oid, ColumnId),
+    Routine(Oid),
+}
+
+/// ALTER DEFAULT PRIVILEGES: the ACL of the objects that `role` creates.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DefaultAcl {
+    pub oid: Oid,
+    pub database: Oid,
+    pub role: Oid,
+    /// Zero: the whole database, in place of the built-in default. An entry for a schema adds to that.
+    pub schema: Oid,
+    pub kind: SecurableKind,
+    pub acl: Acl,
+}
 
 impl Privileges {
     /// One privilege by its keyword, in any case.
@@ -94,7 +118,7 @@ pub struct AclItem {
 /// At most one item for each pair of grantee and grantor, and no item without a privilege.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Acl {
-    items: Vec<AclItem>,
+    pub(crate) items: Vec<AclItem>,
 }
 
 impl Acl {
@@ -115,7 +139,7 @@ impl Acl {
         Acl::granted_by(owner, &[(PUBLIC, of_public), (owner, of_owner)])
     }
 
-    pub(super) fn granted_by(grantor: Oid, grants: &[(Oid, Privileges)]) -> Self {
+    pub(crate) fn granted_by(grantor: Oid, grants: &[(Oid, Privileges)]) -> Self {
         let mut acl = Self::default();
         for &(grantee, privileges) in grants {
             acl.add(AclItem { grantee, grantor, privileges, grantable: Privileges::empty() });
@@ -142,96 +166,20 @@ impl Acl {
         own.map(|item| item.grantable).collect()
     }
 
-    pub(crate) fn mentions(&self, role: Oid) -> bool {
+    pub fn mentions(&self, role: Oid) -> bool {
         self.items.iter().any(|item| item.grantee == role || item.grantor == role)
     }
 
-    pub(crate) fn merge(&mut self, other: &Self) {
+    pub fn merge(&mut self, other: &Self) {
         other.items.iter().for_each(|item| self.add(*item));
     }
 
-    pub(crate) fn sort(&mut self) {
+    pub fn sort(&mut self) {
         self.items.sort_by_key(|item| (item.grantee, item.grantor));
     }
 
-    /// # Errors
-    /// 0LP01 for a grant option to PUBLIC, or to the role that the grantor has it from.
-    pub(crate) fn grant(&mut self, item: AclItem, owner: Oid, catalog: &Catalog) -> Result<()> {
-        if !item.grantable.is_empty() {
-            if item.grantee == PUBLIC {
-                return Err(CatalogError::new(
-                    "0LP01",
-                    "grant options can only be granted to roles",
-                ));
-            }
-            // Two roles that had the option from each other would keep it for ever.
-            let mut without = self.clone();
-            without.revoke_all(item.grantee, owner, catalog)?;
-            let grantor = catalog.inherited_roles(item.grantor);
-            if !without.grantable_by(&grantor, owner).contains(item.grantable) {
-                let message = "grant options cannot be granted back to your own grantor";
-                return Err(CatalogError::new("0LP01", message));
-            }
-        }
-        self.add(item);
-        Ok(())
-    }
-
-    /// Takes away what `item` lists. With `cascade`, grants that rested on a lost grant option go too.
-    ///
-    /// # Errors
-    /// 2BP01 if there are such grants and `cascade` is false.
-    pub(crate) fn revoke(
-        &mut self,
-        item: AclItem,
-        cascade: bool,
-        owner: Oid,
-        catalog: &Catalog,
-    ) -> Result<()> {
-        let mut pending = vec![item];
-        while let Some(item) = pending.pop() {
-            let lost = self.subtract(item);
-            if lost.is_empty() {
-                continue;
-            }
-            let lost = lost - self.grantable_by(&catalog.inherited_roles(item.grantee), owner);
-            let is_dependent =
-                |own: &&AclItem| own.grantor == item.grantee && own.privileges.intersects(lost);
-            for dependent in self.items.iter().filter(is_dependent) {
-                if !cascade {
-                    return Err(CatalogError::new("2BP01", "dependent privileges exist")
-                        .hint("Use CASCADE to revoke them too."));
-                }
-                pending.push(AclItem { privileges: lost, grantable: lost, ..*dependent });
-            }
-        }
-        Ok(())
-    }
-
-    /// Revokes all that any grantor has granted to `grantee`, with CASCADE.
-    fn revoke_all(&mut self, grantee: Oid, owner: Oid, catalog: &Catalog) -> Result<()> {
-        while let Some(item) = self.items.iter().find(|item| item.grantee == grantee).copied() {
-            self.revoke(item, true, owner, catalog)?;
-        }
-        Ok(())
-    }
-
-    /// The same, and also what `role` has granted with an option that it holds on the relation or through another role.
-    pub(crate) fn revoke_everything(
-        &mut self,
-        role: Oid,
-        owner: Oid,
-        catalog: &Catalog,
-    ) -> Result<()> {
-        self.revoke_all(role, owner, catalog)?;
-        while let Some(item) = self.items.iter().find(|item| item.grantor == role).copied() {
-            self.revoke(item, true, owner, catalog)?;
-        }
-        Ok(())
-    }
-
     /// The new owner takes the old one's place, as grantee and as grantor.
-    pub(crate) fn with_owner(&self, old: Oid, new: Oid) -> Self {
+    pub fn with_owner(&self, old: Oid, new: Oid) -> Self {
         let replace = |role| if role == old { new } else { role };
         let mut acl = Self::default();
         for item in &self.items {
@@ -246,11 +194,7 @@ impl Acl {
 
     /// The same list for another cluster. Grants to a role that `translate` does not know are left out, and `owner` takes over
     /// the grants by such a role.
-    pub(crate) fn with_roles(
-        &self,
-        owner: Oid,
-        mut translate: impl FnMut(Oid) -> Option<Oid>,
-    ) -> Self {
+    pub fn with_roles(&self, owner: Oid, mut translate: impl FnMut(Oid) -> Option<Oid>) -> Self {
         let mut acl = Self::default();
         for item in &self.items {
             if let Some(grantee) = translate(item.grantee) {
@@ -265,7 +209,7 @@ impl Acl {
     }
 
     /// The list as a session at `version` sees it. PostgreSQL 15 has no MAINTAIN, and 18 lists that of a table's owner.
-    pub(crate) fn shown_at(&self, version: PgVersion, table_owner: Option<Oid>) -> Self {
+    pub fn shown_at(&self, version: PgVersion, table_owner: Option<Oid>) -> Self {
         let mut shown = Self::default();
         for mut item in self.items.iter().copied() {
             if version == PgVersion::V15 {
@@ -279,32 +223,11 @@ impl Acl {
         shown
     }
 
-    /// Each item as `grantee=letters/grantor`.
-    pub fn texts(&self, catalog: &Catalog) -> Vec<String> {
-        let name = |role| match catalog.role(role) {
-            None if role == PUBLIC => String::new(),
-            None => role.to_string(),
-            Some(role) if role.name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_') => {
-                role.name.clone()
-            }
-            Some(role) => format!("\"{}\"", role.name.replace('"', "\"\"")),
-        };
-        let text = |item: &AclItem| {
-            let mut letters = String::new();
-            for (letter, privilege) in LETTERS.chars().zip(Privileges::all()) {
-                letters.extend(item.privileges.contains(privilege).then_some(letter));
-                letters.extend(item.grantable.contains(privilege).then_some('*'));
-            }
-            format!("{}={letters}/{}", name(item.grantee), name(item.grantor))
-        };
-        self.items.iter().map(text).collect()
-    }
-
     fn position(&self, like: &AclItem) -> Option<usize> {
         self.items.iter().position(|own| (own.grantee, own.grantor) == (like.grantee, like.grantor))
     }
 
-    fn add(&mut self, item: AclItem) {
+    pub(crate) fn add(&mut self, item: AclItem) {
         match self.position(&item) {
             Some(at) => {
                 self.items[at].privileges |= item.privileges;
@@ -316,7 +239,7 @@ impl Acl {
     }
 
     /// Returns the grant options that the item has lost.
-    fn subtract(&mut self, item: AclItem) -> Privileges {
+    pub(crate) fn subtract(&mut self, item: AclItem) -> Privileges {
         let Some(at) = self.position(&item) else { return Privileges::empty() };
         let own = &mut self.items[at];
         let lost = own.grantable & (item.grantable | item.privileges);
@@ -326,5 +249,29 @@ impl Acl {
             self.items.remove(at);
         }
         lost
+    }
+}
+
+impl Securable {
+    /// As pg_depend addresses it: catalog, OID, column number.
+    pub fn address(self) -> (Oid, Oid, u16) {
+        match self {
+            Self::Database(oid) => (class::DATABASE, oid, 0),
+            Self::Schema(oid) => (class::NAMESPACE, oid, 0),
+            Self::Routine(oid) => (class::PROC, oid, 0),
+            Self::Relation(oid) => (class::RELATION, oid, 0),
+            Self::Column(oid, column) => (class::RELATION, oid, column.0),
+        }
+    }
+
+    pub fn at(address: (Oid, Oid, u16)) -> Option<Self> {
+        match address {
+            (class::DATABASE, oid, 0) => Some(Self::Database(oid)),
+            (class::NAMESPACE, oid, 0) => Some(Self::Schema(oid)),
+            (class::PROC, oid, 0) => Some(Self::Routine(oid)),
+            (class::RELATION, oid, 0) => Some(Self::Relation(oid)),
+            (class::RELATION, oid, column) => Some(Self::Column(oid, ColumnId(column))),
+            _ => None,
+        }
     }
 }

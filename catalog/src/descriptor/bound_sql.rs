@@ -17,7 +17,7 @@ use std::ops::Deref;
 /// List each field of this type in [`definitions`](crate::definitions), so that it follows renames.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct BoundSql(String);
+pub struct BoundSql(pub(crate) String);
 
 impl BoundSql {
     /// For text that the binder has printed. A test refuses calls from other places.
@@ -25,14 +25,8 @@ impl BoundSql {
         Self(sql.into())
     }
 
-    /// The default of a SERIAL column.
-    pub(crate) fn next_value(catalog: &crate::Catalog, sequence: crate::Oid) -> Self {
-        let name = crate::change::name::quoted_qualified(catalog, sequence);
-        Self(format!("nextval({name}::regclass)"))
-    }
-
     /// The same definition, after `rename` has replaced names in its text.
-    pub(crate) fn renamed(&self, rename: impl FnOnce(&str) -> String) -> Self {
+    pub fn renamed(&self, rename: impl FnOnce(&str) -> String) -> Self {
         Self(rename(&self.0))
     }
 

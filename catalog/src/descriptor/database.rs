@@ -1,8 +1,10 @@
 //! Databases, schemas, roles: what relations live in and who owns them.
 
+use super::collation::Locale;
+use super::publication::Publication;
 use crate::Oid;
 use serde::{Deserialize, Serialize};
-pub use syntax::schema::MembershipOptions;
+use syntax::schema::MembershipOptions;
 
 /// A database: a namespace that sessions cannot reach across, and a table group, so that its
 /// tables are neighbours in the keyspace and start in ranges of their own.
@@ -19,10 +21,10 @@ pub struct DatabaseDescriptor {
     pub connection_limit: i32,
     /// Of its default collation. `None` is C.UTF-8.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub locale: Option<crate::collation::Locale>,
+    pub locale: Option<Locale>,
     /// In the order of their OIDs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub publications: Vec<crate::publication::Publication>,
+    pub publications: Vec<Publication>,
     /// Where transactions log their changes of published tables. It exists only while the database has a replication slot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub change_log: Option<core_domain::TableId>,
@@ -55,6 +57,12 @@ pub struct RoleDescriptor {
     pub valid_until: Option<i64>,
     pub member_of: Vec<RoleMembership>,
 }
+
+/// A mark that a superuser stores among the settings of a role. Sessions have no such setting, and earlier releases ignore it.
+pub const TRUSTED_OWNER: &str = "trusted_owner";
+
+/// (database or zero, role or zero): what ALTER DATABASE/ROLE ... SET applies to.
+pub type SettingScope = (Oid, Oid);
 
 impl RoleDescriptor {
     /// What `CREATE ROLE name` without options means.
@@ -96,7 +104,7 @@ impl RoleMembership {
         Self { role, admin_option: false, grantor, inherit_option: None, forbids_set: false }
     }
 
-    pub(crate) fn apply(&mut self, options: MembershipOptions) {
+    pub fn apply(&mut self, options: MembershipOptions) {
         self.admin_option = options.admin.unwrap_or(self.admin_option);
         self.inherit_option = options.inherit.or(self.inherit_option);
         self.forbids_set = options.set.map_or(self.forbids_set, |set| !set);

@@ -1,19 +1,13 @@
 //! The SQL text that the catalog keeps: defaults, checks, generation expressions, index expressions and queries.
 //!
 //! The planner writes it with every name qualified, so it means the same under any search path. Formats 1 to 4 kept
-//! it as it was typed. The catalog does not parse it; a [`Printer`] binds it and prints it for people and tools.
+//! it as it was typed. The catalog does not parse it; a [`Printer`](crate::deparse::Printer) binds it and prints it for people and tools.
 
-use crate::BoundSql;
-use crate::change::name::qualified_calls;
-use crate::deparse::Names;
-use crate::routine::RoutineDescriptor;
-use crate::snapshot::references::Reference;
-use crate::table::{ColumnId, ConstraintKind, TableDescriptor};
-use crate::trigger::TriggerDescriptor;
-use crate::types::{TypeDescriptor, TypeKind};
-use crate::{Catalog, Oid, ViewColumn, ViewDescriptor};
+use super::routine::RoutineDescriptor;
+use super::trigger::TriggerDescriptor;
+use super::types::{TypeDescriptor, TypeKind};
+use crate::{BoundSql, ColumnId, ConstraintKind, Oid, TableDescriptor, ViewDescriptor};
 use datum::ColumnType;
-use std::sync::Arc;
 
 /// The overload mark in a stored call of a function that is built in, comes with an extension, or constructs a range.
 pub const BUILT_IN_MARK: u64 = 0;
@@ -43,16 +37,9 @@ pub enum Context<'a> {
     Body(&'a RoutineDescriptor),
 }
 
-/// Prints a definition as PostgreSQL would; the flag asks for few parentheses. `None` if it does not bind.
-pub type Printer = fn(&Catalog, Names<'_>, Definition<'_>, bool) -> Option<String>;
-
-/// Binds a definition in a database, and returns the routines that it calls, the constraints that it relies on, and the
-/// objects that its constants name. `None` if it does not bind.
-pub type CallFinder = fn(&Catalog, Oid, Definition<'_>) -> Option<Vec<Oid>>;
-
 /// Which of an object's definitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum Place {
+pub enum Place {
     Default(ColumnId),
     Generated(ColumnId),
     /// By the constraint's OID.
@@ -82,7 +69,7 @@ impl TableDescriptor {
         self.definitions().into_iter().map(|(_, definition)| definition)
     }
 
-    pub(crate) fn definitions(&self) -> Vec<(Place, Definition<'_>)> {
+    pub fn definitions(&self) -> Vec<(Place, Definition<'_>)> {
         let row = |sql| Definition { sql, context: Context::Row(Some(self)) };
         let mut all = Vec::new();
         for column in &self.columns {
@@ -119,7 +106,7 @@ impl TableDescriptor {
         all
     }
 
-    pub(crate) fn definition_mut(&mut self, place: Place) -> Option<&mut BoundSql> {
+    pub fn definition_mut(&mut self, place: Place) -> Option<&mut BoundSql> {
         let mut policies = self.row_security.policies.iter_mut();
         match place {
             Place::Default(id) => self.columns.iter_mut().find(|c| c.id == id)?.default.as_mut(),
@@ -175,14 +162,14 @@ impl ViewDescriptor {
         Definition { sql: &self.definition, context: Context::Query(self.oid) }
     }
 
-    pub(crate) fn definitions(&self) -> Vec<(Place, Definition<'_>)> {
+    pub fn definitions(&self) -> Vec<(Place, Definition<'_>)> {
         // On a view, only statement triggers have conditions.
         conditions(&self.triggers, Context::Row(None))
             .chain([(Place::Query, self.query())])
             .collect()
     }
 
-    pub(crate) fn definition_mut(&mut self, place: Place) -> Option<&mut BoundSql> {
+    pub fn definition_mut(&mut self, place: Place) -> Option<&mut BoundSql> {
         match place {
             Place::When(oid) => self.triggers.iter_mut().find(|own| own.oid == oid)?.when.as_mut(),
             _ => Some(&mut self.definition),
@@ -200,7 +187,7 @@ fn conditions<'a>(
 }
 
 impl RoutineDescriptor {
-    pub(crate) fn definitions(&self) -> Vec<(Place, Definition<'_>)> {
+    pub fn definitions(&self) -> Vec<(Place, Definition<'_>)> {
         let defaults = self.parameters.iter().enumerate().filter_map(|(at, own)| {
             let context = own.ty.concrete().map_or(Context::Row(None), Context::Default);
             Some((Place::Parameter(at), Definition { sql: own.default.as_ref()?, context }))
@@ -209,7 +196,7 @@ impl RoutineDescriptor {
         defaults.chain(self.standard_body.as_ref().map(|_| (Place::Body, body))).collect()
     }
 
-    pub(crate) fn definition_mut(&mut self, place: Place) -> Option<&mut BoundSql> {
+    pub fn definition_mut(&mut self, place: Place) -> Option<&mut BoundSql> {
         match place {
             Place::Parameter(at) => self.parameters.get_mut(at)?.default.as_mut(),
             _ => Some(self.body.standard_mut()),
@@ -218,7 +205,7 @@ impl RoutineDescriptor {
 }
 
 impl TypeDescriptor {
-    pub(crate) fn definitions(&self) -> Vec<(Place, Definition<'_>)> {
+    pub fn definitions(&self) -> Vec<(Place, Definition<'_>)> {
         let Some(domain) = self.domain() else { return Vec::new() };
         let default = domain.default.iter().map(|sql| {
             (
@@ -233,126 +220,11 @@ impl TypeDescriptor {
         default.chain(checks).collect()
     }
 
-    pub(crate) fn definition_mut(&mut self, place: Place) -> Option<&mut BoundSql> {
+    pub fn definition_mut(&mut self, place: Place) -> Option<&mut BoundSql> {
         let TypeKind::Domain(domain) = &mut self.kind else { return None };
         match place {
             Place::Check(oid) => Some(&mut domain.checks.iter_mut().find(|c| c.oid == oid)?.sql),
             _ => domain.default.as_mut(),
         }
-    }
-}
-
-impl Catalog {
-    /// The owner of a table, view, routine or domain, and the definitions that become part of a statement that uses it.
-    /// Triggers and the bodies of routines run apart from the statement, and are not among them.
-    pub fn definitions_in_statement(&self, oid: Oid) -> Option<(Oid, Vec<Definition<'_>>)> {
-        let table = self.table(oid);
-        let (owner, mut all) = (table.map(|own| (own.owner, own.definitions())))
-            .or_else(|| self.view(oid).map(|own| (own.owner, own.definitions())))
-            .or_else(|| self.routine(oid).map(|own| (own.owner, own.definitions())))
-            .or_else(|| self.defined_type(oid).map(|own| (own.owner, own.definitions())))?;
-        all.retain(|(place, _)| match place {
-            Place::When(_) | Place::Body | Place::Expiration => false,
-            Place::Query => table.is_none(),
-            _ => true,
-        });
-        Some((owner, all.into_iter().map(|(_, definition)| definition).collect()))
-    }
-
-    /// The query of a view or a materialized view.
-    pub fn query_of(&self, relation: Oid) -> Option<Definition<'_>> {
-        match self.view(relation) {
-            Some(view) => Some(view.query()),
-            None => self.table(relation)?.query(),
-        }
-    }
-
-    /// A view, or a materialized view as if it were one.
-    pub fn as_view(&self, relation: Oid) -> Option<Arc<ViewDescriptor>> {
-        let Some(table) = self.table(relation) else { return self.view(relation).cloned() };
-        let view = table.materialized.as_ref()?;
-        let columns = table.columns.iter().map(|c| ViewColumn {
-            name: c.name.clone(),
-            ty: c.ty.clone(),
-            collation: c.collation,
-        });
-        Some(Arc::new(ViewDescriptor {
-            oid: table.oid,
-            database: table.database,
-            schema: table.schema,
-            name: table.name.clone(),
-            owner: table.owner,
-            columns: columns.collect(),
-            definition: view.definition.clone(),
-            search_path: view.search_path.clone(),
-            dependencies: view.dependencies.clone(),
-            version: table.version,
-            options: Default::default(),
-            triggers: Vec::new(),
-        }))
-    }
-
-    /// The name of a table's or view's column.
-    pub fn column_name(&self, relation: Oid, ordinal: usize) -> Option<&str> {
-        match self.table(relation) {
-            Some(table) => Some(&table.columns.get(ordinal)?.name),
-            None => Some(&self.view(relation)?.columns.get(ordinal)?.name),
-        }
-    }
-
-    /// The routines that a definition calls. Without a `finder`, all overloads of each called name.
-    pub fn routines_called(
-        &self,
-        database: Oid,
-        definition: Definition<'_>,
-        finder: Option<CallFinder>,
-    ) -> Vec<Oid> {
-        let (mut called, mut is_ambiguous) = (Vec::new(), false);
-        for (schema, name) in qualified_calls(definition.sql) {
-            let overloads = self.resolve_routines(database, &[], Some(&schema), &name);
-            // An extension or a range type in the same schema may have a function of that name.
-            is_ambiguous |=
-                overloads.iter().any(|own| self.is_range_constructor(own.schema, &name));
-            is_ambiguous |=
-                overloads.len() > 1 || crate::extension::Extension::with_function(&name).is_some();
-            called.extend(overloads.iter().map(|own| own.oid));
-        }
-        if is_ambiguous
-            && let Some(bound) = finder.and_then(|find| find(self, database, definition))
-        {
-            called.retain(|oid| bound.contains(oid));
-        }
-        called.sort_unstable();
-        called.dedup();
-        called
-    }
-
-    /// The constraints that a definition names in ON CONFLICT, and the primary keys that its GROUP BY relies on.
-    pub(crate) fn constraints_used(
-        &self,
-        database: Oid,
-        definition: Definition<'_>,
-        finder: Option<CallFinder>,
-    ) -> Vec<Oid> {
-        let sql = definition.sql.to_ascii_lowercase();
-        let finder = finder.filter(|_| sql.contains("group") || sql.contains("constraint"));
-        let mut used = finder.and_then(|find| find(self, database, definition)).unwrap_or_default();
-        used.retain(|oid| self.referrers(Reference::Part(*oid)).next().is_some());
-        used
-    }
-
-    /// What `finder` returns for a definition; nothing if it does not bind.
-    pub(crate) fn objects_used(
-        &self,
-        database: Oid,
-        definition: Definition<'_>,
-        finder: Option<CallFinder>,
-    ) -> Vec<Oid> {
-        finder.and_then(|find| find(self, database, definition)).unwrap_or_default()
-    }
-
-    /// Every definition in a database, with the OID of its table, view, domain or routine.
-    pub(crate) fn definitions_of(&self, database: Oid) -> Vec<(Oid, Place, Definition<'_>)> {
-        self.all_holders(database).definitions()
     }
 }

@@ -1,9 +1,8 @@
 //! Extensions. All of them are built in; CREATE EXTENSION makes their types and functions visible in one schema.
 
-use crate::{Catalog, Oid};
+use crate::Oid;
 use datum::Since;
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
 
 /// An extension that a database has created.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -324,26 +323,7 @@ impl Extension {
     }
 
     /// The names of its types and functions.
-    pub(crate) fn members(&self) -> impl Iterator<Item = &'static str> {
+    pub fn members(&self) -> impl Iterator<Item = &'static str> {
         self.types.iter().chain(self.functions).copied()
-    }
-}
-
-impl Catalog {
-    pub fn extension(&self, oid: Oid) -> Option<&Arc<ExtensionDescriptor>> {
-        self.extensions.get(&oid)
-    }
-
-    pub fn extensions_of(&self, database: Oid) -> impl Iterator<Item = &Arc<ExtensionDescriptor>> {
-        self.extensions.values().filter(move |extension| extension.database == database)
-    }
-
-    pub fn extension_named(&self, database: Oid, name: &str) -> Option<&Arc<ExtensionDescriptor>> {
-        self.extensions_of(database).find(|extension| extension.name == name)
-    }
-
-    /// The schema in which an extension of this database provides the function.
-    pub fn extension_schema_of(&self, database: Oid, function: &str) -> Option<Oid> {
-        Some(self.extension_named(database, Extension::with_function(function)?.name)?.schema)
     }
 }

@@ -11,15 +11,11 @@
 //! Operator symbols and `::` in stored text always mean the built-in ones, so a later CREATE cannot change them. A cast
 //! has neither a schema nor an owner in SQL; it is kept in `pg_catalog`, and the bootstrap role owns it.
 
-use crate::deparse::Names;
-use crate::routine::{FunctionRef, RoutineDescriptor, RoutineKind};
-use crate::virtual_tables::class;
-use crate::{Catalog, Oid};
-use datum::SqlType;
-use datum::keywords::quote_identifier;
+use super::routine::{FunctionRef, RoutineDescriptor, RoutineKind};
+use crate::Oid;
+use crate::builtin::class;
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
-pub use syntax::schema::CastContext;
+use syntax::schema::CastContext;
 
 /// `Catalog::routine_names` also lists every cast under this name, which no routine can have.
 pub(crate) const ALL_CASTS: &str = "";
@@ -64,7 +60,7 @@ impl RoutineDescriptor {
         self.operator().map(|own| &own.function).or_else(|| self.cast()?.function.as_ref())
     }
 
-    pub(crate) fn implementation_mut(&mut self) -> Option<&mut FunctionRef> {
+    pub fn implementation_mut(&mut self) -> Option<&mut FunctionRef> {
         match &mut self.kind {
             RoutineKind::Operator(own) => Some(&mut own.function),
             RoutineKind::Cast(own) => own.function.as_mut(),
@@ -81,79 +77,5 @@ impl RoutineDescriptor {
                 class::PROC
             }
         }
-    }
-
-    /// As messages name it: `function f(integer)`, `operator ===(integer,text)` or `cast from text to mood`.
-    pub fn description(&self, catalog: &Catalog, names: Names<'_>) -> String {
-        if self.cast().is_some() {
-            let types = self.operand_list(catalog, names);
-            return format!("cast from {types} to {}", self.returns.name(catalog, names));
-        }
-        if self.operator().is_none() {
-            return format!("function {}", self.signature(catalog, names));
-        }
-        format!("operator {}", self.operator_signature(catalog, names))
-    }
-
-    fn operand_list(&self, catalog: &Catalog, names: Names<'_>) -> String {
-        Vec::from_iter(self.inputs().map(|own| own.ty.name(catalog, names))).join(",")
-    }
-
-    fn operator_signature(&self, catalog: &Catalog, names: Names<'_>) -> String {
-        let types = self.operand_list(catalog, names);
-        let left = if self.parameters.len() == 1 { "NONE," } else { "" };
-        format!("{}({left}{types})", self.qualified_symbol(catalog, names))
-    }
-
-    /// An operator's symbol, after its schema unless the search path finds it.
-    pub fn qualified_symbol(&self, catalog: &Catalog, names: Names<'_>) -> String {
-        let is_visible = catalog.is_routine_visible(names.search_path, self);
-        match catalog.schema_name(self.schema).filter(|_| !is_visible) {
-            Some(schema) => format!("{}.{}", quote_identifier(schema), self.name),
-            None => self.name.clone(),
-        }
-    }
-}
-
-impl Names<'_> {
-    /// The output of `regoperator`, or of `regoper`, which qualifies an overloaded symbol.
-    /// `is_built_in` tells whether a built-in operator has a symbol.
-    pub fn regoper(
-        &self,
-        catalog: &Catalog,
-        ty: &SqlType,
-        oid: Oid,
-        is_built_in: fn(&str) -> bool,
-    ) -> Option<String> {
-        let own = catalog
-            .routine(oid)
-            .filter(|own| own.database == self.database && own.operator().is_some())?;
-        if *ty == SqlType::Regoperator {
-            return Some(own.operator_signature(catalog, *self));
-        }
-        let overloads = catalog.resolve_routines(self.database, self.search_path, None, &own.name);
-        if overloads.len() == 1 && !is_built_in(&own.name) {
-            return Some(own.qualified_symbol(catalog, *self));
-        }
-        Some(format!("{}.{}", quote_identifier(catalog.schema_name(own.schema)?), own.name))
-    }
-}
-
-impl Catalog {
-    pub fn casts_of(&self, database: Oid) -> impl Iterator<Item = &Arc<RoutineDescriptor>> {
-        let all = self.routine_names.get(ALL_CASTS).into_iter().flatten();
-        all.filter_map(|oid| self.routine(*oid)).filter(move |own| own.database == database)
-    }
-
-    /// The cast that a user has defined between two types.
-    pub fn cast_between(
-        &self,
-        database: Oid,
-        source: Oid,
-        target: Oid,
-    ) -> Option<&Arc<RoutineDescriptor>> {
-        self.casts_of(database).find(|own| {
-            own.returns.oid() == target && own.inputs().all(|from| from.ty.oid() == source)
-        })
     }
 }

@@ -3,29 +3,11 @@
 //! A partitioned table has a [`PartitionKey`] and no rows. Each partition is a table of its own with a
 //! [`PartitionOf`], and may be partitioned in turn. It has the columns of its parent, matched by name: their order and
 //! ids may differ. It also has a clone of each index, constraint and row trigger of its parent, linked by `parent`.
-//!
-//! ```text
-//! children.rs  which partitions each table has
-//! map.rs       the sorted bounds of one table's partitions, for routing and pruning
-//! hash.rs      the hash of a key, which equals PostgreSQL's
-//! ```
 
-mod children;
-mod hash;
-mod map;
-
-pub(crate) use children::Partitions;
-pub use hash::{HashVersion, hash_key};
-pub use map::{PartitionMap, RangePartition};
-
-use crate::{
-    Catalog, CatalogError, ColumnId, ConstraintDescriptor, ForeignKey, IndexDescriptor,
-    IndexExpression, Oid, Result, TableDescriptor,
-};
-use datum::{Collator, ColumnType, Datum};
+use crate::{ColumnId, IndexExpression, Oid, TableDescriptor};
+use datum::{Collator, ColumnType, SqlType};
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
-pub use syntax::schema::{PartitionBound, PartitionStrategy, RangeValue};
+use syntax::schema::{PartitionBound, PartitionStrategy};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionKey {
@@ -40,7 +22,7 @@ pub struct PartitionKey {
 pub struct KeyPart {
     pub source: KeySource,
     /// The COLLATE clause.
-    #[serde(with = "crate::collation::reference")]
+    #[serde(with = "crate::descriptor::collation::reference")]
     pub collation: Option<Oid>,
     /// What orders text. `None`: its bytes.
     pub collator: Option<Collator>,
@@ -57,6 +39,16 @@ pub struct PartitionOf {
     pub parent: Oid,
     /// Values are encoded by `datum::codec`, NULL as `None`. [`Catalog::partition_bound`] decodes them.
     pub bound: PartitionBound<Option<Vec<u8>>>,
+}
+
+/// Which types hash as in PostgreSQL.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum HashVersion {
+    /// Numbers, OIDs, text, `bytea`, `uuid`, `pg_lsn`, booleans, dates, `time` and timestamps.
+    #[default]
+    Scalars,
+    /// All that PostgreSQL can hash, except enums. From format 8.
+    Composites,
 }
 
 impl KeyPart {
@@ -131,78 +123,39 @@ impl TableDescriptor {
     }
 }
 
-impl Catalog {
-    /// A table and the partitions at all levels below it, parents first.
-    pub fn partition_tree(&self, table: Oid) -> Vec<&Arc<TableDescriptor>> {
-        let mut all: Vec<_> = self.table(table).into_iter().collect();
-        let mut at = 0;
-        while let Some(oid) = all.get(at).map(|table| table.oid) {
-            all.extend(self.partitions_of(oid));
-            at += 1;
+impl HashVersion {
+    /// The oldest version that hashes as much of `ty` as the newest does.
+    pub fn needed_by(ty: &SqlType) -> Self {
+        use SqlType as T;
+        match ty {
+            T::Char | T::Timetz | T::Interval | T::Inet | T::Cidr | T::Macaddr => Self::Composites,
+            T::Citext | T::Hstore | T::Jsonb | T::Range(_) => Self::Composites,
+            T::Macaddr8 | T::Multirange(_) | T::Ltree | T::Cube | T::Earth => Self::Composites,
+            T::Array(_) | T::Int2Vector | T::OidVector | T::Vector(_) => Self::Composites,
+            _ if ty.is_record() => Self::Composites,
+            _ => Self::Scalars,
         }
-        all
     }
 
-    /// The tables that hold the rows of `table`: itself, unless it is partitioned.
-    pub fn leaf_partitions(&self, table: Oid) -> Vec<&Arc<TableDescriptor>> {
-        self.partition_tree(table).into_iter().filter(|own| !own.is_partitioned()).collect()
+    /// Whether a value of `ty` has the same hash in a table that a dump creates, here or in PostgreSQL.
+    pub fn survives_dump(self, ty: &ColumnType) -> bool {
+        if self == Self::Scalars && Self::needed_by(&ty.ty) != self {
+            return false;
+        }
+        match (ty.element(), ty.ty.composite()) {
+            (Some(element), _) => self.survives_dump(&element),
+            (None, Some(composite)) => composite.fields.iter().all(|own| self.survives_dump(own)),
+            (None, None) => {
+                !ty.ty.is_enum()
+                    && !matches!(
+                        ty.ty,
+                        SqlType::Ltree | SqlType::Cube | SqlType::Earth | SqlType::Vector(_)
+                    )
+            }
+        }
     }
 
-    /// The parent of a partition, then that table's parent, and so on.
-    pub fn ancestors(&self, table: Oid) -> impl Iterator<Item = &Arc<TableDescriptor>> {
-        std::iter::successors(self.table(table), |own| self.table(own.parent()?)).skip(1)
-    }
-
-    /// # Errors
-    /// XX001 if the table is no partition, or its bound is damaged.
-    pub fn partition_bound(&self, partition: &TableDescriptor) -> Result<PartitionBound> {
-        let damaged = || CatalogError::corrupt(format_args!("bound of \"{}\"", partition.name));
-        let link = partition.partition_of.as_ref().ok_or_else(damaged)?;
-        let parent = self.table(link.parent).ok_or_else(damaged)?;
-        link.bound.try_map(|at, value| {
-            let Some(bytes) = value else { return Ok(Datum::Null) };
-            let part = parent.partition_key_parts().get(at).ok_or_else(damaged)?;
-            datum::codec::read_datum(&part.ty(parent).ty, bytes).map_err(|_| damaged())
-        })
-    }
-
-    /// The index of `partition` that is `index`, or is cloned from it over any number of levels.
-    pub fn partition_index<'a>(
-        &self,
-        index: Oid,
-        partition: &'a TableDescriptor,
-    ) -> Option<&'a IndexDescriptor> {
-        partition.indexes.iter().find(|own| {
-            let parent = |oid: &Oid| self.index(*oid)?.1.parent;
-            std::iter::successors(Some(own.oid), parent).any(|oid| oid == index)
-        })
-    }
-
-    /// The foreign keys that point at the ancestors of `partition`, each as if it pointed at the partition.
-    pub fn referenced_through_ancestors(
-        &self,
-        partition: &TableDescriptor,
-    ) -> Vec<(&Arc<TableDescriptor>, &ConstraintDescriptor, ForeignKey)> {
-        let all = self.ancestors(partition.oid).flat_map(|own| self.referenced_by(own.oid));
-        all.filter_map(|(holder, own, key)| {
-            Some((holder, own, self.foreign_key_to(key, partition)?))
-        })
-        .collect()
-    }
-
-    /// A foreign key to a partitioned table, as if it pointed at one of that table's partitions.
-    pub fn foreign_key_to(
-        &self,
-        key: &ForeignKey,
-        partition: &TableDescriptor,
-    ) -> Option<ForeignKey> {
-        let referenced = self.table(key.referenced_table)?;
-        let columns = key.referenced_columns.iter().map(|id| referenced.column_in(*id, partition));
-        Some(ForeignKey {
-            referenced_table: partition.oid,
-            referenced_index: self.partition_index(key.referenced_index, partition)?.oid,
-            referenced_columns: columns.collect(),
-            ..key.clone()
-        })
+    pub(crate) fn is_default(&self) -> bool {
+        *self == Self::default()
     }
 }

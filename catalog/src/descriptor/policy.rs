@@ -1,9 +1,8 @@
 //! Row-level security: the policies of a table, and the roles that they bind.
 
-use crate::BoundSql;
-use crate::{Catalog, Dependency, Oid, Rights, TableDescriptor};
+use crate::{BoundSql, Dependency, Oid};
 use serde::{Deserialize, Serialize};
-pub use syntax::schema::PolicyCommand;
+use syntax::schema::PolicyCommand;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RowSecurity {
@@ -37,22 +36,5 @@ pub struct PolicyExpression {
 impl PolicyDescriptor {
     pub fn dependencies(&self) -> impl Iterator<Item = &Dependency> {
         self.using.iter().chain(&self.with_check).flat_map(|own| &own.dependencies)
-    }
-}
-
-impl Catalog {
-    /// Every policy of every database, with its table.
-    pub fn policies(&self) -> impl Iterator<Item = (&TableDescriptor, &PolicyDescriptor)> {
-        self.tables()
-            .flat_map(|table| table.row_security.policies.iter().map(move |own| (&**table, own)))
-    }
-}
-
-impl Rights {
-    /// Whether the table's policies limit the rows that this role reads and writes.
-    pub fn is_bound_by_policies(&self, table: &TableDescriptor, catalog: &Catalog) -> bool {
-        table.row_security.enabled
-            && !self.has_attribute(|role| role.bypass_rls, catalog)
-            && (table.row_security.forced || !self.inherits(table.owner))
     }
 }

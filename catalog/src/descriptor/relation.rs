@@ -1,13 +1,15 @@
 //! Sequences, views, and what a relation name may mean.
 
-use crate::BoundSql;
-use crate::Oid;
-use crate::table::{ColumnId, IndexDescriptor, TableDescriptor, column_type_serde};
-use crate::virtual_tables::VirtualTable;
+use super::table::column_type_serde;
+use super::trigger::TriggerDescriptor;
+use crate::{
+    BoundSql, CatalogError, ColumnId, IndexDescriptor, Oid, Result, TableDescriptor, VirtualTable,
+    builtin,
+};
 use datum::{ColumnType, SqlType};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-pub use syntax::schema::{CheckOption, ViewOptions};
+use syntax::schema::ViewOptions;
 
 /// A sequence's definition. Its current value is data, not catalog: [`Self::key`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,16 +35,21 @@ pub struct SequenceDescriptor {
 }
 
 impl SequenceDescriptor {
-    /// Where its value is stored.
-    pub fn key(&self) -> core_domain::Key {
-        match self.storage {
-            Some(id) => core_domain::Key::index_prefix(id, crate::table::ROWS_INDEX),
-            None => crate::keys::sequence_key(self.oid),
-        }
-    }
-
     pub fn ty(&self) -> SqlType {
         SqlType::from_oid(self.type_oid).unwrap_or(SqlType::Int8)
+    }
+
+    /// # Errors
+    /// 22023 if the value of `clause`, START or RESTART, is outside the sequence's bounds.
+    pub fn check_bounds(&self, clause: &str, value: i64) -> Result<()> {
+        let problem = if value < self.min {
+            format!("less than MINVALUE ({})", self.min)
+        } else if value > self.max {
+            format!("greater than MAXVALUE ({})", self.max)
+        } else {
+            return Ok(());
+        };
+        Err(CatalogError::new("22023", format!("{clause} value ({value}) cannot be {problem}")))
     }
 }
 
@@ -64,7 +71,7 @@ pub struct ViewDescriptor {
     pub options: ViewOptions,
     /// In the order of their names.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub triggers: Vec<crate::trigger::TriggerDescriptor>,
+    pub triggers: Vec<TriggerDescriptor>,
 }
 
 /// What makes a table a materialized view. The fields are those of a view.
@@ -82,7 +89,7 @@ pub struct ViewColumn {
     #[serde(with = "column_type_serde")]
     pub ty: ColumnType,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(with = "crate::collation::reference")]
+    #[serde(with = "crate::descriptor::collation::reference")]
     pub collation: Option<Oid>,
 }
 
@@ -139,7 +146,7 @@ impl Relation<'_> {
             Relation::Table(t) | Relation::Index(t, _) => t.owner,
             Relation::View(v) => v.owner,
             Relation::Sequence(s) => s.owner,
-            Relation::Virtual(_) => crate::bootstrap::BOOTSTRAP_ROLE,
+            Relation::Virtual(_) => builtin::BOOTSTRAP_ROLE,
         }
     }
 

@@ -3,22 +3,12 @@
 //! A routine is identified by its schema, its name and the types of its input parameters. The catalog keeps its body as
 //! text and does not parse it.
 
-use crate::BoundSql;
-use crate::RoutineBody;
-use crate::deparse::{Names, qualified};
-use crate::operator::{ALL_CASTS, Cast, Operator};
-use crate::table::column_type_serde;
-use crate::temporary::TEMPORARY_SCHEMA;
-use crate::types::contains_any_type;
-use crate::{Catalog, Dependency, Oid};
-use datum::keywords::quote_identifier;
+use super::operator::{Cast, Operator};
+use super::table::column_type_serde;
+use crate::{BoundSql, Dependency, Oid, RoutineBody};
 use datum::{ColumnType, SqlType};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
-use std::sync::Arc;
-pub use syntax::schema::{Parallel, ParameterMode, Volatility};
-
-pub type Routines = imbl::OrdMap<Oid, Arc<RoutineDescriptor>>;
+use syntax::schema::{Parallel, ParameterMode, Volatility};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RoutineDescriptor {
@@ -190,16 +180,6 @@ impl RoutineDescriptor {
         self.returns == RoutineType::Pseudo(PseudoType::Trigger)
     }
 
-    /// `name(integer,text)`, as `regprocedure` prints it.
-    pub fn signature(&self, catalog: &Catalog, names: Names<'_>) -> String {
-        let types: Vec<_> = self.inputs().map(|input| input.ty.name(catalog, names)).collect();
-        let name = match catalog.is_routine_visible(names.search_path, self) {
-            true => quote_identifier(&self.name).into_owned(),
-            false => qualified(catalog, self.schema, &self.name),
-        };
-        format!("{name}({})", types.join(","))
-    }
-
     /// The routines that an aggregate, an operator or a cast is made of, or that a standard body calls.
     pub fn routines_used(&self) -> impl Iterator<Item = Oid> {
         let parts = self.aggregate().into_iter().flat_map(|own| {
@@ -216,7 +196,7 @@ impl RoutineDescriptor {
         parameters.chain([&self.returns]).chain(state).filter_map(RoutineType::concrete)
     }
 
-    pub(crate) fn types_mut(&mut self) -> impl Iterator<Item = &mut ColumnType> {
+    pub fn types_mut(&mut self) -> impl Iterator<Item = &mut ColumnType> {
         let state = match &mut self.kind {
             RoutineKind::Aggregate(own) => Some(&mut own.state_type),
             RoutineKind::Function
@@ -276,13 +256,6 @@ impl RoutineType {
             Self::Concrete(_) | Self::Pseudo(PseudoType::Trigger | PseudoType::EventTrigger)
         )
     }
-
-    pub fn name(&self, catalog: &Catalog, names: Names<'_>) -> String {
-        match self {
-            Self::Concrete(ty) => names.format_type(catalog, ty.oid(), None),
-            Self::Pseudo(ty) => ty.name().to_owned(),
-        }
-    }
 }
 
 impl PseudoType {
@@ -316,119 +289,6 @@ impl FunctionRef {
         match self {
             Self::Routine(oid) => Some(*oid),
             Self::BuiltIn(_) => None,
-        }
-    }
-}
-
-impl Catalog {
-    pub fn routine(&self, oid: Oid) -> Option<&Arc<RoutineDescriptor>> {
-        self.routines.get(&oid)
-    }
-
-    /// It is the same `Arc` for as long as no routine changes.
-    pub fn all_routines(&self) -> &Arc<Routines> {
-        &self.routines
-    }
-
-    pub fn routines_of(&self, database: Oid) -> impl Iterator<Item = &Arc<RoutineDescriptor>> {
-        self.routines.values().filter(move |routine| routine.database == database)
-    }
-
-    /// The overloads of a name in one schema.
-    pub fn routines_named<'a>(
-        &'a self,
-        schema: Oid,
-        name: &str,
-    ) -> impl Iterator<Item = &'a Arc<RoutineDescriptor>> + use<'a> {
-        let all = self.routine_names.get(name).into_iter().flatten();
-        all.filter_map(|oid| self.routine(*oid)).filter(move |routine| routine.schema == schema)
-    }
-
-    /// The routines that `name` or `schema.name` may mean, in the order of the search path. A routine hides later ones
-    /// with the same input types. Only a qualified name finds temporary routines.
-    pub fn resolve_routines(
-        &self,
-        database: Oid,
-        search_path: &[String],
-        schema: Option<&str>,
-        name: &str,
-    ) -> Vec<&Arc<RoutineDescriptor>> {
-        let mut found: Vec<&Arc<RoutineDescriptor>> = Vec::new();
-        if !self.routine_names.contains_key(name) {
-            return found;
-        }
-        let mut schemas = match schema {
-            Some(schema) => self.schema_oid(database, schema).into_iter().collect(),
-            None => self.search_schemas(database, search_path),
-        };
-        schemas.retain(|oid| schema.is_some() || *oid != TEMPORARY_SCHEMA);
-        let guard = crate::search_guard::SearchGuard::in_path(search_path, database, self);
-        let guard = guard.filter(|_| schema.is_none());
-        let named = schemas.into_iter().flat_map(|schema| self.routines_named(schema, name));
-        // The casts of all databases are in pg_catalog.
-        let named = named.filter(|own| own.cast().is_none() || own.database == database);
-        for routine in named.filter(|routine| guard.is_none_or(|own| own.admits_routine(routine))) {
-            let inputs = routine.input_oids();
-            if !found.iter().any(|earlier| earlier.input_oids() == inputs) {
-                found.push(routine);
-            }
-        }
-        found
-    }
-
-    /// pg_function_is_visible.
-    pub fn is_routine_visible(&self, search_path: &[String], routine: &RoutineDescriptor) -> bool {
-        let found = self.resolve_routines(routine.database, search_path, None, &routine.name);
-        found.iter().any(|own| own.oid == routine.oid)
-    }
-
-    /// Gives routines the current definitions of their types, after relations and types are linked. `changed` has
-    /// routines and types. Returns the routines that it replaced, their versions raised by `version_step`.
-    pub(crate) fn link_routines(&mut self, changed: &BTreeSet<Oid>, version_step: u64) -> Vec<Oid> {
-        let mut replaced = Vec::new();
-        let is_changed = |oid| changed.contains(&oid);
-        let reached: Vec<_> =
-            self.containing(changed.iter().copied()).routines().cloned().collect();
-        for old in &reached {
-            if !old
-                .types()
-                .any(|ty| contains_any_type(ty, &|oid| is_changed(oid) || is_changed(old.oid)))
-            {
-                continue;
-            }
-            let mut routine = RoutineDescriptor::clone(old);
-            for ty in routine.types_mut() {
-                if let Some(own) = ty.defined_oid().and_then(|oid| self.column_type(oid)) {
-                    *ty = if own.oid() == ty.oid() { own } else { own.array() };
-                }
-            }
-            routine.version += version_step;
-            replaced.push(routine.oid);
-            self.put_routine(routine);
-        }
-        replaced
-    }
-
-    pub(crate) fn put_routine(&mut self, routine: impl Into<Arc<RoutineDescriptor>>) {
-        let routine = routine.into();
-        self.remove_routine(routine.oid);
-        self.routine_names.entry(routine.name.clone()).or_default().insert(routine.oid);
-        if routine.cast().is_some() {
-            self.routine_names.entry(ALL_CASTS.to_owned()).or_default().insert(routine.oid);
-        }
-        self.references.update(routine.oid, None, Some(&*routine));
-        Arc::make_mut(&mut self.routines).insert(routine.oid, routine);
-    }
-
-    pub(crate) fn remove_routine(&mut self, oid: Oid) {
-        let Some(routine) = Arc::make_mut(&mut self.routines).remove(&oid) else { return };
-        self.references.update(oid, Some(&*routine), None);
-        let names = &mut self.routine_names;
-        for name in std::iter::once(routine.name.as_str()).chain(routine.cast().map(|_| ALL_CASTS))
-        {
-            if names.get_mut(name).is_some_and(|oids| oids.remove(&oid) && oids.is_empty()) {
-                names.remove(name);
-            }
         }
     }
 }

@@ -8,8 +8,7 @@
 //!
 //! A whole unique key is no group: it has as many combinations as the table has rows, which the planner assumes anyway.
 
-use crate::snapshot::references::Reference;
-use crate::{Catalog, ColumnId, IndexDescriptor, Oid, TableDescriptor};
+use crate::{ColumnId, IndexDescriptor, Oid, TableDescriptor};
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 
@@ -48,42 +47,6 @@ impl StatisticsKind {
             Self::Dependencies => "dependencies",
             Self::CommonValues => "mcv",
         }
-    }
-}
-
-impl Catalog {
-    pub fn statistics_object(&self, oid: Oid) -> Option<(&TableDescriptor, &StatisticsObject)> {
-        let mut tables = self.referrers(Reference::Part(oid)).filter_map(|own| self.table(own));
-        tables.find_map(|on| Some((&**on, on.statistics.iter().find(|own| own.oid == oid)?)))
-    }
-
-    pub fn statistics_named(
-        &self,
-        schema: Oid,
-        name: &str,
-    ) -> Option<(&TableDescriptor, &StatisticsObject)> {
-        self.statistics_in(schema).find(|(_, own)| own.name == name)
-    }
-
-    /// What a name without a schema means in a session.
-    pub fn resolve_statistics(
-        &self,
-        database: Oid,
-        search_path: &[String],
-        name: &str,
-    ) -> Option<(&TableDescriptor, &StatisticsObject)> {
-        let mut schemas = self.search_schemas(database, search_path).into_iter();
-        schemas.find_map(|schema| self.statistics_named(schema, name))
-    }
-
-    pub(crate) fn statistics_in(
-        &self,
-        schema: Oid,
-    ) -> impl Iterator<Item = (&TableDescriptor, &StatisticsObject)> {
-        let tables = self.referrers(Reference::StatisticsIn(schema));
-        let tables = tables.filter_map(move |oid| self.table(oid));
-        let all = tables.flat_map(|on| on.statistics.iter().map(move |own| (&**on, own)));
-        all.filter(move |(_, own)| own.schema == schema)
     }
 }
 

@@ -4,20 +4,20 @@
 //! rows), since ids survive renames and drops; execution works with *ordinals*, positions in
 //! `TableDescriptor::columns`. `ordinal` and the `*_ordinals` methods translate.
 
-use crate::BoundSql;
-use crate::Oid;
-use crate::collation::KeyCollation;
-use crate::index_method::IndexKind;
-use crate::inheritance::Inheritance;
-use crate::partition::{PartitionKey, PartitionOf};
-use crate::policy::RowSecurity;
-use crate::statistics::StatisticsObject;
-use crate::trigger::TriggerDescriptor;
+use super::collation::KeyCollation;
+use super::inheritance::Inheritance;
+use super::partition::{PartitionKey, PartitionOf};
+use super::policy::RowSecurity;
+use super::publication::Publishing;
+use super::statistics_object::StatisticsObject;
+use super::trigger::TriggerDescriptor;
+use crate::naming::free_name;
+use crate::{BoundSql, IndexKind, Materialized, Oid, TableOptions};
 use core_domain::TableId;
 use datum::{ColumnType, SqlType};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
-pub use syntax::schema::{ForeignKeyAction, ForeignKeyMatch};
+use syntax::schema::{ForeignKeyAction, ForeignKeyMatch};
 
 /// A column's number for life, counted from one: pg_attribute.attnum. Never reused in its table.
 #[derive(
@@ -48,7 +48,7 @@ pub struct TableDescriptor {
     /// The primary key's index too; `IndexDescriptor::id == ROWS_INDEX` if the rows are its entries.
     pub indexes: Vec<IndexDescriptor>,
     pub constraints: Vec<ConstraintDescriptor>,
-    pub options: crate::TableOptions,
+    pub options: TableOptions,
     /// Counts this table's schema changes; part of plan-cache keys.
     pub version: u64,
     /// New hidden row ids must be at least this. A restored table has ids from another cluster's counter.
@@ -56,7 +56,7 @@ pub struct TableDescriptor {
     pub row_id_min: i64,
     /// Of a materialized view, whose rows only REFRESH writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub materialized: Option<crate::Materialized>,
+    pub materialized: Option<Materialized>,
     /// In the order of their names.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub triggers: Vec<TriggerDescriptor>,
@@ -77,7 +77,7 @@ pub struct TableDescriptor {
     #[serde(default, skip_serializing_if = "Inheritance::is_empty")]
     pub inheritance: Inheritance,
     #[serde(default, skip_serializing_if = "is_default")]
-    pub publishing: crate::publication::Publishing,
+    pub publishing: Publishing,
 }
 
 datum::thread_safe!(TableDescriptor);
@@ -110,7 +110,7 @@ pub struct ColumnDescriptor {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub default_sequences: Vec<Oid>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(with = "crate::collation::reference")]
+    #[serde(with = "crate::descriptor::collation::reference")]
     pub collation: Option<Oid>,
     /// The name that a statement gave to its NOT NULL constraint.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -470,14 +470,14 @@ impl TableDescriptor {
     }
 
     /// The types of its columns and of the expressions in its indexes and partition key.
-    pub(crate) fn types(&self) -> impl Iterator<Item = &ColumnType> {
+    pub fn types(&self) -> impl Iterator<Item = &ColumnType> {
         let keys = self.indexes.iter().flat_map(|index| &index.expressions).map(|key| &key.ty);
         let parts =
             self.partition_key_parts().iter().filter_map(|part| Some(&part.expression()?.ty));
         self.columns.iter().map(|column| &column.ty).chain(keys).chain(parts)
     }
 
-    pub(crate) fn types_mut(&mut self) -> impl Iterator<Item = &mut ColumnType> {
+    pub fn types_mut(&mut self) -> impl Iterator<Item = &mut ColumnType> {
         let keys =
             self.indexes.iter_mut().flat_map(|index| &mut index.expressions).map(|key| &mut key.ty);
         let parts = self.partition_key.iter_mut().flat_map(|key| &mut key.parts);
@@ -533,6 +533,21 @@ impl TableDescriptor {
     ) -> impl Iterator<Item = (&ConstraintDescriptor, &ForeignKey)> {
         self.foreign_keys().filter(|(_, key)| !key.not_enforced)
     }
+
+    /// The name of a column's NOT NULL constraint, if it has one.
+    pub fn not_null_name(&self, column: &ColumnDescriptor) -> Option<String> {
+        let is_taken = |name: &str| {
+            self.constraint_named(name).is_some()
+                || self.columns.iter().any(|own| own.not_null_name.as_deref() == Some(name))
+        };
+        let chosen = || free_name(&self.name, &column.name, "not_null", is_taken);
+        column.not_null.then(|| column.not_null_name.clone().unwrap_or_else(chosen))
+    }
+
+    /// The column whose NOT NULL constraint has this name.
+    pub fn not_null_named(&self, name: &str) -> Option<&ColumnDescriptor> {
+        self.columns.iter().find(|own| self.not_null_name(own).as_deref() == Some(name))
+    }
 }
 
 impl ColumnDescriptor {
@@ -552,7 +567,7 @@ impl IndexDescriptor {
         self.unique || self.temporal.is_some()
     }
 
-    pub(crate) fn key_collation(&self, at: usize) -> Option<&KeyCollation> {
+    pub fn key_collation(&self, at: usize) -> Option<&KeyCollation> {
         self.collations.iter().find(|own| own.at == at)
     }
 
@@ -613,7 +628,7 @@ pub(crate) mod column_type_serde {
     pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<ColumnType, D::Error> {
         let (oid, typmod) = <(u32, i32)>::deserialize(from)?;
         if oid >= crate::FIRST_NORMAL_OID {
-            return Ok(crate::types::link::unlinked(oid));
+            return Ok(crate::descriptor::types::unlinked(oid));
         }
         let ty = SqlType::from_oid(oid)
             .ok_or_else(|| D::Error::custom(format_args!("unknown type OID {oid}")))?;

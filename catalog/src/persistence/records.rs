@@ -1,48 +1,44 @@
 //! A catalog from an earlier one and the records that have changed since.
 
-use super::{ObjectKey, load_one, split_key};
-use crate::database::CommentKey;
-use crate::privileges::Securable;
-use crate::{Catalog, CatalogError, Oid, Result};
+use super::{load_one, split_key};
+use crate::snapshot::link;
+use crate::{Catalog, CatalogError, CommentKey, ObjectKey, Oid, Result, Securable, difference};
 use core_domain::{Key, Value};
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
-impl Catalog {
-    /// This catalog after `records` were written, each key at most once. `None` deletes a key. The counters may be among
-    /// them. Descriptors that neither change nor use a changed type are shared with `self`.
-    ///
-    /// # Errors
-    /// XX001 for a record that does not load, or a type that is missing afterwards.
-    pub fn with_records(
-        &self,
-        records: impl IntoIterator<Item = (Key, Option<Value>)>,
-    ) -> Result<Self> {
-        let (mut catalog, mut changed) = (self.clone(), BTreeSet::new());
-        for (key, value) in records {
-            let object = ObjectKey::parse(&key);
-            match (value, object) {
-                (Some(value), _) => load_one(&mut catalog, &key, &value)?,
-                (None, Some(object)) => object.remove_from(&mut catalog),
-                (None, None) => {
-                    return Err(CatalogError::corrupt(format_args!("deleted key {key}")));
-                }
+/// This catalog after `records` were written, each key at most once. `None` deletes a key. The counters may be among
+/// them. Descriptors that neither change nor use a changed type are shared with `base`.
+///
+/// # Errors
+/// XX001 for a record that does not load, or a type that is missing afterwards.
+pub fn with_records(
+    base: &Catalog,
+    records: impl IntoIterator<Item = (Key, Option<Value>)>,
+) -> Result<Catalog> {
+    let (mut catalog, mut changed) = (base.clone(), BTreeSet::new());
+    for (key, value) in records {
+        let object = ObjectKey::parse(&key);
+        match (value, object) {
+            (Some(value), _) => load_one(&mut catalog, &key, &value)?,
+            (None, Some(object)) => object.remove_from(&mut catalog),
+            (None, None) => {
+                return Err(CatalogError::corrupt(format_args!("deleted key {key}")));
             }
-            if let Some(ObjectKey::Acl(Securable::Routine(_))) = object {
-                // Stored text inlines only the routines that PUBLIC may call, so it must be bound again.
-                catalog.routines = Arc::new((*catalog.routines).clone());
-            }
-            changed.extend(object.and_then(ObjectKey::holder));
         }
-        catalog.link_types(&changed, 0)?;
-        Ok(catalog)
+        if let Some(ObjectKey::Acl(Securable::Routine(_))) = object {
+            // Stored text inlines only the routines that PUBLIC may call, so it must be bound again.
+            catalog.invalidate_routines();
+        }
+        changed.extend(object.and_then(ObjectKey::holder));
     }
+    link::link_types(&mut catalog, &changed, 0)?;
+    Ok(catalog)
+}
 
-    /// The objects whose stored records differ in `new`, with their values there.
-    pub fn changed_records(&self, new: &Self) -> Vec<(ObjectKey, Option<Value>)> {
-        let records = self.changed_objects(new).map(|object| (object, object.value(new)));
-        records.filter(|(object, value)| object.value(self) != *value).collect()
-    }
+/// The objects whose stored records differ in `new`, with their values there.
+pub fn changed_records(old: &Catalog, new: &Catalog) -> Vec<(ObjectKey, Option<Value>)> {
+    let records = difference::changed_objects(old, new).map(|object| (object, object.value(new)));
+    records.filter(|(object, value)| object.value(old) != *value).collect()
 }
 
 impl ObjectKey {

@@ -10,13 +10,14 @@
 //! option or is dropped. Such a grant counts as that of the role whose option the grantor can use, or else as the bootstrap
 //! superuser's. So every grant that is read here is supported.
 
-use crate::bootstrap::BOOTSTRAP_ROLE;
+use crate::builtin::BOOTSTRAP_ROLE;
+use crate::snapshot::role_graph;
 use crate::{Catalog, Oid, RoleMembership};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// By grantor and member.
 #[derive(Clone, Default)]
-pub(crate) struct RoleGrants(BTreeMap<(Oid, Oid), RoleMembership>);
+pub struct RoleGrants(BTreeMap<(Oid, Oid), RoleMembership>);
 
 impl RoleGrants {
     pub fn of(role: Oid, catalog: &Catalog) -> Self {
@@ -75,12 +76,13 @@ impl RoleGrants {
         }
         for grants in all.values_mut() {
             grants.reassign(|member, grant| {
-                if catalog.holds_admin_option(grant.grantor, grant.role) {
+                if role_graph::holds_admin_option(catalog, grant.grantor, grant.role) {
                     return (grant.admin_option && grant.grantor == member)
                         .then_some(BOOTSTRAP_ROLE);
                 }
                 let ordinary = catalog.role(grant.grantor).filter(|own| !own.superuser);
-                let holder = ordinary.and_then(|own| catalog.administrator(own.oid, grant.role));
+                let holder = ordinary
+                    .and_then(|own| role_graph::administrator(catalog, own.oid, grant.role));
                 Some(holder.unwrap_or(BOOTSTRAP_ROLE))
             });
             // What lacks support now hangs on a cycle of grantors.

@@ -1,10 +1,15 @@
 //! What one role may do in one database.
 
-use super::predefined::{DATABASE_OWNER, MAINTAIN, READ_ALL_DATA, READ_ALL_STATS, WRITE_ALL_DATA};
-use super::{Privileges, Securable, SecurableKind};
-use crate::{Catalog, CatalogError, ColumnId, Oid, Result, RoleDescriptor, RoleMembership, keys};
+use crate::builtin::roles::{
+    DATABASE_OWNER, MAINTAIN, READ_ALL_DATA, READ_ALL_STATS, WRITE_ALL_DATA,
+};
+use crate::snapshot::role_graph::{self, is_among, may_set_role};
+use crate::{
+    Catalog, CatalogError, ColumnId, Oid, Privileges, Result, RoleDescriptor, Securable,
+    TableDescriptor, keys, temporary,
+};
 use core_domain::Key;
-use std::collections::{BTreeSet, HashSet, VecDeque};
+use syntax::schema::SecurableKind;
 
 /// A role with its memberships worked out. It is valid for the catalog that it was made from.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,7 +63,7 @@ impl Rights {
         if catalog.role(role).is_some_and(|role| role.superuser) {
             return Self { role, inherited: None, database_owner: None, checks: Checks::Enforced };
         }
-        let mut inherited = catalog.inherited_roles(role);
+        let mut inherited = role_graph::inherited_roles(catalog, role);
         let database_owner = catalog.database(database).map(|database| database.owner);
         if database_owner.is_some_and(|owner| inherited.contains(&owner)) {
             inherited.push(DATABASE_OWNER);
@@ -79,7 +84,7 @@ impl Rights {
         self.inherited.is_none()
     }
 
-    pub(crate) fn inherited(&self) -> Option<&[Oid]> {
+    pub fn inherited(&self) -> Option<&[Oid]> {
         self.inherited.as_deref()
     }
 
@@ -90,30 +95,25 @@ impl Rights {
 
     /// Whether a chain of memberships leads to `role`, whatever their options. That alone gives it no rights.
     pub fn is_member(&self, role: Oid, catalog: &Catalog) -> bool {
-        self.inherits(role) || self.is_among(role, &catalog.member_roles(self.role))
+        self.inherits(role)
+            || is_among(role, &role_graph::member_roles(catalog, self.role), self.database_owner)
     }
 
     /// Whether it may SET ROLE to `role`, or give it an object.
     pub fn may_become(&self, role: Oid, catalog: &Catalog) -> bool {
-        self.is_unrestricted()
-            || role == self.role
-            || self.is_among(role, &catalog.settable_roles(self.role))
-    }
-
-    fn is_among(&self, role: Oid, roles: &[Oid]) -> bool {
-        roles.contains(&role)
-            || role == DATABASE_OWNER && self.database_owner.is_some_and(|own| roles.contains(&own))
+        self.is_unrestricted() || may_set_role(catalog, self.role, role, self.database_owner)
     }
 
     /// Whether it may grant `role`: the ADMIN OPTION belongs to a role whose privileges it has, now or after SET ROLE.
     pub fn may_administer(&self, role: Oid, catalog: &Catalog) -> bool {
-        self.is_unrestricted() || catalog.administrator(self.role, role).is_some()
+        self.is_unrestricted() || role_graph::administrator(catalog, self.role, role).is_some()
     }
 
     /// Whether it, or a role that it is a member of, holds `role` WITH ADMIN OPTION.
     pub fn is_admin(&self, role: Oid, catalog: &Catalog) -> bool {
-        let mut grants =
-            catalog.member_roles(self.role).into_iter().flat_map(|own| catalog.memberships(own));
+        let mut grants = role_graph::member_roles(catalog, self.role)
+            .into_iter()
+            .flat_map(|own| catalog.memberships(own));
         self.is_unrestricted() || grants.any(|grant| grant.role == role && grant.admin_option)
     }
 
@@ -133,7 +133,7 @@ impl Rights {
         let mut held = catalog.acl(object).privileges_of(roles);
         match object {
             Securable::Database(_) | Securable::Routine(_) => {}
-            Securable::Schema(crate::temporary::TEMPORARY_SCHEMA) => held |= Privileges::USAGE,
+            Securable::Schema(temporary::TEMPORARY_SCHEMA) => held |= Privileges::USAGE,
             Securable::Schema(_) if reads || writes => held |= Privileges::USAGE,
             Securable::Schema(_) => {}
             Securable::Relation(_) => {
@@ -255,70 +255,18 @@ impl Rights {
             _ => keys::readable(key, catalog),
         }
     }
-}
 
-impl Catalog {
-    /// Whether PUBLIC has EXECUTE on the routine.
-    pub fn is_public_routine(&self, routine: Oid) -> bool {
-        let stored = self.acls.get(&Securable::Routine(routine));
-        stored.is_none_or(|acl| acl.privileges_of(&[]).contains(Privileges::EXECUTE))
-    }
-
-    /// `role` and the roles whose privileges it has. A membership that is not inherited ends a chain.
-    pub fn inherited_roles(&self, role: Oid) -> Vec<Oid> {
-        self.reachable_roles(role, is_inherited)
-    }
-
-    /// Whether `member` itself has been granted `role` WITH ADMIN OPTION.
-    pub(crate) fn holds_admin_option(&self, member: Oid, role: Oid) -> bool {
-        self.memberships(member).iter().any(|grant| grant.role == role && grant.admin_option)
-    }
-
-    /// The nearest holder of the ADMIN OPTION on `role` whose privileges `actor` has, now or after SET ROLE. Among the roles
-    /// of one member the lowest OID wins, as in PostgreSQL.
-    pub(crate) fn administrator(&self, actor: Oid, role: Oid) -> Option<Oid> {
-        let mut seen = HashSet::new();
-        for start in self.settable_roles(actor) {
-            let mut open = VecDeque::from([start]);
-            while let Some(next) = open.pop_front() {
-                let Some(member) = self.role(next).filter(|_| seen.insert(next)) else { continue };
-                if self.holds_admin_option(next, role) {
-                    return Some(next);
-                }
-                let inherited = member.member_of.iter().filter(|grant| is_inherited(member, grant));
-                open.extend(inherited.map(|grant| grant.role).collect::<BTreeSet<Oid>>());
-            }
-        }
-        None
-    }
-
-    /// `role` and the roles that it may SET ROLE to. SET FALSE ends a chain.
-    fn settable_roles(&self, role: Oid) -> Vec<Oid> {
-        self.reachable_roles(role, |_, grant| !grant.forbids_set)
-    }
-
-    /// `role` and the roles that it is a member of, directly or through others.
-    pub fn member_roles(&self, role: Oid) -> Vec<Oid> {
-        self.reachable_roles(role, |_, _| true)
-    }
-
-    fn reachable_roles(
-        &self,
-        role: Oid,
-        passes: fn(&RoleDescriptor, &RoleMembership) -> bool,
-    ) -> Vec<Oid> {
-        let (mut roles, mut seen, mut next) = (vec![role], HashSet::from([role]), 0);
-        while let Some(member) = roles.get(next) {
-            if let Some(member) = self.role(*member) {
-                let grants = member.member_of.iter().filter(|grant| passes(member, grant));
-                roles.extend(grants.map(|grant| grant.role).filter(|role| seen.insert(*role)));
-            }
-            next += 1;
-        }
-        roles
+    /// Whether the table's policies limit the rows that this role reads and writes.
+    pub fn is_bound_by_policies(&self, table: &TableDescriptor, catalog: &Catalog) -> bool {
+        table.row_security.enabled
+            && !self.has_attribute(|role| role.bypass_rls, catalog)
+            && (table.row_security.forced || !self.inherits(table.owner))
     }
 }
 
-fn is_inherited(member: &RoleDescriptor, grant: &RoleMembership) -> bool {
-    grant.inherit_option.unwrap_or(member.inherit)
+impl CatalogError {
+    pub fn permission_denied(object: Securable, catalog: &Catalog) -> Self {
+        let (kind, name) = catalog.describe(object);
+        Self::new("42501", format!("permission denied for {kind} {name}"))
+    }
 }

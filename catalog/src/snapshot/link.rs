@@ -1,9 +1,13 @@
 //! Gives every column the current definition of its type.
 
-use super::{TypeDescriptor, TypeKind, composite, defined};
-use crate::persistence::ObjectKey;
-use crate::{Catalog, CatalogError, Oid, Result, TableDescriptor, ViewDescriptor};
-use datum::defined::{ARRAY_OID_OFFSET, DefinedKind, EnumLabel};
+use super::types::composite;
+use super::{references, session_layer};
+use crate::descriptor::routine::RoutineDescriptor;
+use crate::descriptor::types::{
+    Label, TypeDescriptor, TypeKind, contains_any_type, defined, is_linked,
+};
+use crate::{Catalog, CatalogError, ObjectKey, Oid, Result, TableDescriptor, ViewDescriptor};
+use datum::defined::{DefinedKind, EnumLabel};
 use datum::{ColumnType, DefinedRange, Domain, RangeType, SqlType};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -13,39 +17,27 @@ const DEPTH_MAX: usize = 32;
 /// The fields of a type with all of its composite fields spelled out.
 const FIELDS_MAX: usize = 100_000;
 
-/// Stands for the defined type, or its array, with this OID until it is linked.
-pub(crate) fn unlinked(oid: Oid) -> ColumnType {
-    let ty = defined(oid % ARRAY_OID_OFFSET, "", DefinedKind::Enum(Vec::new()));
-    if oid >= ARRAY_OID_OFFSET { ty.array() } else { ty }
+/// Renews the tables, views, types and routines in `changed`, and those that are made of them. Returns the tables,
+/// views and routines that it replaced, with their versions raised by `version_step`.
+///
+/// # Errors
+/// 42P16 for a type that contains itself, 54001 for one that is too complex, XX001 for one that is missing.
+pub fn link_types(
+    catalog: &mut Catalog,
+    changed: &BTreeSet<Oid>,
+    version_step: u64,
+) -> Result<Vec<ObjectKey>> {
+    let mut replaced = link_relations(catalog, changed, version_step)?;
+    replaced
+        .extend(link_routines(catalog, changed, version_step).into_iter().map(ObjectKey::Routine));
+    Ok(replaced)
 }
 
-pub(crate) fn is_linked(ty: &ColumnType) -> bool {
-    ty.domain.is_some() || !ty.ty.sql_name().is_empty()
-}
-
-impl Catalog {
-    /// Renews the tables, views, types and routines in `changed`, and those that are made of them. Returns the tables,
-    /// views and routines that it replaced, with their versions raised by `version_step`.
-    ///
-    /// # Errors
-    /// 42P16 for a type that contains itself, 54001 for one that is too complex, XX001 for one that is missing.
-    pub(crate) fn link_types(
-        &mut self,
-        changed: &BTreeSet<Oid>,
-        version_step: u64,
-    ) -> Result<Vec<ObjectKey>> {
-        let mut replaced = link_relations(self, changed, version_step)?;
-        replaced
-            .extend(self.link_routines(changed, version_step).into_iter().map(ObjectKey::Routine));
-        Ok(replaced)
-    }
-
-    /// For a catalog that has just been loaded. It fails as [`Catalog::link_types`] does.
-    pub(crate) fn link_all_types(&mut self) -> Result<()> {
-        let relations = self.tables.keys().chain(self.views.keys());
-        let all = relations.chain(self.types.keys()).chain(self.routines.keys());
-        self.link_types(&all.copied().collect(), 0).map(drop)
-    }
+/// For a catalog that has just been loaded. It fails as [`link_types`] does.
+pub(crate) fn link_all_types(catalog: &mut Catalog) -> Result<()> {
+    let relations = catalog.tables.keys().chain(catalog.views.keys());
+    let all = relations.chain(catalog.types.keys()).chain(catalog.routines.keys());
+    link_types(catalog, &all.copied().collect(), 0).map(drop)
 }
 
 fn link_relations(
@@ -55,7 +47,7 @@ fn link_relations(
 ) -> Result<Vec<ObjectKey>> {
     let before = catalog.clone();
     let (reached, is_changed) =
-        (before.containing(changed.iter().copied()), &|oid| changed.contains(&oid));
+        (references::containing(&before, changed.iter().copied()), &|oid| changed.contains(&oid));
     let mut linker =
         Linker { catalog: &before, is_changed, done: HashMap::new(), open: Vec::new() };
     let mut replaced = Vec::new();
@@ -91,7 +83,7 @@ fn link_relations(
 }
 
 /// Gives temporary relations the types of the shared catalog below them. Returns those whose values no longer fit.
-pub(crate) fn relink_temporary(catalog: &mut Catalog, old_catalog: &Catalog) -> Vec<Oid> {
+pub(super) fn relink_temporary(catalog: &mut Catalog, old_catalog: &Catalog) -> Vec<Oid> {
     let before = catalog.clone();
     let mut linker =
         Linker { catalog: &before, is_changed: &|_| false, done: HashMap::new(), open: Vec::new() };
@@ -105,7 +97,7 @@ pub(crate) fn relink_temporary(catalog: &mut Catalog, old_catalog: &Catalog) -> 
         }
     };
     let mut broken = Vec::new();
-    for oid in before.temporary_relations() {
+    for oid in session_layer::temporary_relations(&before) {
         let mut renew = |ty: &mut ColumnType| {
             linker.open.clear();
             let current = linker
@@ -227,8 +219,7 @@ impl Linker<'_> {
         let ty = match stored.map(|ty| (&ty.kind, &ty.linked)) {
             Some((_, Some(linked))) if !is_new => linked.clone(),
             Some((TypeKind::Enum(labels), _)) => {
-                let label =
-                    |l: &super::Label| EnumLabel { name: (*l.name).into(), key: l.key.clone() };
+                let label = |l: &Label| EnumLabel { name: (*l.name).into(), key: l.key.clone() };
                 defined(oid, name, DefinedKind::Enum(labels.iter().map(label).collect()))
             }
             Some((TypeKind::Domain(domain), _)) => {
@@ -265,4 +256,35 @@ impl Linker<'_> {
         self.done.insert(oid, linked.clone());
         Ok(linked)
     }
+}
+
+/// Gives routines the current definitions of their types, after relations and types are linked. `changed` has
+/// routines and types. Returns the routines that it replaced, their versions raised by `version_step`.
+pub(super) fn link_routines(
+    catalog: &mut Catalog,
+    changed: &BTreeSet<Oid>,
+    version_step: u64,
+) -> Vec<Oid> {
+    let mut replaced = Vec::new();
+    let is_changed = |oid| changed.contains(&oid);
+    let reached: Vec<_> =
+        references::containing(catalog, changed.iter().copied()).routines().cloned().collect();
+    for old in &reached {
+        if !old
+            .types()
+            .any(|ty| contains_any_type(ty, &|oid| is_changed(oid) || is_changed(old.oid)))
+        {
+            continue;
+        }
+        let mut routine = RoutineDescriptor::clone(old);
+        for ty in routine.types_mut() {
+            if let Some(own) = ty.defined_oid().and_then(|oid| catalog.column_type(oid)) {
+                *ty = if own.oid() == ty.oid() { own } else { own.array() };
+            }
+        }
+        routine.version += version_step;
+        replaced.push(routine.oid);
+        catalog.put_routine(routine);
+    }
+    replaced
 }

@@ -11,12 +11,11 @@
 //!
 //! A look-up gives candidates. The caller examines their descriptors to see how, and whether, each uses the object.
 
-use crate::definitions::{Definition, Place};
-use crate::persistence::ObjectKey;
+use crate::descriptor::definitions::{Definition, Place};
+use crate::descriptor::routine::RoutineDescriptor;
+use crate::descriptor::trigger::TriggerDescriptor;
+use crate::descriptor::types::TypeDescriptor;
 use crate::placement::is_placement;
-use crate::routine::RoutineDescriptor;
-use crate::trigger::TriggerDescriptor;
-use crate::types::TypeDescriptor;
 use crate::{Catalog, Oid, SequenceDescriptor, TableDescriptor, ViewDescriptor};
 use datum::ColumnType;
 use imbl::OrdSet;
@@ -24,7 +23,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Reference {
+pub enum Reference {
     /// The holder has values of this defined type or row type, or arrays of them.
     Type(Oid),
     /// It reads this relation, calls this routine, or takes defaults from this sequence.
@@ -58,73 +57,61 @@ pub(crate) trait Holder {
 }
 
 /// Some holders of one catalog. Each list is in order of OID, and leaves out holders that the catalog does not have.
-pub(crate) struct Holders<'a> {
+pub struct Holders<'a> {
     catalog: &'a Catalog,
     pub oids: BTreeSet<Oid>,
 }
 
-impl Catalog {
-    pub(crate) fn holders(&self, oids: impl IntoIterator<Item = Oid>) -> Holders<'_> {
-        Holders { catalog: self, oids: oids.into_iter().collect() }
-    }
-
-    /// The tables, views, types and routines of a database. It visits those of all databases.
-    pub(crate) fn all_holders(&self, database: Oid) -> Holders<'_> {
-        let tables = self.tables_of(database).map(|own| own.oid);
-        let views = self.views_of(database).map(|own| own.oid);
-        let types = self.types_of(database).map(|own| own.oid);
-        let routines = self.routines_of(database).map(|own| own.oid);
-        self.holders(tables.chain(views).chain(types).chain(routines))
-    }
-
-    /// In order of OID.
-    pub(crate) fn referrers(&self, reference: Reference) -> impl Iterator<Item = Oid> {
-        let all = self.references.objects.range((reference, Oid::MIN)..=(reference, Oid::MAX));
-        all.map(|(_, holder)| *holder)
-    }
-
-    pub(crate) fn holders_of(&self, reference: Reference) -> Holders<'_> {
-        self.holders(self.referrers(reference))
-    }
-
-    /// `types` themselves, and the holders that have values of them at any depth.
-    pub(crate) fn containing(&self, types: impl IntoIterator<Item = Oid>) -> Holders<'_> {
-        let (mut found, mut open) = (BTreeSet::new(), Vec::from_iter(types));
-        while let Some(oid) = open.pop() {
-            if found.insert(oid) {
-                open.extend(self.referrers(Reference::Type(oid)));
-            }
-        }
-        Holders { catalog: self, oids: found }
-    }
-
-    /// The holders with a definition that may have one of `names`, as an identifier or inside a string.
-    pub(crate) fn mentioning<'n>(
-        &self,
-        database: Oid,
-        names: impl IntoIterator<Item = &'n str>,
-    ) -> Holders<'_> {
-        let mut found = BTreeSet::new();
-        for name in names {
-            let Some(longest) = words(name).max_by_key(|word| word.len()) else {
-                return self.all_holders(database);
-            };
-            let word = (database, hash(longest));
-            let from = self.references.words.range((word, Oid::MIN, None)..);
-            found.extend(from.take_while(|(own, ..)| *own == word).map(|(_, holder, _)| *holder));
-        }
-        Holders { catalog: self, oids: found }
-    }
+pub fn holders(catalog: &Catalog, oids: impl IntoIterator<Item = Oid>) -> Holders<'_> {
+    Holders { catalog: catalog, oids: oids.into_iter().collect() }
 }
 
-impl ObjectKey {
-    /// The OID of a table, view, type or routine: of an object that has types, and may have definitions.
-    pub(crate) fn holder(self) -> Option<Oid> {
-        match self {
-            Self::Table(oid) | Self::View(oid) | Self::Type(oid) | Self::Routine(oid) => Some(oid),
-            _ => None,
+/// The tables, views, types and routines of a database. It visits those of all databases.
+pub fn all_holders(catalog: &Catalog, database: Oid) -> Holders<'_> {
+    let tables = catalog.tables_of(database).map(|own| own.oid);
+    let views = catalog.views_of(database).map(|own| own.oid);
+    let types = catalog.types_of(database).map(|own| own.oid);
+    let routines = catalog.routines_of(database).map(|own| own.oid);
+    holders(catalog, tables.chain(views).chain(types).chain(routines))
+}
+
+/// In order of OID.
+pub fn referrers(catalog: &Catalog, reference: Reference) -> impl Iterator<Item = Oid> {
+    let all = catalog.references.objects.range((reference, Oid::MIN)..=(reference, Oid::MAX));
+    all.map(|(_, holder)| *holder)
+}
+
+pub fn holders_of(catalog: &Catalog, reference: Reference) -> Holders<'_> {
+    holders(catalog, referrers(catalog, reference))
+}
+
+/// `types` themselves, and the holders that have values of them at any depth.
+pub fn containing(catalog: &Catalog, types: impl IntoIterator<Item = Oid>) -> Holders<'_> {
+    let (mut found, mut open) = (BTreeSet::new(), Vec::from_iter(types));
+    while let Some(oid) = open.pop() {
+        if found.insert(oid) {
+            open.extend(referrers(catalog, Reference::Type(oid)));
         }
     }
+    Holders { catalog: catalog, oids: found }
+}
+
+/// The holders with a definition that may have one of `names`, as an identifier or inside a string.
+pub fn mentioning<'c, 'n>(
+    catalog: &'c Catalog,
+    database: Oid,
+    names: impl IntoIterator<Item = &'n str>,
+) -> Holders<'c> {
+    let mut found = BTreeSet::new();
+    for name in names {
+        let Some(longest) = words(name).max_by_key(|word| word.len()) else {
+            return all_holders(catalog, database);
+        };
+        let word = (database, hash(longest));
+        let from = catalog.references.words.range((word, Oid::MIN, None)..);
+        found.extend(from.take_while(|(own, ..)| *own == word).map(|(_, holder, _)| *holder));
+    }
+    Holders { catalog: catalog, oids: found }
 }
 
 impl<'a> Holders<'a> {

@@ -3,9 +3,10 @@
 //! The caller chooses the search path, and may create objects in some of its schemas. A guard keeps such objects from taking
 //! over the unqualified names in the code. It is the last entry of the search path, so plans are cached apart for it.
 
-use crate::routine::RoutineDescriptor;
+use super::role_graph;
+use crate::descriptor::routine::RoutineDescriptor;
 use crate::temporary::is_temporary;
-use crate::{Catalog, Oid, Rights};
+use crate::{Catalog, Oid};
 
 /// Followed by the OID of a role. No schema can have such a name.
 const ENTRY_PREFIX: &str = "pg_guard_";
@@ -33,9 +34,11 @@ impl<'c> SearchGuard<'c> {
 
     /// Whether `other` has the privileges of the guarded role anyway.
     pub fn trusts(self, other: Oid) -> bool {
+        let database_owner = || self.catalog.database(self.database).map(|own| own.owner);
         self.role == 0
             || other == self.role
-            || Rights::of(other, self.database, self.catalog).may_become(self.role, self.catalog)
+            || self.catalog.role(other).is_some_and(|own| own.superuser)
+            || role_graph::may_set_role(self.catalog, other, self.role, database_owner())
     }
 
     pub(crate) fn admits_relation(self, schema: Oid, name: &str) -> bool {

@@ -12,9 +12,8 @@
 //! A node of format 7 ignores the groups of a record, and its own analysis replaces the record without them.
 
 use super::{Analysis, ColumnStatistics, GroupStatistics, TableStatistics};
-use crate::Result;
-use crate::error::CatalogError;
-use crate::table::{ColumnId, column_type_serde};
+use crate::descriptor::table::column_type_serde;
+use crate::{CatalogError, ColumnId, Result};
 use bytes::Bytes;
 use core_domain::{Key, Span, TableId, Timestamp, Value, record};
 use datum::{ColumnType, Datum, SqlType, codec};

@@ -1,13 +1,11 @@
 //! What is shared by all databases: pg_database, pg_roles and their like, pg_settings,
 //! pg_stat_activity, pg_locks, and the schema `shanghai`.
 
-use super::privileges::acl_column;
-use super::row::{Row, time};
-use super::{RangeInfo, Rows, VirtualContext, VirtualTable};
-use crate::bootstrap::BOOTSTRAP_ROLE;
-use crate::database::RoleDescriptor;
-use crate::snapshot::Catalog;
-use crate::{Oid, Securable};
+use crate::privileges::acl_column;
+use crate::row::{Row, Rows, time};
+use crate::{RangeInfo, VirtualContext, activity, memberships, operations};
+use catalog::builtin::BOOTSTRAP_ROLE;
+use catalog::{Catalog, DatabaseDescriptor, Oid, RoleDescriptor, Securable, VirtualTable};
 use core_domain::Key;
 use datum::{Datum, SqlType};
 
@@ -15,13 +13,13 @@ const PG_DEFAULT: Oid = 1663;
 const UTF8: i32 = 6;
 const LOCALE: &str = "C.UTF-8";
 
-pub(super) fn rows_of(name: &str) -> Option<Rows> {
+pub(crate) fn rows_of(name: &str) -> Option<Rows> {
     Some(match name {
         "pg_database" => pg_database,
         "pg_authid" | "pg_roles" => roles,
         "pg_user" | "pg_shadow" => users,
         "pg_group" => pg_group,
-        "pg_auth_members" => super::memberships::pg_auth_members,
+        "pg_auth_members" => memberships::pg_auth_members,
         "pg_db_role_setting" => pg_db_role_setting,
         "pg_tablespace" => pg_tablespace,
         "pg_settings" | "pg_show_all_settings" => pg_settings,
@@ -33,18 +31,18 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
     })
 }
 
-pub(super) fn shanghai_rows_of(name: &str) -> Option<Rows> {
+pub(crate) fn shanghai_rows_of(name: &str) -> Option<Rows> {
     Some(match name {
         "nodes" => nodes,
         "ranges" => ranges,
         "conflicts" => conflicts,
         "provisional_writes" => provisional_writes,
         "events" => events,
-        "jobs" => super::operations::jobs,
-        "check_ranges" => super::operations::check_ranges,
-        "encryption_keys" => super::operations::encryption_keys,
-        "versions" => super::operations::versions,
-        "last_trace" => super::activity::last_trace,
+        "jobs" => operations::jobs,
+        "check_ranges" => operations::check_ranges,
+        "encryption_keys" => operations::encryption_keys,
+        "versions" => operations::versions,
+        "last_trace" => activity::last_trace,
         _ => return None,
     })
 }
@@ -54,7 +52,7 @@ fn pg_database(
     catalog: &Catalog,
     _context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
-    let row = |d: &std::sync::Arc<crate::DatabaseDescriptor>| {
+    let row = |d: &std::sync::Arc<DatabaseDescriptor>| {
         let locale = d.locale.clone().unwrap_or_default();
         Row::new(table)
             .put("oid", d.oid)
@@ -221,7 +219,7 @@ fn pg_stat_activity(
             .put("usename", &s.role_name)
             .put("application_name", &s.application_name);
         if !context.rights.sees_activity_of(s.role) {
-            return row.put("query", super::HIDDEN_TEXT).done();
+            return row.put("query", crate::HIDDEN_TEXT).done();
         }
         row.put("client_addr", s.client_address.as_deref())
             .put("client_port", s.client_port.unwrap_or(-1))

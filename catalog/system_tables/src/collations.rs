@@ -1,12 +1,12 @@
 //! pg_collation, and what information_schema says of collations.
 
-use super::row::Row;
-use super::{VirtualContext, VirtualTable};
-use crate::collation::{CollationDescriptor, DEFAULT_COLLATION};
-use crate::{Catalog, Oid};
+use crate::VirtualContext;
+use crate::row::Row;
+use catalog::collation::{CollationDescriptor, DEFAULT_COLLATION};
+use catalog::{Catalog, Oid, VirtualTable};
 use datum::Datum;
 
-pub(super) fn pg_collation(
+pub(crate) fn pg_collation(
     table: &VirtualTable,
     catalog: &Catalog,
     context: &VirtualContext,
@@ -39,7 +39,7 @@ pub(super) fn pg_collation(
 }
 
 /// Fills the three columns that name a collation, unless it is the default one.
-pub(super) fn with_collation<'t>(
+pub(crate) fn with_collation<'t>(
     row: Row<'t>,
     catalog: &Catalog,
     database: &str,
@@ -51,7 +51,7 @@ pub(super) fn with_collation<'t>(
     }
 }
 
-pub(super) fn named<'t>(
+pub(crate) fn named<'t>(
     row: Row<'t>,
     catalog: &Catalog,
     database: &str,

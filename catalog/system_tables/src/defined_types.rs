@@ -1,10 +1,11 @@
 //! The types that the catalog defines, and row types, in pg_type, pg_enum and their kin.
 
-use super::row::Row;
-use super::{Rows, VirtualContext, VirtualTable, types};
-use crate::definitions::{Context, Definition};
-use crate::types::TypeKind;
-use crate::{Catalog, Oid, deparse};
+use crate::VirtualContext;
+use crate::row::{Row, Rows};
+use catalog::builtin::types;
+use catalog::definitions::{Context, Definition};
+use catalog::types::TypeKind;
+use catalog::{Catalog, Oid, VirtualTable, collation, deparse};
 use datum::defined::{ARRAY_OID_OFFSET, EnumLabel};
 use datum::{ColumnType, Datum, SqlType};
 
@@ -18,12 +19,12 @@ const DOMAIN_IN: Oid = 2597;
 const DOMAIN_RECV: Oid = 2598;
 const ARRAY_SUBSCRIPT_HANDLER: Oid = 6179;
 
-pub(super) fn rows_of(name: &str) -> Option<Rows> {
+pub(crate) fn rows_of(name: &str) -> Option<Rows> {
     (name == "pg_enum").then_some(pg_enum as Rows)
 }
 
 /// How PostgreSQL would store values of a type: by value, its alignment, and its storage strategy.
-pub(super) fn layout(ty: &ColumnType) -> (bool, u8, u8) {
+pub(crate) fn layout(ty: &ColumnType) -> (bool, u8, u8) {
     match types::by_oid(ty.ty.oid()) {
         Some(built_in) => (built_in.by_value, built_in.align, built_in.storage),
         None if ty.ty.is_enum() => (true, b'i', b'p'),
@@ -33,7 +34,7 @@ pub(super) fn layout(ty: &ColumnType) -> (bool, u8, u8) {
 
 fn io_functions(ty: &ColumnType) -> [Oid; 4] {
     let [input, output, receive, send] = match types::by_oid(ty.ty.oid()) {
-        Some(built_in) => built_in.io_functions(),
+        Some(built_in) => built_in.io_functions,
         None if ty.ty.is_enum() => ENUM_IO,
         None if ty.ty.is_record() => RECORD_IO,
         None if matches!(ty.ty, SqlType::Range(_)) => RANGE_IO,
@@ -47,7 +48,7 @@ fn io_functions(ty: &ColumnType) -> [Oid; 4] {
 }
 
 /// The rows of pg_type for every type of the database that is not built in, and for its array type.
-pub(super) fn types(
+pub(crate) fn types(
     table: &VirtualTable,
     catalog: &Catalog,
     context: &VirtualContext,
@@ -126,7 +127,7 @@ fn type_row<'a>(table: &'a VirtualTable, ty: &ColumnType) -> Row<'a> {
         .put("typstorage", storage)
         .put("typtypmod", -1i32)
         .put("typndims", 0i32)
-        .put("typcollation", crate::collation::column_collation(ty, None).unwrap_or(0))
+        .put("typcollation", collation::column_collation(ty, None).unwrap_or(0))
 }
 
 fn pg_enum(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {

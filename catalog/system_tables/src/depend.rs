@@ -1,14 +1,19 @@
 //! pg_depend, by which pg_dump orders what it writes.
 
-use super::constraints::constrained;
-use super::relations::{default_oid, holders_of_derived, rule_oid, stored};
-use super::row::Row;
-use super::{VirtualContext, VirtualTable, class, partitions, triggers, types};
-use crate::definitions::{Definition, Place};
-use crate::extension::Extension;
-use crate::index_method::operator_classes;
-use crate::snapshot::references::Reference;
-use crate::{Catalog, ColumnId, Dependency, Oid, Relation};
+use crate::constraints::constrained;
+use crate::context::sought::stored;
+use crate::row::Row;
+use crate::{VirtualContext, partitions, triggers};
+use catalog::builtin::{class, types};
+use catalog::definitions::{Definition, Place};
+use catalog::derived_oids::{default_oid, holders_of_derived, rule_oid};
+use catalog::extension::Extension;
+use catalog::index_method::operator_classes;
+use catalog::snapshot::references::{self, Reference};
+use catalog::types::TypeKind;
+use catalog::{
+    Catalog, ColumnId, Dependency, FIRST_NORMAL_OID, Oid, Relation, VirtualTable, usage,
+};
 use datum::defined::ARRAY_OID_OFFSET;
 use datum::{ColumnType, Datum};
 use std::collections::BTreeSet;
@@ -19,7 +24,7 @@ type Address = (Oid, Oid, i32);
 /// An object, what it depends on, and how.
 type Depends = (Address, Address, u8);
 
-pub(super) fn pg_depend(
+pub(crate) fn pg_depend(
     table: &VirtualTable,
     catalog: &Catalog,
     context: &VirtualContext,
@@ -95,29 +100,28 @@ pub(super) fn pg_depend(
 }
 
 /// The descriptors that may give rows whose `objid` is `oid`.
-pub(super) fn holders_of_object(oid: Oid, catalog: &Catalog) -> Vec<Oid> {
+pub(crate) fn holders_of_object(oid: Oid, catalog: &Catalog) -> Vec<Oid> {
     let own = catalog.index(oid).map_or(oid % ARRAY_OID_OFFSET, |(table, _)| table.oid);
-    catalog
-        .referrers(Reference::Part(oid))
+    references::referrers(catalog, Reference::Part(oid))
         .chain([own])
         .chain(holders_of_derived(oid, catalog))
         .collect()
 }
 
 /// The same for `refobjid`. `None` for a collation, whose users the catalog does not index.
-pub(super) fn holders_of_dependents(
+pub(crate) fn holders_of_dependents(
     oid: Oid,
     catalog: &Catalog,
     database: Oid,
 ) -> Option<Vec<Oid>> {
-    if oid >= crate::FIRST_NORMAL_OID && catalog.collation(oid).is_some() {
+    if oid >= FIRST_NORMAL_OID && catalog.collation(oid).is_some() {
         return None;
     }
     let mut found = holders_of_object(oid, catalog);
     for holder in found.clone() {
         let references =
             [Reference::Use, Reference::Type, Reference::Owner].map(|kind| kind(holder));
-        found.extend(references.into_iter().flat_map(|own| catalog.referrers(own)));
+        found.extend(references.into_iter().flat_map(|own| references::referrers(catalog, own)));
         if catalog.table(holder).is_some_and(|own| own.covers_others()) {
             found.extend(catalog.partition_tree(holder).into_iter().map(|own| own.oid));
             found.extend(catalog.descendants(holder));
@@ -130,7 +134,12 @@ pub(super) fn holders_of_dependents(
     let relation = catalog.relation_by_oid(oid);
     let routine = catalog.routine(oid).map(|own| own.name.as_str());
     found.extend(
-        catalog.mentioning(database, relation.as_ref().map(|own| own.name()).or(routine)).oids,
+        references::mentioning(
+            catalog,
+            database,
+            relation.as_ref().map(|own| own.name()).or(routine),
+        )
+        .oids,
     );
     Some(found)
 }
@@ -172,7 +181,8 @@ fn call_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<Depen
             Place::PartitionKey(_) | Place::Expiration => (class::RELATION, holder),
             Place::Parameter(_) | Place::Body => (class::PROC, holder),
         };
-        let keys = catalog.constraints_used(context.database, definition, context.call_finder);
+        let keys =
+            usage::constraints_used(catalog, context.database, definition, context.call_finder);
         edges.extend(
             keys.into_iter().map(|oid| ((class, caller, 0), (class::CONSTRAINT, oid, 0), b'n')),
         );
@@ -184,7 +194,8 @@ fn call_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<Depen
         if place == Place::Body {
             continue;
         }
-        let called = catalog.routines_called(context.database, definition, context.call_finder);
+        let called =
+            usage::routines_called(catalog, context.database, definition, context.call_finder);
         edges.extend(
             called.into_iter().map(|oid| ((class, caller, 0), (class::PROC, oid, 0), b'n')),
         );
@@ -208,7 +219,7 @@ fn relations_named(
     if definition.sql.matches("regclass").count() <= sequences.len() {
         return Vec::new();
     }
-    let mut used = catalog.objects_used(context.database, definition, context.call_finder);
+    let mut used = usage::objects_used(catalog, context.database, definition, context.call_finder);
     used.retain(|oid| {
         let is_stored = !matches!(catalog.relation_by_oid(*oid), None | Some(Relation::Virtual(_)));
         is_stored && *oid != holder && !sequences.contains(oid)
@@ -264,7 +275,7 @@ fn type_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<Depen
         edges.extend(
             own.attributes().iter().zip(1..).filter_map(|(a, n)| uses(relation(own.oid, n), &a.ty)),
         );
-        if let crate::types::TypeKind::Multirange(range) = &own.kind {
+        if let TypeKind::Multirange(range) = &own.kind {
             edges.push((ty(own.oid), ty(range.oid()), b'i'));
         }
         for domain in own.domain().iter() {
@@ -341,7 +352,7 @@ fn collation_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<
             .filter_map(|ty| Some(((class::TYPE, ty.oid, 0), ty.domain()?.collation))),
     );
     for (user, collation) in users {
-        let created = collation.filter(|oid| *oid >= crate::FIRST_NORMAL_OID);
+        let created = collation.filter(|oid| *oid >= FIRST_NORMAL_OID);
         edges.extend(created.map(|oid| (user, (class::COLLATION, oid, 0), b'n')));
     }
 }

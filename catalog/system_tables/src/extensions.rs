@@ -1,13 +1,13 @@
 //! pg_extension, and the views and functions pg_available_extensions and pg_available_extension_versions.
 
-use super::row::Row;
-use super::{Rows, SystemSchema, VirtualContext, VirtualTable};
-use crate::bootstrap::BOOTSTRAP_ROLE;
-use crate::extension::{EXTENSIONS, Extension};
-use crate::{Catalog, Oid};
+use crate::VirtualContext;
+use crate::row::{Row, Rows};
+use catalog::builtin::BOOTSTRAP_ROLE;
+use catalog::extension::{EXTENSIONS, Extension};
+use catalog::{Catalog, Oid, SystemSchema, VirtualTable};
 use datum::{Datum, SqlType};
 
-pub(super) fn rows_of(name: &str) -> Option<Rows> {
+pub(crate) fn rows_of(name: &str) -> Option<Rows> {
     Some(match name {
         "pg_extension" => pg_extension,
         "pg_available_extensions" => pg_available_extensions,

@@ -3,19 +3,20 @@
 //! Operator classes form the families that they form in PostgreSQL. A family lists the operators that its indexes answer
 //! here, under PostgreSQL's strategy numbers. So `jsonb_ops` of GIN lacks `@?`, and `point_ops` of GiST has no operator.
 
-use super::operators::are_available;
-use super::programs::{BTREE_CLASSES, class_schema};
-use super::row::Row;
-use super::{OperatorInfo, SystemSchema, VirtualContext, VirtualTable, types};
-use crate::bootstrap::BOOTSTRAP_ROLE;
-use crate::index_method::{TermClass, method_oid, operator_classes};
-use crate::{Catalog, Oid};
+use crate::operators::are_available;
+use crate::row::Row;
+use crate::{OperatorInfo, VirtualContext};
+use catalog::builtin::btree_classes::BTREE_CLASSES;
+use catalog::builtin::{BOOTSTRAP_ROLE, types};
+use catalog::index_method::{TermClass, method_oid, operator_classes};
+use catalog::snapshot::extensions::class_schema;
+use catalog::{Catalog, Oid, SystemSchema, VirtualTable};
 use datum::{Datum, SqlType};
 
 /// The rows of pg_amop are numbered from here. No descriptor stores these numbers.
 const FIRST_MEMBER_OID: Oid = 10_000;
 
-pub(super) struct Family {
+pub(crate) struct Family {
     /// PostgreSQL's for btree, and otherwise that of its first class. A class of an extension is alone in its family.
     pub oid: Oid,
     pub method: &'static str,
@@ -25,14 +26,14 @@ pub(super) struct Family {
     terms: TermClass,
 }
 
-pub(super) struct Class {
+pub(crate) struct Class {
     pub oid: Oid,
     pub name: &'static str,
     pub input: Oid,
     pub is_default: bool,
 }
 
-pub(super) fn all(catalog: &Catalog, database: Oid) -> Vec<Family> {
+pub(crate) fn all(catalog: &Catalog, database: Oid) -> Vec<Family> {
     let mut families: Vec<Family> = Vec::new();
     let mut add = |new: Family| match families
         .iter_mut()
@@ -66,7 +67,7 @@ pub(super) fn all(catalog: &Catalog, database: Oid) -> Vec<Family> {
     families
 }
 
-pub(super) fn pg_opfamily(
+pub(crate) fn pg_opfamily(
     table: &VirtualTable,
     catalog: &Catalog,
     context: &VirtualContext,
@@ -83,7 +84,7 @@ pub(super) fn pg_opfamily(
     rows.collect()
 }
 
-pub(super) fn pg_amop(
+pub(crate) fn pg_amop(
     table: &VirtualTable,
     catalog: &Catalog,
     context: &VirtualContext,

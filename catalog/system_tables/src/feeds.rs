@@ -1,14 +1,14 @@
 //! The relations that show replication slots and subscriptions.
 
-use super::row::{Row, time};
-use super::{HIDDEN_TEXT, Rows, VirtualContext, VirtualTable};
-use crate::feeds::{Subscription, SubscriptionInfo};
-use crate::{Catalog, Oid};
+use crate::row::{Row, Rows, time};
+use crate::{HIDDEN_TEXT, VirtualContext};
+use catalog::feeds::{Subscription, SubscriptionInfo};
+use catalog::{Catalog, Oid, VirtualTable};
 use datum::{Datum, Interval, Lsn, SqlType};
 use std::time::Duration;
 
 /// Those whose rows need [`VirtualContext::slots`].
-pub(super) fn of_slots(name: &str) -> Option<Rows> {
+pub(crate) fn of_slots(name: &str) -> Option<Rows> {
     Some(match name {
         "pg_replication_slots" => pg_replication_slots,
         "pg_stat_replication" => senders,
@@ -19,7 +19,7 @@ pub(super) fn of_slots(name: &str) -> Option<Rows> {
 }
 
 /// Those whose rows need [`VirtualContext::subscriptions`].
-pub(super) fn of_subscriptions(name: &str) -> Option<Rows> {
+pub(crate) fn of_subscriptions(name: &str) -> Option<Rows> {
     Some(match name {
         "pg_subscription" => pg_subscription,
         "pg_subscription_rel" => subscribed_tables,
@@ -30,14 +30,12 @@ pub(super) fn of_subscriptions(name: &str) -> Option<Rows> {
     })
 }
 
-impl VirtualTable {
-    pub fn shows_slots(&self) -> bool {
-        of_slots(self.name).is_some()
-    }
+pub fn shows_slots(table: &VirtualTable) -> bool {
+    of_slots(table.name).is_some()
+}
 
-    pub fn shows_subscriptions(&self) -> bool {
-        of_subscriptions(self.name).is_some()
-    }
+pub fn shows_subscriptions(table: &VirtualTable) -> bool {
+    of_subscriptions(table.name).is_some()
 }
 
 fn pg_replication_slots(

@@ -1,14 +1,15 @@
 //! The readable listings: pg_tables, pg_views, pg_indexes, pg_sequences, pg_timezone_names.
 
-use super::row::Row;
-use super::triggers::has_triggers;
-use super::{Rows, SystemSchema, VirtualContext, VirtualTable};
-use crate::bootstrap::BOOTSTRAP_ROLE;
-use crate::snapshot::Catalog;
-use crate::{Privileges, Securable, TableDescriptor, deparse};
+use crate::VirtualContext;
+use crate::row::{Row, Rows};
+use crate::triggers::has_triggers;
+use catalog::builtin::BOOTSTRAP_ROLE;
+use catalog::{
+    Catalog, Privileges, Securable, SystemSchema, TableDescriptor, VirtualTable, deparse,
+};
 use datum::{Datum, Interval, TimeZone, ZoneInstant};
 
-pub(super) fn rows_of(name: &str) -> Option<Rows> {
+pub(crate) fn rows_of(name: &str) -> Option<Rows> {
     Some(match name {
         "pg_tables" => pg_tables,
         "pg_views" => pg_views,

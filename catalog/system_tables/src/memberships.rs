@@ -1,13 +1,13 @@
 //! pg_auth_members.
 
-use super::row::Row;
-use super::{VirtualContext, VirtualTable};
-use crate::bootstrap::BOOTSTRAP_ROLE;
-use crate::privileges::RoleGrants;
-use crate::{Catalog, Oid, RoleMembership};
+use crate::VirtualContext;
+use crate::row::Row;
+use catalog::builtin::BOOTSTRAP_ROLE;
+use catalog::privileges::RoleGrants;
+use catalog::{Catalog, Oid, RoleMembership, VirtualTable};
 use datum::{Datum, PgVersion};
 
-pub(super) fn pg_auth_members(
+pub(crate) fn pg_auth_members(
     table: &VirtualTable,
     catalog: &Catalog,
     _context: &VirtualContext,
@@ -39,7 +39,7 @@ pub(super) fn pg_auth_members(
 }
 
 /// A membership stores no OID. This one follows from the low bits of both roles, and a hash of the grantor.
-pub(super) fn membership_oid(member: Oid, grant: &RoleMembership) -> Oid {
+pub(crate) fn membership_oid(member: Oid, grant: &RoleMembership) -> Oid {
     let grantor = (grant.grantor ^ BOOTSTRAP_ROLE).wrapping_mul(0x9e37_79b1);
     (1 << 31) | (((grant.role << 16) | (member & 0xffff)) ^ grantor)
 }

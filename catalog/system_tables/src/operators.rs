@@ -1,42 +1,19 @@
 //! pg_operator and pg_cast. Those of an extension's types are listed once the extension is created.
 
-use super::routines::function_oid;
-use super::row::Row;
-use super::{Rows, SystemSchema, VirtualContext, VirtualTable};
-use crate::bootstrap::BOOTSTRAP_ROLE;
-use crate::operator::{CastContext, Operator};
-use crate::routine::{FunctionRef, RoutineDescriptor};
-use crate::{Catalog, Oid};
+use crate::routines::function_oid;
+use crate::row::{Row, Rows};
+use crate::{CastInfo, OperatorInfo, VirtualContext};
+use catalog::builtin::BOOTSTRAP_ROLE;
+use catalog::operator::Operator;
+use catalog::routine::{FunctionRef, RoutineDescriptor};
+use catalog::{Catalog, Oid, SystemSchema, VirtualTable};
 use datum::{Datum, SqlType};
+use syntax::schema::CastContext;
 
 /// Casts are numbered from here. No descriptor stores these numbers.
 const FIRST_CAST_OID: Oid = 10_000;
 
-#[derive(Clone, Debug)]
-pub struct OperatorInfo {
-    pub oid: Oid,
-    pub name: &'static str,
-    /// Type OIDs. A prefix operator has zero on the left.
-    pub operands: [Oid; 2],
-    pub result: Oid,
-    /// The equality of a type that has an order.
-    pub is_equality: bool,
-    /// Zero if it has none, and so for the negator.
-    pub commutator: Oid,
-    pub negator: Oid,
-}
-
-#[derive(Clone, Debug)]
-pub struct CastInfo {
-    pub source: Oid,
-    pub target: Oid,
-    /// `e` explicit, `a` in assignments, `i` implicit.
-    pub context: u8,
-    /// It changes no value.
-    pub is_relabel: bool,
-}
-
-pub(super) fn rows_of(name: &str) -> Option<Rows> {
+pub(crate) fn rows_of(name: &str) -> Option<Rows> {
     Some(match name {
         "pg_operator" => pg_operator,
         "pg_cast" => pg_cast,
@@ -44,7 +21,7 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
     })
 }
 
-pub(super) fn are_available(types: &[Oid], catalog: &Catalog, context: &VirtualContext) -> bool {
+pub(crate) fn are_available(types: &[Oid], catalog: &Catalog, context: &VirtualContext) -> bool {
     let scalar = |oid: &Oid| SqlType::from_oid(*oid).map(|ty| ty.element_type().unwrap_or(ty));
     let mut of_extensions = types.iter().filter_map(scalar).filter(SqlType::is_of_extension);
     of_extensions.all(|ty| catalog.type_place(context.database, ty.oid()).is_some())

@@ -1,12 +1,14 @@
 //! pg_partitioned_table and pg_inherits, and the trees that partitioned tables and their indexes form.
 
-use super::relations::{stored, vector};
-use super::row::Row;
-use super::{Rows, VirtualContext, VirtualTable, programs};
-use crate::collation::column_collation;
-use crate::partition::{KeyPart, KeySource, PartitionStrategy};
-use crate::{Catalog, Oid, Relation};
+use crate::context::sought::stored;
+use crate::row::{Row, Rows, vector};
+use crate::{VirtualContext, programs};
+use catalog::builtin::btree_classes;
+use catalog::collation::column_collation;
+use catalog::partition::{KeyPart, KeySource};
+use catalog::{Catalog, Oid, Relation, VirtualTable};
 use datum::{Datum, SqlType};
+use syntax::schema::PartitionStrategy;
 
 /// pg_partition_ancestors: the relation, its parent, and so on. Empty if it is neither partitioned nor a partition.
 pub fn ancestors(catalog: &Catalog, relation: Oid) -> Vec<Oid> {
@@ -32,7 +34,7 @@ pub fn is_partitioned(relation: &Relation<'_>) -> bool {
     matches!(relation.relkind(), b'p' | b'I')
 }
 
-pub(super) fn parent(relation: &Relation<'_>) -> Option<Oid> {
+pub(crate) fn parent(relation: &Relation<'_>) -> Option<Oid> {
     match relation {
         Relation::Table(table) => table.parent(),
         Relation::Index(_, index) => index.parent,
@@ -40,7 +42,7 @@ pub(super) fn parent(relation: &Relation<'_>) -> Option<Oid> {
     }
 }
 
-pub(super) fn rows_of(name: &str) -> Option<Rows> {
+pub(crate) fn rows_of(name: &str) -> Option<Rows> {
     Some(match name {
         "pg_inherits" => pg_inherits,
         "pg_partitioned_table" => pg_partitioned_table,
@@ -85,7 +87,7 @@ fn pg_partitioned_table(
             }
             PartitionStrategy::Hash => programs::hash_class(&part.ty(of).ty),
             PartitionStrategy::Range | PartitionStrategy::List => {
-                programs::btree_class(&part.ty(of).ty)
+                btree_classes::btree_class(&part.ty(of).ty)
             }
         });
         let collations = key.parts.iter().map(|part| {

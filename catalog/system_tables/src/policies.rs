@@ -1,13 +1,14 @@
 //! pg_policy and pg_policies.
 
-use super::row::Row;
-use super::{Rows, VirtualContext, VirtualTable};
-use crate::policy::{PolicyCommand, PolicyDescriptor, PolicyExpression};
-use crate::privileges::PUBLIC;
-use crate::{Catalog, Oid, TableDescriptor, deparse};
+use crate::VirtualContext;
+use crate::row::{Row, Rows};
+use catalog::acl::PUBLIC;
+use catalog::policy::{PolicyDescriptor, PolicyExpression};
+use catalog::{Catalog, Oid, TableDescriptor, VirtualTable, deparse};
 use datum::{Datum, SqlType};
+use syntax::schema::PolicyCommand;
 
-pub(super) fn rows_of(name: &str) -> Option<Rows> {
+pub(crate) fn rows_of(name: &str) -> Option<Rows> {
     Some(match name {
         "pg_policy" => pg_policy,
         "pg_policies" => pg_policies,

@@ -1,18 +1,19 @@
 //! Privileges as system relations show them: ACL columns, pg_default_acl, and information_schema's views of grants and roles.
 
-use super::information_schema::{database, yes_no};
-use super::relations::stored;
-use super::row::Row;
-use super::{Rows, VirtualContext, VirtualTable};
-use crate::privileges::{Acl, AclItem, PUBLIC, Privileges, Securable, SecurableKind};
-use crate::types::TypeKind;
-use crate::{Catalog, Oid, Relation};
+use crate::context::sought::stored;
+use crate::row::{Row, Rows, database, yes_no};
+use crate::{VirtualContext, shared_depend};
+use catalog::acl::{Acl, AclItem, PUBLIC};
+use catalog::snapshot::role_graph;
+use catalog::types::TypeKind;
+use catalog::{Catalog, Oid, Privileges, Relation, Securable, VirtualTable};
 use datum::{Datum, SqlType};
+use syntax::schema::SecurableKind;
 
-pub(super) fn rows_of(name: &str) -> Option<Rows> {
+pub(crate) fn rows_of(name: &str) -> Option<Rows> {
     Some(match name {
         "pg_default_acl" => pg_default_acl,
-        "pg_shdepend" => super::shared_depend::pg_shdepend,
+        "pg_shdepend" => shared_depend::pg_shdepend,
         "udt_privileges" | "role_udt_grants" => udt_privileges,
         "table_privileges" | "role_table_grants" => table_privileges,
         "column_privileges" | "role_column_grants" => column_privileges,
@@ -24,12 +25,12 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
 }
 
 /// The value of `nspacl` and the like.
-pub(super) fn acl_column(object: Securable, catalog: &Catalog) -> Option<Datum> {
+pub(crate) fn acl_column(object: Securable, catalog: &Catalog) -> Option<Datum> {
     catalog.explicit_acl(object).map(|acl| array(&acl, catalog))
 }
 
 /// The value of `relacl`.
-pub(super) fn relation_acl(oid: Oid, catalog: &Catalog, context: &VirtualContext) -> Option<Datum> {
+pub(crate) fn relation_acl(oid: Oid, catalog: &Catalog, context: &VirtualContext) -> Option<Datum> {
     let object = Securable::Relation(oid);
     let acl = catalog.explicit_acl(object)?;
     let owner = (catalog.kind_of(object) == SecurableKind::Table).then(|| catalog.owner(object));
@@ -41,7 +42,7 @@ fn array(acl: &Acl, catalog: &Catalog) -> Datum {
 }
 
 /// The catalog without the relations on which the session has no privilege. information_schema shows only these.
-pub(super) fn accessible(catalog: &Catalog, context: &VirtualContext) -> Catalog {
+pub(crate) fn accessible(catalog: &Catalog, context: &VirtualContext) -> Catalog {
     let (mut accessible, rights) = (catalog.clone(), &context.rights);
     for oid in stored(catalog, context).map(|relation| relation.oid()) {
         if !rights.owns(Securable::Relation(oid), catalog)
@@ -82,7 +83,7 @@ fn pg_default_acl(
 }
 
 /// A row for each privilege among `listed` in `acl`, as far as the session takes part in the grant.
-pub(super) fn grants<'t>(
+pub(crate) fn grants<'t>(
     table: &'t VirtualTable,
     (acl, owner, listed): (&Acl, Oid, Privileges),
     catalog: &Catalog,
@@ -101,7 +102,8 @@ pub(super) fn grants<'t>(
     let mut rows = Vec::new();
     for item in acl.items().iter().filter(is_shown) {
         let grantable = item.grantable
-            | Acl::default().grantable_by(&catalog.inherited_roles(item.grantee), owner);
+            | Acl::default()
+                .grantable_by(&role_graph::inherited_roles(catalog, item.grantee), owner);
         let grantee = if item.grantee == PUBLIC {
             "PUBLIC".to_owned()
         } else {

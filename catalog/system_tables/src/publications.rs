@@ -1,13 +1,12 @@
 //! pg_publication, and the relations that list what each publication has.
 
-use super::relations::vector;
-use super::row::Row;
-use super::{Rows, VirtualContext, VirtualTable};
-use crate::publication::Action;
-use crate::{Catalog, ColumnId};
+use crate::VirtualContext;
+use crate::row::{Row, Rows, vector};
+use catalog::publication::Action;
+use catalog::{Catalog, ColumnId, VirtualTable, publishing};
 use datum::{Datum, SqlType};
 
-pub(super) fn rows_of(name: &str) -> Option<Rows> {
+pub(crate) fn rows_of(name: &str) -> Option<Rows> {
     Some(match name {
         "pg_publication" => publications,
         "pg_publication_namespace" => schemas,
@@ -81,7 +80,7 @@ fn listings(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -
 fn tables(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
     let publications = catalog.publications_of(context.database).iter();
     let rows = publications
-        .flat_map(|own| catalog.published_relations(context.database, &[own]))
+        .flat_map(|own| publishing::published_relations(catalog, context.database, &[own]))
         .map(|route| {
             let names = route.columns().map(|column| Datum::from(column.name.clone()));
             let print = |sql| context.names().over_row(catalog, Some(route.relation), sql, false);

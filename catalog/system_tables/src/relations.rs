@@ -1,34 +1,37 @@
 //! What is stored in this database: pg_class, pg_attribute, pg_attrdef, pg_index,
 //! pg_namespace, pg_sequence, pg_rewrite, pg_description.
 
-use super::privileges::acl_column;
-use super::row::Row;
-use super::{
-    Rows, SystemSchema, VirtualContext, VirtualTable, class, partitions, programs, triggers,
+use crate::context::sought::stored;
+use crate::privileges::{self, acl_column};
+use crate::row::{Row, Rows, vector};
+use crate::{
+    VirtualContext, constraints, defined_types, depend, partitions, triggers, type_comments,
 };
-use crate::bootstrap::BOOTSTRAP_ROLE;
-use crate::collation::column_collation;
-use crate::definitions::{Context, Definition};
-use crate::deparse;
-use crate::index_method::{class_of_key, method_oid};
-use crate::inheritance::Member;
-use crate::snapshot::Catalog;
-use crate::table::{ColumnId, IndexDescriptor, IndexState, TableDescriptor};
-use crate::types::TypeKind;
-use crate::{Oid, Relation, Securable};
-use datum::{ArrayDim, ArrayValue, ColumnType, Datum, SqlType};
-use std::sync::Arc;
+use catalog::builtin::{BOOTSTRAP_ROLE, btree_classes, class};
+use catalog::collation::column_collation;
+use catalog::definitions::{Context, Definition};
+use catalog::deparse::{self, partition};
+use catalog::derived_oids::{default_oid, rule_oid};
+use catalog::index_method::{class_of_key, method_oid};
+use catalog::inheritance::Member;
+use catalog::types::TypeKind;
+use catalog::{
+    Catalog, ColumnId, CommentKey, IndexDescriptor, IndexState, Oid, Relation, Securable,
+    SystemSchema, TableDescriptor, VirtualTable, expiry, temporary,
+};
+use datum::{ColumnType, Datum, SqlType};
+use syntax::schema::ReplicaIdentity;
 
-pub(super) fn rows_of(name: &str) -> Option<Rows> {
+pub(crate) fn rows_of(name: &str) -> Option<Rows> {
     Some(match name {
         "pg_class" => pg_class,
         "pg_attribute" => pg_attribute,
         "pg_attrdef" => pg_attrdef,
         "pg_index" => pg_index,
-        "pg_constraint" => super::constraints::pg_constraint,
+        "pg_constraint" => constraints::pg_constraint,
         "pg_namespace" => pg_namespace,
         "pg_sequence" => pg_sequence,
-        "pg_depend" => super::depend::pg_depend,
+        "pg_depend" => depend::pg_depend,
         "pg_rewrite" => pg_rewrite,
         "pg_description" => pg_description,
         "pg_shdescription" => pg_shdescription,
@@ -36,49 +39,11 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
     })
 }
 
-/// A database's relations: tables with their indexes, views, sequences.
-pub(super) fn stored<'a>(
-    catalog: &'a Catalog,
-    context: &VirtualContext,
-) -> impl Iterator<Item = Relation<'a>> + use<'a> {
-    let tables = context.tables(catalog).flat_map(|table| {
-        let indexes = table.indexes.iter().map(move |index| Relation::Index(table, index));
-        std::iter::once(Relation::Table(table)).chain(indexes)
-    });
-    let views = context.views(catalog).map(Relation::View);
-    tables.chain(views).chain(context.sequences_in(catalog).map(Relation::Sequence))
-}
-
 fn everything<'a>(
     catalog: &'a Catalog,
     context: &VirtualContext,
 ) -> impl Iterator<Item = Relation<'a>> {
     context.system_relations().map(Relation::Virtual).chain(stored(catalog, context))
-}
-
-/// pg_attrdef has OIDs of its own; ours follow from the column. Far from what we hand out.
-pub(super) fn default_oid(table: Oid, column: ColumnId) -> Oid {
-    0x4000_0000u32.wrapping_add(table.wrapping_mul(2048)).wrapping_add(u32::from(column.0))
-}
-
-/// The same for a view's rule.
-pub(super) fn rule_oid(view: Oid) -> Oid {
-    0x3000_0000u32.wrapping_add(view)
-}
-
-/// The relations for which [`default_oid`] or [`rule_oid`] may give `oid`.
-pub(super) fn holders_of_derived(oid: Oid, catalog: &Catalog) -> impl Iterator<Item = Oid> {
-    let table = oid.wrapping_sub(default_oid(0, ColumnId(0))) / 2048;
-    // The multiplication has dropped the high bits of the table's OID.
-    let high_bits_from = |from: Oid| Some(catalog.tables.range(from..).next()?.0 >> 21 << 21);
-    let in_use =
-        std::iter::successors(high_bits_from(0), move |bits| high_bits_from(bits + (1 << 21)));
-    in_use.map(move |bits| bits | table).chain([view_of_rule(oid)])
-}
-
-/// The view that a rule of this OID would belong to.
-pub(crate) fn view_of_rule(rule: Oid) -> Oid {
-    rule.wrapping_sub(rule_oid(0))
 }
 
 fn pg_class(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
@@ -117,7 +82,7 @@ fn pg_class(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -
         let options: Vec<String> = match &relation {
             Relation::Table(t) => {
                 let expiration = t.dumped_expiration(catalog, context.printer);
-                let expiration = expiration.map(|sql| (crate::expiry::EXPRESSION.to_owned(), sql));
+                let expiration = expiration.map(|sql| (expiry::EXPRESSION.to_owned(), sql));
                 expiration.iter().chain(t.options.iter()).map(|(k, v)| format!("{k}={v}")).collect()
             }
             Relation::Index(_, i) => i.options.iter().map(|(k, v)| format!("{k}={v}")).collect(),
@@ -149,15 +114,12 @@ fn pg_class(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -
             .put("relforcerowsecurity", stored.is_some_and(|t| t.row_security.forced))
             .put("relreplident", stored.map_or(b'n', |t| t.publishing.identity.letter()))
             .put("relispartition", partitions::parent(&relation).is_some())
-            .put(
-                "relpartbound",
-                stored.and_then(|t| deparse::partition::bound(catalog, t, &context.types)),
-            )
+            .put("relpartbound", stored.and_then(|t| partition::bound(catalog, t, &context.types)))
             .put(
                 "relispopulated",
                 stored.and_then(|t| t.materialized.as_ref()).is_none_or(|view| view.is_populated),
             )
-            .put("relacl", super::privileges::relation_acl(oid, catalog, context))
+            .put("relacl", privileges::relation_acl(oid, catalog, context))
             .put("reloptions", options)
             .done()
     };
@@ -177,7 +139,7 @@ fn pg_class(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -
 /// Indexes and owned sequences are unlogged with their table.
 fn persistence(relation: &Relation<'_>, catalog: &Catalog) -> u8 {
     let table = match relation {
-        _ if crate::temporary::is_temporary(relation.oid()) => return b't',
+        _ if temporary::is_temporary(relation.oid()) => return b't',
         Relation::Table(table) | Relation::Index(table, _) => Some(*table),
         Relation::Sequence(own) => own.owned_by.and_then(|(table, _)| catalog.table(table)),
         Relation::View(_) | Relation::Virtual(_) => None,
@@ -196,7 +158,7 @@ fn class_row(table: &VirtualTable, oid: Oid, kind: u8) -> Row<'_> {
         .put_at_18("relallfrozen", 0i32)
         .put("reltoastrelid", 0u32)
         .all(&["relhasindex", "relisshared"], false)
-        .put("relpersistence", if crate::temporary::is_temporary(oid) { b't' } else { b'p' })
+        .put("relpersistence", if temporary::is_temporary(oid) { b't' } else { b'p' })
         .put("relkind", kind)
         .put("relchecks", 0i16)
         .put("relhasrules", matches!(kind, b'v' | b'm'))
@@ -243,7 +205,7 @@ impl<'a> Attribute<'a> {
     }
 
     fn fields<'t>(self, table: &'t VirtualTable, catalog: &Catalog) -> Row<'t> {
-        let (by_value, align, storage) = super::defined_types::layout(self.ty);
+        let (by_value, align, storage) = defined_types::layout(self.ty);
         let (stored, member) = (catalog.table(self.relation), Member::Column(self.name));
         let is_partition = stored.is_some_and(|t| t.parent().is_some());
         let parents = stored.map_or(0, |t| catalog.parents_with(t, member).count());
@@ -435,8 +397,8 @@ fn index_row(
             return Datum::Oid(class.oid);
         }
         let declared = index.operator_classes.iter().find(|(own, _)| *own == at);
-        let declared = declared.and_then(|(_, name)| programs::btree_class_named(name));
-        Datum::Oid(declared.unwrap_or_else(|| programs::btree_class(&ty.ty)))
+        let declared = declared.and_then(|(_, name)| btree_classes::btree_class_named(name));
+        Datum::Oid(declared.unwrap_or_else(|| btree_classes::btree_class(&ty.ty)))
     });
     let expressions: Vec<&str> = index.expressions.iter().map(|key| key.sql.as_str()).collect();
     let options = index
@@ -459,10 +421,7 @@ fn index_row(
         .put("indcheckxmin", false)
         .put("indisready", index.state != IndexState::DeleteOnly)
         .put("indislive", true)
-        .put(
-            "indisreplident",
-            stored.publishing.identity == crate::publication::ReplicaIdentity::Index(index.oid),
-        )
+        .put("indisreplident", stored.publishing.identity == ReplicaIdentity::Index(index.oid))
         .put("indkey", vector(SqlType::Int2, keys))
         .put("indcollation", vector(SqlType::Oid, collations.collect()))
         .put("indclass", vector(SqlType::Oid, classes.collect()))
@@ -476,13 +435,6 @@ fn index_row(
 fn key_collation(table: &TableDescriptor, index: &IndexDescriptor, at: usize) -> Option<Oid> {
     let of_column = || table.column(index.columns.get(at)?.column)?.collation;
     index.key_collation(at).and_then(|own| own.collation).or_else(of_column)
-}
-
-/// An int2vector or oidvector: like an array, but counted from zero.
-pub(super) fn vector(element: SqlType, items: Vec<Datum>) -> Datum {
-    let dims = vec![ArrayDim { length: items.len() as i32, lower: 0 }];
-    let dims = if items.is_empty() { Vec::new() } else { dims };
-    Datum::Array(Arc::new(ArrayValue { element, dims, items }))
 }
 
 fn pg_namespace(
@@ -576,7 +528,7 @@ fn pg_description(
         .filter(|own| own.description.is_some() && context.seeks(own.oid, ""));
     let functions =
         functions.filter_map(|f| Some(row(class::PROC, f.oid, 0, f.description.as_ref()?)));
-    let types = super::type_comments::type_comments()
+    let types = type_comments::type_comments()
         .filter(|(oid, _)| context.seeks(*oid, ""))
         .map(|(oid, text)| row(class::TYPE, oid, 0, text));
     comments.chain(functions).chain(types).collect()
@@ -588,7 +540,7 @@ fn pg_shdescription(
     _context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
     let comments = catalog.comments().filter(|(key, _)| is_shared(key.class));
-    let row = |(key, text): (&crate::CommentKey, &str)| {
+    let row = |(key, text): (&CommentKey, &str)| {
         Row::new(table)
             .put("objoid", key.object)
             .put("classoid", key.class)

@@ -1,16 +1,16 @@
 //! pg_proc, pg_aggregate and pg_language: the built-in functions and the routines of this database.
 
-use super::privileges::acl_column;
-use super::relations::vector;
-use super::row::Row;
-use super::{FunctionInfo, Rows, SystemSchema, VirtualContext, VirtualTable, types};
-use crate::bootstrap::BOOTSTRAP_ROLE;
-use crate::routine::{
-    FunctionRef, Language, Parallel, Parameter, ParameterMode, PseudoType, RoutineDescriptor,
-    RoutineKind, RoutineType, Volatility,
+use crate::privileges::acl_column;
+use crate::row::{Row, Rows, vector};
+use crate::{FunctionInfo, VirtualContext};
+use catalog::builtin::{BOOTSTRAP_ROLE, types};
+use catalog::deparse::routine;
+use catalog::routine::{
+    FunctionRef, Language, Parameter, PseudoType, RoutineDescriptor, RoutineKind, RoutineType,
 };
-use crate::{Catalog, Oid, Securable, deparse};
+use catalog::{Catalog, Oid, Securable, SystemSchema, VirtualTable};
 use datum::{Datum, SqlType};
+use syntax::schema::{Parallel, ParameterMode, Volatility};
 
 const INTERNAL: Oid = 12;
 const SQL: Oid = 14;
@@ -18,7 +18,7 @@ const PLPGSQL: Oid = 13_563;
 pub const LANGUAGES: [(Oid, &str); 3] =
     [(INTERNAL, "internal"), (SQL, "sql"), (PLPGSQL, "plpgsql")];
 
-pub(super) fn rows_of(name: &str) -> Option<Rows> {
+pub(crate) fn rows_of(name: &str) -> Option<Rows> {
     Some(match name {
         "pg_proc" => pg_proc,
         "pg_aggregate" => pg_aggregate,
@@ -28,7 +28,7 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
 }
 
 /// A built-in function is stored by name. This finds the overload that fits `arguments` best.
-pub(super) fn function_oid(
+pub(crate) fn function_oid(
     function: &FunctionRef,
     arguments: &[Oid],
     context: &VirtualContext,
@@ -55,7 +55,7 @@ pub(super) fn function_oid(
 }
 
 /// `pg_proc.prosrc`.
-pub(super) fn source(routine: &RoutineDescriptor) -> &str {
+pub(crate) fn source(routine: &RoutineDescriptor) -> &str {
     match (routine.aggregate(), &routine.standard_body) {
         (Some(_), _) => "aggregate_dummy",
         (None, Some(_)) => "",
@@ -68,9 +68,9 @@ fn pg_proc(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) ->
         .routines_of(context.database)
         .filter(|own| !own.is_syntax() && context.seeks(own.oid, &own.name))
         .map(|routine| {
-            let defaults = routine.inputs().filter_map(|own| {
-                deparse::routine::parameter_default(catalog, context.names(), own)
-            });
+            let defaults = routine
+                .inputs()
+                .filter_map(|own| routine::parameter_default(catalog, context.names(), own));
             let defaults: Vec<String> = defaults.collect();
             with_parameters(routine_row(table, routine), routine)
                 .put("pronargdefaults", defaults.len() as i16)

@@ -1,24 +1,29 @@
 //! Builds a system relation's row by column names, so that definitions may grow columns.
 
-use super::VirtualTable;
-use crate::BoundSql;
-use datum::{Datum, Lsn, Numeric, PgVersion, SqlType};
+use crate::VirtualContext;
+use catalog::{BoundSql, Catalog, VirtualTable};
+use datum::{ArrayDim, ArrayValue, Datum, Lsn, Numeric, PgVersion, SqlType};
 use std::sync::Arc;
 
-pub(super) struct Row<'a> {
+pub(crate) struct Row<'a> {
     table: &'a VirtualTable,
     values: Vec<Datum>,
     /// Where the last name was found: names usually come in order.
     next: usize,
 }
 
+/// Stands for a statement of another role.
+pub const HIDDEN_TEXT: &str = "<insufficient privilege>";
+
+pub(crate) type Rows = fn(&VirtualTable, &Catalog, &VirtualContext) -> Vec<Vec<Datum>>;
+
 impl<'a> Row<'a> {
     /// All NULL.
-    pub(super) fn new(table: &'a VirtualTable) -> Self {
+    pub(crate) fn new(table: &'a VirtualTable) -> Self {
         Self { table, values: vec![Datum::Null; table.columns.len()], next: 0 }
     }
 
-    pub(super) fn put(mut self, name: &str, value: impl IntoValue) -> Self {
+    pub(crate) fn put(mut self, name: &str, value: impl IntoValue) -> Self {
         let at = match self.table.columns.get(self.next) {
             Some(column) if column.name == name => self.next,
             _ => self.table.column_index(name).expect("rows name columns of their own relation"),
@@ -29,33 +34,33 @@ impl<'a> Row<'a> {
     }
 
     /// For a column that only some of the relations with these rows have.
-    pub(super) fn put_if_present(self, name: &str, value: impl IntoValue) -> Self {
+    pub(crate) fn put_if_present(self, name: &str, value: impl IntoValue) -> Self {
         if self.table.column_index(name).is_some() { self.put(name, value) } else { self }
     }
 
     /// For a column that PostgreSQL 18 lacks.
-    pub(super) fn put_at_15(self, name: &str, value: impl IntoValue) -> Self {
+    pub(crate) fn put_at_15(self, name: &str, value: impl IntoValue) -> Self {
         if self.table.version == PgVersion::V15 { self.put(name, value) } else { self }
     }
 
     /// For a column that PostgreSQL 15 lacks.
-    pub(super) fn put_at_18(self, name: &str, value: impl IntoValue) -> Self {
+    pub(crate) fn put_at_18(self, name: &str, value: impl IntoValue) -> Self {
         if self.table.version == PgVersion::V18 { self.put(name, value) } else { self }
     }
 
     /// For a column that is an integer in PostgreSQL 15 and a smallint in 18.
-    pub(super) fn put_count(self, name: &str, count: i32) -> Self {
+    pub(crate) fn put_count(self, name: &str, count: i32) -> Self {
         self.put_at_15(name, count).put_at_18(name, i16::try_from(count).unwrap_or(i16::MAX))
     }
 
     /// Several columns that have one value.
-    pub(super) fn all(self, names: &[&str], value: impl IntoValue) -> Self {
+    pub(crate) fn all(self, names: &[&str], value: impl IntoValue) -> Self {
         let value = value.into_value();
         names.iter().fold(self, |row, name| row.put(name, value.clone()))
     }
 
     /// Sets the counters and times that are still NULL to zero.
-    pub(super) fn zeros(mut self) -> Self {
+    pub(crate) fn zeros(mut self) -> Self {
         for (value, column) in self.values.iter_mut().zip(&self.table.columns) {
             match column.ty {
                 _ if !value.is_null() => {}
@@ -68,13 +73,13 @@ impl<'a> Row<'a> {
         self
     }
 
-    pub(super) fn done(self) -> Vec<Datum> {
+    pub(crate) fn done(self) -> Vec<Datum> {
         self.values
     }
 }
 
 /// What a column can be given.
-pub(super) trait IntoValue {
+pub(crate) trait IntoValue {
     fn into_value(self) -> Datum;
 }
 
@@ -114,6 +119,21 @@ impl<T: IntoValue> IntoValue for Option<T> {
 }
 
 /// A timestamptz, from microseconds since 1970.
-pub(super) fn time(micros: Option<i64>) -> Datum {
+pub(crate) fn time(micros: Option<i64>) -> Datum {
     micros.map_or(Datum::Null, Datum::Timestamptz)
+}
+
+/// An int2vector or oidvector: like an array, but counted from zero.
+pub(crate) fn vector(element: SqlType, items: Vec<Datum>) -> Datum {
+    let dims = vec![ArrayDim { length: items.len() as i32, lower: 0 }];
+    let dims = if items.is_empty() { Vec::new() } else { dims };
+    Datum::Array(Arc::new(ArrayValue { element, dims, items }))
+}
+
+pub(crate) fn yes_no(yes: bool) -> &'static str {
+    if yes { "YES" } else { "NO" }
+}
+
+pub(crate) fn database(catalog: &Catalog, context: &VirtualContext) -> String {
+    catalog.database(context.database).map_or(String::new(), |d| d.name.clone())
 }

@@ -2,18 +2,19 @@
 //!
 //! As in PostgreSQL, the roles that cannot be dropped have no rows, and an owner has none for its own privileges.
 
-use super::memberships::membership_oid;
-use super::row::Row;
-use super::{VirtualContext, VirtualTable, class};
-use crate::bootstrap::BOOTSTRAP_ROLE;
-use crate::privileges::predefined::is_predefined;
-use crate::privileges::{Acl, PUBLIC, RoleGrants};
-use crate::types::TypeKind;
-use crate::{Catalog, Oid};
+use crate::VirtualContext;
+use crate::memberships::membership_oid;
+use crate::row::Row;
+use catalog::acl::{Acl, PUBLIC};
+use catalog::builtin::roles::is_predefined;
+use catalog::builtin::{BOOTSTRAP_ROLE, class};
+use catalog::privileges::RoleGrants;
+use catalog::types::TypeKind;
+use catalog::{Catalog, Oid, VirtualTable};
 use datum::{Datum, PgVersion};
 use std::collections::BTreeSet;
 
-pub(super) fn pg_shdepend(
+pub(crate) fn pg_shdepend(
     table: &VirtualTable,
     catalog: &Catalog,
     context: &VirtualContext,

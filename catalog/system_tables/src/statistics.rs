@@ -1,14 +1,13 @@
 //! pg_stats: what ANALYZE has found out about each column. pg_statistic_ext: the statistics objects.
 
-use super::relations::vector;
-use super::row::Row;
-use super::{VirtualContext, VirtualTable};
-use crate::snapshot::Catalog;
-use crate::statistics::{ColumnStatistics, StatisticsKind};
-use crate::{Privileges, Securable};
+use crate::VirtualContext;
+use crate::row::{Row, vector};
+use catalog::statistics::ColumnStatistics;
+use catalog::statistics_object::StatisticsKind;
+use catalog::{Catalog, Privileges, Securable, VirtualTable};
 use datum::{Datum, SqlType, TypeContext, text};
 
-pub(super) fn pg_stats(
+pub(crate) fn pg_stats(
     table: &VirtualTable,
     catalog: &Catalog,
     context: &VirtualContext,
@@ -53,7 +52,7 @@ pub(super) fn pg_stats(
     rows
 }
 
-pub(super) fn objects(
+pub(crate) fn objects(
     table: &VirtualTable,
     catalog: &Catalog,
     context: &VirtualContext,

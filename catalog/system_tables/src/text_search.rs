@@ -1,15 +1,15 @@
 //! pg_ts_config, pg_ts_config_map, pg_ts_dict and pg_ts_parser. All of them are built in.
 
-use super::row::Row;
-use super::{Rows, SystemSchema, VirtualContext, VirtualTable};
-use crate::bootstrap::BOOTSTRAP_ROLE;
-use crate::{Catalog, Oid};
+use crate::VirtualContext;
+use crate::row::{Row, Rows};
+use catalog::builtin::BOOTSTRAP_ROLE;
+use catalog::{Catalog, Oid, SystemSchema, VirtualTable};
 use datum::Datum;
 use datum::search::{Config, Dictionary};
 
 const DEFAULT_PARSER: Oid = 3722;
 
-pub(super) fn rows_of(name: &str) -> Option<Rows> {
+pub(crate) fn rows_of(name: &str) -> Option<Rows> {
     Some(match name {
         "pg_ts_config" => pg_ts_config,
         "pg_ts_config_map" => pg_ts_config_map,

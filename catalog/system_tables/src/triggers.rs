@@ -1,16 +1,16 @@
 //! pg_trigger, and the standard's views of triggers. Foreign keys have no triggers here, so none is internal.
 
-use super::information_schema::database;
-use super::relations::{stored, vector};
-use super::routines::function_oid;
-use super::row::Row;
-use super::{Rows, VirtualContext, VirtualTable};
-use crate::deparse::trigger::{action, condition, orientation, update_columns};
-use crate::trigger::{TriggerDescriptor, TriggerEnabled, TriggerEvent, TriggerTiming};
-use crate::{Catalog, Oid, Privileges, Relation};
+use crate::VirtualContext;
+use crate::context::sought::stored;
+use crate::routines::function_oid;
+use crate::row::{Row, Rows, database, vector};
+use catalog::deparse::trigger::{action, condition, orientation, update_columns};
+use catalog::trigger::TriggerDescriptor;
+use catalog::{Catalog, Oid, Privileges, Relation, VirtualTable};
 use datum::{Datum, SqlType};
+use syntax::schema::{TriggerEnabled, TriggerEvent, TriggerTiming};
 
-pub(super) fn rows_of(name: &str) -> Option<Rows> {
+pub(crate) fn rows_of(name: &str) -> Option<Rows> {
     Some(match name {
         "pg_trigger" => pg_trigger,
         "triggers" => triggers,
@@ -20,7 +20,7 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
 }
 
 /// The triggers of this database, with their relations.
-pub(super) fn all<'c>(
+pub(crate) fn all<'c>(
     catalog: &'c Catalog,
     context: &VirtualContext,
 ) -> impl Iterator<Item = (Relation<'c>, &'c TriggerDescriptor)> {
@@ -30,7 +30,7 @@ pub(super) fn all<'c>(
 
 /// `pg_class.relhastriggers`. PostgreSQL enforces foreign keys and deferrable constraints by triggers. psql looks for
 /// foreign keys only if this is set.
-pub(super) fn has_triggers(catalog: &Catalog, relation: Oid) -> bool {
+pub(crate) fn has_triggers(catalog: &Catalog, relation: Oid) -> bool {
     let has_internal = catalog.table(relation).is_some_and(|table| {
         let mut targets = std::iter::once(table).chain(catalog.ancestors(relation));
         table.constraints.iter().any(|own| own.deferrable)

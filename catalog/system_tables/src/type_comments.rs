@@ -1,6 +1,6 @@
 //! What pg_description says of the built-in types.
 
-use crate::Oid;
+use catalog::Oid;
 
 /// One line for each type: its OID and its comment.
 const COMMENTS: &str = include_str!("type_comments.txt");

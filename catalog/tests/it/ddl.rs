@@ -1,16 +1,19 @@
 //! CREATE and ALTER: names chosen, descriptors, errors in PostgreSQL's words, work left to do.
 
 use crate::fixture::{Fixture, check, column, foreign_key, index, key, music, table};
-use catalog::BoundSql;
-use catalog::bootstrap::{BOOTSTRAP_ROLE, POSTGRES_DATABASE, PUBLIC_SCHEMA, SHANGHAI_DATABASE};
+use catalog::builtin::{BOOTSTRAP_ROLE, POSTGRES_DATABASE, PUBLIC_SCHEMA, SHANGHAI_DATABASE};
 use catalog::conflict::Verdict;
 use catalog::keys::SequenceState;
-use catalog::{
-    AutoIncrement, Catalog, ColumnId, DropBehavior, NewColumn, NewIndex, NewTable, NewView,
-    PrimaryKeyPlacement, RoleDescriptor, RowKey, SequenceOptions, Validation, ViewColumn,
-};
-use catalog::{DropKind, deparse};
+use catalog::{BoundSql, Catalog, ColumnId, RoleDescriptor, RowKey, ViewColumn, deparse};
 use datum::{ColumnType, Datum, Numeric, SqlType};
+use schema_changes::role::{self, membership};
+use schema_changes::table::column::{add_column, drop_column, rename_column, set_type};
+use schema_changes::table::constraint;
+use schema_changes::table::{create_index, create_table, rename_relation, set_owner, truncate};
+use schema_changes::{
+    AutoIncrement, CatalogChange, DropBehavior, DropKind, NewColumn, NewIndex, NewTable, NewView,
+    PrimaryKeyPlacement, SequenceOptions, Validation, namespace, removal, respell, sequence, view,
+};
 
 #[test]
 fn a_new_cluster_has_its_databases_roles_and_schemas() {
@@ -30,9 +33,9 @@ fn oids_are_handed_out_from_16384_and_never_again() {
     let mut f = music();
     assert_eq!(f.oid("artist"), 16384);
     let before = f.table("artist");
-    f.run(|c| c.drop_relations(&[before.oid], DropBehavior::Cascade));
+    f.run(|c| removal::drop_relations(c, &[before.oid], DropBehavior::Cascade));
     let columns = vec![column("artist_id", SqlType::Int4)];
-    f.run(|c| c.create_table(table("artist", columns)));
+    f.run(|c| create_table(c, table("artist", columns)));
     let after = f.table("artist");
     assert!(after.oid > before.oid && after.id > before.id, "{} {}", after.oid, after.id);
     assert_eq!(after.id.group, SHANGHAI_DATABASE);
@@ -42,11 +45,13 @@ fn oids_are_handed_out_from_16384_and_never_again() {
 fn constraints_and_indexes_get_postgresqls_names() {
     let mut f = music();
     let album = f.oid("album");
-    f.run(|c| c.add_unique(album, key(&["title", "artist_id"])));
-    f.run(|c| c.add_check(album, check("album_id > 0", &["album_id"])));
-    f.run(|c| c.add_check(album, check("album_id > artist_id", &["album_id", "artist_id"])));
-    f.run(|c| c.create_index(index(album, &["artist_id"])));
-    f.run(|c| c.create_index(index(album, &["artist_id"])));
+    f.run(|c| constraint::add_unique(c, album, key(&["title", "artist_id"])));
+    f.run(|c| constraint::add_check(c, album, check("album_id > 0", &["album_id"])));
+    f.run(|c| {
+        constraint::add_check(c, album, check("album_id > artist_id", &["album_id", "artist_id"]))
+    });
+    f.run(|c| create_index(c, index(album, &["artist_id"])));
+    f.run(|c| create_index(c, index(album, &["artist_id"])));
     let table = f.table("album");
     let constraints: Vec<&str> = table.constraints.iter().map(|c| c.name.as_str()).collect();
     assert_eq!(
@@ -86,7 +91,7 @@ fn create_table_refuses_as_postgresql_does() {
     let f = music();
     let int = |name: &str| column(name, SqlType::Int4);
     let refused = |new: NewTable| {
-        let error = f.refuse(|c| c.create_table(new));
+        let error = f.refuse(|c| create_table(c, new));
         (error.sqlstate, error.message)
     };
     let is = |sqlstate: &'static str, message: &str| (sqlstate, message.to_owned());
@@ -130,7 +135,8 @@ fn foreign_keys_need_a_unique_target_of_a_comparable_type() {
     let refused = |columns: &[&str], referenced: &[&str]| {
         let mut new = foreign_key(columns, artist);
         new.referenced_columns = referenced.iter().map(|c| (*c).to_owned()).collect();
-        let error = f.refuse(|c| c.add_foreign_key(album, new));
+        let error =
+            f.refuse(|c| schema_changes::table::foreign_key::add_foreign_key(c, album, new));
         (error.sqlstate, error.message, error.detail)
     };
     assert_eq!(
@@ -166,7 +172,7 @@ fn serial_and_identity_own_their_sequences() {
     let options = SequenceOptions { start: Some(10), ..SequenceOptions::default() };
     let identity = Some(AutoIncrement::Identity { always: true, options });
     let identity = NewColumn { auto: identity, ..column("n", SqlType::Int8) };
-    let (t, update) = f.run(|c| c.create_table(table("t", vec![serial, identity])));
+    let (t, update) = f.run(|c| create_table(c, table("t", vec![serial, identity])));
     assert_eq!(update.new_sequences, [f.oid("t_id_seq"), f.oid("t_n_seq")]);
     let made = f.table("t");
     let default = made.columns[0].default.as_ref().unwrap().to_string();
@@ -180,7 +186,7 @@ fn serial_and_identity_own_their_sequences() {
     assert_eq!(SequenceState::decode(&state.encode()), Ok(state));
 
     // Shown without its schema where the search path finds it; follows a rename.
-    f.run(|c| c.rename_relation(f_oid(c.catalog(), "t_id_seq"), "Ids"));
+    f.run(|c| rename_relation(c, f_oid(c.catalog(), "t_id_seq"), "Ids"));
     let default = f.table("t").columns[0].default.as_ref().unwrap().to_string();
     assert_eq!(default, "nextval('public.\"Ids\"'::regclass)");
 }
@@ -194,29 +200,32 @@ fn a_default_that_names_a_sequence_is_bound_to_it() {
     let mut f = Fixture::new();
     let options = SequenceOptions::default();
     f.run(|c| {
-        c.create_sequence(catalog::NewSequence {
-            schema: PUBLIC_SCHEMA,
-            name: "s".to_owned(),
-            ty: SqlType::Int8,
-            options,
-            owned_by: None,
-        })
+        sequence::create_sequence(
+            c,
+            schema_changes::NewSequence {
+                schema: PUBLIC_SCHEMA,
+                name: "s".to_owned(),
+                ty: SqlType::Int8,
+                options,
+                owned_by: None,
+            },
+        )
     });
     let id = NewColumn {
         default: Some(BoundSql::from_binder("nextval('s')")),
         ..column("id", SqlType::Int8)
     };
-    let (t, _) = f.run(|c| c.create_table(table("t", vec![id])));
+    let (t, _) = f.run(|c| create_table(c, table("t", vec![id])));
     let made = f.table("t");
     assert_eq!(made.columns[0].default.as_deref(), Some("nextval('public.s'::regclass)"));
     let s = f.oid("s");
-    let error = f.refuse(|c| c.drop_relations(&[s], DropBehavior::Restrict));
+    let error = f.refuse(|c| removal::drop_relations(c, &[s], DropBehavior::Restrict));
     assert_eq!(error.message, "cannot drop sequence s because other objects depend on it");
     assert_eq!(
         error.detail.as_deref(),
         Some("default value for column id of table t depends on sequence s")
     );
-    let (_, update) = f.run(|c| c.drop_relations(&[s], DropBehavior::Cascade));
+    let (_, update) = f.run(|c| removal::drop_relations(c, &[s], DropBehavior::Cascade));
     let notice = "drop cascades to default value for column id of table t";
     assert_eq!(update.notices[0].message, notice);
     assert_eq!(f.catalog.table(t).unwrap().columns[0].default, None);
@@ -226,14 +235,14 @@ fn a_default_that_names_a_sequence_is_bound_to_it() {
 fn sequence_limits_are_checked() {
     let f = Fixture::new();
     let refused = |options: SequenceOptions| {
-        let new = catalog::NewSequence {
+        let new = schema_changes::NewSequence {
             schema: PUBLIC_SCHEMA,
             name: "s".to_owned(),
             ty: SqlType::Int2,
             options,
             owned_by: None,
         };
-        f.refuse(|c| c.create_sequence(new)).message
+        f.refuse(|c| sequence::create_sequence(c, new)).message
     };
     let options = SequenceOptions::default;
     assert_eq!(
@@ -260,30 +269,30 @@ fn a_column_added_and_one_dropped_leave_rows_alone() {
         not_null: true,
         ..column("year", SqlType::Int4)
     };
-    let (id, update) = f.run(|c| c.add_column(album, year));
+    let (id, update) = f.run(|c| add_column(c, album, year));
     assert_eq!(id, ColumnId(4));
     assert!(update.rewrites.is_empty() && update.validations.is_empty());
-    let (_, update) = f.run(|c| c.drop_column(album, "title", false, DropBehavior::Restrict));
+    let (_, update) = f.run(|c| drop_column(c, album, "title", false, DropBehavior::Restrict));
     assert!(update.rewrites.is_empty());
     let made = f.table("album");
     let names: Vec<&str> = made.columns.iter().map(|c| c.name.as_str()).collect();
     assert_eq!(names, ["album_id", "artist_id", "year"]);
     assert_eq!(made.ordinals([ColumnId(1), ColumnId(3), ColumnId(4)]), [0, 1, 2]);
     // The number of a dropped column is not given out again.
-    let (id, _) = f.run(|c| c.add_column(album, column("title", SqlType::Text)));
+    let (id, _) = f.run(|c| add_column(c, album, column("title", SqlType::Text)));
     assert_eq!(id, ColumnId(5));
-    let error = f.refuse(|c| c.add_column(album, column("title", SqlType::Text)));
+    let error = f.refuse(|c| add_column(c, album, column("title", SqlType::Text)));
     assert_eq!(error.message, "column \"title\" of relation \"album\" already exists");
     // NOT NULL without a default: existing rows have to be looked at.
     let strict = NewColumn { not_null: true, ..column("strict", SqlType::Text) };
-    let (column, update) = f.run(|c| c.add_column(album, strict));
+    let (column, update) = f.run(|c| add_column(c, album, strict));
     assert_eq!(update.validations, [Validation::NotNull { table: album, column }]);
     // A volatile default has a value of its own in every row.
     let random = NewColumn {
         default: Some(BoundSql::from_binder("random()")),
         ..crate::fixture::column("r", SqlType::Float8)
     };
-    let (_, update) = f.run(|c| c.add_column(album, random));
+    let (_, update) = f.run(|c| add_column(c, album, random));
     assert_eq!(update.rewrites.len(), 1);
 }
 
@@ -291,11 +300,13 @@ fn a_column_added_and_one_dropped_leave_rows_alone() {
 fn a_primary_key_added_later_moves_the_rows() {
     let mut f = Fixture::new();
     let columns = vec![column("aid", SqlType::Int4), column("bid", SqlType::Int4)];
-    let (t, _) = f.run(|c| c.create_table(table("pgbench_accounts", columns)));
+    let (t, _) = f.run(|c| create_table(c, table("pgbench_accounts", columns)));
     let before = f.table("pgbench_accounts");
     assert_eq!(before.row_key(), RowKey::Hidden);
     let add = |placement| {
-        move |c: &mut catalog::CatalogChange| c.add_primary_key(t, key(&["aid"]), placement)
+        move |c: &mut schema_changes::CatalogChange| {
+            constraint::add_primary_key(c, t, key(&["aid"]), placement)
+        }
     };
     let (_, update) = f.run(add(PrimaryKeyPlacement::Rewrite));
     let after = f.table("pgbench_accounts");
@@ -311,7 +322,8 @@ fn a_primary_key_added_later_moves_the_rows() {
     );
     // Dropping it moves them back under hidden ids.
     let name = "pgbench_accounts_pkey";
-    let (_, update) = f.run(|c| c.drop_constraint(t, name, false, DropBehavior::Restrict));
+    let (_, update) =
+        f.run(|c| constraint::drop_constraint(c, t, name, false, DropBehavior::Restrict));
     assert_eq!(update.rewrites.len(), 1);
     assert_eq!(f.table("pgbench_accounts").row_key(), RowKey::Hidden);
     // Beside: the rows stay, the key is an index of its own.
@@ -331,11 +343,12 @@ fn a_table_that_takes_provisional_writes_is_not_rewritten() {
         ("conflict_resolution".into(), "merge_columns".into()),
         ("merge.n".into(), "sum".into()),
     ];
-    let (t, _) = f.run(|c| c.create_table(stock));
+    let (t, _) = f.run(|c| create_table(c, stock));
     // Without its key, or with a text to be summed, the option would not even be valid.
-    let error = f.refuse(|c| c.drop_constraint(t, "stock_pkey", false, DropBehavior::Restrict));
+    let error = f
+        .refuse(|c| constraint::drop_constraint(c, t, "stock_pkey", false, DropBehavior::Restrict));
     assert_eq!(error.sqlstate, "0A000");
-    let error = f.refuse(|c| c.set_type(t, "n", ColumnType::plain(SqlType::Text), None, false));
+    let error = f.refuse(|c| set_type(c, t, "n", ColumnType::plain(SqlType::Text), None, false));
     assert_eq!(error.sqlstate, "0A000");
 }
 
@@ -345,7 +358,7 @@ fn a_merged_row_fits_its_columns_or_is_refused() {
     let mut n = column("n", SqlType::Numeric);
     // numeric(4,2), as PostgreSQL has it.
     n.ty.typmod = (4 << 16 | 2) + 4;
-    let (t, _) = f.run(|c| c.create_table(table("stock", vec![n])));
+    let (t, _) = f.run(|c| create_table(c, table("stock", vec![n])));
     let stock = f.catalog.table(t).expect("it was made");
     let merged = |n| Verdict::Merged(vec![Datum::Numeric(Numeric::new(n, 2))]).fit(stock);
     assert!(merged(99_99).is_ok());
@@ -357,7 +370,7 @@ fn an_index_asks_to_be_filled_and_a_dropped_one_to_be_cleared() {
     let mut f = music();
     let album = f.oid("album");
     let unique = NewIndex { unique: true, ..index(album, &["title"]) };
-    let (oid, update) = f.run(|c| c.create_index(unique));
+    let (oid, update) = f.run(|c| create_index(c, unique));
     let made = f.table("album");
     let found = made.index(oid).unwrap();
     assert_eq!(update.new_indexes, [(album, found.id)]);
@@ -372,10 +385,10 @@ fn an_index_asks_to_be_filled_and_a_dropped_one_to_be_cleared() {
         definition,
         "CREATE UNIQUE INDEX album_title_idx ON public.album USING btree (title)"
     );
-    let (_, update) = f.run(|c| c.drop_relations(&[oid], DropBehavior::Restrict));
+    let (_, update) = f.run(|c| removal::drop_relations(c, &[oid], DropBehavior::Restrict));
     assert_eq!(update.dropped_spans.len(), 1);
-    let error =
-        f.refuse(|c| c.create_index(NewIndex { method: "gin".into(), ..index(album, &["title"]) }));
+    let error = f
+        .refuse(|c| create_index(c, NewIndex { method: "gin".into(), ..index(album, &["title"]) }));
     assert_eq!(error.sqlstate, "42704");
 }
 
@@ -383,15 +396,15 @@ fn an_index_asks_to_be_filled_and_a_dropped_one_to_be_cleared() {
 fn renaming_follows_into_checks() {
     let mut f = music();
     let album = f.oid("album");
-    f.run(|c| c.add_check(album, check("album_id > 0", &["album_id"])));
+    f.run(|c| constraint::add_check(c, album, check("album_id > 0", &["album_id"])));
     let before = f.catalog.clone();
     f.run(|c| {
-        c.rename_column(album, "album_id", "select")?;
+        rename_column(c, album, "album_id", "select")?;
         let respell = |[old, _]: [catalog::definitions::Definition<'_>; 2],
                        _: &catalog::Catalog| {
             Some(BoundSql::from_binder(old.sql.replace("album_id", "\"select\"")))
         };
-        c.respell_definitions(&before, true, respell, |_, _| true)
+        respell::respell_definitions(c, &before, true, respell, |_, _| true)
     });
     let made = f.table("album");
     let (constraint, checked) = made.checks().next().unwrap();
@@ -401,7 +414,7 @@ fn renaming_follows_into_checks() {
     let text =
         |pretty| deparse::constraint_definition(&f.catalog, names, constraint.oid, pretty).unwrap();
     assert_eq!(text(true), "CHECK (\"select\" > 0)");
-    let error = f.refuse(|c| c.rename_column(album, "nope", "x"));
+    let error = f.refuse(|c| rename_column(c, album, "nope", "x"));
     assert_eq!(error.message, "column \"nope\" of relation \"album\" does not exist");
 }
 
@@ -409,15 +422,15 @@ fn renaming_follows_into_checks() {
 fn truncate_swaps_storage_and_minds_foreign_keys() {
     let mut f = music();
     let (artist, album) = (f.oid("artist"), f.oid("album"));
-    let error = f.refuse(|c| c.truncate(&[artist], false, false));
+    let error = f.refuse(|c| truncate(c, &[artist], false, false));
     assert_eq!(error.sqlstate, "0A000");
     assert_eq!(error.message, "cannot truncate a table referenced in a foreign key constraint");
     assert_eq!(error.detail.as_deref(), Some("Table \"album\" references \"artist\"."));
     let before = f.table("artist").id;
-    let (_, update) = f.run(|c| c.truncate(&[artist, album], false, false));
+    let (_, update) = f.run(|c| truncate(c, &[artist, album], false, false));
     assert_ne!(f.table("artist").id, before);
     assert_eq!(update.dropped_spans.len(), 2);
-    let (_, update) = f.run(|c| c.truncate(&[artist], false, true));
+    let (_, update) = f.run(|c| truncate(c, &[artist], false, true));
     assert_eq!(update.notices[0].message, "truncate cascades to table \"album\"");
 }
 
@@ -425,65 +438,65 @@ fn truncate_swaps_storage_and_minds_foreign_keys() {
 fn a_type_change_rewrites_only_where_bytes_change() {
     let mut f = Fixture::new();
     let name = NewColumn::new("name", ColumnType::varchar(10));
-    let (t, _) = f.run(|c| c.create_table(table("t", vec![name])));
-    let (rewrite, _) = f.run(|c| c.set_type(t, "name", ColumnType::varchar(20), None, false));
+    let (t, _) = f.run(|c| create_table(c, table("t", vec![name])));
+    let (rewrite, _) = f.run(|c| set_type(c, t, "name", ColumnType::varchar(20), None, false));
     assert!(!rewrite);
     let (rewrite, _) =
-        f.run(|c| c.set_type(t, "name", ColumnType::plain(SqlType::Text), None, false));
+        f.run(|c| set_type(c, t, "name", ColumnType::plain(SqlType::Text), None, false));
     assert!(!rewrite);
-    let (rewrite, update) = f.run(|c| c.set_type(t, "name", ColumnType::varchar(5), None, false));
+    let (rewrite, update) = f.run(|c| set_type(c, t, "name", ColumnType::varchar(5), None, false));
     assert!(rewrite && update.rewrites.len() == 1);
-    let (rewrite, _) = f.run(|c| c.set_type(t, "name", ColumnType::varchar(5), None, true));
+    let (rewrite, _) = f.run(|c| set_type(c, t, "name", ColumnType::varchar(5), None, true));
     assert!(rewrite, "USING may give other values");
 }
 
 #[test]
 fn databases_and_schemas_come_and_go() {
     let mut f = Fixture::new();
-    let (chinook, update) = f.run(|c| c.create_database("chinook", BOOTSTRAP_ROLE));
+    let (chinook, update) = f.run(|c| namespace::create_database(c, "chinook", BOOTSTRAP_ROLE));
     assert_eq!(update.new_groups, [chinook]);
-    let error = f.refuse(|c| c.create_database("chinook", BOOTSTRAP_ROLE));
+    let error = f.refuse(|c| namespace::create_database(c, "chinook", BOOTSTRAP_ROLE));
     assert_eq!(
         (error.sqlstate, error.message.as_str()),
         ("42P04", "database \"chinook\" already exists")
     );
-    let mut there = f.catalog.change(chinook, BOOTSTRAP_ROLE, &["public".to_owned()]);
+    let mut there = CatalogChange::new(&f.catalog, chinook, BOOTSTRAP_ROLE, &["public".to_owned()]);
     let schema = there.catalog().schema_oid(chinook, "public").unwrap();
     let columns = vec![column("a", SqlType::Int4)];
-    there.create_table(NewTable { schema, ..table("t", columns) }).unwrap();
+    create_table(&mut there, NewTable { schema, ..table("t", columns) }).unwrap();
     f.catalog = there.finish().catalog;
     assert_eq!(f.catalog.tables_of(chinook).next().unwrap().id.group, chinook);
     // Not visible from another database.
     let path = ["public".to_owned()];
     assert!(f.catalog.resolve(SHANGHAI_DATABASE, &path, None, "t").is_none());
     let mut change = f.start();
-    change.drop_database(chinook).unwrap();
+    removal::drop_database(&mut change, chinook).unwrap();
     let update = change.finish();
     assert_eq!(update.dropped_spans.len(), 1);
     assert_eq!(update.catalog.tables_of(chinook).count(), 0);
-    let error = f.refuse(|c| c.drop_database(SHANGHAI_DATABASE));
+    let error = f.refuse(|c| removal::drop_database(c, SHANGHAI_DATABASE));
     assert_eq!(error.message, "cannot drop the currently open database");
 
     let mut f = Fixture::new();
-    f.run(|c| c.create_schema("s", BOOTSTRAP_ROLE));
-    let error = f.refuse(|c| c.create_schema("s", BOOTSTRAP_ROLE));
+    f.run(|c| namespace::create_schema(c, "s", BOOTSTRAP_ROLE));
+    let error = f.refuse(|c| namespace::create_schema(c, "s", BOOTSTRAP_ROLE));
     assert_eq!((error.sqlstate, error.message.as_str()), ("42P06", "schema \"s\" already exists"));
-    let error = f.refuse(|c| c.create_schema("pg_mine", BOOTSTRAP_ROLE));
+    let error = f.refuse(|c| namespace::create_schema(c, "pg_mine", BOOTSTRAP_ROLE));
     assert_eq!(error.sqlstate, "42939");
 }
 
 #[test]
 fn if_exists_tells_and_the_wrong_kind_is_refused() {
     let mut f = music();
-    let (found, update) = f.run(|c| c.find_for_drop(DropKind::Table, None, "nope", true));
+    let (found, update) = f.run(|c| removal::find_for_drop(c, DropKind::Table, None, "nope", true));
     assert_eq!(found, None);
     assert_eq!(update.notices[0].message, "table \"nope\" does not exist, skipping");
-    let error = f.refuse(|c| c.find_for_drop(DropKind::Table, None, "nope", false));
+    let error = f.refuse(|c| removal::find_for_drop(c, DropKind::Table, None, "nope", false));
     assert_eq!(
         (error.sqlstate, error.message.as_str()),
         ("42P01", "table \"nope\" does not exist")
     );
-    let error = f.refuse(|c| c.find_for_drop(DropKind::View, None, "album", false));
+    let error = f.refuse(|c| removal::find_for_drop(c, DropKind::View, None, "album", false));
     assert_eq!(error.message, "\"album\" is not a view");
     assert_eq!(error.hint.as_deref(), Some("Use DROP TABLE to remove a table."));
 }
@@ -491,26 +504,26 @@ fn if_exists_tells_and_the_wrong_kind_is_refused() {
 #[test]
 fn roles_have_members_and_owners_stay() {
     let mut f = Fixture::new();
-    let (alice, _) = f.run(|c| c.create_role(RoleDescriptor::named("alice")));
-    let (staff, _) = f.run(|c| c.create_role(RoleDescriptor::named("staff")));
-    let rules = catalog::MembershipRules::Postgres18;
-    let grant = |change: &mut catalog::CatalogChange, role, member| {
-        let (members, options) = (&[member], catalog::MembershipOptions::default());
-        let grant = catalog::RoleGrant { role, members, options, grantor: None, rules };
-        change.grant_role(grant, &catalog::privileges::Rights::unrestricted(0))
+    let (alice, _) = f.run(|c| role::create_role(c, RoleDescriptor::named("alice")));
+    let (staff, _) = f.run(|c| role::create_role(c, RoleDescriptor::named("staff")));
+    let rules = schema_changes::MembershipRules::Postgres18;
+    let grant = |change: &mut schema_changes::CatalogChange, role, member| {
+        let (members, options) = (&[member], syntax::schema::MembershipOptions::default());
+        let grant = schema_changes::RoleGrant { role, members, options, grantor: None, rules };
+        membership::grant_role(change, grant, &catalog::Rights::unrestricted(0))
     };
     f.run(|c| grant(c, staff, alice));
     assert_eq!(f.catalog.memberships(alice)[0].role, staff);
     let error = f.refuse(|c| grant(c, alice, staff));
     assert_eq!(error.message, "role \"alice\" is a member of role \"staff\"");
-    let (t, _) = f.run(|c| c.create_table(table("t", vec![column("a", SqlType::Int4)])));
-    f.run(|c| c.set_owner(t, alice));
-    let error = f.refuse(|c| c.drop_roles(&[alice], rules));
+    let (t, _) = f.run(|c| create_table(c, table("t", vec![column("a", SqlType::Int4)])));
+    f.run(|c| set_owner(c, t, alice));
+    let error = f.refuse(|c| role::drop_roles(c, &[alice], rules));
     assert_eq!(error.sqlstate, "2BP01");
     assert_eq!(error.detail.as_deref(), Some("owner of table t"));
-    f.run(|c| c.drop_roles(&[staff], rules));
+    f.run(|c| role::drop_roles(c, &[staff], rules));
     assert!(f.catalog.memberships(alice).is_empty());
-    let error = f.refuse(|c| c.create_role(RoleDescriptor::named("alice")));
+    let error = f.refuse(|c| role::create_role(c, RoleDescriptor::named("alice")));
     assert_eq!(
         (error.sqlstate, error.message.as_str()),
         ("42710", "role \"alice\" already exists")
@@ -537,12 +550,13 @@ fn replacing_a_view_keeps_its_columns() {
         or_replace: true,
         options: Default::default(),
     };
-    let (first, _) = f.run(|c| c.create_view(view(&["title"])));
-    let (second, _) = f.run(|c| c.create_view(view(&["title", "more"])));
+    let (first, _) = f.run(|c| view::create_view(c, view(&["title"])));
+    let (second, _) = f.run(|c| view::create_view(c, view(&["title", "more"])));
     assert_eq!(first, second);
-    let error = f.refuse(|c| c.create_view(view(&["other", "more"])));
+    let error = f.refuse(|c| view::create_view(c, view(&["other", "more"])));
     assert_eq!(error.message, "cannot change name of view column \"title\" to \"other\"");
-    let error = f.refuse(|c| c.create_view(NewView { or_replace: false, ..view(&["title"]) }));
+    let error =
+        f.refuse(|c| view::create_view(c, NewView { or_replace: false, ..view(&["title"]) }));
     assert_eq!(error.message, "relation \"v\" already exists");
     let text = deparse::view_definition(
         &f.catalog,

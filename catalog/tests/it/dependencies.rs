@@ -1,10 +1,13 @@
 //! DROP ... RESTRICT and CASCADE.
 
 use crate::fixture::{Fixture, column, key, music, table};
-use catalog::BoundSql;
-use catalog::bootstrap::{BOOTSTRAP_ROLE, PUBLIC_SCHEMA};
-use catalog::{ColumnId, Dependency, DropBehavior, NewTable, NewView, Oid, ViewColumn};
+use catalog::builtin::{BOOTSTRAP_ROLE, PUBLIC_SCHEMA};
+use catalog::{BoundSql, ColumnId, Dependency, Oid, ViewColumn};
 use datum::{ColumnType, SqlType};
+use schema_changes::table::column::drop_column;
+use schema_changes::table::constraint;
+use schema_changes::table::create_table;
+use schema_changes::{DropBehavior, NewTable, NewView, namespace, removal, view};
 
 const HINT: &str = "Use DROP ... CASCADE to drop the dependent objects too.";
 
@@ -25,14 +28,14 @@ fn view(name: &str, relation: Oid, columns: Vec<ColumnId>) -> NewView {
 fn a_referenced_table_is_not_dropped_alone() {
     let mut f = music();
     let (artist, album) = (f.oid("artist"), f.oid("album"));
-    let error = f.refuse(|c| c.drop_relations(&[artist], DropBehavior::Restrict));
+    let error = f.refuse(|c| removal::drop_relations(c, &[artist], DropBehavior::Restrict));
     assert_eq!(error.sqlstate, "2BP01");
     assert_eq!(error.message, "cannot drop table artist because other objects depend on it");
     let detail = "constraint album_artist_id_fkey on table album depends on table artist";
     assert_eq!(error.detail.as_deref(), Some(detail));
     assert_eq!(error.hint.as_deref(), Some(HINT));
 
-    let (_, update) = f.run(|c| c.drop_relations(&[artist], DropBehavior::Cascade));
+    let (_, update) = f.run(|c| removal::drop_relations(c, &[artist], DropBehavior::Cascade));
     let message = "drop cascades to constraint album_artist_id_fkey on table album";
     assert_eq!(update.notices[0].message, message);
     assert_eq!(f.catalog.table(album).unwrap().foreign_keys().count(), 0);
@@ -40,7 +43,7 @@ fn a_referenced_table_is_not_dropped_alone() {
     // Both at once: nothing is left to complain.
     let mut f = music();
     let both = [f.oid("artist"), f.oid("album")];
-    let (_, update) = f.run(|c| c.drop_relations(&both, DropBehavior::Restrict));
+    let (_, update) = f.run(|c| removal::drop_relations(c, &both, DropBehavior::Restrict));
     assert!(update.notices.is_empty());
     assert_eq!(f.catalog.tables().count(), 0);
 }
@@ -49,19 +52,19 @@ fn a_referenced_table_is_not_dropped_alone() {
 fn views_go_with_what_they_read() {
     let mut f = music();
     let album = f.oid("album");
-    let (v, _) = f.run(|c| c.create_view(view("v", album, vec![ColumnId(2)])));
-    f.run(|c| c.create_view(view("w", v, vec![ColumnId(1)])));
-    let error = f.refuse(|c| c.drop_relations(&[album], DropBehavior::Restrict));
+    let (v, _) = f.run(|c| view::create_view(c, view("v", album, vec![ColumnId(2)])));
+    f.run(|c| view::create_view(c, view("w", v, vec![ColumnId(1)])));
+    let error = f.refuse(|c| removal::drop_relations(c, &[album], DropBehavior::Restrict));
     let detail = "view v depends on table album\nview w depends on view v";
     assert_eq!(error.detail.as_deref(), Some(detail));
-    let error = f.refuse(|c| c.drop_column(album, "title", false, DropBehavior::Restrict));
+    let error = f.refuse(|c| drop_column(c, album, "title", false, DropBehavior::Restrict));
     let what = "cannot drop column title of table album because other objects depend on it";
     assert_eq!(error.message, what);
     let detail = "view v depends on column title of table album\nview w depends on view v";
     assert_eq!(error.detail.as_deref(), Some(detail));
     // A column that no view reads goes quietly.
-    f.run(|c| c.drop_column(album, "artist_id", false, DropBehavior::Restrict));
-    let (_, update) = f.run(|c| c.drop_relations(&[album], DropBehavior::Cascade));
+    f.run(|c| drop_column(c, album, "artist_id", false, DropBehavior::Restrict));
+    let (_, update) = f.run(|c| removal::drop_relations(c, &[album], DropBehavior::Cascade));
     assert_eq!(update.notices[0].message, "drop cascades to 2 other objects");
     let detail = "drop cascades to view v\ndrop cascades to view w";
     assert_eq!(update.notices[0].detail.as_deref(), Some(detail));
@@ -72,8 +75,8 @@ fn a_key_that_is_referenced_stays() {
     let mut f = music();
     let artist = f.oid("artist");
     let drop = |behavior| {
-        move |c: &mut catalog::CatalogChange| {
-            c.drop_constraint(artist, "artist_pkey", false, behavior)
+        move |c: &mut schema_changes::CatalogChange| {
+            constraint::drop_constraint(c, artist, "artist_pkey", false, behavior)
         }
     };
     let error = f.refuse(drop(DropBehavior::Restrict));
@@ -84,7 +87,7 @@ fn a_key_that_is_referenced_stays() {
     assert_eq!(update.rewrites.len(), 1);
     let index = f.refuse(|c| {
         let oid = c.catalog().relation(PUBLIC_SCHEMA, "album_pkey").unwrap().oid();
-        c.drop_relations(&[oid], DropBehavior::Restrict)
+        removal::drop_relations(c, &[oid], DropBehavior::Restrict)
     });
     assert_eq!(
         index.message,
@@ -100,8 +103,8 @@ fn a_key_that_is_referenced_stays() {
 fn a_column_takes_its_constraints_and_indexes_along() {
     let mut f = music();
     let album = f.oid("album");
-    f.run(|c| c.add_unique(album, key(&["title", "artist_id"])));
-    let (_, update) = f.run(|c| c.drop_column(album, "artist_id", false, DropBehavior::Restrict));
+    f.run(|c| constraint::add_unique(c, album, key(&["title", "artist_id"])));
+    let (_, update) = f.run(|c| drop_column(c, album, "artist_id", false, DropBehavior::Restrict));
     assert!(update.notices.is_empty());
     let left: Vec<String> = f.table("album").constraints.iter().map(|c| c.name.clone()).collect();
     assert_eq!(left, ["album_pkey"]);
@@ -112,13 +115,13 @@ fn a_column_takes_its_constraints_and_indexes_along() {
 #[test]
 fn a_schema_with_things_in_it_needs_cascade() {
     let mut f = Fixture::new();
-    let (schema, _) = f.run(|c| c.create_schema("s", BOOTSTRAP_ROLE));
+    let (schema, _) = f.run(|c| namespace::create_schema(c, "s", BOOTSTRAP_ROLE));
     let columns = vec![column("a", SqlType::Int4)];
-    f.run(|c| c.create_table(NewTable { schema, ..table("t", columns) }));
-    let error = f.refuse(|c| c.drop_schemas(&[schema], DropBehavior::Restrict));
+    f.run(|c| create_table(c, NewTable { schema, ..table("t", columns) }));
+    let error = f.refuse(|c| removal::drop_schemas(c, &[schema], DropBehavior::Restrict));
     assert_eq!(error.message, "cannot drop schema s because other objects depend on it");
     assert_eq!(error.detail.as_deref(), Some("table s.t depends on schema s"));
-    let (_, update) = f.run(|c| c.drop_schemas(&[schema], DropBehavior::Cascade));
+    let (_, update) = f.run(|c| removal::drop_schemas(c, &[schema], DropBehavior::Cascade));
     assert_eq!(update.notices[0].message, "drop cascades to table s.t");
     assert_eq!(f.catalog.tables().count(), 0);
     assert_eq!(f.catalog.schema(schema), None);

@@ -1,13 +1,14 @@
 //! A catalog to play with, and short ways to make things in it.
 
-use catalog::BoundSql;
-use catalog::bootstrap::{self, BOOTSTRAP_ROLE, PUBLIC_SCHEMA, SHANGHAI_DATABASE};
-use catalog::{
-    Catalog, CatalogChange, CatalogError, CatalogUpdate, NewCheck, NewColumn, NewForeignKey,
-    NewIndex, NewIndexColumn, NewKeyConstraint, NewTable, Oid,
-};
+use catalog::builtin::{BOOTSTRAP_ROLE, PUBLIC_SCHEMA, SHANGHAI_DATABASE};
+use catalog::{BoundSql, Catalog, CatalogError, Oid, bootstrap};
 use core_domain::{Key, Value};
 use datum::{ColumnType, SqlType};
+use schema_changes::table::create_table;
+use schema_changes::{
+    CatalogChange, CatalogUpdate, NewCheck, NewColumn, NewForeignKey, NewIndex, NewIndexColumn,
+    NewKeyConstraint, NewTable,
+};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -25,7 +26,7 @@ impl Fixture {
     }
 
     pub fn start(&self) -> CatalogChange {
-        self.catalog.change(SHANGHAI_DATABASE, BOOTSTRAP_ROLE, &["public".to_owned()])
+        CatalogChange::new(&self.catalog, SHANGHAI_DATABASE, BOOTSTRAP_ROLE, &["public".to_owned()])
     }
 
     /// Runs one DDL statement, keeps its result, and checks that the disk tells the same.
@@ -118,17 +119,20 @@ pub fn music() -> Fixture {
     let (artist, _) = f.run(|c| {
         let columns = vec![column("artist_id", SqlType::Int4), column("name", SqlType::Text)];
         let primary_key = Some(key(&["artist_id"]));
-        c.create_table(NewTable { primary_key, ..table("artist", columns) })
+        create_table(c, NewTable { primary_key, ..table("artist", columns) })
     });
     f.run(|c| {
         let title = NewColumn { not_null: true, ..column("title", SqlType::Text) };
         let columns =
             vec![column("album_id", SqlType::Int4), title, column("artist_id", SqlType::Int4)];
-        c.create_table(NewTable {
-            primary_key: Some(key(&["album_id"])),
-            foreign_keys: vec![foreign_key(&["artist_id"], artist)],
-            ..table("album", columns)
-        })
+        create_table(
+            c,
+            NewTable {
+                primary_key: Some(key(&["album_id"])),
+                foreign_keys: vec![foreign_key(&["artist_id"], artist)],
+                ..table("album", columns)
+            },
+        )
     });
     f
 }

@@ -1,15 +1,18 @@
 //! The work of a change does not grow with the catalog, and what is kept up to date agrees with what is built anew.
 
 use crate::fixture::{Fixture, check, column, foreign_key, index, key, table};
-use catalog::partition::{PartitionBound, PartitionStrategy, RangeValue};
-use catalog::persistence::{self, ObjectKey};
-use catalog::{
-    AutoIncrement, Catalog, CatalogChange, DropBehavior, NewColumn, NewPartitionKey, NewTable, Oid,
-};
+use catalog::{Catalog, ObjectKey, Oid, difference, persistence};
 use datum::{Datum, SqlType};
+use schema_changes::table::column::{add_column, drop_column, rename_column};
+use schema_changes::table::{create_index, create_table, rename_relation};
+use schema_changes::{
+    AutoIncrement, CatalogChange, DropBehavior, NewColumn, NewPartitionKey, NewTable, removal,
+    respell, temporary,
+};
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
+use syntax::schema::{PartitionBound, PartitionStrategy, RangeValue};
 
 const SMALL: i32 = 100;
 const LARGE: i32 = 1500;
@@ -55,15 +58,15 @@ fn apply(
     };
     let mut change = f.start();
     statement(&mut change).unwrap();
-    change.respell_definitions(&f.catalog, renames, |_, _| None, binds).unwrap();
+    respell::respell_definitions(&mut change, &f.catalog, renames, |_, _| None, binds).unwrap();
     change.link_types().unwrap();
-    change.check_persistence().unwrap();
+    temporary::check_persistence(&change).unwrap();
     f.catalog = change.finish().catalog;
     Work { bytes: ALLOCATED_BYTES.get() - bytes_before, definitions_bound: bound.get() }
 }
 
 fn create(f: &mut Fixture, new: NewTable) -> Work {
-    apply(f, false, |change| change.create_table(new).map(drop))
+    apply(f, false, |change| create_table(change, new).map(drop))
 }
 
 fn keyed(name: &str) -> NewTable {
@@ -120,16 +123,16 @@ fn a_change_of_a_table_takes_the_same_work_among_many_tables() {
         numbers.for_each(|number| _ = create(f, with_constraints(number, users)));
         let created = create(f, with_constraints(-1, users));
         let (oid, key) = (f.oid("t-1"), f.oid("t-1_pkey"));
-        let renamed = apply(f, true, |c| c.rename_column(oid, "amount", "total"));
+        let renamed = apply(f, true, |c| rename_column(c, oid, "amount", "total"));
         assert!(renamed.definitions_bound > 0, "its own check names the column");
         vec![
             created,
             renamed,
-            apply(f, false, |c| c.create_index(index(oid, &["total"])).map(drop)),
-            apply(f, false, |c| c.add_column(oid, column("note", SqlType::Text)).map(drop)),
-            apply(f, false, |c| c.drop_column(oid, "note", false, DropBehavior::Restrict)),
-            apply(f, true, |c| c.rename_relation(key, "renamed_key")),
-            apply(f, false, |c| c.drop_relations(&[oid], DropBehavior::Restrict)),
+            apply(f, false, |c| create_index(c, index(oid, &["total"])).map(drop)),
+            apply(f, false, |c| add_column(c, oid, column("note", SqlType::Text)).map(drop)),
+            apply(f, false, |c| drop_column(c, oid, "note", false, DropBehavior::Restrict)),
+            apply(f, true, |c| rename_relation(c, key, "renamed_key")),
+            apply(f, false, |c| removal::drop_relations(c, &[oid], DropBehavior::Restrict)),
         ]
     });
 }
@@ -146,7 +149,9 @@ fn a_change_of_a_partition_takes_the_same_work_among_many_partitions() {
             let oid = f.oid("p-1");
             vec![
                 created,
-                apply(&mut f, false, |c| c.drop_relations(&[oid], DropBehavior::Restrict)),
+                apply(&mut f, false, |c| {
+                    removal::drop_relations(c, &[oid], DropBehavior::Restrict)
+                }),
             ]
         });
     }
@@ -168,14 +173,16 @@ fn rows_are_routed_and_differences_listed_as_partitions_come_and_go() {
             let keys = start..start + 1 + random(3);
             let new = partition(&name, parent, bound(strategy, keys.clone()));
             let changed = if let Some((_, &oid)) = owners.range(keys.clone()).next() {
-                let error = f.refuse(|c| c.create_table(new));
+                let error = f.refuse(|c| create_table(c, new));
                 let overlapped =
                     format!("overlap partition \"{}\"", before.table(oid).unwrap().name);
                 assert!(error.message.ends_with(&overlapped), "{error:?}");
                 if random(3) > 0 {
                     continue;
                 }
-                apply(&mut f, false, |c| c.drop_relations(&[oid], DropBehavior::Restrict));
+                apply(&mut f, false, |c| {
+                    removal::drop_relations(c, &[oid], DropBehavior::Restrict)
+                });
                 owners.retain(|_, owner| *owner != oid);
                 oid
             } else {
@@ -183,7 +190,7 @@ fn rows_are_routed_and_differences_listed_as_partitions_come_and_go() {
                 owners.extend(keys.map(|key| (key, f.oid(&name))));
                 f.oid(&name)
             };
-            let listed: BTreeSet<_> = before.changed_objects(&f.catalog).collect();
+            let listed: BTreeSet<_> = difference::changed_objects(&before, &f.catalog).collect();
             assert_eq!(listed, [parent, changed].map(ObjectKey::Table).into());
         }
         let loaded = Catalog::load(persistence::snapshot(&f.catalog)).unwrap().unwrap();

@@ -1,10 +1,11 @@
 //! pg_catalog and information_schema.
 
 use crate::fixture::{Fixture, check, column, index, key, music, table};
-use catalog::bootstrap::{BOOTSTRAP_ROLE, SHANGHAI_DATABASE};
-use catalog::virtual_tables::{self, FunctionInfo, NodeInfo, RangeInfo, SessionInfo, SettingInfo};
-use catalog::{AutoIncrement, NewColumn, NewTable, VirtualContext};
+use catalog::builtin::{BOOTSTRAP_ROLE, SHANGHAI_DATABASE, types, virtual_tables};
 use datum::{Datum, SqlType, TypeContext, text};
+use schema_changes::table::{create_index, create_table};
+use schema_changes::{AutoIncrement, NewColumn, NewTable};
+use system_tables::{FunctionInfo, NodeInfo, RangeInfo, SessionInfo, SettingInfo, VirtualContext};
 
 fn context() -> VirtualContext {
     let function = FunctionInfo {
@@ -48,7 +49,8 @@ fn select(f: &Fixture, name: &str, columns: &str, filter: &str) -> Vec<String> {
         });
         cells.collect::<Vec<_>>().join(" ")
     };
-    let lines = table.rows(&f.catalog, &context()).iter().map(show).collect::<Vec<_>>();
+    let lines =
+        system_tables::rows(table, &f.catalog, &context()).iter().map(show).collect::<Vec<_>>();
     lines.into_iter().filter(|l| l.contains(filter)).collect()
 }
 
@@ -58,16 +60,22 @@ fn everything() -> Fixture {
     let serial = NewColumn { auto: Some(AutoIncrement::Serial), ..column("id", SqlType::Int4) };
     let name = NewColumn { not_null: true, ..NewColumn::new("n", datum::ColumnType::varchar(10)) };
     f.run(|c| {
-        c.create_table(NewTable {
-            uniques: vec![key(&["n"])],
-            checks: vec![check("id > 0", &["id"])],
-            ..table("t", vec![serial, name])
-        })
+        create_table(
+            c,
+            NewTable {
+                uniques: vec![key(&["n"])],
+                checks: vec![check("id > 0", &["id"])],
+                ..table("t", vec![serial, name])
+            },
+        )
     });
     let album = f.oid("album");
-    f.run(|c| c.create_index(index(album, &["artist_id"])));
+    f.run(|c| create_index(c, index(album, &["artist_id"])));
     f.run(|c| {
-        c.set_comment(catalog::change::relation_comment(album, None), Some("records".to_owned()));
+        c.set_comment(
+            schema_changes::removal::relation_comment(album, None),
+            Some("records".to_owned()),
+        );
         Ok(())
     });
     f
@@ -78,7 +86,7 @@ fn every_row_fits_its_columns() {
     let f = everything();
     let mut filled = 0;
     for table in virtual_tables::all() {
-        let rows = table.rows(&f.catalog, &context());
+        let rows = system_tables::rows(table, &f.catalog, &context());
         filled += usize::from(!rows.is_empty());
         for row in rows {
             assert_eq!(row.len(), table.columns.len(), "{}", table.name);
@@ -180,7 +188,7 @@ fn types_have_postgresqls_numbers() {
     let lines = select(&f, "pg_type", "oid typname typlen typtype typarray typelem", "int4 ");
     assert_eq!(lines, ["23 int4 4 b 1007 0", "1007 _int4 -1 b 0 23"]);
     for ty in SqlType::SCALARS {
-        let found = virtual_tables::types::by_oid(ty.oid());
+        let found = types::by_oid(ty.oid());
         let found = found.unwrap_or_else(|| panic!("{ty} is not in types.txt"));
         assert_eq!(found.name, ty.catalog_name());
         assert_eq!(found.len, ty.typlen(), "typlen of {ty}");

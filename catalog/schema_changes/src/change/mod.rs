@@ -2,82 +2,29 @@
 //! the work on data that remains come out.
 //!
 //! ```text
-//! let mut change = catalog.change(database, role, search_path);
-//! let table = change.create_table(NewTable { ... })?;
+//! let mut change = CatalogChange::new(&catalog, database, role, search_path);
+//! let table = table::create_table(&mut change, NewTable { ... })?;
 //! let update = change.finish();
 //! for (key, value) in update.writes { txn.put / txn.delete }   // locks persistence::version_key() first
 //! session.catalog = update.catalog;                            // everyone's, once committed
 //! ```
 //!
-//! Methods that fail leave the change half done: drop it. Several statements of one transaction
+//! Functions that fail leave the change half done: drop it. Several statements of one transaction
 //! chain changes, each on the catalog that the one before gave. A transaction that has changed the
 //! catalog must not use a shared plan cache: its versions are not yet anybody else's.
 //!
 //! What a change never does: touch rows. `CatalogUpdate` says which indexes to fill, which tables
 //! to copy, which constraints to check, and which spans nobody can reach any more.
 
-mod collation;
-mod column;
-mod constants;
-mod constraint;
-mod definition;
-mod definitions;
-mod dependency;
-mod dependents;
-mod extension;
-mod foreign_key;
-mod grant;
-mod index_state;
-mod inheritance;
-mod key_equality;
-mod membership;
-pub(crate) mod name;
-mod namespace;
-mod not_null;
-mod owned;
-mod partition;
-mod policy;
-mod publication;
-mod range_types;
-pub mod restore;
-mod role;
-mod routine;
-mod sequence;
-mod statistics;
-mod table;
-mod template;
+mod records;
 mod temporary;
-mod trigger;
-mod type_users;
-mod types;
-mod view;
 
-pub use collation::CollationChange;
-pub use constraint::PrimaryKeyPlacement;
-pub use definition::{
-    AutoIncrement, NewCheck, NewColumn, NewExclusion, NewForeignKey, NewIndex, NewIndexColumn,
-    NewInheritance, NewKeyConstraint, NewPartitionKey, NewSequence, NewTable, NewView,
-    SequenceOptions,
+use catalog::conflict::RESOLUTION;
+use catalog::usage::CallFinder;
+use catalog::{
+    Catalog, CatalogError, ColumnDescriptor, ColumnId, IndexId, ObjectKey, Oid, Result, RowKey,
+    SystemSchema, TableDescriptor, persistence,
 };
-pub use dependency::{DropBehavior, DropKind, relation_comment};
-pub use grant::Grant;
-pub use membership::{MembershipRules, RoleGrant};
-pub use publication::{
-    ListEdit, NewListing, PublicationChange, PublicationObjects, boolean_option,
-};
-pub use range_types::NewRange;
-pub use statistics::{AlterStatistics, NewStatistics, StatisticsChange};
-pub use template::DatabaseCopy;
-pub use trigger::TriggerSelector;
-pub use types::{NewType, NewTypeKind, TypeChange};
-
-use crate::conflict::RESOLUTION;
-use crate::database::CommentKey;
-use crate::persistence::{self, ObjectKey};
-use crate::relation::{SequenceDescriptor, ViewDescriptor};
-use crate::snapshot::Catalog;
-use crate::table::{ColumnDescriptor, ColumnId, IndexId, RowKey, TableDescriptor};
-use crate::{CatalogError, Oid, Result};
 use core_domain::{Key, Span, TableId, Value};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -85,29 +32,29 @@ use std::sync::Arc;
 /// A DDL statement in the making.
 #[derive(Clone)]
 pub struct CatalogChange {
-    catalog: Catalog,
+    pub(crate) catalog: Catalog,
     /// What it began with.
-    before: Catalog,
+    pub(crate) before: Catalog,
     /// The database of the session; relations are created in it.
-    database: Oid,
+    pub(crate) database: Oid,
     /// Owner of what is created.
-    role: Oid,
-    search_path: Vec<String>,
-    touched: BTreeSet<ObjectKey>,
+    pub(crate) role: Oid,
+    pub(crate) search_path: Vec<String>,
+    pub(crate) touched: BTreeSet<ObjectKey>,
     /// It changes temporary objects only.
-    is_local: bool,
+    pub(crate) is_local: bool,
     /// The statement says ONLY.
-    is_only: bool,
+    pub(crate) is_only: bool,
     /// RESTRICT is ignored.
-    always_cascades: bool,
+    pub(crate) always_cascades: bool,
     /// A change of a table is being repeated on its partitions or descendants.
-    is_recursing: bool,
+    pub(crate) is_recursing: bool,
     /// Nodes of the previous release may read the descriptors.
-    has_older_nodes: bool,
-    call_finder: Option<crate::definitions::CallFinder>,
+    pub(crate) has_older_nodes: bool,
+    pub(crate) call_finder: Option<CallFinder>,
     /// For [`Rewrite::added`], with their tables.
-    added_columns: Vec<(Oid, ColumnDescriptor)>,
-    update: CatalogUpdate,
+    pub(crate) added_columns: Vec<(Oid, ColumnDescriptor)>,
+    pub(crate) update: CatalogUpdate,
 }
 
 /// What a change amounts to.
@@ -179,12 +126,17 @@ pub enum Validation {
     },
 }
 
-impl Catalog {
+impl CatalogChange {
     /// Starts a change by `role` in a session of `database`.
-    pub fn change(&self, database: Oid, role: Oid, search_path: &[String]) -> CatalogChange {
+    pub fn new(
+        catalog: &Catalog,
+        database: Oid,
+        role: Oid,
+        search_path: &[String],
+    ) -> CatalogChange {
         CatalogChange {
-            catalog: self.clone(),
-            before: self.clone(),
+            catalog: catalog.clone(),
+            before: catalog.clone(),
             database,
             role,
             search_path: search_path.to_vec(),
@@ -199,9 +151,7 @@ impl Catalog {
             update: CatalogUpdate::default(),
         }
     }
-}
 
-impl CatalogChange {
     /// The catalog as changed so far.
     pub fn catalog(&self) -> &Catalog {
         &self.catalog
@@ -244,16 +194,47 @@ impl CatalogChange {
             | Validation::Domain { table, .. }
             | Validation::Partition { table, .. } => has_rows(table),
         });
+        debug_assert_eq!(rewritten.len(), update.rewrites.len(), "one rewrite for each table");
         update.writes = writes;
         update.catalog = Arc::new(self.catalog);
         update
     }
 
-    fn notices_push(&mut self, sqlstate: &'static str, message: String, detail: Option<String>) {
+    /// Makes every DROP of this change cascade, which shows the objects that RESTRICT refuses to drop.
+    pub fn always_cascade(&mut self) {
+        self.always_cascades = true;
+    }
+
+    /// ONLY: the following changes of a partitioned table leave its partitions alone, or fail if they cannot.
+    pub fn set_only(&mut self, is_only: bool) {
+        self.is_only = is_only;
+    }
+
+    /// Without a finder, stored text depends on every overload of the names that it calls.
+    pub fn find_calls_with(&mut self, finder: CallFinder) {
+        self.call_finder = Some(finder);
+    }
+
+    /// The next `count` OIDs are never given to an object.
+    pub fn skip_oids(&mut self, count: u32) {
+        self.catalog.next_oid += count;
+    }
+
+    /// Makes the catalog newer than any that is up to `count` changes ahead of it.
+    pub fn skip_versions(&mut self, count: u64) {
+        self.catalog.version += count;
+    }
+
+    pub(crate) fn notices_push(
+        &mut self,
+        sqlstate: &'static str,
+        message: String,
+        detail: Option<String>,
+    ) {
         self.update.notices.push(CatalogNotice { sqlstate, message, detail });
     }
 
-    fn allocate_oid(&mut self) -> Oid {
+    pub(crate) fn allocate_oid(&mut self) -> Oid {
         if let Some(oid) = self.temporary_oid() {
             return oid;
         }
@@ -263,7 +244,7 @@ impl CatalogChange {
     }
 
     /// A storage id in this database's group; numbers come from the OID counter, so never repeat.
-    fn allocate_storage(&mut self, database: Oid, table: Oid) -> Result<TableId> {
+    pub(crate) fn allocate_storage(&mut self, database: Oid, table: Oid) -> Result<TableId> {
         if let Some(id) = self.temporary_storage(table)? {
             return Ok(id);
         }
@@ -272,48 +253,8 @@ impl CatalogChange {
         Ok(TableId::new(group, self.allocate_oid()))
     }
 
-    fn put_table(&mut self, table: TableDescriptor) {
-        self.touched.insert(ObjectKey::Table(table.oid));
-        self.catalog.put_table(table);
-    }
-
-    fn put_view(&mut self, view: ViewDescriptor) {
-        self.touched.insert(ObjectKey::View(view.oid));
-        self.catalog.put_view(view);
-    }
-
-    fn put_sequence(&mut self, sequence: SequenceDescriptor) {
-        self.touched.insert(ObjectKey::Sequence(sequence.oid));
-        self.catalog.put_sequence(sequence);
-    }
-
-    fn table(&self, oid: Oid) -> Result<Arc<TableDescriptor>> {
-        self.catalog.table(oid).cloned().ok_or_else(|| CatalogError::no_relation(&oid.to_string()))
-    }
-
-    /// A copy to edit and `put_table` back; its version is already counted up.
-    fn edit_table(&self, oid: Oid) -> Result<TableDescriptor> {
-        let mut table = Arc::unwrap_or_clone(self.table(oid)?);
-        table.version += 1;
-        Ok(table)
-    }
-
-    fn edit_sequence(&self, oid: Oid) -> Result<SequenceDescriptor> {
-        let sequence = self.catalog.sequence(oid);
-        let sequence = sequence.ok_or_else(|| CatalogError::no_relation(&oid.to_string()))?;
-        Ok(SequenceDescriptor::clone(sequence))
-    }
-
-    fn edit_view(&self, oid: Oid) -> Result<ViewDescriptor> {
-        let view = self.catalog.view(oid);
-        let view = view.ok_or_else(|| CatalogError::no_relation(&oid.to_string()))?;
-        let mut view = ViewDescriptor::clone(view);
-        view.version += 1;
-        Ok(view)
-    }
-
     /// Gives the table new storage and asks for its rows to be copied there.
-    fn rewrite(&mut self, table: &mut TableDescriptor) -> Result<()> {
+    pub(crate) fn rewrite(&mut self, table: &mut TableDescriptor) -> Result<()> {
         if table.is_partitioned() {
             return Ok(());
         }
@@ -337,27 +278,8 @@ impl CatalogChange {
         Ok(())
     }
 
-    /// Sets or removes (`None`) a comment.
-    pub fn set_comment(&mut self, key: CommentKey, text: Option<String>) {
-        let comments = &mut self.catalog.comments;
-        match text {
-            Some(text) => comments.insert(key, text),
-            None => comments.remove(&key),
-        };
-        self.touched.insert(ObjectKey::Comment(key));
-    }
-
-    /// Forgets the comments of an object; of one of its columns if `sub` is given.
-    fn drop_comments(&mut self, class: Oid, object: Oid, sub: Option<i32>) {
-        let all = self.catalog.comments_on(class, object).map(|(key, _)| *key);
-        let keys: Vec<_> = all.filter(|key| sub.is_none_or(|sub| key.sub == sub)).collect();
-        for key in keys {
-            self.set_comment(key, None);
-        }
-    }
-
     /// Refuses a name that is taken in the schema.
-    fn expect_free_name(&self, schema: Oid, name: &str) -> Result<()> {
+    pub(crate) fn expect_free_name(&self, schema: Oid, name: &str) -> Result<()> {
         match self.catalog.relation(schema, name) {
             Some(_) => Err(CatalogError::duplicate_relation(name)),
             None => Ok(()),
@@ -365,15 +287,15 @@ impl CatalogChange {
     }
 
     /// Refuses a schema that is not this database's, or a system schema.
-    fn expect_schema(&self, schema: Oid, name: &str) -> Result<()> {
-        if let Some(system) = crate::virtual_tables::SystemSchema::by_oid(schema) {
+    pub(crate) fn expect_schema(&self, schema: Oid, name: &str) -> Result<()> {
+        if let Some(system) = SystemSchema::by_oid(schema) {
             let what = format!("permission denied to create \"{}.{name}\"", system.name());
             return Err(CatalogError::new("42501", what)
                 .detail("System catalog modifications are currently disallowed."));
         }
         match self.catalog.schema(schema) {
             Some(_) => Ok(()),
-            None if schema == crate::temporary::TEMPORARY_SCHEMA => Err(CatalogError::new(
+            None if schema == catalog::temporary::TEMPORARY_SCHEMA => Err(CatalogError::new(
                 "0A000",
                 "cannot move objects into or out of temporary schemas",
             )),

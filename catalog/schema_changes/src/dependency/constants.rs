@@ -2,16 +2,17 @@
 //!
 //! Stored text holds the object's name, not its OID, so the text would no longer bind if the object were dropped.
 
-use super::dependency::Object;
-use super::name::has_in_literal;
+use super::Object;
 use super::type_users::definition_owner;
-use crate::definitions::CallFinder;
-use crate::extension::Extension;
-use crate::virtual_tables::types::by_oid;
-use crate::{Catalog, Oid};
+use catalog::builtin::types::by_oid;
+use catalog::extension::Extension;
+use catalog::snapshot::references;
+use catalog::sql_text::has_in_literal;
+use catalog::usage::{self, CallFinder};
+use catalog::{Catalog, Oid};
 
 /// Searches the definitions of one database.
-pub(super) struct Constants<'a> {
+pub(crate) struct Constants<'a> {
     pub catalog: &'a Catalog,
     pub database: Oid,
     pub finder: Option<CallFinder>,
@@ -80,10 +81,11 @@ impl Constants<'_> {
     ) -> Vec<Object> {
         let Self { catalog, database, finder } = *self;
         let schema = schema.and_then(|oid| catalog.schema_name(oid));
-        let mut found = catalog.mentioning(database, names.iter().copied()).definitions();
+        let mut found =
+            references::mentioning(catalog, database, names.iter().copied()).definitions();
         found.retain(|(.., text)| {
             names.iter().any(|name| has_in_literal(text.sql, schema, name))
-                && catalog.objects_used(database, *text, finder).into_iter().any(&is_it)
+                && usage::objects_used(catalog, database, *text, finder).into_iter().any(&is_it)
         });
         found
             .into_iter()

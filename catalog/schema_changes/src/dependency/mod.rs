@@ -1,19 +1,56 @@
 //! The edges of the dependency graph, found in the descriptors when a DROP needs them.
 
-use super::constants::Constants;
-use super::dependency::{Edge, Object};
-use super::name::mentions_column;
-use super::routine::routine_users;
-use super::type_users::{definition_owner, extension_users, index_owner, type_users};
-use crate::BoundSql;
-use crate::definitions::CallFinder;
-use crate::snapshot::references::Reference;
-use crate::{
-    Catalog, ColumnDescriptor, ColumnId, ConstraintKind, Dependency, Oid, Relation, TableDescriptor,
+pub(crate) mod constants;
+mod type_users;
+
+use catalog::snapshot::references::{self, Reference};
+use catalog::sql_text::{mentions, mentions_collation, mentions_column};
+use catalog::usage::{self, CallFinder};
+use catalog::{
+    BoundSql, Catalog, ColumnDescriptor, ColumnId, ConstraintKind, Dependency, Oid, Relation,
+    TableDescriptor, statistics,
 };
+use constants::Constants;
+use type_users::{definition_owner, extension_users, index_owner, type_users};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Object {
+    Schema(Oid),
+    /// Table, view or sequence.
+    Relation(Oid),
+    Index(Oid),
+    Column(Oid, ColumnId),
+    /// A column's DEFAULT.
+    Default(Oid, ColumnId),
+    Constraint(Oid, Oid),
+    Type(Oid),
+    /// Of a composite type, by position.
+    Attribute(Oid, usize),
+    /// The domain and its check.
+    DomainCheck(Oid, Oid),
+    Extension(Oid),
+    Collation(Oid),
+    Routine(Oid),
+    /// The relation and its trigger.
+    Trigger(Oid, Oid),
+    /// The table and its policy.
+    Policy(Oid, Oid),
+    /// The table and its statistics object.
+    Statistics(Oid, Oid),
+    /// The table, and a publication that names it.
+    Listing(Oid, Oid),
+    /// The expiry expression of this table.
+    Expiration(Oid),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Edge {
+    Auto,
+    Normal,
+}
 
 /// The objects that cannot exist without `object`.
-pub(super) fn dependents(
+pub(crate) fn dependents(
     catalog: &Catalog,
     database: Oid,
     object: Object,
@@ -24,7 +61,7 @@ pub(super) fn dependents(
     match object {
         Object::Type(oid) => type_users(catalog, oid, &mut add),
         Object::Extension(oid) => extension_users(catalog, oid, &mut add),
-        Object::Collation(oid) => super::collation::collation_users(catalog, oid, &mut add),
+        Object::Collation(oid) => collation_users(catalog, oid, &mut add),
         Object::Routine(oid) => routine_users(catalog, oid, finder, &mut add),
         Object::Trigger(relation, oid) => clones(catalog, relation, oid, &mut add),
         Object::Schema(schema) => {
@@ -34,7 +71,7 @@ pub(super) fn dependents(
             for extension in catalog.extensions.values().filter(|own| own.schema == schema) {
                 add(Object::Extension(extension.oid), Edge::Normal);
             }
-            let members = catalog.holders_of(Reference::Owner(schema));
+            let members = references::holders_of(catalog, Reference::Owner(schema));
             for ty in members.types() {
                 add(Object::Type(ty.oid), Edge::Normal);
             }
@@ -46,7 +83,7 @@ pub(super) fn dependents(
                     add(Object::Relation(relation.oid()), edge);
                 }
             }
-            for (table, own) in catalog.statistics_in(schema) {
+            for (table, own) in statistics::statistics_in(catalog, schema) {
                 add(Object::Statistics(table.oid, own.oid), Edge::Normal);
             }
             for routine in members.routines() {
@@ -94,7 +131,7 @@ fn relation_dependents(catalog: &Catalog, oid: Oid, add: &mut impl FnMut(Object,
     for child in catalog.table(oid).into_iter().flat_map(|own| &own.inheritance.children) {
         add(Object::Relation(*child), Edge::Normal);
     }
-    let users = catalog.holders_of(Reference::Use(oid));
+    let users = references::holders_of(catalog, Reference::Use(oid));
     for (relation, trigger) in users.triggers() {
         if trigger.constraint.is_some_and(|own| own.referenced_table == Some(oid)) {
             add(Object::Trigger(relation, trigger.oid), Edge::Auto);
@@ -139,10 +176,13 @@ fn key_users(
 ) {
     let readers = readers(catalog, table, None);
     let Some(table) = catalog.table(table) else { return };
-    for (holder, place, definition) in catalog.holders_of(Reference::Use(table.oid)).definitions() {
+    for (holder, place, definition) in
+        references::holders_of(catalog, Reference::Use(table.oid)).definitions()
+    {
         let user = definition_owner(catalog, holder, place);
         if readers.contains(&user)
-            && catalog.constraints_used(table.database, definition, finder).contains(&constraint)
+            && usage::constraints_used(catalog, table.database, definition, finder)
+                .contains(&constraint)
         {
             add(user, Edge::Normal);
         }
@@ -210,7 +250,7 @@ fn column_dependents(
 }
 
 /// The views, policies, routines, triggers and row filters whose definitions name a column.
-pub(super) fn column_readers(
+pub(crate) fn column_readers(
     catalog: &Catalog,
     table: &TableDescriptor,
     column: &ColumnDescriptor,
@@ -234,7 +274,7 @@ fn readers(catalog: &Catalog, relation: Oid, column: Option<ColumnId>) -> Vec<Ob
     let is_meant = |used: &Dependency| {
         used.relation == relation && column.is_none_or(|id| used.columns.contains(&id))
     };
-    let users = catalog.holders_of(Reference::Use(relation));
+    let users = references::holders_of(catalog, Reference::Use(relation));
     let materialized =
         users.tables().filter_map(|own| Some((own.oid, &own.materialized.as_ref()?.dependencies)));
     let views = users.views().map(|own| (own.oid, &own.dependencies)).chain(materialized);
@@ -264,6 +304,71 @@ fn clones(catalog: &Catalog, table: Oid, parent: Oid, add: &mut impl FnMut(Objec
         }
         for trigger in partition.triggers.iter().filter(|own| own.parent == Some(parent)) {
             add(Object::Trigger(partition.oid, trigger.oid), Edge::Auto);
+        }
+    }
+}
+
+fn collation_users(catalog: &Catalog, oid: Oid, add: &mut impl FnMut(Object, Edge)) {
+    let Some(own) = catalog.collation(oid) else { return };
+    let (mut add, it) = (|object| add(object, Edge::Normal), Some(oid));
+    for table in catalog.tables_of(own.database) {
+        for column in table.columns.iter().filter(|column| column.collation == it) {
+            add(match table.materialized {
+                Some(_) => Object::Relation(table.oid),
+                None => Object::Column(table.oid, column.id),
+            });
+        }
+        for index in &table.indexes {
+            if index.collations.iter().any(|key| key.is_declared && key.collation == it) {
+                add(index_owner(catalog, index.oid));
+            }
+        }
+        if table.partition_key_parts().iter().any(|part| part.collation == it) {
+            add(Object::Relation(table.oid));
+        }
+    }
+    for ty in catalog.types_of(own.database) {
+        if ty.domain().is_some_and(|domain| domain.collation == it) {
+            add(Object::Type(ty.oid));
+        }
+        for (at, _) in ty.attributes().iter().enumerate().filter(|(_, own)| own.collation == it) {
+            add(Object::Attribute(ty.oid, at));
+        }
+    }
+    let schema = catalog.schema_name(own.schema).unwrap_or_default();
+    for (owner, place, definition) in usage::definitions_of(catalog, own.database) {
+        if mentions_collation(definition.sql, schema, &own.name) {
+            add(definition_owner(catalog, owner, place));
+        }
+    }
+}
+
+fn routine_users(
+    catalog: &Catalog,
+    oid: Oid,
+    finder: Option<CallFinder>,
+    add: &mut impl FnMut(Object, Edge),
+) {
+    let Some(routine) = catalog.routine(oid) else { return };
+    let schema = catalog.schema_name(routine.schema).unwrap_or_default();
+    for (owner, place, definition) in
+        references::mentioning(catalog, routine.database, [&*routine.name]).definitions()
+    {
+        if mentions(definition.sql, schema, &routine.name)
+            && usage::routines_called(catalog, routine.database, definition, finder).contains(&oid)
+        {
+            add(definition_owner(catalog, owner, place), Edge::Normal);
+        }
+    }
+    let users = references::holders_of(catalog, Reference::Use(oid));
+    for (relation, trigger) in users.triggers() {
+        if trigger.function.routine() == Some(oid) {
+            add(Object::Trigger(relation, trigger.oid), Edge::Normal);
+        }
+    }
+    for user in users.routines() {
+        if user.routines_used().any(|used| used == oid) {
+            add(Object::Routine(user.oid), Edge::Normal);
         }
     }
 }

@@ -1,11 +1,11 @@
 //! What depends on a type or on an extension: columns, other types, and stored SQL text that names it.
 
-use super::dependency::{Edge, Object};
-use super::name::mentions;
-use crate::definitions::{BUILT_IN_MARK, Place};
-use crate::extension::Extension;
-use crate::snapshot::references::{Holders, Reference};
-use crate::{Catalog, Oid};
+use super::{Edge, Object};
+use catalog::definitions::{BUILT_IN_MARK, Place};
+use catalog::extension::Extension;
+use catalog::snapshot::references::{self, Holders, Reference};
+use catalog::sql_text::mentions;
+use catalog::{Catalog, Oid, index_method};
 use datum::ColumnType;
 
 /// `oid` is that of a defined type, or of a relation for its row type.
@@ -15,7 +15,7 @@ pub(super) fn type_users(catalog: &Catalog, oid: Oid, add: &mut impl FnMut(Objec
         add(Object::Type(other), Edge::Auto);
     }
     let is_it = |ty: &ColumnType| ty.defined_oid() == Some(oid);
-    let holders = catalog.holders_of(Reference::Type(oid));
+    let holders = references::holders_of(catalog, Reference::Type(oid));
     users(catalog, place.schema, &[place.name], &holders, &is_it, &|_, _| true, add);
 }
 
@@ -29,7 +29,7 @@ pub(super) fn extension_users(catalog: &Catalog, oid: Oid, add: &mut impl FnMut(
             add(Object::Extension(other.oid), Edge::Normal);
         }
     }
-    let holders = catalog.all_holders(own.database);
+    let holders = references::all_holders(catalog, own.database);
     // Where a user's routine has the same name, each stored call of the extension's function has a mark.
     let is_meant = |name: &str, sql: &str| {
         let overloads =
@@ -43,7 +43,7 @@ pub(super) fn extension_users(catalog: &Catalog, oid: Oid, add: &mut impl FnMut(
     users(catalog, own.schema, &names, &holders, &is_it, &is_meant, add);
     for table in holders.tables() {
         for index in &table.indexes {
-            if crate::index_method::extensions_of_index(table, index).contains(&own.name.as_str()) {
+            if index_method::extensions_of_index(table, index).contains(&own.name.as_str()) {
                 add(index_owner(catalog, index.oid), Edge::Normal);
             }
         }
@@ -90,7 +90,7 @@ fn users(
     views.for_each(|view| add(Object::Relation(view.oid)));
     let routines = holders.routines().filter(|own| own.types().any(is_it));
     routines.for_each(|routine| add(Object::Routine(routine.oid)));
-    let mentioning = catalog.mentioning(schema.database, names.iter().copied());
+    let mentioning = references::mentioning(catalog, schema.database, names.iter().copied());
     for (oid, place, definition) in mentioning.definitions() {
         if !names.iter().any(|name| {
             mentions(definition.sql, &schema.name, name) && is_meant(name, definition.sql)

@@ -15,10 +15,10 @@
 
 use super::attributes;
 use super::references::{Reference, new_references};
-use crate::bootstrap::BOOTSTRAP_ROLE;
-use crate::extension::Extension;
-use crate::persistence::ObjectKey;
-use crate::{Catalog, Oid, Securable, TableDescriptor};
+use catalog::builtin::BOOTSTRAP_ROLE;
+use catalog::extension::Extension;
+use catalog::snapshot::role_graph;
+use catalog::{Catalog, ObjectKey, Oid, Securable, TableDescriptor, persistence};
 use core_domain::{Key, LockMode};
 use imbl::OrdMap;
 use std::collections::BTreeSet;
@@ -55,7 +55,7 @@ impl SchemaLocks {
     /// What the change from `before` to `after` needs. It has numbered its new objects from `first_new` on. Empty if no
     /// record differs.
     pub fn of_change(before: &Catalog, after: &Catalog, first_new: Oid) -> Self {
-        let records = before.changed_records(after).into_iter();
+        let records = persistence::changed_records(before, after).into_iter();
         Self::of_objects(records.map(|(object, _)| object), before, after, first_new)
     }
 
@@ -235,7 +235,7 @@ impl Derivation<'_> {
         // Two new memberships can close a cycle only if the member of one is above the other.
         for joined in new.iter().filter(|it| old.iter().all(|was| was.role != it.role)) {
             self.exclusive(Resource::Joins(oid));
-            for above in self.after.member_roles(joined.role) {
+            for above in role_graph::member_roles(self.after, joined.role) {
                 self.add(Resource::Joins(above), LockMode::Share);
             }
         }
@@ -282,16 +282,16 @@ impl Derivation<'_> {
 /// Whether `catalog` has an object that has an OID of its own.
 fn has(catalog: &Catalog, object: ObjectKey) -> bool {
     match object {
-        ObjectKey::Database(oid) => catalog.databases.contains_key(&oid),
-        ObjectKey::Schema(oid) => catalog.schemas.contains_key(&oid),
-        ObjectKey::Role(oid) => catalog.roles.contains_key(&oid),
-        ObjectKey::Table(oid) => catalog.tables.contains_key(&oid),
-        ObjectKey::View(oid) => catalog.views.contains_key(&oid),
-        ObjectKey::Sequence(oid) => catalog.sequences.contains_key(&oid),
-        ObjectKey::Type(oid) => catalog.types.contains_key(&oid),
-        ObjectKey::Extension(oid) => catalog.extensions.contains_key(&oid),
+        ObjectKey::Database(oid) => catalog.database(oid).is_some(),
+        ObjectKey::Schema(oid) => catalog.schema(oid).is_some(),
+        ObjectKey::Role(oid) => catalog.role(oid).is_some(),
+        ObjectKey::Table(oid) => catalog.table(oid).is_some(),
+        ObjectKey::View(oid) => catalog.view(oid).is_some(),
+        ObjectKey::Sequence(oid) => catalog.sequence(oid).is_some(),
+        ObjectKey::Type(oid) => catalog.defined_type(oid).is_some(),
+        ObjectKey::Extension(oid) => catalog.extension(oid).is_some(),
         ObjectKey::Collation(oid) => catalog.collations.contains_key(&oid),
-        ObjectKey::Routine(oid) => catalog.routines.contains_key(&oid),
+        ObjectKey::Routine(oid) => catalog.routine(oid).is_some(),
         ObjectKey::Comment(_)
         | ObjectKey::Setting(_)
         | ObjectKey::Acl(_)

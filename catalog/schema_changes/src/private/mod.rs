@@ -17,8 +17,8 @@ mod references;
 
 pub use locks::SchemaLocks;
 
-use crate::persistence::{self, ObjectKey};
-use crate::{Catalog, CatalogError, CatalogUpdate, Oid, Result, RoleDescriptor};
+use crate::CatalogUpdate;
+use catalog::{Catalog, CatalogError, ObjectKey, Oid, Result, RoleDescriptor, persistence};
 use core_domain::{Key, Value, record};
 use std::sync::Arc;
 
@@ -71,7 +71,7 @@ impl PrivateCatalog {
     /// # Errors
     /// 40001 if another transaction has changed something that these changes rely on.
     pub fn rebased(&self, newer: &Arc<Catalog>) -> Result<Self> {
-        let records = self.committed.changed_records(newer);
+        let records = persistence::changed_records(&self.committed, newer);
         let objects = records.iter().map(|(object, _)| *object);
         if SchemaLocks::of_objects(objects, &self.committed, newer, Oid::MAX)
             .conflicts_with(&self.locks)
@@ -88,7 +88,8 @@ impl PrivateCatalog {
             };
             merged.push((object.key(), value));
         }
-        let mut own = self.own.with_records(merged).map_err(|_| concurrent_change())?;
+        let mut own =
+            persistence::with_records(&self.own, merged).map_err(|_| concurrent_change())?;
         (own.version, own.next_oid) = (newer.version, own.next_oid.max(newer.next_oid));
         Ok(Self { committed: newer.clone(), own: Arc::new(own), locks: self.locks.clone() })
     }
@@ -100,11 +101,11 @@ impl PrivateCatalog {
     pub fn commit(&self) -> Result<CatalogCommit> {
         let next_oid = self.own.next_oid.max(self.committed.next_oid);
         let counters = persistence::counters(&Catalog::empty(self.committed.version + 1, next_oid));
-        let records = self.committed.changed_records(&self.own).into_iter();
+        let records = persistence::changed_records(&self.committed, &self.own).into_iter();
         let writes: Vec<_> = (counters.into_iter().map(|(key, value)| (key, Some(value))))
             .chain(records.map(|(object, value)| (object.key(), value)))
             .collect();
-        let catalog = Arc::new(self.committed.with_records(writes.iter().cloned())?);
+        let catalog = Arc::new(persistence::with_records(&self.committed, writes.iter().cloned())?);
         Ok(CatalogCommit { writes, catalog })
     }
 
@@ -125,21 +126,6 @@ impl PrivateCatalog {
         let added = own.member_of.iter().filter(|membership| !base.member_of.contains(membership));
         role.member_of = kept.chain(added).cloned().collect();
         Ok(record::encode(&role).into())
-    }
-}
-
-impl Catalog {
-    /// The lowest OID that no object has, nor any node has leased.
-    pub fn next_oid(&self) -> Oid {
-        self.next_oid
-    }
-
-    /// A copy whose changes number new objects from `first` on.
-    #[must_use]
-    pub fn numbering_from(&self, first: Oid) -> Self {
-        let mut copy = self.clone();
-        copy.next_oid = first;
-        copy
     }
 }
 

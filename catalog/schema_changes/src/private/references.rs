@@ -3,17 +3,18 @@
 //! These are the edges of `change/dependents.rs` in the other direction, and those to roles. A role must not come to lock
 //! an object that it has only spelled in a string or an alias.
 
-use crate::change::name::{QualifiedName, qualified_names, unqualified_constants};
-use crate::definitions::Definition;
-use crate::extension::Extension;
-use crate::persistence::ObjectKey;
-use crate::privileges::Acl;
-use crate::{Catalog, Dependency, Oid, TableDescriptor};
+use catalog::acl::Acl;
+use catalog::definitions::Definition;
+use catalog::extension::Extension;
+use catalog::sql_text::{QualifiedName, qualified_names, unqualified_constants};
+use catalog::{
+    Catalog, ColumnId, Dependency, ObjectKey, Oid, Relation, TableDescriptor, index_method,
+};
 use datum::ColumnType;
 use std::collections::BTreeSet;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Reference {
+pub(crate) enum Reference {
     Object(Oid),
     /// A foreign key relies on more of its table than the names and types.
     WholeTable(Oid),
@@ -54,7 +55,7 @@ pub(super) fn new_references(
             let Some(schema) = after.schema_named(new.database, &schema) else { continue };
             open.push(schema.oid);
             let relation = after.relation(schema.oid, &name).map(|own| match own {
-                crate::Relation::Index(table, _) => table.oid,
+                Relation::Index(table, _) => table.oid,
                 own => own.oid(),
             });
             open.extend(relation.filter(|oid| is_certain || new.oids.contains(oid)));
@@ -109,7 +110,7 @@ struct Record<'a> {
     /// Each constraint with its referenced table.
     foreign_keys: BTreeSet<(Oid, Oid, bool)>,
     /// Of a sequence.
-    owning_column: Option<(Oid, crate::ColumnId)>,
+    owning_column: Option<(Oid, ColumnId)>,
     texts: BTreeSet<&'a str>,
 }
 
@@ -193,7 +194,7 @@ impl<'a> Record<'a> {
         }
         for index in &table.indexes {
             self.oids.extend(index.collations.iter().filter_map(|key| key.collation));
-            for name in crate::index_method::extensions_of_index(table, index) {
+            for name in index_method::extensions_of_index(table, index) {
                 self.oids.extend(catalog.extension_named(table.database, name).map(|own| own.oid));
             }
         }

@@ -1,9 +1,9 @@
 //! The collations that restored tables, views and types need.
 
 use super::copy::Copier;
-use crate::change::name::mentions_collation;
-use crate::collation::{CollationDescriptor, DEFAULT_COLLATION};
-use crate::{CatalogError, Oid, Result, TableDescriptor};
+use catalog::collation::{CollationDescriptor, DEFAULT_COLLATION};
+use catalog::sql_text::mentions_collation;
+use catalog::{CatalogError, Oid, Result, TableDescriptor};
 
 impl Copier<'_> {
     /// For a whole database, whose schemas have their new OIDs.

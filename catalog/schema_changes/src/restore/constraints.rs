@@ -3,34 +3,34 @@
 use super::copy::Copier;
 use super::counterparts::Kind;
 use super::dependents::exists_without_it;
-use crate::change::{CatalogChange, NewCheck, NewForeignKey};
-use crate::definitions::{Context, Definition};
-use crate::{
+use crate::dependency::Object;
+use crate::table::{constraint, foreign_key};
+use crate::{CatalogChange, NewCheck, NewForeignKey, describe};
+use catalog::definitions::{Context, Definition};
+use catalog::{
     CatalogError, ColumnId, ConstraintDescriptor, ConstraintKind, ForeignKey, Oid, Privileges,
     Result, Rights, TableDescriptor,
 };
 
-impl CatalogChange {
-    /// Some rows violate a restored `constraint`: marks it NOT VALID, with those that it is cloned from, and says so.
-    ///
-    /// # Errors
-    /// 42P01 if its table is gone.
-    pub fn keep_as_not_valid(&mut self, constraint: Oid) -> Result<()> {
-        let Some((table, own)) = self.catalog.constraint(constraint) else { return Ok(()) };
-        let (mut table, own) = (self.edit_table(table.oid)?, own.clone());
-        let edited = table.constraints.iter_mut().filter(|other| other.oid == constraint);
-        edited.for_each(|own| own.validated = false);
-        let (name, holder) = (&own.name, self.shown(table.schema, &table.name));
-        self.put_table(table);
-        match own.parent {
-            Some(parent) => return self.keep_as_not_valid(parent),
-            None if own.validated => self.notice(format!(
-                "constraint \"{name}\" on table {holder} is restored as NOT VALID, because some rows violate it: ALTER TABLE ... VALIDATE CONSTRAINT names one"
-            )),
-            None => {}
-        }
-        Ok(())
+/// Some rows violate a restored `constraint`: marks it NOT VALID, with those that it is cloned from, and says so.
+///
+/// # Errors
+/// 42P01 if its table is gone.
+pub fn keep_as_not_valid(change: &mut CatalogChange, constraint: Oid) -> Result<()> {
+    let Some((table, own)) = change.catalog.constraint(constraint) else { return Ok(()) };
+    let (mut table, own) = (change.edit_table(table.oid)?, own.clone());
+    let edited = table.constraints.iter_mut().filter(|other| other.oid == constraint);
+    edited.for_each(|own| own.validated = false);
+    let (name, holder) = (&own.name, describe::shown(change, table.schema, &table.name));
+    change.put_table(table);
+    match own.parent {
+        Some(parent) => return keep_as_not_valid(change, parent),
+        None if own.validated => change.notice(format!(
+            "constraint \"{name}\" on table {holder} is restored as NOT VALID, because some rows violate it: ALTER TABLE ... VALIDATE CONSTRAINT names one"
+        )),
+        None => {}
     }
+    Ok(())
 }
 
 impl Copier<'_> {
@@ -52,7 +52,7 @@ impl Copier<'_> {
             return;
         }
         let holder = table.oid;
-        self.postponed.extend(outside.iter().map(|own| super::Object::Constraint(holder, own.oid)));
+        self.postponed.extend(outside.iter().map(|own| Object::Constraint(holder, own.oid)));
     }
 
     pub(super) fn dependent_constraint(&mut self, old: &TableDescriptor, oid: Oid) -> Result<()> {
@@ -87,7 +87,7 @@ impl Copier<'_> {
                     not_valid,
                     not_enforced: key.not_enforced,
                 };
-                self.change.add_foreign_key(holder.oid, new)?
+                foreign_key::add_foreign_key(self.change, holder.oid, new)?
             }
             ConstraintKind::Check(check) => {
                 let text = Definition { sql: &check.sql, context: Context::Row(Some(old)) };
@@ -102,7 +102,7 @@ impl Copier<'_> {
                     no_inherit,
                     not_enforced: check.not_enforced,
                 };
-                let new = self.change.add_check(holder.oid, new)?;
+                let new = constraint::add_check(self.change, holder.oid, new)?;
                 self.check_definitions(holder.oid)?;
                 new
             }

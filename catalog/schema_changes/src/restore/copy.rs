@@ -1,21 +1,25 @@
 //! Copies a database or some tables from the catalog of a backup, under new OIDs. Roles are matched by name.
 
 use super::counterparts::Counterparts;
-use super::{Identifiers, NumberedColumn, Object, Restored, Selection, Source, TableName};
-use crate::change::CatalogChange;
-use crate::change::name::{free_name, rename_table, requalified};
-use crate::inheritance::Inheritance;
-use crate::privileges::predefined::DATABASE_OWNER;
-use crate::privileges::{DefaultAcl, PUBLIC, is_initial_schema};
-use crate::publication::{Publishing, ReplicaIdentity};
-use crate::virtual_tables::class;
-use crate::{
+use super::{Identifiers, NumberedColumn, Restored, Selection, Source, TableName};
+use crate::dependency::Object;
+use crate::{CatalogChange, grant, namespace, types};
+use catalog::acl::{DefaultAcl, PUBLIC};
+use catalog::builtin::class;
+use catalog::builtin::roles::DATABASE_OWNER;
+use catalog::inheritance::Inheritance;
+use catalog::naming::free_name;
+use catalog::publication::Publishing;
+use catalog::snapshot::acls::is_initial_schema;
+use catalog::sql_text::{rename_table, requalified};
+use catalog::{
     Catalog, CatalogError, CommentKey, ConstraintKind, DatabaseDescriptor, Oid, Result,
     RoleDescriptor, SchemaDescriptor, Securable, SequenceDescriptor, TableDescriptor,
-    ViewDescriptor,
+    ViewDescriptor, statistics,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use syntax::schema::ReplicaIdentity;
 
 /// As for every identifier.
 const NAME_BYTES_MAX: usize = 63;
@@ -73,8 +77,7 @@ impl<'a> Copier<'a> {
         tables: Vec<TableDescriptor>,
     ) -> Result<Restored> {
         let (source, old) = (self.source, database.oid);
-        self.change
-            .expect_free_database(&database.name)
+        namespace::expect_free_database(self.change, &database.name)
             .map_err(|error| error.hint("Add AS and another name."))?;
         // This may allocate an OID too.
         let owner = self.owner(database.owner);
@@ -151,7 +154,7 @@ impl<'a> Copier<'a> {
         mut tables: Vec<TableDescriptor>,
         new_name: Option<&TableName>,
     ) -> Result<()> {
-        let database = self.change.own_database()?.oid;
+        let database = super::own_database(self.change)?.oid;
         self.allocate_tables(&tables);
         for table in &mut tables {
             self.collations_for(table)?;
@@ -171,7 +174,7 @@ impl<'a> Copier<'a> {
             self.change
                 .expect_free_name(table.schema, &table.name)
                 .map_err(|error| error.hint("Add AS and another name."))?;
-            self.change.expect_free_type_name(table.schema, &table.name)?;
+            types::expect_free_type_name(self.change, table.schema, &table.name)?;
             if !self.taken.insert((table.schema, table.name.clone())) {
                 return Err(CatalogError::duplicate_relation(&table.name));
             }
@@ -282,7 +285,7 @@ impl<'a> Copier<'a> {
             return Ok(existing.oid);
         }
         let owner = self.owner(schema.owner);
-        let oid = self.change.create_schema(&schema.name, owner)?;
+        let oid = namespace::create_schema(self.change, &schema.name, owner)?;
         self.copies.insert(old, oid);
         Ok(oid)
     }
@@ -408,7 +411,7 @@ impl<'a> Copier<'a> {
             let other = other.and_then(|it| catalog.schema_named(table.database, &it.name));
             let schema = other.map_or(table.schema, |it| it.oid);
             own.name = free_name(&own.name, "", "", |name| {
-                catalog.statistics_named(schema, name).is_some()
+                statistics::statistics_named(catalog, schema, name).is_some()
                     || table.statistics.iter().any(|it| it.schema == schema && it.name == name)
             });
             (own.oid, own.schema) = (self.allocate(own.oid), schema);
@@ -426,7 +429,7 @@ impl<'a> Copier<'a> {
                     (self.allocate(listed.oid), self.current(listed.schema));
             }
         }
-        self.change.alter_database(new, |database| {
+        namespace::alter_database(self.change, new, |database| {
             (database.publications, database.change_log) = (publications, None)
         })
     }
@@ -441,6 +444,7 @@ impl<'a> Copier<'a> {
             (own.oid, own.publication) = (self.allocate(own.oid), self.current(own.publication));
         }
     }
+
     /// A partition that is restored without its parent becomes a table of its own.
     fn partition_links(&mut self, table: &mut TableDescriptor) {
         table.partition_of.take_if(|link| !self.copies.contains_key(&link.parent));
@@ -484,7 +488,7 @@ impl<'a> Copier<'a> {
         for ((_, role), settings) in source.settings().filter(|(scope, _)| scope.0 == old) {
             let Some(role) = self.role(*role) else { continue };
             settings.iter().for_each(|(name, value)| {
-                self.change.set_setting(database, role, name, Some(value.clone()))
+                namespace::set_setting(self.change, database, role, name, Some(value.clone()))
             });
         }
     }
@@ -496,14 +500,10 @@ impl<'a> Copier<'a> {
             let Some(role) = self.role(default.role) else { continue };
             let acl = default.acl.with_roles(role, |old| self.role(old));
             let (oid, schema) = (self.change.allocate_oid(), self.current(default.schema));
-            self.change.store_default_acl(DefaultAcl {
-                oid,
-                database,
-                role,
-                schema,
-                kind: default.kind,
-                acl,
-            });
+            grant::store_default_acl(
+                self.change,
+                DefaultAcl { oid, database, role, schema, kind: default.kind, acl },
+            );
         }
     }
 
@@ -521,7 +521,7 @@ impl<'a> Copier<'a> {
             let acl = acl.with_roles(owner, |role| {
                 if role == old_owner { Some(owner) } else { self.role(role) }
             });
-            self.change.set_acl(copy, Some(acl));
+            grant::set_acl(self.change, copy, Some(acl));
         }
         for (key, text) in source.comments().filter(|(key, _)| key.class != class::AUTHID) {
             if let Some(object) = self.copies.get(&key.object) {

@@ -3,7 +3,7 @@
 //! In this order: its copy under the same name; the object itself, if the backup is this cluster's, even after a rename;
 //! another object with its name; its copy under another name.
 
-use crate::{Catalog, FIRST_NORMAL_OID, Oid};
+use catalog::{Catalog, FIRST_NORMAL_OID, Oid};
 use datum::ColumnType;
 use datum::defined::ARRAY_OID_OFFSET;
 use std::collections::BTreeMap;

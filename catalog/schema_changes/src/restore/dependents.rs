@@ -6,14 +6,18 @@
 //! Dependents find the objects that are not restored by name. Any role may have taken such a name since, so an object with
 //! another owner than in the backup is not used.
 
+use super::Source;
 use super::copy::Copier;
 use super::counterparts::Kind;
-use super::{Object, Source};
-use crate::bootstrap::BOOTSTRAP_ROLE;
-use crate::change::CatalogChange;
-use crate::change::dependents::dependents;
-use crate::definitions::{CallFinder, Context, Definition};
-use crate::{Catalog, CatalogError, ColumnId, Oid, Result, TableDescriptor, ViewDescriptor};
+use crate::dependency::{Object, dependents};
+use crate::describe::describe;
+use crate::table::{self, column, trigger};
+use crate::{CatalogChange, policy, types};
+use catalog::builtin::BOOTSTRAP_ROLE;
+use catalog::definitions::{Context, Definition};
+use catalog::snapshot::references;
+use catalog::usage::{self, CallFinder};
+use catalog::{Catalog, CatalogError, ColumnId, Oid, Result, TableDescriptor, ViewDescriptor};
 use std::collections::BTreeSet;
 
 /// A warning names so many objects.
@@ -74,7 +78,7 @@ impl Copier<'_> {
         };
         let names = self.describer(source);
         for (object, error) in failures {
-            let name = names.describe(object);
+            let name = describe(&names, object);
             // Without a policy, a table may show more rows.
             let guards_copy =
                 matches!(object, Object::Policy(table, _) if self.copies.contains_key(&table));
@@ -104,7 +108,7 @@ impl Copier<'_> {
         let missing: Vec<&Object> = source.dependents.iter().filter(is_missing).collect();
         let names = self.describer(source);
         let mut list: Vec<String> =
-            missing.iter().take(NAMED_MAX).map(|object| names.describe(**object)).collect();
+            missing.iter().take(NAMED_MAX).map(|object| describe(&names, **object)).collect();
         let more = missing.len() - list.len();
         list.extend((more > 0).then(|| format!("and {more} more")));
         if !list.is_empty() {
@@ -116,7 +120,7 @@ impl Copier<'_> {
     /// Names objects as the backup has them.
     fn describer(&self, source: &Source<'_>) -> CatalogChange {
         let database = source.databases.first().map_or(0, |database| database.oid);
-        self.source.change(database, BOOTSTRAP_ROLE, &self.change.search_path)
+        CatalogChange::new(self.source, database, BOOTSTRAP_ROLE, &self.change.search_path)
     }
 
     /// Changes nothing if it fails.
@@ -233,7 +237,7 @@ impl Copier<'_> {
         self.provide_for(old.database, &texts, functions.collect())?;
         let schema = self.schema_like(old.schema)?;
         self.change.expect_free_name(schema, &old.name)?;
-        self.change.expect_free_type_name(schema, &old.name)?;
+        types::expect_free_type_name(self.change, schema, &old.name)?;
         self.view(old, schema)
     }
 
@@ -254,7 +258,7 @@ impl Copier<'_> {
         let mut policies = vec![policy.clone()];
         self.policies(&mut policies)?;
         for policy in policies {
-            let new = self.change.create_policy(holder, policy)?;
+            let new = policy::create_policy(self.change, holder, policy)?;
             self.copies.insert(oid, new);
         }
         self.check_definitions(holder)
@@ -279,11 +283,10 @@ impl Copier<'_> {
         self.provide_for(database.unwrap_or_default(), &texts, functions)?;
         if let Some(table) = table {
             let names = self.column_names(table, holder, &old.update_columns);
-            trigger.update_columns =
-                crate::change::table::column_ids(&*self.change.table(holder)?, &names)?;
+            trigger.update_columns = table::column_ids(&*self.change.table(holder)?, &names)?;
         }
         self.triggers(std::slice::from_mut(&mut trigger), false);
-        let new = self.change.create_trigger(holder, trigger, false)?;
+        let new = trigger::create_trigger(self.change, holder, trigger, false)?;
         self.copies.insert(oid, new);
         self.check_definitions(holder)
     }
@@ -306,7 +309,7 @@ impl Copier<'_> {
         self.provide_for(old.database, &[text], Vec::new())?;
         let mut column = column.clone();
         self.redirect_default(&mut column);
-        self.change.set_default(holder, &name, column.default.as_ref())?;
+        column::set_default(self.change, holder, &name, column.default.as_ref())?;
         self.note_numbered(holder, &name);
         self.check_definitions(holder)
     }
@@ -321,8 +324,9 @@ impl Copier<'_> {
         let sql: Vec<&str> = texts.iter().map(|text| text.sql).collect();
         self.provide_collations(database, &[], &sql)?;
         self.provide(database, &[], &sql)?;
-        routines
-            .extend(texts.iter().flat_map(|own| self.source.routines_called(database, *own, None)));
+        routines.extend(
+            texts.iter().flat_map(|own| usage::routines_called(self.source, database, *own, None)),
+        );
         self.provide_routines(routines)?;
         self.provide_sequences()
     }
@@ -385,7 +389,7 @@ impl Copier<'_> {
         self.change.link_types()?;
         let change = &*self.change;
         let Some(bind) = change.call_finder else { return Ok(()) };
-        let texts = change.catalog.holders([oid]).definitions();
+        let texts = references::holders(&change.catalog, [oid]).definitions();
         match texts
             .iter()
             .find(|(.., text)| bind(&change.catalog, change.database, *text).is_none())

@@ -4,13 +4,14 @@
 //! entries may change too. Columns of the plain type `oid` are numbers, and stay as they are.
 
 use super::counterparts::{Counterparts, Kind, Place};
-use crate::change::CatalogChange;
-use crate::partition::{KeyPart, PartitionBound, PartitionStrategy};
-use crate::{Catalog, IndexDescriptor, Oid, Result, TableDescriptor};
+use crate::CatalogChange;
+use catalog::partition::KeyPart;
+use catalog::{Catalog, IndexDescriptor, Oid, Result, TableDescriptor};
 use core_domain::{Key, Span, TableId};
 use datum::{Datum, SqlType, codec};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
+use syntax::schema::{PartitionBound, PartitionStrategy};
 
 /// No object has an OID with this bit.
 const NAMES_NOTHING: Oid = 1 << 31;
@@ -123,74 +124,69 @@ impl Identifiers {
     }
 }
 
-impl CatalogChange {
-    /// Converts the bound of a restored table, and moves it to new storage if its rows or index entries must change.
-    pub(super) fn convert_table(
-        &mut self,
-        oid: Oid,
-        identifiers: &mut Identifiers,
-    ) -> Result<Option<Conversion>> {
-        let mut table = self.edit_table(oid)?;
-        let mut ordinals: Vec<usize> =
-            (0..table.columns.len()).filter(|at| has_oids(&table.columns[*at].ty.ty)).collect();
-        if ordinals.is_empty() && !table.indexes.iter().any(has_oid_constant) {
-            return Ok(None);
-        }
-        let pinned = pinned_columns(&self.catalog, oid);
-        for at in std::mem::take(&mut ordinals) {
-            let (column, name) = (&table.columns[at].name, &table.name);
-            if !pinned.contains(column) {
-                ordinals.push(at);
-            } else if table.parent().is_none() {
-                self.notice(format!(
-                    "column \"{column}\" of table \"{name}\" keeps the OIDs of the backup, which may name other objects here, because they select its partitions"
-                ));
-            }
-        }
-        self.convert_bound(&mut table, &pinned, identifiers)?;
-        let conversion = (!table.is_partitioned()).then_some(Conversion {
-            table: oid,
-            from: table.id,
-            ordinals,
-        });
-        if conversion.is_some() {
-            self.update.dropped_spans.push(Span::prefix(Key::table_prefix(table.id)));
-            table.id = self.allocate_storage(table.database, oid)?;
-        }
-        self.put_table(table);
-        Ok(conversion)
+/// Converts the bound of a restored table, and moves it to new storage if its rows or index entries must change.
+pub(super) fn convert_table(
+    change: &mut CatalogChange,
+    oid: Oid,
+    identifiers: &mut Identifiers,
+) -> Result<Option<Conversion>> {
+    let mut table = change.edit_table(oid)?;
+    let mut ordinals: Vec<usize> =
+        (0..table.columns.len()).filter(|at| has_oids(&table.columns[*at].ty.ty)).collect();
+    if ordinals.is_empty() && !table.indexes.iter().any(has_oid_constant) {
+        return Ok(None);
     }
+    let pinned = pinned_columns(&change.catalog, oid);
+    for at in std::mem::take(&mut ordinals) {
+        let (column, name) = (&table.columns[at].name, &table.name);
+        if !pinned.contains(column) {
+            ordinals.push(at);
+        } else if table.parent().is_none() {
+            change.notice(format!(
+                "column \"{column}\" of table \"{name}\" keeps the OIDs of the backup, which may name other objects here, because they select its partitions"
+            ));
+        }
+    }
+    convert_bound(change, &mut table, &pinned, identifiers)?;
+    let conversion =
+        (!table.is_partitioned()).then_some(Conversion { table: oid, from: table.id, ordinals });
+    if conversion.is_some() {
+        change.update.dropped_spans.push(Span::prefix(Key::table_prefix(table.id)));
+        table.id = change.allocate_storage(table.database, oid)?;
+    }
+    change.put_table(table);
+    Ok(conversion)
+}
 
-    fn convert_bound(
-        &self,
-        table: &mut TableDescriptor,
-        pinned: &BTreeSet<String>,
-        identifiers: &mut Identifiers,
-    ) -> Result<()> {
-        let Some(parent) = table.parent().and_then(|oid| self.catalog.table(oid)) else {
-            return Ok(());
-        };
-        let [part] = parent.partition_key_parts() else { return Ok(()) };
-        let ty = &part.ty(parent).ty;
-        if !has_oids(ty) || names(parent, part).any(|name| pinned.contains(name)) {
-            return Ok(());
-        }
-        let PartitionBound::List(values) = self.catalog.partition_bound(table)? else {
-            return Ok(());
-        };
-        let converted = values.into_iter().map(|mut value| {
-            identifiers.convert(ty, &mut value);
-            (!value.is_null()).then(|| {
-                let mut bytes = Vec::new();
-                codec::write_datum(&value, &mut bytes);
-                bytes
-            })
-        });
-        if let Some(link) = &mut table.partition_of {
-            link.bound = PartitionBound::List(converted.collect());
-        }
-        Ok(())
+fn convert_bound(
+    change: &CatalogChange,
+    table: &mut TableDescriptor,
+    pinned: &BTreeSet<String>,
+    identifiers: &mut Identifiers,
+) -> Result<()> {
+    let Some(parent) = table.parent().and_then(|oid| change.catalog.table(oid)) else {
+        return Ok(());
+    };
+    let [part] = parent.partition_key_parts() else { return Ok(()) };
+    let ty = &part.ty(parent).ty;
+    if !has_oids(ty) || names(parent, part).any(|name| pinned.contains(name)) {
+        return Ok(());
     }
+    let PartitionBound::List(values) = change.catalog.partition_bound(table)? else {
+        return Ok(());
+    };
+    let converted = values.into_iter().map(|mut value| {
+        identifiers.convert(ty, &mut value);
+        (!value.is_null()).then(|| {
+            let mut bytes = Vec::new();
+            codec::write_datum(&value, &mut bytes);
+            bytes
+        })
+    });
+    if let Some(link) = &mut table.partition_of {
+        link.bound = PartitionBound::List(converted.collect());
+    }
+    Ok(())
 }
 
 /// The columns in the partition tree of `table` whose rows would belong to other partitions with other OIDs.

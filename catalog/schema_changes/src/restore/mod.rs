@@ -14,7 +14,7 @@
 //! ```
 
 mod collations;
-mod constraints;
+pub mod constraints;
 mod copy;
 mod counterparts;
 mod dependents;
@@ -26,14 +26,16 @@ mod types;
 pub use identifiers::{Conversion, Identifiers};
 pub use sequences::NumberedColumn;
 
-use super::CatalogChange;
-use super::dependency::Object;
-use crate::bootstrap::BOOTSTRAP_ROLE;
-use crate::definitions::CallFinder;
-use crate::{
+use crate::dependency::Object;
+use crate::table::index_state;
+use crate::{CatalogChange, namespace, role};
+use catalog::builtin::BOOTSTRAP_ROLE;
+use catalog::usage::CallFinder;
+use catalog::{
     Catalog, CatalogError, DatabaseDescriptor, FIRST_NORMAL_OID, Oid, Relation, Result,
-    TableDescriptor, persistence,
+    TableDescriptor, persistence, publishing,
 };
+use copy::Copier;
 use core_domain::{Key, Span, TableId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -218,148 +220,141 @@ impl Reservation {
     }
 }
 
-impl CatalogChange {
-    /// The next `count` OIDs are never given to an object.
-    pub fn skip_oids(&mut self, count: u32) {
-        self.catalog.next_oid += count;
+/// # Errors
+/// 3D000 if the database of the change is gone.
+pub fn reserve(change: &mut CatalogChange, source: &Source<'_>) -> Result<Reservation> {
+    if *source.selection == Selection::Cluster {
+        // Nodes give up their leased OIDs when the counter moves. The backup's objects may have those.
+        change.catalog.next_oid = (change.catalog.next_oid + 1).max(source.catalog.next_oid);
     }
-
-    /// Makes the catalog newer than any that is up to `count` changes ahead of it.
-    pub fn skip_versions(&mut self, count: u64) {
-        self.catalog.version += count;
-    }
-
-    /// # Errors
-    /// 3D000 if the database of the change is gone.
-    pub fn reserve(&mut self, source: &Source<'_>) -> Result<Reservation> {
-        if *source.selection == Selection::Cluster {
-            // Nodes give up their leased OIDs when the counter moves. The backup's objects may have those.
-            self.catalog.next_oid = (self.catalog.next_oid + 1).max(source.catalog.next_oid);
-        }
-        let mut groups = BTreeMap::new();
-        for database in &source.databases {
-            let existing = match source.selection {
-                Selection::Cluster => self.catalog.database(database.oid),
-                Selection::Database { .. } => None,
-                Selection::Tables { .. } | Selection::Schema { .. } => Some(self.own_database()?),
-            };
-            let group = existing.map(|existing| existing.group);
-            groups.insert(database.group, group.unwrap_or_else(|| self.allocate_oid()));
-        }
-        let (first, count) = (self.catalog.next_oid, source.tables.len() as u32);
-        self.skip_oids(count);
-        Ok(Reservation { first, count, groups })
-    }
-
-    /// Hidden row ids in the backup are below `next_row_id`.
-    ///
-    /// # Errors
-    /// 42P04 or 42P07 for a name that exists, 55000 for a cluster that is not empty.
-    pub fn restore(
-        &mut self,
-        source: &Source<'_>,
-        reservation: &Reservation,
-        next_row_id: i64,
-        are_privileges_enforced: bool,
-    ) -> Result<Restored> {
-        let storage = source.storage(reservation);
-        let placed = |table: &&Arc<TableDescriptor>| TableDescriptor {
-            id: storage[&table.id],
-            row_id_min: next_row_id,
-            ..TableDescriptor::clone(table)
+    let mut groups = BTreeMap::new();
+    for database in &source.databases {
+        let existing = match source.selection {
+            Selection::Cluster => change.catalog.database(database.oid),
+            Selection::Database { .. } => None,
+            Selection::Tables { .. } | Selection::Schema { .. } => Some(own_database(change)?),
         };
-        let mut tables: Vec<TableDescriptor> = source.tables.iter().map(placed).collect();
-        // The restore may be meant to bring back rows that have expired.
-        for table in tables.iter_mut().filter(|table| source.is_backup && table.expires_rows()) {
-            table.pause_expiry();
-            self.notices_push("01000", format!("the restored table \"{}\" keeps its expired rows until you reset its option ttl_pause", table.name), None);
-        }
-        let mut restored = match source.selection {
-            Selection::Cluster => self.restore_cluster(source, reservation, tables),
-            Selection::Database { name, new_name } => {
-                let old = source.databases[0];
-                let name = new_name.as_ref().unwrap_or(name).clone();
-                let database = DatabaseDescriptor {
-                    name,
-                    group: reservation.groups[&old.group],
-                    ..DatabaseDescriptor::clone(old)
-                };
-                copy::Copier::new(self, source, are_privileges_enforced).database(database, tables)
-            }
-            Selection::Tables { .. } | Selection::Schema { .. } => {
-                copy::Copier::new(self, source, are_privileges_enforced).tables(source, tables)
-            }
-        }?;
-        self.link_types()?;
-        for id in storage.into_values() {
-            self.leave_out_invalid_indexes(id)?;
-            match self.catalog.table_by_storage(id) {
-                Some(table) => restored.tables.push(table.oid),
-                // A materialized view that exists, or is left out.
-                None => self.update.dropped_spans.push(Span::prefix(Key::table_prefix(id))),
-            }
-        }
-        for table in restored.tables.iter().filter(|_| *source.selection != Selection::Cluster) {
-            restored.conversions.extend(self.convert_table(*table, &mut restored.identifiers)?);
-        }
-        restored.tables.iter().for_each(|table| self.warn_of_unsent_rows(*table));
-        Ok(restored)
+        let group = existing.map(|existing| existing.group);
+        groups.insert(database.group, group.unwrap_or_else(|| change.allocate_oid()));
     }
+    let (first, count) = (change.catalog.next_oid, source.tables.len() as u32);
+    change.skip_oids(count);
+    Ok(Reservation { first, count, groups })
+}
 
-    /// A table can be restored into a publication of all tables, or of its schema.
-    fn warn_of_unsent_rows(&mut self, table: Oid) {
-        let catalog = &self.catalog;
-        let Some(table) = catalog.table(table) else { return };
-        let has_slots =
-            catalog.database(table.database).is_some_and(|own| own.change_log.is_some());
-        if has_slots && catalog.routes(table).next().is_some() {
-            let message = format!(
-                "change feeds do not send the rows of the restored table \"{}\": their consumers must copy it again",
-                table.name
-            );
-            self.notices_push("01000", message, None);
+/// Hidden row ids in the backup are below `next_row_id`.
+///
+/// # Errors
+/// 42P04 or 42P07 for a name that exists, 55000 for a cluster that is not empty.
+pub fn restore(
+    change: &mut CatalogChange,
+    source: &Source<'_>,
+    reservation: &Reservation,
+    next_row_id: i64,
+    are_privileges_enforced: bool,
+) -> Result<Restored> {
+    let storage = source.storage(reservation);
+    let placed = |table: &&Arc<TableDescriptor>| TableDescriptor {
+        id: storage[&table.id],
+        row_id_min: next_row_id,
+        ..TableDescriptor::clone(table)
+    };
+    let mut tables: Vec<TableDescriptor> = source.tables.iter().map(placed).collect();
+    // The restore may be meant to bring back rows that have expired.
+    for table in tables.iter_mut().filter(|table| source.is_backup && table.expires_rows()) {
+        table.pause_expiry();
+        change.notices_push("01000", format!("the restored table \"{}\" keeps its expired rows until you reset its option ttl_pause", table.name), None);
+    }
+    let mut restored = match source.selection {
+        Selection::Cluster => restore_cluster(change, source, reservation, tables),
+        Selection::Database { name, new_name } => {
+            let old = source.databases[0];
+            let name = new_name.as_ref().unwrap_or(name).clone();
+            let database = DatabaseDescriptor {
+                name,
+                group: reservation.groups[&old.group],
+                ..DatabaseDescriptor::clone(old)
+            };
+            Copier::new(change, source, are_privileges_enforced).database(database, tables)
+        }
+        Selection::Tables { .. } | Selection::Schema { .. } => {
+            Copier::new(change, source, are_privileges_enforced).tables(source, tables)
+        }
+    }?;
+    change.link_types()?;
+    for id in storage.into_values() {
+        index_state::leave_out_invalid_indexes(change, id)?;
+        match change.catalog.table_by_storage(id) {
+            Some(table) => restored.tables.push(table.oid),
+            // A materialized view that exists, or is left out.
+            None => change.update.dropped_spans.push(Span::prefix(Key::table_prefix(id))),
         }
     }
+    for table in restored.tables.iter().filter(|_| *source.selection != Selection::Cluster) {
+        restored.conversions.extend(identifiers::convert_table(
+            change,
+            *table,
+            &mut restored.identifiers,
+        )?);
+    }
+    restored.tables.iter().for_each(|table| warn_of_unsent_rows(change, *table));
+    Ok(restored)
+}
 
-    fn restore_cluster(
-        &mut self,
-        source: &Source<'_>,
-        reservation: &Reservation,
-        tables: Vec<TableDescriptor>,
-    ) -> Result<Restored> {
-        if let Some(object) = first_user_object(&self.catalog) {
-            let error = CatalogError::new("55000", "RESTORE CLUSTER needs an empty cluster")
-                .detail(format!("This one has {object}."));
-            return Err(
-                error.hint("RESTORE DATABASE and RESTORE TABLE add to a cluster that is in use.")
-            );
-        }
-        let before = std::mem::replace(&mut self.catalog, source.catalog.clone());
-        (self.catalog.version, self.catalog.next_oid) = (before.version, before.next_oid);
-        // Their slots are lost: no log has the restored rows.
-        let logs = before.databases().filter_map(|database| database.change_log);
-        self.update.dropped_spans.extend(logs.map(|log| Span::prefix(Key::table_prefix(log))));
-        for database in &source.databases {
-            self.alter_database(database.oid, |database| {
-                (database.group, database.change_log) = (reservation.groups[&database.group], None);
-            })?;
-        }
-        tables.into_iter().for_each(|table| self.put_table(table));
-        // The operator has just logged in with it, and may not know the old one.
-        if let Some(password) = before.role(BOOTSTRAP_ROLE).and_then(|role| role.password.clone()) {
-            self.alter_role(BOOTSTRAP_ROLE, |role| role.password = Some(password))?;
-        }
-        self.touched
-            .extend(persistence::objects(&before).chain(persistence::objects(&self.catalog)));
-        let sequences = self.catalog.sequences.keys().map(|oid| (*oid, *oid)).collect();
-        Ok(Restored { sequences, ..Restored::default() })
+/// A table can be restored into a publication of all tables, or of its schema.
+fn warn_of_unsent_rows(change: &mut CatalogChange, table: Oid) {
+    let catalog = &change.catalog;
+    let Some(table) = catalog.table(table) else { return };
+    let has_slots = catalog.database(table.database).is_some_and(|own| own.change_log.is_some());
+    if has_slots && publishing::routes(catalog, table).next().is_some() {
+        let message = format!(
+            "change feeds do not send the rows of the restored table \"{}\": their consumers must copy it again",
+            table.name
+        );
+        change.notices_push("01000", message, None);
     }
+}
 
-    fn own_database(&self) -> Result<&Arc<DatabaseDescriptor>> {
-        self.catalog
-            .database(self.database)
-            .ok_or_else(|| CatalogError::new("3D000", "the database to restore into was dropped"))
+fn restore_cluster(
+    change: &mut CatalogChange,
+    source: &Source<'_>,
+    reservation: &Reservation,
+    tables: Vec<TableDescriptor>,
+) -> Result<Restored> {
+    if let Some(object) = first_user_object(&change.catalog) {
+        let error = CatalogError::new("55000", "RESTORE CLUSTER needs an empty cluster")
+            .detail(format!("This one has {object}."));
+        return Err(
+            error.hint("RESTORE DATABASE and RESTORE TABLE add to a cluster that is in use.")
+        );
     }
+    let before = std::mem::replace(&mut change.catalog, source.catalog.clone());
+    (change.catalog.version, change.catalog.next_oid) = (before.version, before.next_oid);
+    // Their slots are lost: no log has the restored rows.
+    let logs = before.databases().filter_map(|database| database.change_log);
+    change.update.dropped_spans.extend(logs.map(|log| Span::prefix(Key::table_prefix(log))));
+    for database in &source.databases {
+        namespace::alter_database(change, database.oid, |database| {
+            (database.group, database.change_log) = (reservation.groups[&database.group], None);
+        })?;
+    }
+    tables.into_iter().for_each(|table| change.put_table(table));
+    // The operator has just logged in with it, and may not know the old one.
+    if let Some(password) = before.role(BOOTSTRAP_ROLE).and_then(|role| role.password.clone()) {
+        role::alter_role(change, BOOTSTRAP_ROLE, |role| role.password = Some(password))?;
+    }
+    change
+        .touched
+        .extend(persistence::objects(&before).chain(persistence::objects(&change.catalog)));
+    let sequences = change.catalog.sequences().map(|own| (own.oid, own.oid)).collect();
+    Ok(Restored { sequences, ..Restored::default() })
+}
+
+fn own_database(change: &CatalogChange) -> Result<&Arc<DatabaseDescriptor>> {
+    change
+        .catalog
+        .database(change.database)
+        .ok_or_else(|| CatalogError::new("3D000", "the database to restore into was dropped"))
 }
 
 /// The relation that RESTORE TABLE means by a name. Only with CASCADE may it be a view or a sequence.
@@ -381,16 +376,15 @@ fn selected(found: Option<Relation<'_>>, name: &str, cascade: bool) -> Result<Oi
 fn first_user_object(catalog: &Catalog) -> Option<String> {
     let databases = catalog.databases().map(|database| ("database", database.oid, &database.name));
     let roles = catalog.roles().map(|role| ("role", role.oid, &role.name));
-    let schemas = catalog.schemas.values().map(|schema| ("schema", schema.oid, &schema.name));
+    let schemas = catalog.schemas().map(|schema| ("schema", schema.oid, &schema.name));
     let tables = catalog.tables().map(|table| ("table", table.oid, &table.name));
-    let views = catalog.views.values().map(|view| ("view", view.oid, &view.name));
-    let sequences =
-        catalog.sequences.values().map(|sequence| ("sequence", sequence.oid, &sequence.name));
-    let types = catalog.types.values().map(|ty| ("type", ty.oid, &ty.name));
+    let views = catalog.views().map(|view| ("view", view.oid, &view.name));
+    let sequences = catalog.sequences().map(|sequence| ("sequence", sequence.oid, &sequence.name));
+    let types = catalog.types().map(|ty| ("type", ty.oid, &ty.name));
     let extensions = catalog.extensions.values().map(|own| ("extension", own.oid, &own.name));
     let all = databases.chain(roles).chain(schemas).chain(tables).chain(views).chain(sequences);
     let collations = catalog.collations.values().map(|own| ("collation", own.oid, &own.name));
-    let routines = catalog.routines.values().map(|own| (own.kind.word(), own.oid, &own.name));
+    let routines = catalog.all_routines().values().map(|own| (own.kind.word(), own.oid, &own.name));
     let mut all = all.chain(types).chain(routines).chain(extensions).chain(collations);
     all.find(|(_, oid, _)| *oid >= FIRST_NORMAL_OID)
         .map(|(kind, _, name)| format!("{kind} \"{name}\""))

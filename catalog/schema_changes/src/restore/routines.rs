@@ -1,11 +1,13 @@
 //! Restores routines, and the triggers and policies of restored relations.
 
 use super::copy::Copier;
-use crate::definitions::{Definition, Place};
-use crate::policy::PolicyDescriptor;
-use crate::routine::{FunctionRef, RoutineDescriptor, RoutineKind};
-use crate::trigger::TriggerDescriptor;
-use crate::{CatalogError, Dependency, FIRST_NORMAL_OID, Oid, Result, TableDescriptor};
+use crate::routine;
+use catalog::definitions::{Definition, Place};
+use catalog::policy::PolicyDescriptor;
+use catalog::routine::{FunctionRef, RoutineDescriptor, RoutineKind};
+use catalog::trigger::TriggerDescriptor;
+use catalog::{CatalogError, Dependency, FIRST_NORMAL_OID, Oid, Result, TableDescriptor, usage};
+use syntax::schema::Volatility;
 
 impl Copier<'_> {
     /// For a whole database, whose schemas, relations and types have their new OIDs.
@@ -22,8 +24,8 @@ impl Copier<'_> {
     /// For a single table, after its types: the routines of its triggers and of its and its domains' definitions.
     pub(super) fn routines_for(&mut self, table: &TableDescriptor) -> Result<()> {
         let texts = table.definitions().into_iter();
-        let called =
-            texts.flat_map(|(_, own)| self.source.routines_called(table.database, own, None));
+        let called = texts
+            .flat_map(|(_, own)| usage::routines_called(self.source, table.database, own, None));
         let functions = table.triggers.iter().filter_map(|trigger| trigger.function.routine());
         let wanted = called.chain(functions).collect();
         self.provide_routines(wanted)
@@ -34,8 +36,9 @@ impl Copier<'_> {
     pub(super) fn provide_routines(&mut self, mut wanted: Vec<Oid>) -> Result<()> {
         let source = self.source;
         let called = |database: Oid, texts: Vec<(Place, Definition<'_>)>| {
-            let each =
-                texts.into_iter().map(|(_, own)| source.routines_called(database, own, None));
+            let each = texts
+                .into_iter()
+                .map(|(_, own)| usage::routines_called(source, database, own, None));
             each.flatten().collect::<Vec<Oid>>()
         };
         let domains = self.copies.keys().filter_map(|old| source.defined_type(*old));
@@ -51,7 +54,7 @@ impl Copier<'_> {
             let schema =
                 if old.cast().is_some() { old.schema } else { self.schema_like(old.schema)? };
             let routine = self.moved(old, schema);
-            if let Some(existing) = self.change.with_same_signature(&routine) {
+            if let Some(existing) = routine::with_same_signature(self.change, &routine) {
                 check_substitute(existing, &routine)?;
                 self.check_owner([oid, existing.oid], [old.owner, existing.owner], &old.name)?;
                 self.substitutes.insert(oid, existing.oid);
@@ -177,7 +180,7 @@ impl Copier<'_> {
 
 /// Restored index entries and generated columns hold the results of immutable functions, so those must be the same.
 fn check_substitute(existing: &RoutineDescriptor, old: &RoutineDescriptor) -> Result<()> {
-    let is_immutable = old.volatility == crate::routine::Volatility::Immutable;
+    let is_immutable = old.volatility == Volatility::Immutable;
     if existing.returns.oid() == old.returns.oid() && (!is_immutable || existing.body == old.body) {
         return Ok(());
     }

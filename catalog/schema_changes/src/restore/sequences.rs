@@ -1,8 +1,8 @@
 //! The sequences that restored tables use without owning them, and the unique columns that sequences fill.
 
 use super::copy::Copier;
-use crate::change::name::{bind_sequences, quoted_qualified};
-use crate::{
+use catalog::sql_text::{bind_sequences, quoted_qualified};
+use catalog::{
     Catalog, ColumnDescriptor, ColumnId, Oid, Privileges, Relation, Result, Rights, Securable,
 };
 use datum::SqlType;

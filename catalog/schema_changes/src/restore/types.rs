@@ -2,11 +2,10 @@
 
 use super::copy::Copier;
 use super::counterparts::Kind;
-use crate::change::name::{mentions, qualified_calls};
-use crate::extension::{Extension, ExtensionDescriptor};
-use crate::types::link::unlinked;
-use crate::types::{TypeDescriptor, TypeKind};
-use crate::{CatalogError, Oid, Result, TableDescriptor};
+use catalog::extension::{Extension, ExtensionDescriptor};
+use catalog::sql_text::{mentions, qualified_calls};
+use catalog::types::{TypeDescriptor, TypeKind, unlinked};
+use catalog::{CatalogError, Oid, Result, TableDescriptor, index_method};
 use datum::ColumnType;
 use datum::defined::ARRAY_OID_OFFSET;
 
@@ -29,7 +28,7 @@ impl Copier<'_> {
         let types: Vec<_> = table.types().collect();
         let texts: Vec<_> = table.definitions().into_iter().map(|(_, text)| text.sql).collect();
         for index in &table.indexes {
-            for name in crate::index_method::extensions_of_index(table, index) {
+            for name in index_method::extensions_of_index(table, index) {
                 if let Some(old) = self.source.extension_named(table.database, name) {
                     self.provide_extension(old)?;
                 }

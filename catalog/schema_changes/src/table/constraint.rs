@@ -1,15 +1,19 @@
 //! PRIMARY KEY, UNIQUE, EXCLUDE and CHECK constraints.
 
-use super::definition::{NewCheck, NewExclusion, NewIndex, NewKeyConstraint};
-use super::name::{free_name, joined};
-use super::{CatalogChange, Validation};
-use crate::error::CatalogError;
-use crate::inheritance::Member;
-use crate::table::{
-    CheckConstraint, ColumnId, ConstraintDescriptor, ConstraintKind, IndexColumn, IndexDescriptor,
-    IndexState, ROWS_INDEX, TableDescriptor, TemporalKey,
+use super::partition::{self, clones};
+use super::{column, inheritance, key_equality, not_null};
+use crate::dependency::Object;
+use crate::{
+    CatalogChange, DropBehavior, NewCheck, NewExclusion, NewIndex, NewKeyConstraint, Validation,
+    removal,
 };
-use crate::{Oid, Result};
+use catalog::inheritance::Member;
+use catalog::naming::{free_name, joined};
+use catalog::table::ROWS_INDEX;
+use catalog::{
+    CatalogError, CheckConstraint, ColumnId, ConstraintDescriptor, ConstraintKind, IndexColumn,
+    IndexDescriptor, IndexState, Oid, Result, TableDescriptor, TemporalKey, options,
+};
 use std::collections::HashSet;
 
 /// What ADD PRIMARY KEY does about rows that are already there, keyed by something else.
@@ -23,352 +27,420 @@ pub enum PrimaryKeyPlacement {
     Beside,
 }
 
-impl CatalogChange {
-    /// ALTER TABLE ... ADD PRIMARY KEY.
-    pub fn add_primary_key(
-        &mut self,
-        table: Oid,
-        key: NewKeyConstraint,
-        placement: PrimaryKeyPlacement,
-    ) -> Result<Oid> {
-        let constraint = self.attach_primary_key(table, key, placement)?;
-        crate::options::check(&self.edit_table(table)?)?;
-        Ok(constraint)
-    }
+/// ALTER TABLE ... ADD PRIMARY KEY.
+pub fn add_primary_key(
+    change: &mut CatalogChange,
+    table: Oid,
+    key: NewKeyConstraint,
+    placement: PrimaryKeyPlacement,
+) -> Result<Oid> {
+    let constraint = attach_primary_key(change, table, key, placement)?;
+    options::check(&change.edit_table(table)?)?;
+    Ok(constraint)
+}
 
-    pub(super) fn attach_primary_key(
-        &mut self,
-        table: Oid,
-        new: NewKeyConstraint,
-        placement: PrimaryKeyPlacement,
-    ) -> Result<Oid> {
-        let edited = self.edit_table(table)?;
-        expect_no_primary_key(&edited)?;
-        let columns = key_columns(&edited, &new.columns, "primary key")?;
-        let include = key_columns(&edited, &new.include, "primary key")?;
-        let name = self.key_name(&edited, &new, "")?;
-        new.columns.iter().try_for_each(|column| self.set_not_null(table, column))?;
-        let mut edited = self.edit_table(table)?;
-        if placement == PrimaryKeyPlacement::Rewrite {
-            self.rewrite(&mut edited)?;
-        }
-        self.put_table(edited);
-        let in_place = placement != PrimaryKeyPlacement::Beside;
-        let index = key_index(&name, &columns, include, true, false);
-        let id = if in_place { ROWS_INDEX } else { 0 };
-        let index = IndexDescriptor { id, options: new.options, ..index };
-        let (index, _) = self.attach_index(table, index)?;
-        let oid = self.attach_constraint(
-            table,
-            name,
-            ConstraintKind::PrimaryKey { index },
-            true,
-            new.deferrable,
-            new.initially_deferred,
-        )?;
-        self.index_partitions(index, placement)?;
-        Ok(oid)
+pub(super) fn attach_primary_key(
+    change: &mut CatalogChange,
+    table: Oid,
+    new: NewKeyConstraint,
+    placement: PrimaryKeyPlacement,
+) -> Result<Oid> {
+    let edited = change.edit_table(table)?;
+    expect_no_primary_key(&edited)?;
+    let columns = key_columns(&edited, &new.columns, "primary key")?;
+    let include = key_columns(&edited, &new.include, "primary key")?;
+    let name = key_name(change, &edited, &new, "")?;
+    new.columns.iter().try_for_each(|column| column::set_not_null(change, table, column))?;
+    let mut edited = change.edit_table(table)?;
+    if placement == PrimaryKeyPlacement::Rewrite {
+        change.rewrite(&mut edited)?;
     }
+    change.put_table(edited);
+    let in_place = placement != PrimaryKeyPlacement::Beside;
+    let index = key_index(&name, &columns, include, true, false);
+    let id = if in_place { ROWS_INDEX } else { 0 };
+    let index = IndexDescriptor { id, options: new.options, ..index };
+    let (index, _) = super::attach_index(change, table, index)?;
+    let oid = attach_constraint(
+        change,
+        table,
+        name,
+        ConstraintKind::PrimaryKey { index },
+        true,
+        new.deferrable,
+        new.initially_deferred,
+    )?;
+    clones::index_partitions(change, index, placement)?;
+    Ok(oid)
+}
 
-    pub fn add_unique(&mut self, table: Oid, new: NewKeyConstraint) -> Result<Oid> {
-        let edited = self.edit_table(table)?;
-        let columns = key_columns(&edited, &new.columns, "unique")?;
-        let include = key_columns(&edited, &new.include, "unique")?;
-        let parts = joined(new.columns.iter().chain(&new.include).map(String::as_str));
-        let name = self.key_name(&edited, &new, &parts)?;
-        let index = key_index(&name, &columns, include, false, new.nulls_not_distinct);
-        let (index, _) =
-            self.attach_index(table, IndexDescriptor { options: new.options, ..index })?;
-        let oid = self.attach_constraint(
-            table,
-            name,
-            ConstraintKind::Unique { index },
-            true,
-            new.deferrable,
-            new.initially_deferred,
-        )?;
-        self.index_partitions(index, PrimaryKeyPlacement::Beside)?;
-        Ok(oid)
+pub fn add_unique(change: &mut CatalogChange, table: Oid, new: NewKeyConstraint) -> Result<Oid> {
+    let edited = change.edit_table(table)?;
+    let columns = key_columns(&edited, &new.columns, "unique")?;
+    let include = key_columns(&edited, &new.include, "unique")?;
+    let parts = joined(new.columns.iter().chain(&new.include).map(String::as_str));
+    let name = key_name(change, &edited, &new, &parts)?;
+    let index = key_index(&name, &columns, include, false, new.nulls_not_distinct);
+    let (index, _) =
+        super::attach_index(change, table, IndexDescriptor { options: new.options, ..index })?;
+    let oid = attach_constraint(
+        change,
+        table,
+        name,
+        ConstraintKind::Unique { index },
+        true,
+        new.deferrable,
+        new.initially_deferred,
+    )?;
+    clones::index_partitions(change, index, PrimaryKeyPlacement::Beside)?;
+    Ok(oid)
+}
+
+/// Filling the constraint's index also checks the existing rows.
+pub fn add_exclusion(change: &mut CatalogChange, table: Oid, new: NewExclusion) -> Result<Oid> {
+    if change.table(table)?.is_partitioned() {
+        if new.temporal.is_some() {
+            return Err(CatalogError::unsupported("WITHOUT OVERLAPS on a partitioned table"));
+        }
+        return Err(CatalogError::new(
+            "0A000",
+            "exclusion constraints are not supported on partitioned tables",
+        ));
     }
-
-    /// Filling the constraint's index also checks the existing rows.
-    pub fn add_exclusion(&mut self, table: Oid, new: NewExclusion) -> Result<Oid> {
-        if self.table(table)?.is_partitioned() {
-            if new.temporal.is_some() {
-                return Err(CatalogError::unsupported("WITHOUT OVERLAPS on a partitioned table"));
-            }
-            return Err(CatalogError::new(
-                "0A000",
-                "exclusion constraints are not supported on partitioned tables",
-            ));
-        }
-        let mut index = NewIndex { table, ..new.index };
-        if new.temporal == Some(TemporalKey::Primary) {
-            let own = self.table(table)?;
-            expect_no_primary_key(&own)?;
-            index.columns.iter().try_for_each(|key| self.set_not_null(table, &key.name))?;
-            index
-                .name
-                .get_or_insert_with(|| self.free_relation_name(own.schema, &own.name, "", "pkey"));
-        }
-        let label = if new.temporal.is_some() { "key" } else { "excl" };
-        let index = self.index_descriptor(index, label)?;
-        let name = index.name.clone();
-        let (index, _) = self.attach_index(
-            table,
-            IndexDescriptor { exclusion: new.operators, temporal: new.temporal, ..index },
-        )?;
-        let kind = ConstraintKind::Exclusion { index };
-        self.attach_constraint(table, name, kind, true, new.deferrable, new.initially_deferred)
-    }
-
-    /// ADD CONSTRAINT name PRIMARY KEY | UNIQUE USING INDEX: the index takes the name.
-    pub fn add_unique_using_index(
-        &mut self,
-        index: Oid,
-        new: &NewKeyConstraint,
-        primary: bool,
-    ) -> Result<Oid> {
-        let found = self.catalog.index(index);
-        let (table, found) = found.ok_or_else(|| CatalogError::no_relation(&index.to_string()))?;
-        if table.is_partitioned() {
-            return Err(CatalogError::new(
-                "0A000",
-                "ALTER TABLE / ADD CONSTRAINT USING INDEX is not supported on partitioned tables",
-            ));
-        }
-        expect_fit_for_key(table, found)?;
-        let (table, was) = (table.oid, found.name.clone());
-        let columns: Vec<ColumnId> = found.columns.iter().map(|c| c.column).collect();
-        let name = new.name.clone().unwrap_or_else(|| was.clone());
-        if name != was {
-            self.notice(format!(
-                "ALTER TABLE / ADD CONSTRAINT USING INDEX will rename index \"{was}\" to \"{name}\""
-            ));
-            self.rename_relation(index, &name)?;
-        }
-        let kind = match primary {
-            true => ConstraintKind::PrimaryKey { index },
-            false => ConstraintKind::Unique { index },
-        };
-        if primary {
-            let mut edited = self.edit_table(table)?;
-            expect_no_primary_key(&edited)?;
-            for index_of in edited.indexes.iter_mut().filter(|i| i.oid == index) {
-                index_of.primary = true;
-            }
-            for id in columns {
-                let at = edited.ordinal(id).expect("index columns are live");
-                if !edited.columns[at].not_null {
-                    edited.columns[at].not_null = true;
-                    self.update.validations.push(Validation::NotNull { table, column: id });
-                }
-            }
-            self.put_table(edited);
-        }
-        self.attach_constraint(table, name, kind, true, new.deferrable, new.initially_deferred)
-    }
-
-    pub fn add_check(&mut self, table: Oid, new: NewCheck) -> Result<Oid> {
-        let edited = self.edit_table(table)?;
-        let mut columns = super::table::column_ids(&edited, &new.columns)?;
-        columns.sort_unstable();
-        columns.dedup();
-        let name = match new.name {
-            Some(name) => name,
-            None => {
-                let part = match columns.as_slice() {
-                    [only] => edited.column(*only).map_or("", |c| c.name.as_str()),
-                    _ => "",
-                };
-                free_name(&edited.name, part, "check", |n| edited.constraint_named(n).is_some())
-            }
-        };
-        let check = CheckConstraint {
-            sql: new.sql,
-            columns,
-            no_inherit: new.no_inherit,
-            not_enforced: new.not_enforced,
-        };
-        if let Some(inherited) = self.declare_inherited_check(table, &name, &check)? {
-            return Ok(inherited);
-        }
-        let kind = ConstraintKind::Check(check);
-        if let Some(own) =
-            edited.constraint_named(&name).filter(|own| own.parent.is_some() && own.kind == kind)
-        {
-            self.notice(format!("merging constraint \"{name}\" with inherited definition"));
-            return Ok(own.oid);
-        }
-        if !new.no_inherit {
-            self.refuse_only_parent(table, "constraint must be added to child tables too")?;
-        }
-        let oid = self.attach_constraint(table, name, kind, !new.not_valid, false, false)?;
-        self.constrain_partitions(table, oid)?;
-        self.constrain_children(table, oid)?;
-        if !new.not_valid {
-            self.update.validations.push(Validation::Constraint { table, constraint: oid });
-        }
-        Ok(oid)
-    }
-
-    /// VALIDATE CONSTRAINT: the constraint counts as valid and its rows are to be checked.
-    pub fn validate_constraint(&mut self, table: Oid, name: &str) -> Result<()> {
-        let mut edited = self.edit_table(table)?;
-        match edited.constraint_named(name) {
-            Some(found) if !found.kind.is_enforced() => {
-                return Err(CatalogError::new("55000", "cannot validate NOT ENFORCED constraint"));
-            }
-            None if edited.not_null_named(name).is_some() => return Ok(()),
-            _ => {}
-        }
-        let relation = edited.name.clone();
-        let constraint = edited.constraints.iter_mut().find(|c| c.name == name);
-        let constraint = constraint.ok_or_else(|| CatalogError::no_constraint(name, &relation))?;
-        if !constraint.validated {
-            constraint.validated = true;
-            let constraint = constraint.oid;
-            self.put_table(edited);
-            self.update.validations.push(Validation::Constraint { table, constraint });
-            self.refuse_only(table, "constraint must be validated on child tables too")?;
-            self.in_constraint_clones(table, constraint, Self::validate_constraint)?;
-            if self.table(table)?.passes_on(Member::Check(name)) {
-                self.refuse_only_parent(table, "constraint must be validated on child tables too")?;
-                self.in_descendants(table, |change, own| change.validate_constraint(own, name))?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Marks a check or a foreign key as NOT VALID, so that VALIDATE CONSTRAINT tests the rows again.
-    ///
-    /// # Errors
-    /// 0A000 for any other constraint.
-    pub fn invalidate_constraint(&mut self, table: Oid, constraint: Oid) -> Result<()> {
-        let mut edited = self.edit_table(table)?;
-        for own in edited.constraints.iter_mut().filter(|own| own.oid == constraint) {
-            if own.index().is_some() {
-                return Err(CatalogError::unsupported("marking a key as not validated"));
-            }
-            own.validated = false;
-        }
-        self.put_table(edited);
-        Ok(())
-    }
-
-    /// ALTER CONSTRAINT.
-    ///
-    /// # Errors
-    /// 42704 if there is no such constraint, 42809 if it is no foreign key.
-    pub fn set_deferral(
-        &mut self,
-        table: Oid,
-        name: &str,
-        deferrable: bool,
-        initially_deferred: bool,
-    ) -> Result<()> {
-        let mut edited = self.edit_table(table)?;
-        let relation = edited.name.clone();
-        let constraint = edited.constraints.iter_mut().find(|c| c.name == name);
-        let constraint = constraint.ok_or_else(|| CatalogError::no_constraint(name, &relation))?;
-        if !matches!(constraint.kind, ConstraintKind::ForeignKey(_)) {
-            let what = format!(
-                "constraint \"{name}\" of relation \"{relation}\" is not a foreign key constraint"
-            );
-            return Err(CatalogError::new("42809", what));
-        }
-        (constraint.deferrable, constraint.initially_deferred) = (deferrable, initially_deferred);
-        let oid = constraint.oid;
-        self.refuse_inherited(
-            constraint.parent,
-            format!("cannot alter constraint \"{name}\" on relation \"{relation}\""),
-        )?;
-        self.refuse_only(table, "constraint must be altered in child tables too")?;
-        self.put_table(edited);
-        self.in_constraint_clones(table, oid, |change, own, name| {
-            change.set_deferral(own, name, deferrable, initially_deferred)
-        })
-    }
-
-    pub fn rename_constraint(&mut self, table: Oid, from: &str, to: &str) -> Result<()> {
-        if self.rename_not_null(table, from, to)? {
-            return Ok(());
-        }
-        let mut edited = self.edit_table(table)?;
-        let found = edited.constraint_named(from);
-        let found = found.ok_or_else(|| {
-            let what =
-                format!("constraint \"{from}\" for table \"{}\" does not exist", edited.name);
-            CatalogError::new("42704", what)
-        })?;
-        if let Some(index) = found.index() {
-            return self.rename_relation(index, to);
-        }
-        expect_free_constraint(&edited, to)?;
-        if edited.passes_on(Member::Check(from)) {
-            self.refuse_if_inherited(table, Member::Check(from), "rename")?;
-            self.refuse_inherited(
-                found.parent,
-                format!("cannot rename inherited constraint \"{from}\""),
-            )?;
-            self.refuse_only_parent(
-                table,
-                format!("inherited constraint \"{from}\" must be renamed in child tables too"),
-            )?;
-            self.in_covered(table, |change, own| change.rename_constraint(own, from, to))?;
-        }
-        if let Some(constraint) = edited.constraints.iter_mut().find(|c| c.name == from) {
-            constraint.name = to.to_owned();
-        }
-        self.put_table(edited);
-        Ok(())
-    }
-
-    pub(super) fn attach_constraint(
-        &mut self,
-        table: Oid,
-        name: String,
-        kind: ConstraintKind,
-        validated: bool,
-        deferrable: bool,
-        initially_deferred: bool,
-    ) -> Result<Oid> {
-        let mut table = self.edit_table(table)?;
-        expect_free_constraint(&table, &name)?;
-        if let ConstraintKind::ForeignKey(key) = &kind {
-            self.check_reference_equality(&table, key)?;
-        }
-        let (oid, validated) = (self.allocate_oid(), validated && kind.is_enforced());
-        table.constraints.push(ConstraintDescriptor {
-            oid,
-            name,
-            kind,
-            validated,
-            deferrable,
-            initially_deferred,
-            parent: None,
+    let mut index = NewIndex { table, ..new.index };
+    if new.temporal == Some(TemporalKey::Primary) {
+        let own = change.table(table)?;
+        expect_no_primary_key(&own)?;
+        index.columns.iter().try_for_each(|key| column::set_not_null(change, table, &key.name))?;
+        index.name.get_or_insert_with(|| {
+            super::free_relation_name(change, own.schema, &own.name, "", "pkey")
         });
-        self.put_table(table);
-        Ok(oid)
     }
+    let label = if new.temporal.is_some() { "key" } else { "excl" };
+    let index = super::index_descriptor(change, index, label)?;
+    let name = index.name.clone();
+    let (index, _) = super::attach_index(
+        change,
+        table,
+        IndexDescriptor { exclusion: new.operators, temporal: new.temporal, ..index },
+    )?;
+    let kind = ConstraintKind::Exclusion { index };
+    attach_constraint(change, table, name, kind, true, new.deferrable, new.initially_deferred)
+}
 
-    /// The name of a key's constraint and index: given, or chosen. Empty `parts`: a primary key.
-    fn key_name(
-        &self,
-        table: &TableDescriptor,
-        new: &NewKeyConstraint,
-        parts: &str,
-    ) -> Result<String> {
-        match &new.name {
-            Some(name) => {
-                expect_free_constraint(table, name)?;
-                self.expect_free_name(table.schema, name)?;
-                Ok(name.clone())
+/// ADD CONSTRAINT name PRIMARY KEY | UNIQUE USING INDEX: the index takes the name.
+pub fn add_unique_using_index(
+    change: &mut CatalogChange,
+    index: Oid,
+    new: &NewKeyConstraint,
+    primary: bool,
+) -> Result<Oid> {
+    let found = change.catalog.index(index);
+    let (table, found) = found.ok_or_else(|| CatalogError::no_relation(&index.to_string()))?;
+    if table.is_partitioned() {
+        return Err(CatalogError::new(
+            "0A000",
+            "ALTER TABLE / ADD CONSTRAINT USING INDEX is not supported on partitioned tables",
+        ));
+    }
+    expect_fit_for_key(table, found)?;
+    let (table, was) = (table.oid, found.name.clone());
+    let columns: Vec<ColumnId> = found.columns.iter().map(|c| c.column).collect();
+    let name = new.name.clone().unwrap_or_else(|| was.clone());
+    if name != was {
+        change.notice(format!(
+            "ALTER TABLE / ADD CONSTRAINT USING INDEX will rename index \"{was}\" to \"{name}\""
+        ));
+        super::rename_relation(change, index, &name)?;
+    }
+    let kind = match primary {
+        true => ConstraintKind::PrimaryKey { index },
+        false => ConstraintKind::Unique { index },
+    };
+    if primary {
+        let mut edited = change.edit_table(table)?;
+        expect_no_primary_key(&edited)?;
+        for index_of in edited.indexes.iter_mut().filter(|i| i.oid == index) {
+            index_of.primary = true;
+        }
+        for id in columns {
+            let at = edited.ordinal(id).expect("index columns are live");
+            if !edited.columns[at].not_null {
+                edited.columns[at].not_null = true;
+                change.update.validations.push(Validation::NotNull { table, column: id });
             }
-            None => {
-                let label = if parts.is_empty() { "pkey" } else { "key" };
-                Ok(self.free_relation_name(table.schema, &table.name, parts, label))
+        }
+        change.put_table(edited);
+    }
+    attach_constraint(change, table, name, kind, true, new.deferrable, new.initially_deferred)
+}
+
+pub fn add_check(change: &mut CatalogChange, table: Oid, new: NewCheck) -> Result<Oid> {
+    let edited = change.edit_table(table)?;
+    let mut columns = super::column_ids(&edited, &new.columns)?;
+    columns.sort_unstable();
+    columns.dedup();
+    let name = match new.name {
+        Some(name) => name,
+        None => {
+            let part = match columns.as_slice() {
+                [only] => edited.column(*only).map_or("", |c| c.name.as_str()),
+                _ => "",
+            };
+            free_name(&edited.name, part, "check", |n| edited.constraint_named(n).is_some())
+        }
+    };
+    let check = CheckConstraint {
+        sql: new.sql,
+        columns,
+        no_inherit: new.no_inherit,
+        not_enforced: new.not_enforced,
+    };
+    if let Some(inherited) = inheritance::declare_inherited_check(change, table, &name, &check)? {
+        return Ok(inherited);
+    }
+    let kind = ConstraintKind::Check(check);
+    if let Some(own) =
+        edited.constraint_named(&name).filter(|own| own.parent.is_some() && own.kind == kind)
+    {
+        change.notice(format!("merging constraint \"{name}\" with inherited definition"));
+        return Ok(own.oid);
+    }
+    if !new.no_inherit {
+        inheritance::refuse_only_parent(
+            change,
+            table,
+            "constraint must be added to child tables too",
+        )?;
+    }
+    let oid = attach_constraint(change, table, name, kind, !new.not_valid, false, false)?;
+    clones::constrain_partitions(change, table, oid)?;
+    inheritance::constrain_children(change, table, oid)?;
+    if !new.not_valid {
+        change.update.validations.push(Validation::Constraint { table, constraint: oid });
+    }
+    Ok(oid)
+}
+
+/// VALIDATE CONSTRAINT: the constraint counts as valid and its rows are to be checked.
+pub fn validate_constraint(change: &mut CatalogChange, table: Oid, name: &str) -> Result<()> {
+    let mut edited = change.edit_table(table)?;
+    match edited.constraint_named(name) {
+        Some(found) if !found.kind.is_enforced() => {
+            return Err(CatalogError::new("55000", "cannot validate NOT ENFORCED constraint"));
+        }
+        None if edited.not_null_named(name).is_some() => return Ok(()),
+        _ => {}
+    }
+    let relation = edited.name.clone();
+    let constraint = edited.constraints.iter_mut().find(|c| c.name == name);
+    let constraint = constraint.ok_or_else(|| CatalogError::no_constraint(name, &relation))?;
+    if !constraint.validated {
+        constraint.validated = true;
+        let constraint = constraint.oid;
+        change.put_table(edited);
+        change.update.validations.push(Validation::Constraint { table, constraint });
+        partition::refuse_only(change, table, "constraint must be validated on child tables too")?;
+        clones::in_constraint_clones(change, table, constraint, validate_constraint)?;
+        if change.table(table)?.passes_on(Member::Check(name)) {
+            inheritance::refuse_only_parent(
+                change,
+                table,
+                "constraint must be validated on child tables too",
+            )?;
+            inheritance::in_descendants(change, table, |change, own| {
+                validate_constraint(change, own, name)
+            })?;
+        }
+    }
+    Ok(())
+}
+
+/// Marks a check or a foreign key as NOT VALID, so that VALIDATE CONSTRAINT tests the rows again.
+///
+/// # Errors
+/// 0A000 for any other constraint.
+pub fn invalidate_constraint(
+    change: &mut CatalogChange,
+    table: Oid,
+    constraint: Oid,
+) -> Result<()> {
+    let mut edited = change.edit_table(table)?;
+    for own in edited.constraints.iter_mut().filter(|own| own.oid == constraint) {
+        if own.index().is_some() {
+            return Err(CatalogError::unsupported("marking a key as not validated"));
+        }
+        own.validated = false;
+    }
+    change.put_table(edited);
+    Ok(())
+}
+
+/// ALTER CONSTRAINT.
+///
+/// # Errors
+/// 42704 if there is no such constraint, 42809 if it is no foreign key.
+pub fn set_deferral(
+    change: &mut CatalogChange,
+    table: Oid,
+    name: &str,
+    deferrable: bool,
+    initially_deferred: bool,
+) -> Result<()> {
+    let mut edited = change.edit_table(table)?;
+    let relation = edited.name.clone();
+    let constraint = edited.constraints.iter_mut().find(|c| c.name == name);
+    let constraint = constraint.ok_or_else(|| CatalogError::no_constraint(name, &relation))?;
+    if !matches!(constraint.kind, ConstraintKind::ForeignKey(_)) {
+        let what = format!(
+            "constraint \"{name}\" of relation \"{relation}\" is not a foreign key constraint"
+        );
+        return Err(CatalogError::new("42809", what));
+    }
+    (constraint.deferrable, constraint.initially_deferred) = (deferrable, initially_deferred);
+    let oid = constraint.oid;
+    partition::refuse_inherited(
+        change,
+        constraint.parent,
+        format!("cannot alter constraint \"{name}\" on relation \"{relation}\""),
+    )?;
+    partition::refuse_only(change, table, "constraint must be altered in child tables too")?;
+    change.put_table(edited);
+    clones::in_constraint_clones(change, table, oid, |change, own, name| {
+        set_deferral(change, own, name, deferrable, initially_deferred)
+    })
+}
+
+pub fn rename_constraint(
+    change: &mut CatalogChange,
+    table: Oid,
+    from: &str,
+    to: &str,
+) -> Result<()> {
+    if not_null::rename_not_null(change, table, from, to)? {
+        return Ok(());
+    }
+    let mut edited = change.edit_table(table)?;
+    let found = edited.constraint_named(from);
+    let found = found.ok_or_else(|| {
+        let what = format!("constraint \"{from}\" for table \"{}\" does not exist", edited.name);
+        CatalogError::new("42704", what)
+    })?;
+    if let Some(index) = found.index() {
+        return super::rename_relation(change, index, to);
+    }
+    expect_free_constraint(&edited, to)?;
+    if edited.passes_on(Member::Check(from)) {
+        inheritance::refuse_if_inherited(change, table, Member::Check(from), "rename")?;
+        partition::refuse_inherited(
+            change,
+            found.parent,
+            format!("cannot rename inherited constraint \"{from}\""),
+        )?;
+        inheritance::refuse_only_parent(
+            change,
+            table,
+            format!("inherited constraint \"{from}\" must be renamed in child tables too"),
+        )?;
+        partition::in_covered(change, table, |change, own| {
+            rename_constraint(change, own, from, to)
+        })?;
+    }
+    if let Some(constraint) = edited.constraints.iter_mut().find(|c| c.name == from) {
+        constraint.name = to.to_owned();
+    }
+    change.put_table(edited);
+    Ok(())
+}
+
+/// ALTER TABLE ... DROP CONSTRAINT.
+pub fn drop_constraint(
+    change: &mut CatalogChange,
+    table: Oid,
+    name: &str,
+    if_exists: bool,
+    behavior: DropBehavior,
+) -> Result<()> {
+    if not_null::drop_named_not_null(change, table, name, if_exists)? {
+        return Ok(());
+    }
+    let edited = change.edit_table(table)?;
+    match edited.constraint_named(name) {
+        Some(found) => {
+            let parent = found.parent.or_else(|| edited.index(found.index()?)?.parent);
+            partition::refuse_inherited(
+                change,
+                parent,
+                format!(
+                    "cannot drop inherited constraint \"{name}\" of relation \"{}\"",
+                    edited.name
+                ),
+            )?;
+            if matches!(found.kind, ConstraintKind::Check(_)) {
+                partition::refuse_only(
+                    change,
+                    table,
+                    "cannot remove constraint from only the partitioned table when partitions exist",
+                )?;
+                return inheritance::drop_member(change, table, Member::Check(name), behavior);
             }
+            removal::drop_objects(change, &[Object::Constraint(table, found.oid)], behavior)
+        }
+        None if if_exists => {
+            change.notice(format!(
+                "constraint \"{name}\" of relation \"{}\" does not exist, skipping",
+                edited.name
+            ));
+            Ok(())
+        }
+        None => Err(CatalogError::no_constraint(name, &edited.name)),
+    }
+}
+
+pub(super) fn attach_constraint(
+    change: &mut CatalogChange,
+    table: Oid,
+    name: String,
+    kind: ConstraintKind,
+    validated: bool,
+    deferrable: bool,
+    initially_deferred: bool,
+) -> Result<Oid> {
+    let mut table = change.edit_table(table)?;
+    expect_free_constraint(&table, &name)?;
+    if let ConstraintKind::ForeignKey(key) = &kind {
+        key_equality::check_reference_equality(change, &table, key)?;
+    }
+    let (oid, validated) = (change.allocate_oid(), validated && kind.is_enforced());
+    table.constraints.push(ConstraintDescriptor {
+        oid,
+        name,
+        kind,
+        validated,
+        deferrable,
+        initially_deferred,
+        parent: None,
+    });
+    change.put_table(table);
+    Ok(oid)
+}
+
+/// The name of a key's constraint and index: given, or chosen. Empty `parts`: a primary key.
+fn key_name(
+    change: &CatalogChange,
+    table: &TableDescriptor,
+    new: &NewKeyConstraint,
+    parts: &str,
+) -> Result<String> {
+    match &new.name {
+        Some(name) => {
+            expect_free_constraint(table, name)?;
+            change.expect_free_name(table.schema, name)?;
+            Ok(name.clone())
+        }
+        None => {
+            let label = if parts.is_empty() { "pkey" } else { "key" };
+            Ok(super::free_relation_name(change, table.schema, &table.name, parts, label))
         }
     }
 }

@@ -1,133 +1,141 @@
 //! FOREIGN KEY constraints.
 
-use super::definition::NewForeignKey;
-use super::name::{free_name, joined};
-use super::{CatalogChange, Validation};
-use crate::error::CatalogError;
-use crate::table::{ColumnId, ConstraintKind, ForeignKey, IndexDescriptor, TableDescriptor};
-use crate::{Oid, Relation, Result};
+use super::constraint;
+use super::partition::{self, clones};
+use crate::{CatalogChange, NewForeignKey, Validation};
+use catalog::naming::{free_name, joined};
+use catalog::{
+    CatalogError, ColumnId, ConstraintKind, ForeignKey, IndexDescriptor, Oid, Relation, Result,
+    TableDescriptor,
+};
 use datum::SqlType;
 
-impl CatalogChange {
-    pub fn add_foreign_key(&mut self, table: Oid, new: NewForeignKey) -> Result<Oid> {
-        let holder = self.edit_table(table)?;
-        let columns = referencing_columns(&holder, &new.columns)?;
-        let referenced = match self.catalog.relation_by_oid(new.referenced_table) {
-            Some(Relation::Table(table)) => table.clone(),
-            Some(other) => {
-                let what = format!("referenced relation \"{}\" is not a table", other.name());
-                return Err(CatalogError::new("42809", what));
-            }
-            None => return Err(CatalogError::no_relation(&new.referenced_table.to_string())),
-        };
-        if holder.is_partitioned() && (self.is_only || new.not_valid) {
-            let action = if self.is_only { "use ONLY for" } else { "add NOT VALID" };
-            let what = format!(
-                "cannot {action} foreign key on partitioned table \"{}\" referencing relation \"{}\"",
-                holder.name, referenced.name
-            );
+pub fn add_foreign_key(change: &mut CatalogChange, table: Oid, new: NewForeignKey) -> Result<Oid> {
+    let holder = change.edit_table(table)?;
+    let columns = referencing_columns(&holder, &new.columns)?;
+    let referenced = match change.catalog.relation_by_oid(new.referenced_table) {
+        Some(Relation::Table(table)) => table.clone(),
+        Some(other) => {
+            let what = format!("referenced relation \"{}\" is not a table", other.name());
             return Err(CatalogError::new("42809", what));
         }
-        if columns.iter().any(|id| holder.column(*id).is_some_and(|own| own.is_virtual())) {
-            let what = "foreign key constraints on virtual generated columns are not supported";
-            return Err(CatalogError::new("0A000", what));
-        }
-        let referenced_columns = if new.referenced_columns.is_empty() {
-            let primary = referenced.indexes.iter().find(|own| own.is_declared_primary());
-            if primary.is_some_and(|own| own.temporal.is_some()) && !new.has_period {
-                let what = "foreign key must use PERIOD when referencing a primary key using WITHOUT OVERLAPS";
-                return Err(CatalogError::new("42830", what));
-            }
-            let primary = primary.ok_or_else(|| {
-                let what =
-                    format!("there is no primary key for referenced table \"{}\"", referenced.name);
-                CatalogError::new("42704", what)
-            })?;
-            primary.columns.iter().map(|c| c.column).collect()
-        } else {
-            referencing_columns(&referenced, &new.referenced_columns)?
-        };
-        if columns.len() != referenced_columns.len() {
-            let what = "number of referencing and referenced columns for foreign key disagree";
+        None => return Err(CatalogError::no_relation(&new.referenced_table.to_string())),
+    };
+    if holder.is_partitioned() && (change.is_only || new.not_valid) {
+        let action = if change.is_only { "use ONLY for" } else { "add NOT VALID" };
+        let what = format!(
+            "cannot {action} foreign key on partitioned table \"{}\" referencing relation \"{}\"",
+            holder.name, referenced.name
+        );
+        return Err(CatalogError::new("42809", what));
+    }
+    if columns.iter().any(|id| holder.column(*id).is_some_and(|own| own.is_virtual())) {
+        let what = "foreign key constraints on virtual generated columns are not supported";
+        return Err(CatalogError::new("0A000", what));
+    }
+    let referenced_columns = if new.referenced_columns.is_empty() {
+        let primary = referenced.indexes.iter().find(|own| own.is_declared_primary());
+        if primary.is_some_and(|own| own.temporal.is_some()) && !new.has_period {
+            let what =
+                "foreign key must use PERIOD when referencing a primary key using WITHOUT OVERLAPS";
             return Err(CatalogError::new("42830", what));
         }
-        let referenced_index = if new.has_period {
-            temporal_index(&referenced, &referenced_columns)?.oid
-        } else {
-            matching_index(&referenced, &referenced_columns)?.oid
-        };
-        let name = match new.name {
-            Some(name) => name,
-            None => {
-                let parts = joined(new.columns.iter().map(String::as_str));
-                let taken = |n: &str| holder.constraint_named(n).is_some();
-                free_name(&holder.name, &parts, "fkey", taken)
-            }
-        };
-        for (ours, theirs) in columns.iter().zip(&referenced_columns) {
-            check_comparable(&name, &holder, *ours, &referenced, *theirs)?;
-        }
-        let key = ForeignKey {
-            set_on_delete: positions_in_key(&holder, &new.set_on_delete, &columns)?,
-            columns,
-            referenced_table: referenced.oid,
-            referenced_columns,
-            referenced_index,
-            on_delete: new.on_delete,
-            on_update: new.on_update,
-            match_type: new.match_type,
-            not_enforced: new.not_enforced,
-            has_period: new.has_period,
-        };
-        let oid = self.attach_constraint(
-            table,
-            name,
-            ConstraintKind::ForeignKey(key),
-            !new.not_valid,
-            new.deferrable,
-            new.initially_deferred,
-        )?;
-        if !new.not_valid {
-            self.update.validations.push(Validation::Constraint { table, constraint: oid });
-        }
-        self.constrain_partitions(table, oid)?;
-        Ok(oid)
+        let primary = primary.ok_or_else(|| {
+            let what =
+                format!("there is no primary key for referenced table \"{}\"", referenced.name);
+            CatalogError::new("42704", what)
+        })?;
+        primary.columns.iter().map(|c| c.column).collect()
+    } else {
+        referencing_columns(&referenced, &new.referenced_columns)?
+    };
+    if columns.len() != referenced_columns.len() {
+        let what = "number of referencing and referenced columns for foreign key disagree";
+        return Err(CatalogError::new("42830", what));
     }
+    let referenced_index = if new.has_period {
+        temporal_index(&referenced, &referenced_columns)?.oid
+    } else {
+        matching_index(&referenced, &referenced_columns)?.oid
+    };
+    let name = match new.name {
+        Some(name) => name,
+        None => {
+            let parts = joined(new.columns.iter().map(String::as_str));
+            let taken = |n: &str| holder.constraint_named(n).is_some();
+            free_name(&holder.name, &parts, "fkey", taken)
+        }
+    };
+    for (ours, theirs) in columns.iter().zip(&referenced_columns) {
+        check_comparable(&name, &holder, *ours, &referenced, *theirs)?;
+    }
+    let key = ForeignKey {
+        set_on_delete: positions_in_key(&holder, &new.set_on_delete, &columns)?,
+        columns,
+        referenced_table: referenced.oid,
+        referenced_columns,
+        referenced_index,
+        on_delete: new.on_delete,
+        on_update: new.on_update,
+        match_type: new.match_type,
+        not_enforced: new.not_enforced,
+        has_period: new.has_period,
+    };
+    let oid = constraint::attach_constraint(
+        change,
+        table,
+        name,
+        ConstraintKind::ForeignKey(key),
+        !new.not_valid,
+        new.deferrable,
+        new.initially_deferred,
+    )?;
+    if !new.not_valid {
+        change.update.validations.push(Validation::Constraint { table, constraint: oid });
+    }
+    clones::constrain_partitions(change, table, oid)?;
+    Ok(oid)
+}
 
-    /// ALTER CONSTRAINT ... [NOT] ENFORCED. The rows are to be checked when a key becomes enforced.
-    ///
-    /// # Errors
-    /// 42704 if there is no such constraint, 42809 if it is no foreign key.
-    pub fn set_enforced(&mut self, table: Oid, name: &str, is_enforced: bool) -> Result<()> {
-        let mut edited = self.edit_table(table)?;
-        let relation = edited.name.clone();
-        let constraint = edited.constraints.iter_mut().find(|own| own.name == name);
-        let constraint = constraint.ok_or_else(|| CatalogError::no_constraint(name, &relation))?;
-        let (oid, parent) = (constraint.oid, constraint.parent);
-        let ConstraintKind::ForeignKey(key) = &mut constraint.kind else {
-            let what = format!(
-                "cannot alter enforceability of constraint \"{name}\" of relation \"{relation}\""
-            );
-            return Err(CatalogError::new("42809", what));
-        };
-        self.refuse_inherited(
-            parent,
-            format!("cannot alter constraint \"{name}\" on relation \"{relation}\""),
-        )?;
-        self.refuse_only(table, "constraint must be altered in child tables too")?;
-        if key.not_enforced != is_enforced {
-            return Ok(());
-        }
-        key.not_enforced = !is_enforced;
-        constraint.validated = is_enforced;
-        self.put_table(edited);
-        if is_enforced {
-            self.update.validations.push(Validation::Constraint { table, constraint: oid });
-        }
-        self.in_constraint_clones(table, oid, |change, own, name| {
-            change.set_enforced(own, name, is_enforced)
-        })
+/// ALTER CONSTRAINT ... [NOT] ENFORCED. The rows are to be checked when a key becomes enforced.
+///
+/// # Errors
+/// 42704 if there is no such constraint, 42809 if it is no foreign key.
+pub fn set_enforced(
+    change: &mut CatalogChange,
+    table: Oid,
+    name: &str,
+    is_enforced: bool,
+) -> Result<()> {
+    let mut edited = change.edit_table(table)?;
+    let relation = edited.name.clone();
+    let constraint = edited.constraints.iter_mut().find(|own| own.name == name);
+    let constraint = constraint.ok_or_else(|| CatalogError::no_constraint(name, &relation))?;
+    let (oid, parent) = (constraint.oid, constraint.parent);
+    let ConstraintKind::ForeignKey(key) = &mut constraint.kind else {
+        let what = format!(
+            "cannot alter enforceability of constraint \"{name}\" of relation \"{relation}\""
+        );
+        return Err(CatalogError::new("42809", what));
+    };
+    partition::refuse_inherited(
+        change,
+        parent,
+        format!("cannot alter constraint \"{name}\" on relation \"{relation}\""),
+    )?;
+    partition::refuse_only(change, table, "constraint must be altered in child tables too")?;
+    if key.not_enforced != is_enforced {
+        return Ok(());
     }
+    key.not_enforced = !is_enforced;
+    constraint.validated = is_enforced;
+    change.put_table(edited);
+    if is_enforced {
+        change.update.validations.push(Validation::Constraint { table, constraint: oid });
+    }
+    clones::in_constraint_clones(change, table, oid, |change, own, name| {
+        set_enforced(change, own, name, is_enforced)
+    })
 }
 
 /// Where the columns of ON DELETE SET are in `key`, each once.

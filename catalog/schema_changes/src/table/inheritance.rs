@@ -2,13 +2,14 @@
 //!
 //! The rules are those of <https://www.postgresql.org/docs/15/ddl-inherit.html>.
 
-use super::dependency::Object;
 use super::partition::checks::{check_column, check_constraints};
-use super::{CatalogChange, DropBehavior, NewColumn, NewTable, Validation};
-use crate::collation::column_collation;
-use crate::inheritance::{Inheritance, Member};
-use crate::temporary::is_temporary;
-use crate::{
+use super::{column, constraint, partition};
+use crate::dependency::Object;
+use crate::{CatalogChange, DropBehavior, NewColumn, NewTable, Validation, describe, removal};
+use catalog::collation::column_collation;
+use catalog::inheritance::{Inheritance, Member};
+use catalog::temporary::is_temporary;
+use catalog::{
     CatalogError, CheckConstraint, ConstraintDescriptor, ConstraintKind, Oid, Result,
     TableDescriptor,
 };
@@ -17,372 +18,369 @@ use std::collections::BTreeSet;
 /// Generations in one hierarchy. New columns and checks descend by recursion.
 const LEVELS_MAX: usize = 32;
 
-impl CatalogChange {
-    /// ALTER TABLE ... INHERIT. The table must already have the columns and checks of `parent`.
-    ///
-    /// # Errors
-    /// 42804 if it does not, 42P07 for a repeated or circular link, 42809 for a table that cannot take part.
-    pub fn inherit(&mut self, table: Oid, parent: Oid) -> Result<()> {
-        self.link_child(table, parent)?;
-        let (own, above) = (self.table(table)?, self.table(parent)?);
-        above.columns.iter().try_for_each(|column| check_column(column, &own))?;
-        check_constraints(&above, &own)?;
-        let mut inherited = above.checks().filter(|(_, check)| !check.no_inherit);
-        inherited.try_for_each(|(wanted, _)| match own.check_named(&wanted.name) {
-            Some((found, _)) => expect_as_valid(found, wanted, &own),
-            None => Ok(()),
-        })
-    }
+/// ALTER TABLE ... INHERIT. The table must already have the columns and checks of `parent`.
+///
+/// # Errors
+/// 42804 if it does not, 42P07 for a repeated or circular link, 42809 for a table that cannot take part.
+pub fn inherit(change: &mut CatalogChange, table: Oid, parent: Oid) -> Result<()> {
+    link_child(change, table, parent)?;
+    let (own, above) = (change.table(table)?, change.table(parent)?);
+    above.columns.iter().try_for_each(|column| check_column(column, &own))?;
+    check_constraints(&above, &own)?;
+    let mut inherited = above.checks().filter(|(_, check)| !check.no_inherit);
+    inherited.try_for_each(|(wanted, _)| match own.check_named(&wanted.name) {
+        Some((found, _)) => expect_as_valid(found, wanted, &own),
+        None => Ok(()),
+    })
+}
 
-    /// ALTER TABLE ... NO INHERIT. The table keeps its columns and checks.
-    ///
-    /// # Errors
-    /// 42P01 if it is not a child of `parent`.
-    pub fn disinherit(&mut self, table: Oid, parent: Oid) -> Result<()> {
-        let mut edited = self.edit_table(table)?;
-        if edited.parent().is_some() {
-            return Err(CatalogError::new("42809", "cannot change inheritance of a partition"));
-        }
-        if !edited.inheritance.parents.contains(&parent) {
-            let (above, name) = (self.relation_name(parent), &edited.name);
-            let message = format!("relation \"{above}\" is not a parent of relation \"{name}\"");
-            return Err(CatalogError::new("42P01", message));
-        }
-        edited.inheritance.parents.retain(|own| *own != parent);
-        self.catalog.forget_stale_members(&mut edited);
-        self.put_table(edited);
-        self.edit_links(parent, |links| links.children.retain(|own| *own != table))
+/// ALTER TABLE ... NO INHERIT. The table keeps its columns and checks.
+///
+/// # Errors
+/// 42P01 if it is not a child of `parent`.
+pub fn disinherit(change: &mut CatalogChange, table: Oid, parent: Oid) -> Result<()> {
+    let mut edited = change.edit_table(table)?;
+    if edited.parent().is_some() {
+        return Err(CatalogError::new("42809", "cannot change inheritance of a partition"));
     }
+    if !edited.inheritance.parents.contains(&parent) {
+        let (above, name) = (describe::relation_name(change, parent), &edited.name);
+        let message = format!("relation \"{above}\" is not a parent of relation \"{name}\"");
+        return Err(CatalogError::new("42P01", message));
+    }
+    edited.inheritance.parents.retain(|own| *own != parent);
+    change.catalog.forget_stale_members(&mut edited);
+    change.put_table(edited);
+    change.edit_links(parent, |links| links.children.retain(|own| *own != table))
+}
 
-    /// Puts the columns of the parents in front of those that `new` declares. Returns the names of the undeclared ones.
-    pub(super) fn merge_inherited_columns(&mut self, new: &mut NewTable) -> Result<Vec<String>> {
-        if new.inherits.parents.is_empty() {
-            return Ok(Vec::new());
-        }
-        let (mut merged, mut conflicts) = (Vec::<NewColumn>::new(), BTreeSet::new());
-        for parent in &new.inherits.parents {
-            for column in NewColumn::inherited(&*self.table(*parent)?) {
-                let Some(known) = merged.iter_mut().find(|own| own.name == column.name) else {
-                    merged.push(column);
-                    continue;
-                };
-                let name = &column.name;
-                self.notice(format!("merging multiple inherited definitions of column \"{name}\""));
-                if merge_inherited(known, &column)? {
-                    conflicts.insert(column.name);
-                }
-            }
-        }
-        let mut undeclared: Vec<String> = merged.iter().map(|own| own.name.clone()).collect();
-        let inherited_count = merged.len();
-        for (position, column) in std::mem::take(&mut new.columns).into_iter().enumerate() {
-            let name = column.name.clone();
-            let Some(at) = merged[..inherited_count].iter().position(|own| own.name == name) else {
+/// Puts the columns of the parents in front of those that `new` declares. Returns the names of the undeclared ones.
+pub(super) fn merge_inherited_columns(
+    change: &mut CatalogChange,
+    new: &mut NewTable,
+) -> Result<Vec<String>> {
+    if new.inherits.parents.is_empty() {
+        return Ok(Vec::new());
+    }
+    let (mut merged, mut conflicts) = (Vec::<NewColumn>::new(), BTreeSet::new());
+    for parent in &new.inherits.parents {
+        for column in NewColumn::inherited(&*change.table(*parent)?) {
+            let Some(known) = merged.iter_mut().find(|own| own.name == column.name) else {
                 merged.push(column);
                 continue;
             };
-            let verb = if at == position { "merging" } else { "moving and merging" };
-            self.notice(format!("{verb} column \"{name}\" with inherited definition"));
-            let has_default = column.default.is_some()
-                || column.auto.is_some()
-                || new.inherits.null_defaults.contains(&name);
-            if has_default {
-                conflicts.remove(&name);
-            }
-            merged[at] = merge_declared(&merged[at], column, has_default)?;
-            undeclared.retain(|own| *own != name);
-        }
-        if let Some(name) = conflicts.first() {
-            let message = format!("column \"{name}\" inherits conflicting default values");
-            return Err(CatalogError::new("42611", message)
-                .hint("To resolve the conflict, specify a default explicitly."));
-        }
-        new.columns = merged;
-        Ok(undeclared)
-    }
-
-    /// For a table that has just got its columns, and has no constraints yet.
-    pub(super) fn link_new_child(
-        &mut self,
-        table: Oid,
-        parents: &[Oid],
-        undeclared: &[String],
-    ) -> Result<()> {
-        parents.iter().try_for_each(|parent| self.link_child(table, *parent))?;
-        // A check is enforced if any parent enforces it.
-        for is_enforced in [true, false] {
-            for parent in parents {
-                let above = self.table(*parent)?;
-                for constraint in
-                    above.constraints.iter().filter(|own| own.kind.is_enforced() == is_enforced)
-                {
-                    let valid =
-                        ConstraintDescriptor { validated: is_enforced, ..constraint.clone() };
-                    self.constrain_child(&above, &valid, table)?;
-                }
+            let name = &column.name;
+            change.notice(format!("merging multiple inherited definitions of column \"{name}\""));
+            if merge_inherited(known, &column)? {
+                conflicts.insert(column.name);
             }
         }
-        let columns = super::table::column_ids(&*self.table(table)?, undeclared)?;
-        match columns.is_empty() {
-            true => Ok(()),
-            false => self.edit_links(table, |links| links.columns = columns),
-        }
     }
-
-    fn link_child(&mut self, table: Oid, parent: Oid) -> Result<()> {
-        let (own, above) = (self.table(table)?, self.table(parent)?);
-        expect_fit(&own, &above)?;
-        if table == parent || self.catalog.descendants(table).contains(&parent) {
-            let detail = format!("\"{}\" is already a child of \"{}\".", above.name, own.name);
-            let error = CatalogError::new("42P07", "circular inheritance not allowed");
-            return Err(error.detail(detail));
-        }
-        let levels = self.levels(parent, |links| &links.parents)
-            + self.levels(table, |links| &links.children);
-        if levels > LEVELS_MAX {
-            let message = format!("inheritance can be nested at most {LEVELS_MAX} levels deep");
-            return Err(CatalogError::new("54001", message));
-        }
-        self.edit_links(table, |links| links.parents.push(parent))?;
-        self.edit_links(parent, |links| links.children.push(table))
-    }
-
-    /// The tables on the longest path from `table` in one direction, itself included.
-    fn levels(&self, table: Oid, next: fn(&Inheritance) -> &Vec<Oid>) -> usize {
-        let step = |level: &BTreeSet<Oid>| {
-            let tables = level.iter().filter_map(|oid| self.catalog.table(*oid));
-            let next: BTreeSet<Oid> =
-                tables.flat_map(|own| next(&own.inheritance)).copied().collect();
-            (!next.is_empty()).then_some(next)
+    let mut undeclared: Vec<String> = merged.iter().map(|own| own.name.clone()).collect();
+    let inherited_count = merged.len();
+    for (position, column) in std::mem::take(&mut new.columns).into_iter().enumerate() {
+        let name = column.name.clone();
+        let Some(at) = merged[..inherited_count].iter().position(|own| own.name == name) else {
+            merged.push(column);
+            continue;
         };
-        std::iter::successors(Some(BTreeSet::from([table])), step).count()
+        let verb = if at == position { "merging" } else { "moving and merging" };
+        change.notice(format!("{verb} column \"{name}\" with inherited definition"));
+        let has_default = column.default.is_some()
+            || column.auto.is_some()
+            || new.inherits.null_defaults.contains(&name);
+        if has_default {
+            conflicts.remove(&name);
+        }
+        merged[at] = merge_declared(&merged[at], column, has_default)?;
+        undeclared.retain(|own| *own != name);
     }
-
-    fn edit_links(&mut self, table: Oid, edit: impl FnOnce(&mut Inheritance)) -> Result<()> {
-        let mut edited = self.edit_table(table)?;
-        edit(&mut edited.inheritance);
-        self.put_table(edited);
-        Ok(())
+    if let Some(name) = conflicts.first() {
+        let message = format!("column \"{name}\" inherits conflicting default values");
+        return Err(CatalogError::new("42611", message)
+            .hint("To resolve the conflict, specify a default explicitly."));
     }
+    new.columns = merged;
+    Ok(undeclared)
+}
 
-    /// For a table that is being dropped. Its parents may be gone already.
-    pub(super) fn unlink_from_parents(&mut self, table: Oid) -> Result<()> {
-        let Some(own) = self.catalog.table(table).cloned() else { return Ok(()) };
-        for parent in &own.inheritance.parents {
-            if self.catalog.table(*parent).is_some() {
-                self.edit_links(*parent, |links| links.children.retain(|child| *child != table))?;
+/// For a table that has just got its columns, and has no constraints yet.
+pub(super) fn link_new_child(
+    change: &mut CatalogChange,
+    table: Oid,
+    parents: &[Oid],
+    undeclared: &[String],
+) -> Result<()> {
+    parents.iter().try_for_each(|parent| link_child(change, table, *parent))?;
+    // A check is enforced if any parent enforces it.
+    for is_enforced in [true, false] {
+        for parent in parents {
+            let above = change.table(*parent)?;
+            for constraint in
+                above.constraints.iter().filter(|own| own.kind.is_enforced() == is_enforced)
+            {
+                let valid = ConstraintDescriptor { validated: is_enforced, ..constraint.clone() };
+                constrain_child(change, &above, &valid, table)?;
             }
         }
-        Ok(())
     }
-
-    /// Repeats a change of `table` once on each descendant, unless the statement says ONLY.
-    pub(super) fn in_descendants<T>(
-        &mut self,
-        table: Oid,
-        mut repeat: impl FnMut(&mut Self, Oid) -> Result<T>,
-    ) -> Result<()> {
-        if self.is_only || self.is_recursing {
-            return Ok(());
-        }
-        self.is_recursing = true;
-        let descendants = self.catalog.descendants(table);
-        let result = descendants.into_iter().try_for_each(|own| repeat(self, own).map(drop));
-        self.is_recursing = false;
-        result
+    let columns = super::column_ids(&*change.table(table)?, undeclared)?;
+    match columns.is_empty() {
+        true => Ok(()),
+        false => change.edit_links(table, |links| links.columns = columns),
     }
+}
 
-    /// For a change that must also reach the partitions or the children of `table`.
-    pub(super) fn refuse_only_parent(&self, table: Oid, message: impl Into<String>) -> Result<()> {
-        match self.is_only && self.table(table)?.has_children() {
-            true => Err(CatalogError::new("42P16", message)),
-            false => self.refuse_only(table, message),
-        }
+fn link_child(change: &mut CatalogChange, table: Oid, parent: Oid) -> Result<()> {
+    let (own, above) = (change.table(table)?, change.table(parent)?);
+    expect_fit(&own, &above)?;
+    if table == parent || change.catalog.descendants(table).contains(&parent) {
+        let detail = format!("\"{}\" is already a child of \"{}\".", above.name, own.name);
+        let error = CatalogError::new("42P07", "circular inheritance not allowed");
+        return Err(error.detail(detail));
     }
-
-    /// Refuses to `verb` a member that `table` or a descendant inherits from a table that the change does not reach.
-    pub(super) fn refuse_if_inherited(
-        &self,
-        table: Oid,
-        member: Member<'_>,
-        verb: &str,
-    ) -> Result<()> {
-        if self.is_recursing {
-            return Ok(());
-        }
-        let tree = self.catalog.table_tree(table);
-        let reached: BTreeSet<Oid> = tree.iter().map(|own| own.oid).collect();
-        let mut parents = tree.iter().flat_map(|own| self.catalog.parents_with(own, member));
-        match parents.all(|parent| reached.contains(&parent)) {
-            true => Ok(()),
-            false => Err(inherited_error(member, verb)),
-        }
+    let levels = levels(change, parent, |links| &links.parents)
+        + levels(change, table, |links| &links.children);
+    if levels > LEVELS_MAX {
+        let message = format!("inheritance can be nested at most {LEVELS_MAX} levels deep");
+        return Err(CatalogError::new("54001", message));
     }
+    change.edit_links(table, |links| links.parents.push(parent))?;
+    change.edit_links(parent, |links| links.children.push(table))
+}
 
-    /// A child that has the column already keeps its own.
-    pub(super) fn add_column_to_children(&mut self, table: Oid, new: &NewColumn) -> Result<()> {
-        for child in self.table(table)?.inheritance.children.clone() {
-            let (own, name) = (self.table(child)?, &new.name);
-            let Some((_, found)) = own.column_named(name) else {
-                let column = self.add_column(child, new.clone())?;
-                self.edit_links(child, |links| links.columns.push(column))?;
-                continue;
-            };
-            let differs = |sqlstate, what| {
-                let message = format!(
-                    "child table \"{}\" has different {what} for column \"{name}\"",
-                    own.name
-                );
-                Err(CatalogError::new(sqlstate, message))
-            };
-            if found.ty != new.ty {
-                return differs("42804", "type");
-            }
-            if column_collation(&found.ty, found.collation) != collation_of(new) {
-                return differs("42P21", "collation");
-            }
-            self.notice(format!(
-                "merging definition of column \"{name}\" for child \"{}\"",
-                own.name
+/// The tables on the longest path from `table` in one direction, itself included.
+fn levels(change: &CatalogChange, table: Oid, next: fn(&Inheritance) -> &Vec<Oid>) -> usize {
+    let step = |level: &BTreeSet<Oid>| {
+        let tables = level.iter().filter_map(|oid| change.catalog.table(*oid));
+        let next: BTreeSet<Oid> = tables.flat_map(|own| next(&own.inheritance)).copied().collect();
+        (!next.is_empty()).then_some(next)
+    };
+    std::iter::successors(Some(BTreeSet::from([table])), step).count()
+}
+
+/// Repeats a change of `table` once on each descendant, unless the statement says ONLY.
+pub(super) fn in_descendants<T>(
+    change: &mut CatalogChange,
+    table: Oid,
+    mut repeat: impl FnMut(&mut CatalogChange, Oid) -> Result<T>,
+) -> Result<()> {
+    if change.is_only || change.is_recursing {
+        return Ok(());
+    }
+    change.is_recursing = true;
+    let descendants = change.catalog.descendants(table);
+    let result = descendants.into_iter().try_for_each(|own| repeat(change, own).map(drop));
+    change.is_recursing = false;
+    result
+}
+
+/// For a change that must also reach the partitions or the children of `table`.
+pub(super) fn refuse_only_parent(
+    change: &CatalogChange,
+    table: Oid,
+    message: impl Into<String>,
+) -> Result<()> {
+    match change.is_only && change.table(table)?.has_children() {
+        true => Err(CatalogError::new("42P16", message)),
+        false => partition::refuse_only(change, table, message),
+    }
+}
+
+/// Refuses to `verb` a member that `table` or a descendant inherits from a table that the change does not reach.
+pub(super) fn refuse_if_inherited(
+    change: &CatalogChange,
+    table: Oid,
+    member: Member<'_>,
+    verb: &str,
+) -> Result<()> {
+    if change.is_recursing {
+        return Ok(());
+    }
+    let tree = change.catalog.table_tree(table);
+    let reached: BTreeSet<Oid> = tree.iter().map(|own| own.oid).collect();
+    let mut parents = tree.iter().flat_map(|own| change.catalog.parents_with(own, member));
+    match parents.all(|parent| reached.contains(&parent)) {
+        true => Ok(()),
+        false => Err(inherited_error(member, verb)),
+    }
+}
+
+/// A child that has the column already keeps its own.
+pub(super) fn add_column_to_children(
+    change: &mut CatalogChange,
+    table: Oid,
+    new: &NewColumn,
+) -> Result<()> {
+    for child in change.table(table)?.inheritance.children.clone() {
+        let (own, name) = (change.table(child)?, &new.name);
+        let Some((_, found)) = own.column_named(name) else {
+            let column = column::add_column(change, child, new.clone())?;
+            change.edit_links(child, |links| links.columns.push(column))?;
+            continue;
+        };
+        let differs = |sqlstate, what| {
+            let message =
+                format!("child table \"{}\" has different {what} for column \"{name}\"", own.name);
+            Err(CatalogError::new(sqlstate, message))
+        };
+        if found.ty != new.ty {
+            return differs("42804", "type");
+        }
+        if column_collation(&found.ty, found.collation) != collation_of(new) {
+            return differs("42P21", "collation");
+        }
+        change
+            .notice(format!("merging definition of column \"{name}\" for child \"{}\"", own.name));
+    }
+    Ok(())
+}
+
+/// Call it for each new check.
+pub(super) fn constrain_children(
+    change: &mut CatalogChange,
+    table: Oid,
+    constraint: Oid,
+) -> Result<()> {
+    let table = change.table(table)?;
+    let wanted = table.constraint(constraint).expect("the caller has just added it");
+    let mut children = table.inheritance.children.iter();
+    children.try_for_each(|child| constrain_child(change, &table, wanted, *child))
+}
+
+fn constrain_child(
+    change: &mut CatalogChange,
+    parent: &TableDescriptor,
+    wanted: &ConstraintDescriptor,
+    child: Oid,
+) -> Result<()> {
+    let ConstraintKind::Check(check @ CheckConstraint { no_inherit: false, .. }) = &wanted.kind
+    else {
+        return Ok(());
+    };
+    let (table, name) = (change.table(child)?, &wanted.name);
+    if let Some((found, own)) = table.check_named(name).filter(|(_, own)| own.sql == check.sql) {
+        if own.no_inherit {
+            return Err(conflicting_check(name, "non-inherited", &table));
+        }
+        change.notice(format!("merging constraint \"{name}\" with inherited definition"));
+        return expect_as_valid(found, wanted, &table);
+    }
+    let mut columns = Vec::from_iter(check.columns.iter().map(|id| parent.column_in(*id, &table)));
+    columns.sort_unstable();
+    let kind = ConstraintKind::Check(CheckConstraint { columns, ..check.clone() });
+    let constraint = constraint::attach_constraint(
+        change,
+        child,
+        name.clone(),
+        kind,
+        wanted.validated,
+        false,
+        false,
+    )?;
+    if wanted.validated {
+        change.update.validations.push(Validation::Constraint { table: child, constraint });
+    }
+    change.edit_links(child, |links| links.checks.push(constraint))?;
+    constrain_children(change, child, constraint)
+}
+
+/// If `table` has this check only from its parents, makes it its own too, and returns it.
+pub(super) fn declare_inherited_check(
+    change: &mut CatalogChange,
+    table: Oid,
+    name: &str,
+    check: &CheckConstraint,
+) -> Result<Option<Oid>> {
+    let own = change.table(table)?;
+    let Some((found, _)) = own
+        .check_named(name)
+        .filter(|(_, found)| found.sql == check.sql && !own.declares(Member::Check(name)))
+    else {
+        return Ok(None);
+    };
+    if check.no_inherit {
+        return Err(conflicting_check(name, "inherited", &own));
+    }
+    if check.not_enforced && found.kind.is_enforced() {
+        return Err(conflicting_check(name, "enforced", &own));
+    }
+    if !check.not_enforced && !found.kind.is_enforced() {
+        if own.has_children() {
+            return Err(CatalogError::unsupported(
+                "enforcing an inherited check in a table with children",
             ));
         }
-        Ok(())
+        let mut edited = change.edit_table(table)?;
+        for merged in edited.constraints.iter_mut().filter(|it| it.oid == found.oid) {
+            (merged.kind, merged.validated) = (ConstraintKind::Check(check.clone()), true);
+        }
+        change.put_table(edited);
+        change.update.validations.push(Validation::Constraint { table, constraint: found.oid });
     }
+    change.notice(format!("merging constraint \"{name}\" with inherited definition"));
+    change.edit_links(table, |links| links.checks.retain(|oid| *oid != found.oid))?;
+    Ok(Some(found.oid))
+}
 
-    /// Call it for each new check.
-    pub(super) fn constrain_children(&mut self, table: Oid, constraint: Oid) -> Result<()> {
-        let table = self.table(table)?;
-        let wanted = table.constraint(constraint).expect("the caller has just added it");
-        let mut children = table.inheritance.children.iter();
-        children.try_for_each(|child| self.constrain_child(&table, wanted, *child))
+/// Drops a column or a check, also in the descendants that have it from this table alone.
+pub(super) fn drop_member(
+    change: &mut CatalogChange,
+    table: Oid,
+    member: Member<'_>,
+    behavior: DropBehavior,
+) -> Result<()> {
+    let root = change.table(table)?;
+    if change.catalog.parents_with(&root, member).next().is_some() {
+        return Err(inherited_error(member, "drop"));
     }
-
-    fn constrain_child(
-        &mut self,
-        parent: &TableDescriptor,
-        wanted: &ConstraintDescriptor,
-        child: Oid,
-    ) -> Result<()> {
-        let ConstraintKind::Check(check @ CheckConstraint { no_inherit: false, .. }) = &wanted.kind
-        else {
-            return Ok(());
-        };
-        let (table, name) = (self.table(child)?, &wanted.name);
-        if let Some((found, own)) = table.check_named(name).filter(|(_, own)| own.sql == check.sql)
-        {
-            if own.no_inherit {
-                return Err(conflicting_check(name, "non-inherited", &table));
-            }
-            self.notice(format!("merging constraint \"{name}\" with inherited definition"));
-            return expect_as_valid(found, wanted, &table);
-        }
-        let mut columns =
-            Vec::from_iter(check.columns.iter().map(|id| parent.column_in(*id, &table)));
-        columns.sort_unstable();
-        let kind = ConstraintKind::Check(CheckConstraint { columns, ..check.clone() });
-        let constraint =
-            self.attach_constraint(child, name.clone(), kind, wanted.validated, false, false)?;
-        if wanted.validated {
-            self.update.validations.push(Validation::Constraint { table: child, constraint });
-        }
-        self.edit_links(child, |links| links.checks.push(constraint))?;
-        self.constrain_children(child, constraint)
-    }
-
-    /// If `table` has this check only from its parents, makes it its own too, and returns it.
-    pub(super) fn declare_inherited_check(
-        &mut self,
-        table: Oid,
-        name: &str,
-        check: &CheckConstraint,
-    ) -> Result<Option<Oid>> {
-        let own = self.table(table)?;
-        let Some((found, _)) = own
-            .check_named(name)
-            .filter(|(_, found)| found.sql == check.sql && !own.declares(Member::Check(name)))
-        else {
-            return Ok(None);
-        };
-        if check.no_inherit {
-            return Err(conflicting_check(name, "inherited", &own));
-        }
-        if check.not_enforced && found.kind.is_enforced() {
-            return Err(conflicting_check(name, "enforced", &own));
-        }
-        if !check.not_enforced && !found.kind.is_enforced() {
-            if own.has_children() {
-                return Err(CatalogError::unsupported(
-                    "enforcing an inherited check in a table with children",
-                ));
-            }
-            let mut edited = self.edit_table(table)?;
-            for merged in edited.constraints.iter_mut().filter(|it| it.oid == found.oid) {
-                (merged.kind, merged.validated) = (ConstraintKind::Check(check.clone()), true);
-            }
-            self.put_table(edited);
-            self.update.validations.push(Validation::Constraint { table, constraint: found.oid });
-        }
-        self.notice(format!("merging constraint \"{name}\" with inherited definition"));
-        self.edit_links(table, |links| links.checks.retain(|oid| *oid != found.oid))?;
-        Ok(Some(found.oid))
-    }
-
-    /// Drops a column or a check, also in the descendants that have it from this table alone.
-    pub(super) fn drop_member(
-        &mut self,
-        table: Oid,
-        member: Member<'_>,
-        behavior: DropBehavior,
-    ) -> Result<()> {
-        let root = self.table(table)?;
-        if self.catalog.parents_with(&root, member).next().is_some() {
-            return Err(inherited_error(member, "drop"));
-        }
-        let descendants = self.catalog.descendants(table);
-        let mut losing = BTreeSet::from([table]);
-        // A table with several parents may come before one of them.
-        for _ in 0..if self.is_only { 0 } else { LEVELS_MAX } {
-            let loses = |oid: &&Oid| {
-                self.catalog.table(**oid).is_some_and(|own| {
-                    !own.declares(member)
-                        && self.catalog.parents_with(own, member).all(|it| losing.contains(&it))
-                })
-            };
-            let more: Vec<Oid> = descendants.iter().filter(loses).copied().collect();
-            if more.len() + 1 == losing.len() {
-                break;
-            }
-            losing.extend(more);
-        }
-        let object = |oid: &Oid| {
-            let own = self.catalog.table(*oid)?;
-            Some(match member {
-                Member::Column(name) => Object::Column(*oid, own.column_named(name)?.1.id),
-                Member::Check(name) => Object::Constraint(*oid, own.check_named(name)?.0.oid),
+    let descendants = change.catalog.descendants(table);
+    let mut losing = BTreeSet::from([table]);
+    // A table with several parents may come before one of them.
+    for _ in 0..if change.is_only { 0 } else { LEVELS_MAX } {
+        let loses = |oid: &&Oid| {
+            change.catalog.table(**oid).is_some_and(|own| {
+                !own.declares(member)
+                    && change.catalog.parents_with(own, member).all(|it| losing.contains(&it))
             })
         };
-        let targets: Vec<Object> = losing.iter().filter_map(object).collect();
-        self.drop_objects(&targets, behavior)?;
-        for oid in descendants {
-            let Ok(mut edited) = self.edit_table(oid) else { continue };
-            self.catalog.forget_stale_members(&mut edited);
-            self.put_table(edited);
+        let more: Vec<Oid> = descendants.iter().filter(loses).copied().collect();
+        if more.len() + 1 == losing.len() {
+            break;
         }
-        Ok(())
+        losing.extend(more);
     }
+    let object = |oid: &Oid| {
+        let own = change.catalog.table(*oid)?;
+        Some(match member {
+            Member::Column(name) => Object::Column(*oid, own.column_named(name)?.1.id),
+            Member::Check(name) => Object::Constraint(*oid, own.check_named(name)?.0.oid),
+        })
+    };
+    let targets: Vec<Object> = losing.iter().filter_map(object).collect();
+    removal::drop_objects(change, &targets, behavior)?;
+    for oid in descendants {
+        let Ok(mut edited) = change.edit_table(oid) else { continue };
+        change.catalog.forget_stale_members(&mut edited);
+        change.put_table(edited);
+    }
+    Ok(())
+}
 
-    /// # Errors
-    /// 0A000 if CASCADE has taken an inherited column from `table`, and left it in a parent.
-    pub(super) fn check_inherited_columns(&self, table: &TableDescriptor) -> Result<()> {
-        let parents = table.inheritance.parents.iter().filter_map(|oid| self.catalog.table(*oid));
-        let mut inherited = parents.flat_map(|parent| &parent.columns);
-        match inherited.find(|column| table.column_named(&column.name).is_none()) {
-            Some(column) => Err(CatalogError::unsupported(format_args!(
-                "dropping the inherited column \"{}\" of table \"{}\" by CASCADE",
-                column.name, table.name
-            ))),
-            None => Ok(()),
-        }
+/// # Errors
+/// 0A000 if CASCADE has taken an inherited column from `table`, and left it in a parent.
+pub(crate) fn check_inherited_columns(
+    change: &CatalogChange,
+    table: &TableDescriptor,
+) -> Result<()> {
+    let parents = table.inheritance.parents.iter().filter_map(|oid| change.catalog.table(*oid));
+    let mut inherited = parents.flat_map(|parent| &parent.columns);
+    match inherited.find(|column| table.column_named(&column.name).is_none()) {
+        Some(column) => Err(CatalogError::unsupported(format_args!(
+            "dropping the inherited column \"{}\" of table \"{}\" by CASCADE",
+            column.name, table.name
+        ))),
+        None => Ok(()),
     }
 }
 

@@ -1,227 +1,214 @@
 //! CREATE, ALTER and DROP TRIGGER. The row triggers of a partitioned table are cloned to its partitions.
 
-use super::dependency::Object;
-use super::{CatalogChange, DropBehavior};
-use crate::trigger::{TriggerDescriptor, TriggerEnabled, TriggerEvent, TriggerTiming};
-use crate::virtual_tables::class;
-use crate::{CatalogError, Oid, Relation, Result, Rights, Securable};
-pub use syntax::schema::TriggerSelector;
+use super::partition;
+use crate::dependency::Object;
+use crate::{CatalogChange, DropBehavior, describe, removal};
+use catalog::snapshot::references;
+use catalog::trigger::TriggerDescriptor;
+use catalog::{CatalogError, Oid, Relation, Result, Rights, Securable};
+use syntax::schema::{TriggerEnabled, TriggerEvent, TriggerSelector, TriggerTiming};
 
-impl CatalogChange {
-    /// # Errors
-    /// 42809, 42P17 or 0A000 for a trigger that the relation cannot have; 42710 if the name is taken.
-    pub fn create_trigger(
-        &mut self,
-        relation: Oid,
-        mut new: TriggerDescriptor,
-        or_replace: bool,
-    ) -> Result<Oid> {
-        let found = self.catalog.relation_by_oid(relation);
-        let found = found.ok_or_else(|| CatalogError::no_relation(&relation.to_string()))?;
-        check_relation(&found, &new)?;
-        check_form(&new)?;
-        let is_by_owner = Rights::of(self.role, self.database, &self.catalog)
-            .may_become(found.owner(), &self.catalog);
-        if !is_by_owner && new.parent.is_none() && !self.has_older_nodes {
-            new.attached_by.get_or_insert(self.role);
-        }
-        check_transition_tables(&found, &new)?;
-        let function = new.function.routine().and_then(|oid| self.catalog.routine(oid));
-        if let Some(function) = function.filter(|own| !own.returns_trigger()) {
-            let message = format!("function {} must return type trigger", function.name);
-            return Err(CatalogError::new("42P17", message));
-        }
-        let taken = |why| Err(self.trigger_clash(relation, &new.name, why));
-        let oid = match self.trigger_named(relation, &new.name).ok() {
-            None => self.allocate_oid(),
-            Some(_) if !or_replace => return taken("already exists"),
-            Some(old) if old.constraint.is_some() => return taken("is a constraint trigger"),
-            Some(old) if old.parent.is_some() && new.parent.is_none() => {
-                return taken("is an internal or a child trigger");
-            }
-            Some(old) => old.oid,
-        };
-        new.oid = oid;
-        new.events.sort_unstable();
-        if let Some(constraint) = &mut new.constraint {
-            constraint.oid = self.allocate_oid();
-        }
-        self.edit_triggers(relation, |all| {
-            all.retain(|own| own.oid != oid);
-            all.push(new.clone());
-        })?;
-        for partition in self.partition_oids(relation) {
-            self.clone_trigger(relation, &new, partition, or_replace)?;
-        }
-        Ok(oid)
+/// # Errors
+/// 42809, 42P17 or 0A000 for a trigger that the relation cannot have; 42710 if the name is taken.
+pub fn create_trigger(
+    change: &mut CatalogChange,
+    relation: Oid,
+    mut new: TriggerDescriptor,
+    or_replace: bool,
+) -> Result<Oid> {
+    let found = change.catalog.relation_by_oid(relation);
+    let found = found.ok_or_else(|| CatalogError::no_relation(&relation.to_string()))?;
+    check_relation(&found, &new)?;
+    check_form(&new)?;
+    let is_by_owner = Rights::of(change.role, change.database, &change.catalog)
+        .may_become(found.owner(), &change.catalog);
+    if !is_by_owner && new.parent.is_none() && !change.has_older_nodes {
+        new.attached_by.get_or_insert(change.role);
     }
+    check_transition_tables(&found, &new)?;
+    let function = new.function.routine().and_then(|oid| change.catalog.routine(oid));
+    if let Some(function) = function.filter(|own| !own.returns_trigger()) {
+        let message = format!("function {} must return type trigger", function.name);
+        return Err(CatalogError::new("42P17", message));
+    }
+    let taken = |why| Err(trigger_clash(change, relation, &new.name, why));
+    let oid = match trigger_named(change, relation, &new.name).ok() {
+        None => change.allocate_oid(),
+        Some(_) if !or_replace => return taken("already exists"),
+        Some(old) if old.constraint.is_some() => return taken("is a constraint trigger"),
+        Some(old) if old.parent.is_some() && new.parent.is_none() => {
+            return taken("is an internal or a child trigger");
+        }
+        Some(old) => old.oid,
+    };
+    new.oid = oid;
+    new.events.sort_unstable();
+    if let Some(constraint) = &mut new.constraint {
+        constraint.oid = change.allocate_oid();
+    }
+    change.edit_triggers(relation, |all| {
+        all.retain(|own| own.oid != oid);
+        all.push(new.clone());
+    })?;
+    for partition in partition::partition_oids(change, relation) {
+        clone_trigger(change, relation, &new, partition, or_replace)?;
+    }
+    Ok(oid)
+}
 
-    /// # Errors
-    /// 42704 if there is no such trigger, 42710 if the name is taken, 0A000 for a partition's clone.
-    pub fn rename_trigger(&mut self, relation: Oid, from: &str, to: &str) -> Result<()> {
-        let TriggerDescriptor { oid, parent, for_each_row, .. } =
-            *self.trigger_named(relation, from)?;
-        if let Some((above, _)) =
-            parent.filter(|_| !self.is_recursing).and_then(|oid| self.catalog.trigger(oid))
+/// # Errors
+/// 42704 if there is no such trigger, 42710 if the name is taken, 0A000 for a partition's clone.
+pub fn rename_trigger(
+    change: &mut CatalogChange,
+    relation: Oid,
+    from: &str,
+    to: &str,
+) -> Result<()> {
+    let TriggerDescriptor { oid, parent, for_each_row, .. } =
+        *trigger_named(change, relation, from)?;
+    if let Some((above, _)) =
+        parent.filter(|_| !change.is_recursing).and_then(|oid| change.catalog.trigger(oid))
+    {
+        let (table, above) =
+            (describe::relation_name(change, relation), describe::relation_name(change, above));
+        let message = format!("cannot rename trigger \"{from}\" on table \"{table}\"");
+        let hint = format!("Rename the trigger on the partitioned table \"{above}\" instead.");
+        return Err(CatalogError::new("0A000", message).hint(hint));
+    }
+    if from != to && trigger_named(change, relation, to).is_ok() {
+        return Err(trigger_clash(change, relation, to, "already exists"));
+    }
+    change.edit_triggers(relation, |all| {
+        all.iter_mut().filter(|own| own.oid == oid).for_each(|own| own.name = to.to_owned());
+    })?;
+    if for_each_row {
+        partition::in_partitions(change, relation, |change, own| {
+            rename_trigger(change, own, from, to)
+        })?;
+    }
+    Ok(())
+}
+
+/// # Errors
+/// 42704 if there is no such trigger, 2BP01 for a partition's clone.
+pub fn drop_trigger(
+    change: &mut CatalogChange,
+    relation: Oid,
+    name: &str,
+    if_exists: bool,
+) -> Result<()> {
+    let found = trigger_named(change, relation, name);
+    if found.is_err() && if_exists {
+        let relation = describe::relation_name(change, relation);
+        change.notice(format!(
+            "trigger \"{name}\" for relation \"{relation}\" does not exist, skipping"
+        ));
+        return Ok(());
+    }
+    let TriggerDescriptor { oid, parent, .. } = *found?;
+    let object = Object::Trigger(relation, oid);
+    if let Some((above, parent)) = parent.and_then(|oid| change.catalog.trigger(oid)) {
+        return Err(describe::required_by(change, object, Object::Trigger(above, parent.oid)));
+    }
+    removal::drop_objects(change, &[object], DropBehavior::Restrict)
+}
+
+/// # Errors
+/// 42704 if there is no trigger of the given name.
+pub fn enable_triggers(
+    change: &mut CatalogChange,
+    table: Oid,
+    which: &TriggerSelector,
+    enabled: TriggerEnabled,
+) -> Result<()> {
+    let mut oids: Vec<Oid> = match which {
+        TriggerSelector::Named(name) => vec![trigger_named(change, table, name)?.oid],
+        _ => change.catalog.triggers_on(table).iter().map(|own| own.oid).collect(),
+    };
+    for table in if change.is_only { vec![table] } else { change.tree_oids(table) } {
+        let mut table = change.edit_table(table)?;
+        if *which == TriggerSelector::All {
+            table.foreign_keys_disabled = enabled == TriggerEnabled::Disabled;
+        }
+        for trigger in &mut table.triggers {
+            if oids.iter().any(|oid| *oid == trigger.oid || Some(*oid) == trigger.parent) {
+                trigger.enabled = enabled;
+                oids.push(trigger.oid);
+            }
+        }
+        change.put_table(table);
+    }
+    Ok(())
+}
+
+/// Makes `to` the creator of the triggers that `role` has attached to the relations that the acting role may alter.
+pub(crate) fn reassign_triggers(change: &mut CatalogChange, role: Oid, to: Oid) -> Result<()> {
+    let before = change.catalog.clone();
+    let rights = Rights::of(change.role, change.database, &before);
+    for (relation, trigger) in references::all_holders(&before, change.database).triggers() {
+        if trigger.attached_by == Some(role)
+            && rights.may_become(to, &before)
+            && rights.owns(Securable::Relation(relation), &before)
         {
-            let (table, above) = (self.relation_name(relation), self.relation_name(above));
-            let message = format!("cannot rename trigger \"{from}\" on table \"{table}\"");
-            let hint = format!("Rename the trigger on the partitioned table \"{above}\" instead.");
-            return Err(CatalogError::new("0A000", message).hint(hint));
-        }
-        if from != to && self.trigger_named(relation, to).is_ok() {
-            return Err(self.trigger_clash(relation, to, "already exists"));
-        }
-        self.edit_triggers(relation, |all| {
-            all.iter_mut().filter(|own| own.oid == oid).for_each(|own| own.name = to.to_owned());
-        })?;
-        if for_each_row {
-            self.in_partitions(relation, |change, own| change.rename_trigger(own, from, to))?;
-        }
-        Ok(())
-    }
-
-    /// # Errors
-    /// 42704 if there is no such trigger, 2BP01 for a partition's clone.
-    pub fn drop_trigger(&mut self, relation: Oid, name: &str, if_exists: bool) -> Result<()> {
-        let found = self.trigger_named(relation, name);
-        if found.is_err() && if_exists {
-            let relation = self.relation_name(relation);
-            self.notice(format!(
-                "trigger \"{name}\" for relation \"{relation}\" does not exist, skipping"
-            ));
-            return Ok(());
-        }
-        let TriggerDescriptor { oid, parent, .. } = *found?;
-        let object = Object::Trigger(relation, oid);
-        if let Some((above, parent)) = parent.and_then(|oid| self.catalog.trigger(oid)) {
-            return Err(self.required_by(object, Object::Trigger(above, parent.oid)));
-        }
-        self.drop_objects(&[object], DropBehavior::Restrict)
-    }
-
-    /// # Errors
-    /// 42704 if there is no trigger of the given name.
-    pub fn enable_triggers(
-        &mut self,
-        table: Oid,
-        which: &TriggerSelector,
-        enabled: TriggerEnabled,
-    ) -> Result<()> {
-        let mut oids: Vec<Oid> = match which {
-            TriggerSelector::Named(name) => vec![self.trigger_named(table, name)?.oid],
-            _ => self.catalog.triggers_on(table).iter().map(|own| own.oid).collect(),
-        };
-        for table in if self.is_only { vec![table] } else { self.tree_oids(table) } {
-            let mut table = self.edit_table(table)?;
-            if *which == TriggerSelector::All {
-                table.foreign_keys_disabled = enabled == TriggerEnabled::Disabled;
-            }
-            for trigger in &mut table.triggers {
-                if oids.iter().any(|oid| *oid == trigger.oid || Some(*oid) == trigger.parent) {
-                    trigger.enabled = enabled;
-                    oids.push(trigger.oid);
+            change.edit_triggers(relation, |all| {
+                for own in all.iter_mut().filter(|own| own.oid == trigger.oid) {
+                    own.attached_by = Some(to);
                 }
-            }
-            self.put_table(table);
+            })?;
         }
-        Ok(())
     }
+    Ok(())
+}
 
-    /// Makes `to` the creator of the triggers that `role` has attached to the relations that the acting role may alter.
-    pub(super) fn reassign_triggers(&mut self, role: Oid, to: Oid) -> Result<()> {
-        let before = self.catalog.clone();
-        let rights = Rights::of(self.role, self.database, &before);
-        for (relation, trigger) in before.all_holders(self.database).triggers() {
-            if trigger.attached_by == Some(role)
-                && rights.may_become(to, &before)
-                && rights.owns(Securable::Relation(relation), &before)
-            {
-                self.edit_triggers(relation, |all| {
-                    for own in all.iter_mut().filter(|own| own.oid == trigger.oid) {
-                        own.attached_by = Some(to);
-                    }
-                })?;
-            }
-        }
-        Ok(())
+pub(super) fn clone_trigger(
+    change: &mut CatalogChange,
+    parent: Oid,
+    trigger: &TriggerDescriptor,
+    partition: Oid,
+    or_replace: bool,
+) -> Result<()> {
+    if !trigger.for_each_row {
+        // It may have replaced a row trigger.
+        return drop_trigger_clones(change, partition, |parent| parent == trigger.oid);
     }
+    let (from, to) = (change.table(parent)?, change.table(partition)?);
+    let mut clone = TriggerDescriptor { parent: Some(trigger.oid), ..trigger.clone() };
+    clone.update_columns.iter_mut().for_each(|id| *id = from.column_in(*id, &to));
+    create_trigger(change, partition, clone, or_replace).map(drop)
+}
 
-    pub(super) fn clone_trigger(
-        &mut self,
-        parent: Oid,
-        trigger: &TriggerDescriptor,
-        partition: Oid,
-        or_replace: bool,
-    ) -> Result<()> {
-        if !trigger.for_each_row {
-            // It may have replaced a row trigger.
-            return self.drop_trigger_clones(partition, |parent| parent == trigger.oid);
-        }
-        let (from, to) = (self.table(parent)?, self.table(partition)?);
-        let mut clone = TriggerDescriptor { parent: Some(trigger.oid), ..trigger.clone() };
-        clone.update_columns.iter_mut().for_each(|id| *id = from.column_in(*id, &to));
-        self.create_trigger(partition, clone, or_replace).map(drop)
-    }
+/// Drops the clones of the triggers for which `is_meant` holds.
+pub(super) fn drop_trigger_clones(
+    change: &mut CatalogChange,
+    partition: Oid,
+    is_meant: impl Fn(Oid) -> bool,
+) -> Result<()> {
+    let clones = change
+        .catalog
+        .triggers_on(partition)
+        .iter()
+        .filter(|own| own.parent.is_some_and(&is_meant));
+    let clones: Vec<_> = clones.map(|own| Object::Trigger(partition, own.oid)).collect();
+    removal::drop_objects(change, &clones, DropBehavior::Restrict)
+}
 
-    /// Drops the clones of the triggers for which `is_meant` holds.
-    pub(super) fn drop_trigger_clones(
-        &mut self,
-        partition: Oid,
-        is_meant: impl Fn(Oid) -> bool,
-    ) -> Result<()> {
-        let clones = self
-            .catalog
-            .triggers_on(partition)
-            .iter()
-            .filter(|own| own.parent.is_some_and(&is_meant));
-        let clones: Vec<_> = clones.map(|own| Object::Trigger(partition, own.oid)).collect();
-        self.drop_objects(&clones, DropBehavior::Restrict)
-    }
+fn trigger_named<'c>(
+    change: &'c CatalogChange,
+    relation: Oid,
+    name: &str,
+) -> Result<&'c TriggerDescriptor> {
+    change.catalog.triggers_on(relation).iter().find(|own| own.name == name).ok_or_else(|| {
+        let table = describe::relation_name(change, relation);
+        CatalogError::new(
+            "42704",
+            format!("trigger \"{name}\" for table \"{table}\" does not exist"),
+        )
+    })
+}
 
-    pub(super) fn remove_trigger(&mut self, relation: Oid, oid: Oid) -> Result<()> {
-        if self.catalog.triggers_on(relation).is_empty() {
-            return Ok(());
-        }
-        self.drop_comments(class::TRIGGER, oid, None);
-        self.edit_triggers(relation, |all| all.retain(|own| own.oid != oid))
-    }
-
-    fn edit_triggers(
-        &mut self,
-        relation: Oid,
-        edit: impl FnOnce(&mut Vec<TriggerDescriptor>),
-    ) -> Result<()> {
-        let mut triggers = self.catalog.triggers_on(relation).to_vec();
-        edit(&mut triggers);
-        triggers.sort_by(|a, b| a.name.cmp(&b.name));
-        match self.edit_view(relation) {
-            Ok(view) => self.put_view(crate::ViewDescriptor { triggers, ..view }),
-            Err(_) => {
-                self.put_table(crate::TableDescriptor { triggers, ..self.edit_table(relation)? })
-            }
-        }
-        Ok(())
-    }
-
-    fn trigger_named(&self, relation: Oid, name: &str) -> Result<&TriggerDescriptor> {
-        self.catalog.triggers_on(relation).iter().find(|own| own.name == name).ok_or_else(|| {
-            let table = self.relation_name(relation);
-            CatalogError::new(
-                "42704",
-                format!("trigger \"{name}\" for table \"{table}\" does not exist"),
-            )
-        })
-    }
-
-    fn trigger_clash(&self, relation: Oid, name: &str, why: &str) -> CatalogError {
-        let relation = self.relation_name(relation);
-        CatalogError::new("42710", format!("trigger \"{name}\" for relation \"{relation}\" {why}"))
-    }
-
-    pub(super) fn relation_name(&self, oid: Oid) -> String {
-        self.catalog.describe(Securable::Relation(oid)).1
-    }
+fn trigger_clash(change: &CatalogChange, relation: Oid, name: &str, why: &str) -> CatalogError {
+    let relation = describe::relation_name(change, relation);
+    CatalogError::new("42710", format!("trigger \"{name}\" for relation \"{relation}\" {why}"))
 }
 
 fn check_relation(relation: &Relation<'_>, new: &TriggerDescriptor) -> Result<()> {
@@ -229,7 +216,7 @@ fn check_relation(relation: &Relation<'_>, new: &TriggerDescriptor) -> Result<()
     let is_instead = new.timing == TriggerTiming::InsteadOf;
     let has_tables = new.old_table.is_some() || new.new_table.is_some();
     let (kind, detail) = match relation.relkind() {
-        _ if matches!(relation, Relation::Virtual(_)) => return super::table::unreachable_system(),
+        _ if matches!(relation, Relation::Virtual(_)) => return super::unreachable_system(),
         b'r' | b'p' if is_instead => ("table", "Tables cannot have INSTEAD OF triggers."),
         b'v' if new.for_each_row && !is_instead => {
             ("view", "Views cannot have row-level BEFORE or AFTER triggers.")

@@ -3,15 +3,11 @@
 //! Columns and indexes name a collation by OID. A predefined one is stored by its name ([`reference`]), so its OID
 //! may change between releases.
 
-mod predefined;
+pub(crate) mod predefined;
 
-use crate::deparse::{Names, qualified};
-use crate::virtual_tables::SystemSchema;
-use crate::{Catalog, CatalogError, ColumnDescriptor, Oid, Result, TableDescriptor};
-use datum::keywords::quote_identifier;
+use crate::{CatalogError, ColumnDescriptor, Oid, Result, TableDescriptor};
 use datum::{Collator, ColumnType, SqlType};
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
 
 /// Stands for the locale of the database.
 pub const DEFAULT_COLLATION: Oid = 100;
@@ -126,84 +122,6 @@ pub fn column_collation(ty: &ColumnType, declared: Option<Oid>) -> Option<Oid> {
     declared.or_else(|| ty.domain.as_ref()?.collation).or(Some(of_type))
 }
 
-impl Catalog {
-    pub fn collation(&self, oid: Oid) -> Option<&CollationDescriptor> {
-        self.collations.get(&oid).map(Arc::as_ref).or_else(|| predefined::by_oid(oid))
-    }
-
-    /// Those of CREATE COLLATION.
-    pub fn collations_of(&self, database: Oid) -> impl Iterator<Item = &CollationDescriptor> {
-        self.collations.values().map(Arc::as_ref).filter(move |own| own.database == database)
-    }
-
-    /// The predefined ones too.
-    pub(crate) fn all_collations(
-        &self,
-        database: Oid,
-    ) -> impl Iterator<Item = &CollationDescriptor> {
-        predefined::all().iter().chain(self.collations_of(database))
-    }
-
-    pub fn collation_in(&self, schema: Oid, name: &str) -> Option<&CollationDescriptor> {
-        if schema == SystemSchema::PgCatalog.oid() {
-            return predefined::by_name(name);
-        }
-        self.collations
-            .values()
-            .map(Arc::as_ref)
-            .find(|own| own.schema == schema && own.name == name)
-    }
-
-    /// What a name without a schema means in a session.
-    pub fn resolve_collation(
-        &self,
-        database: Oid,
-        search_path: &[String],
-        name: &str,
-    ) -> Option<&CollationDescriptor> {
-        let mut schemas = self.search_schemas(database, search_path).into_iter();
-        schemas.find_map(|schema| self.collation_in(schema, name))
-    }
-
-    /// `None` for the default collation of a database that was created without a locale.
-    pub fn locale(&self, database: Oid, collation: Oid) -> Option<&Locale> {
-        match collation {
-            DEFAULT_COLLATION => self.database(database)?.locale.as_ref(),
-            other => Some(&self.collation(other)?.locale),
-        }
-    }
-
-    /// `None` if the collation orders by bytes.
-    pub fn collator(&self, database: Oid, collation: Oid) -> Option<&Collator> {
-        self.locale(database, collation)?.collator.as_ref()
-    }
-
-    /// `None` if only equal bytes are equal in the collation. No database has another one as its default.
-    pub fn nondeterministic_collator(&self, collation: Oid) -> Option<&Collator> {
-        let collator = self.collations.get(&collation)?.locale.collator.as_ref();
-        collator.filter(|own| !own.is_deterministic())
-    }
-
-    /// The same for the collation of a column.
-    pub fn column_equality(&self, column: &ColumnDescriptor) -> Option<&Collator> {
-        self.nondeterministic_collator(column_collation(&column.ty, column.collation)?)
-    }
-
-    /// In any database.
-    pub fn has_nondeterministic_collation(&self) -> bool {
-        self.collations.values().any(|own| !own.locale.is_deterministic())
-    }
-
-    /// What a field of a composite type or of a row type has declared.
-    pub fn field_collation(&self, ty: Oid, at: usize) -> Option<Oid> {
-        if let Some(table) = self.table(ty) {
-            return table.columns.get(at)?.collation;
-        }
-        let of_view = self.view(ty).map(|view| view.columns.as_slice());
-        of_view.or_else(|| Some(self.defined_type(ty)?.attributes()))?.get(at)?.collation
-    }
-}
-
 impl TableDescriptor {
     /// Whether some index holds keys of this column that have lost the spelling of its texts.
     pub fn has_nondeterministic_key(&self, column: &ColumnDescriptor) -> bool {
@@ -213,24 +131,6 @@ impl TableDescriptor {
                     && index.columns.get(key.at).is_some_and(|own| own.column == column.id)
             })
         })
-    }
-}
-
-impl Names<'_> {
-    /// As SQL spells it, with its schema unless the search path finds it.
-    pub fn collation(&self, catalog: &Catalog, oid: Oid) -> Option<String> {
-        let own = catalog.collation(oid)?;
-        Some(match self.finds_collation(catalog, oid)? {
-            true => quote_identifier(&own.name).into_owned(),
-            false => qualified(catalog, own.schema, &own.name),
-        })
-    }
-
-    /// pg_collation_is_visible.
-    pub fn finds_collation(&self, catalog: &Catalog, oid: Oid) -> Option<bool> {
-        let name = &catalog.collation(oid)?.name;
-        let found = catalog.resolve_collation(self.database, self.search_path, name);
-        Some(found.is_some_and(|found| found.oid == oid))
     }
 }
 
@@ -263,5 +163,12 @@ pub(crate) mod reference {
                 .ok_or_else(|| D::Error::custom(format_args!("unknown collation \"{name}\""))),
         };
         Option::deserialize(from)?.map(oid).transpose()
+    }
+}
+
+impl KeyCollation {
+    /// Still without its collator.
+    pub fn new(at: usize, collation: Option<Oid>, is_declared: bool) -> Self {
+        Self { at, collation, is_declared, collator: None }
     }
 }

@@ -4,9 +4,8 @@
 //! `de-AT-x-icu`, `de_AT` and `de_AT.utf8`. Stored columns name them, so none may be removed.
 
 use super::{C_COLLATION, CollationDescriptor, DEFAULT_COLLATION, Locale};
-use crate::bootstrap::BOOTSTRAP_ROLE;
-use crate::virtual_tables::SystemSchema;
-use crate::{FIRST_NORMAL_OID, Oid};
+use crate::builtin::BOOTSTRAP_ROLE;
+use crate::{FIRST_NORMAL_OID, Oid, Result, SystemSchema};
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
@@ -25,7 +24,7 @@ const FIRST_LANGUAGE_OID: Oid = 14_500;
 /// In the order of their OIDs.
 static ALL: LazyLock<Vec<CollationDescriptor>> = LazyLock::new(|| {
     let schema = SystemSchema::PgCatalog.oid();
-    let descriptor = |oid, name, locale: crate::Result<Locale>| {
+    let descriptor = |oid, name, locale: Result<Locale>| {
         let locale = locale.expect("predefined locales are valid");
         CollationDescriptor { oid, database: 0, schema, name, owner: BOOTSTRAP_ROLE, locale }
     };
@@ -41,7 +40,7 @@ static ALL: LazyLock<Vec<CollationDescriptor>> = LazyLock::new(|| {
 static BY_NAME: LazyLock<HashMap<&str, &CollationDescriptor>> =
     LazyLock::new(|| ALL.iter().map(|own| (own.name.as_str(), own)).collect());
 
-fn of_language(line: &str) -> Vec<(String, crate::Result<Locale>)> {
+fn of_language(line: &str) -> Vec<(String, Result<Locale>)> {
     let mut words = line.split(' ');
     let language = words.next().unwrap_or_default();
     let icu = |tag: &str| (format!("{tag}-x-icu"), Locale::icu(tag));
@@ -64,14 +63,14 @@ pub(super) fn has_language(language: &str) -> bool {
     LOCALES.lines().any(|line| line.split(' ').next() == Some(language))
 }
 
-pub(super) fn all() -> &'static [CollationDescriptor] {
+pub(crate) fn all() -> &'static [CollationDescriptor] {
     &ALL
 }
 
-pub(super) fn by_oid(oid: Oid) -> Option<&'static CollationDescriptor> {
+pub(crate) fn by_oid(oid: Oid) -> Option<&'static CollationDescriptor> {
     ALL.binary_search_by_key(&oid, |own| own.oid).ok().map(|at| &ALL[at])
 }
 
-pub(super) fn by_name(name: &str) -> Option<&'static CollationDescriptor> {
+pub(crate) fn by_name(name: &str) -> Option<&'static CollationDescriptor> {
     BY_NAME.get(name).copied()
 }

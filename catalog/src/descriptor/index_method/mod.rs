@@ -10,13 +10,12 @@
 //!
 //! The descriptor keeps the method and classes that were asked for. The classes of btree are in `virtual_tables`.
 
-mod vector;
+pub(crate) mod vector;
 
-pub use vector::Metric;
-pub(crate) use vector::check_vector_options;
+pub use vector::{Metric, check_vector_options};
 
-use crate::{Catalog, CatalogError, IndexDescriptor, Oid, Result, TableDescriptor};
-use datum::{SqlType, memcmp};
+use crate::{CatalogError, IndexDescriptor, Oid, Result, TableDescriptor};
+use datum::SqlType;
 use serde::{Deserialize, Serialize};
 use std::sync::LazyLock;
 
@@ -125,65 +124,6 @@ pub fn extension_of_method(method: &str) -> Option<&'static str> {
     }
 }
 
-/// Checks the method, classes and exclusion operators of `index`, sets its kind, and removes the classes that are
-/// defaults. Returns the text of a warning if no query can use the index.
-///
-/// # Errors
-/// 42704 for an unknown method or class; 42804 and 42809 for a class that does not fit its type or operator; 0A000 for
-/// what the method cannot do.
-pub fn settle_index(
-    catalog: &Catalog,
-    table: &TableDescriptor,
-    index: &mut IndexDescriptor,
-) -> Result<Option<String>> {
-    check_abilities(index, |name| catalog.extension_named(table.database, name).is_some())?;
-    check_vector_options(index)?;
-    let mut terms = vec![TermClass::Scalar; index.columns.len()];
-    let types: Vec<SqlType> = table.index_keys(index).iter().map(|(_, ty)| ty.ty.clone()).collect();
-    let is_installed = |class: &OperatorClass| {
-        class.extension.is_none_or(|name| catalog.extension_named(table.database, name).is_some())
-    };
-    for (at, ty) in types.iter().enumerate() {
-        if index.method != "btree" {
-            let class = find_class(index, at, ty, is_installed)?;
-            index.operator_classes.retain(|(own, _)| *own != at || !class.is_default);
-            terms[at] = class.terms;
-        }
-        if terms[at] == TermClass::Scalar && !memcmp::is_indexable(ty) && index.method != "btree" {
-            terms[at] = TermClass::Opaque;
-        }
-        if terms[at] == TermClass::Array && !memcmp::is_indexable(ty) {
-            let element = ty.element_type().unwrap_or_else(|| ty.clone());
-            let message = format!("could not identify a comparison function for type {element}");
-            return Err(CatalogError::new("42883", message));
-        }
-        if let Some(operator) = index.exclusion.get(at) {
-            check_exclusion(operator.sql(), &index.method, terms[at], ty)?;
-        }
-    }
-    // GIN, BRIN and bloom serve a condition on any of their keys; an ordered index needs one on its first.
-    let serves_each_key =
-        terms.len() > 1 && matches!(index.method.as_str(), "gin" | "brin" | "bloom");
-    let all_are = |class| terms.iter().all(|own| *own == class);
-    index.kind = if let [TermClass::Distance(metric)] = terms[..] {
-        vector::check_dimensions(table.index_keys(index)[0].1, &index.method)?;
-        IndexKind::Vector(metric)
-    } else if all_are(TermClass::Opaque) {
-        IndexKind::Empty
-    } else if all_are(TermClass::Scalar) && index.exclusion.is_empty() && !serves_each_key {
-        IndexKind::Ordered
-    } else {
-        IndexKind::Inverted(terms)
-    };
-    let warning = || {
-        format!(
-            "index \"{}\" has no entries, so queries will scan table \"{}\"",
-            index.name, table.name
-        )
-    };
-    Ok((index.kind == IndexKind::Empty).then(warning))
-}
-
 /// The class of key number `at`; `None` for btree.
 pub fn class_of_key(
     table: &TableDescriptor,
@@ -204,7 +144,7 @@ pub fn extensions_of_index(table: &TableDescriptor, index: &IndexDescriptor) -> 
 /// The classes of all methods but btree.
 pub fn operator_classes() -> &'static [OperatorClass] {
     static CLASSES: LazyLock<Vec<OperatorClass>> = LazyLock::new(|| {
-        let lines = include_str!("index_method/classes.txt").lines();
+        let lines = include_str!("classes.txt").lines();
         let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
         let classes = lines.flat_map(parse_classes).zip(FIRST_CLASS_OID..);
         classes.map(|(class, oid)| OperatorClass { oid, ..class }).collect()
@@ -266,7 +206,7 @@ impl OperatorClass {
     }
 }
 
-fn find_class(
+pub(crate) fn find_class(
     index: &IndexDescriptor,
     at: usize,
     ty: &SqlType,
@@ -295,61 +235,5 @@ fn find_class(
                 format!("operator class \"{name}\" does not exist for access method \"{method}\"");
             Err(CatalogError::new("42704", message))
         }
-    }
-}
-
-/// Refuses what PostgreSQL's method of that name cannot do, so that a dump loads there again.
-fn check_abilities(index: &IndexDescriptor, has_extension: impl Fn(&str) -> bool) -> Result<()> {
-    let method = index.method.as_str();
-    let lacking = match method {
-        "btree" => return Ok(()),
-        _ if method_oid(method) == 0
-            || extension_of_method(method).is_some_and(|name| !has_extension(name)) =>
-        {
-            return Err(CatalogError::new(
-                "42704",
-                format!("access method \"{method}\" does not exist"),
-            ));
-        }
-        _ if index.unique => "unique indexes",
-        "hash" | "gin" | "brin" | "bloom" | "hnsw" | "ivfflat" if !index.include.is_empty() => {
-            "included columns"
-        }
-        "hash" | "spgist" | "hnsw" | "ivfflat" if index.columns.len() > 1 => "multicolumn indexes",
-        "gin" | "brin" | "bloom" if !index.exclusion.is_empty() => "exclusion constraints",
-        _ if index.columns.iter().any(|key| key.descending) => "ASC/DESC options",
-        _ if index.columns.iter().any(|key| key.nulls_first) => "NULLS FIRST/LAST options",
-        _ => return Ok(()),
-    };
-    Err(CatalogError::new(
-        "0A000",
-        format!("access method \"{method}\" does not support {lacking}"),
-    ))
-}
-
-fn check_exclusion(operator: &str, method: &str, terms: TermClass, ty: &SqlType) -> Result<()> {
-    let is_range = matches!(ty, SqlType::Range(_) | SqlType::Multirange(_));
-    let has_overlap = is_range || matches!(ty, SqlType::Array(_) | SqlType::Inet | SqlType::Cidr);
-    let unsupported = || {
-        CatalogError::unsupported(format_args!(
-            "operator {operator} on type {ty} in an exclusion constraint"
-        ))
-    };
-    match (operator, terms) {
-        ("=", TermClass::Scalar | TermClass::Interval | TermClass::Trigrams)
-        | ("&&", TermClass::Interval) => Ok(()),
-        ("<>", TermClass::Scalar) if method == "gist" => Ok(()),
-        ("-|-", TermClass::Interval) if is_range => Ok(()),
-        (_, TermClass::Opaque) if ty.is_late() => Err(unsupported()),
-        ("&&", _) if !has_overlap => {
-            Err(CatalogError::new("42883", format!("operator does not exist: {ty} && {ty}")))
-        }
-        ("&&" | "<>", _) => {
-            let message = format!(
-                "operator {operator}({ty},{ty}) is not a member of the index's operator family"
-            );
-            Err(CatalogError::new("42809", message))
-        }
-        _ => Err(unsupported()),
     }
 }

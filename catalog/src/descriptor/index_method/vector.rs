@@ -37,7 +37,7 @@ impl Metric {
     }
 
     /// The number and the operator that `pg_amop` lists.
-    pub(crate) fn strategy(self) -> &'static str {
+    pub fn strategy(self) -> &'static str {
         match self {
             Self::Euclidean => "1 <->",
             Self::InnerProduct => "1 <#>",
@@ -62,7 +62,7 @@ impl IndexDescriptor {
 }
 
 /// The methods of pgvector take only their own options, and no other method takes those.
-pub(crate) fn check_vector_options(index: &IndexDescriptor) -> Result<()> {
+pub fn check_vector_options(index: &IndexDescriptor) -> Result<()> {
     let invalid = |message: String| CatalogError::new("22023", message);
     for (name, value) in &index.options {
         let valid = match OPTIONS.into_iter().find(|own| own.1 == name) {
@@ -86,7 +86,7 @@ pub(crate) fn check_vector_options(index: &IndexDescriptor) -> Result<()> {
     Ok(())
 }
 
-pub(super) fn check_dimensions(key: &ColumnType, method: &str) -> Result<()> {
+pub(crate) fn check_dimensions(key: &ColumnType, method: &str) -> Result<()> {
     let most = match key.ty {
         SqlType::Vector(VectorType::Single) => 2000,
         SqlType::Vector(VectorType::Half) => 4000,

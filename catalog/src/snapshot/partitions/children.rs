@@ -3,12 +3,14 @@
 //! A table's [`PartitionMap`] is built on first use. From then on each partition that comes or goes updates it, and only a
 //! change of a type of the table's key discards it.
 
-use super::{KeyPart, KeySource, PartitionBound, PartitionMap, PartitionOf};
-use crate::types::link::is_linked;
+use super::PartitionMap;
+use crate::descriptor::partition::{KeyPart, KeySource, PartitionOf};
+use crate::descriptor::types::is_linked;
 use crate::{Catalog, Oid, Result, TableDescriptor};
 use datum::{ColumnType, SqlType};
 use imbl::OrdSet;
 use std::sync::{Arc, OnceLock};
+use syntax::schema::PartitionBound;
 
 /// The direct partitions of one table.
 #[derive(Clone, Debug, Default)]
@@ -44,44 +46,44 @@ impl Catalog {
         let build = || PartitionMap::new(self, table).map(Arc::new);
         self.partitions.get(&table).map_or_else(build, |own| own.map.get_or_init(build).clone())
     }
+}
 
-    /// Records that a table's descriptor is added, replaced or removed.
-    pub(crate) fn track_partitions(
-        &mut self,
-        old: Option<&TableDescriptor>,
-        new: Option<&TableDescriptor>,
-    ) {
-        let Some(oid) = old.or(new).map(|table| table.oid) else { return };
-        if let Some((map, new)) = self.partitions.get(&oid).and_then(|own| own.map.get()).zip(new)
-            && !map.as_ref().is_ok_and(|map| fits(map, new))
-        {
-            self.partitions[&oid].map.take();
-        }
-        let [was, is] = [old, new].map(|table| table?.partition_of.as_ref());
-        if was != is {
-            was.into_iter().for_each(|link| self.set_partition(oid, link, false));
-            is.into_iter().for_each(|link| self.set_partition(oid, link, true));
-        }
+/// Records that a table's descriptor is added, replaced or removed.
+pub(crate) fn track_partitions(
+    catalog: &mut Catalog,
+    old: Option<&TableDescriptor>,
+    new: Option<&TableDescriptor>,
+) {
+    let Some(oid) = old.or(new).map(|table| table.oid) else { return };
+    if let Some((map, new)) = catalog.partitions.get(&oid).and_then(|own| own.map.get()).zip(new)
+        && !map.as_ref().is_ok_and(|map| fits(map, new))
+    {
+        catalog.partitions[&oid].map.take();
     }
+    let [was, is] = [old, new].map(|table| table?.partition_of.as_ref());
+    if was != is {
+        was.into_iter().for_each(|link| set_partition(catalog, oid, link, false));
+        is.into_iter().for_each(|link| set_partition(catalog, oid, link, true));
+    }
+}
 
-    fn set_partition(&mut self, oid: Oid, link: &PartitionOf, is_present: bool) {
-        let siblings = self.partitions.entry(link.parent).or_default();
-        if let Some(Ok(mut map)) = siblings.map.take()
-            && Arc::make_mut(&mut map).set(oid, &link.bound, is_present).is_some()
-        {
-            siblings.map = OnceLock::from(Ok(map));
-        }
-        if is_present {
-            siblings.oids.insert(oid);
-            siblings.default =
-                (link.bound == PartitionBound::Default).then_some(oid).or(siblings.default);
-        } else {
-            siblings.oids.remove(&oid);
-            siblings.default.take_if(|default| *default == oid);
-        }
-        if siblings.oids.is_empty() {
-            self.partitions.remove(&link.parent);
-        }
+fn set_partition(catalog: &mut Catalog, oid: Oid, link: &PartitionOf, is_present: bool) {
+    let siblings = catalog.partitions.entry(link.parent).or_default();
+    if let Some(Ok(mut map)) = siblings.map.take()
+        && Arc::make_mut(&mut map).set(oid, &link.bound, is_present).is_some()
+    {
+        siblings.map = OnceLock::from(Ok(map));
+    }
+    if is_present {
+        siblings.oids.insert(oid);
+        siblings.default =
+            (link.bound == PartitionBound::Default).then_some(oid).or(siblings.default);
+    } else {
+        siblings.oids.remove(&oid);
+        siblings.default.take_if(|default| *default == oid);
+    }
+    if siblings.oids.is_empty() {
+        catalog.partitions.remove(&link.parent);
     }
 }
 

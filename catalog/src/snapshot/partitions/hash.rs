@@ -6,59 +6,11 @@
 //! A value that the key's version has no such hash for hashes its index key. In every version that holds for enums,
 //! which PostgreSQL hashes by the OID of their label, and for the types that PostgreSQL cannot hash.
 
-use datum::{ColumnType, Cut, Datum, Hstore, Inet, Jsonb, Numeric, Range, SqlType};
-use datum::{binary, citext, memcmp};
-use serde::{Deserialize, Serialize};
+use crate::descriptor::partition::HashVersion;
+use datum::{Cut, Datum, Hstore, Inet, Jsonb, Numeric, Range, SqlType, binary, citext, memcmp};
 use std::net::IpAddr;
 
 const SEED: u64 = 0x7a5b_2236_7996_dcfd;
-
-/// Which types hash as in PostgreSQL.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum HashVersion {
-    /// Numbers, OIDs, text, `bytea`, `uuid`, `pg_lsn`, booleans, dates, `time` and timestamps.
-    #[default]
-    Scalars,
-    /// All that PostgreSQL can hash, except enums. From format 8.
-    Composites,
-}
-
-impl HashVersion {
-    /// The oldest version that hashes as much of `ty` as the newest does.
-    pub(crate) fn needed_by(ty: &SqlType) -> Self {
-        use SqlType as T;
-        match ty {
-            T::Char | T::Timetz | T::Interval | T::Inet | T::Cidr | T::Macaddr => Self::Composites,
-            T::Citext | T::Hstore | T::Jsonb | T::Range(_) => Self::Composites,
-            T::Macaddr8 | T::Multirange(_) | T::Ltree | T::Cube | T::Earth => Self::Composites,
-            T::Array(_) | T::Int2Vector | T::OidVector | T::Vector(_) => Self::Composites,
-            _ if ty.is_record() => Self::Composites,
-            _ => Self::Scalars,
-        }
-    }
-
-    /// Whether a value of `ty` has the same hash in a table that a dump creates, here or in PostgreSQL.
-    pub(crate) fn survives_dump(self, ty: &ColumnType) -> bool {
-        if self == Self::Scalars && Self::needed_by(&ty.ty) != self {
-            return false;
-        }
-        match (ty.element(), ty.ty.composite()) {
-            (Some(element), _) => self.survives_dump(&element),
-            (None, Some(composite)) => composite.fields.iter().all(|own| self.survives_dump(own)),
-            (None, None) => {
-                !ty.ty.is_enum()
-                    && !matches!(
-                        ty.ty,
-                        SqlType::Ltree | SqlType::Cube | SqlType::Earth | SqlType::Vector(_)
-                    )
-            }
-        }
-    }
-
-    pub(super) fn is_default(&self) -> bool {
-        *self == Self::default()
-    }
-}
 
 /// The hash of a partition key. NULLs do not contribute.
 pub fn hash_key(version: HashVersion, types: &[SqlType], key: &[Datum]) -> u64 {

@@ -3,7 +3,8 @@
 //! Keys must have the types of the key's parts. The caller evaluates key expressions, and descends into partitions that
 //! are partitioned themselves. The maps are persistent, so adding a partition to a clone takes logarithmic time.
 
-use super::{HashVersion, PartitionBound, PartitionStrategy, RangeValue, hash_key};
+use super::hash_key;
+use crate::descriptor::partition::HashVersion;
 use crate::{Catalog, CatalogError, Oid, Result};
 use datum::{Datum, SqlType, TextOrder};
 use equivalent::{Comparable, Equivalent};
@@ -11,6 +12,7 @@ use imbl::OrdMap;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
+use syntax::schema::{PartitionBound, PartitionStrategy, RangeValue};
 
 #[derive(Clone, Debug)]
 pub struct PartitionMap {
@@ -145,7 +147,7 @@ impl PartitionMap {
     }
 
     /// A partition that has keys in common with a new one.
-    pub(crate) fn overlapping(&self, bound: &PartitionBound) -> Option<Oid> {
+    pub fn overlapping(&self, bound: &PartitionBound) -> Option<Oid> {
         match bound {
             PartitionBound::Default => self.default,
             PartitionBound::List(values) => values.iter().find_map(|value| self.listing(value)),

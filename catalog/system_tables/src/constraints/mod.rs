@@ -1,15 +1,18 @@
 //! pg_constraint: the constraints of tables and domains, and constraint triggers.
 
-use super::row::Row;
-use super::{VirtualContext, VirtualTable, not_null, triggers};
-use crate::TemporalKey;
-use crate::inheritance::Member;
-use crate::{
-    Catalog, ColumnId, ConstraintDescriptor, ConstraintKind, ForeignKeyMatch, Oid, TableDescriptor,
+mod not_null;
+
+use crate::row::Row;
+use crate::{VirtualContext, triggers};
+use catalog::inheritance::Member;
+use catalog::{
+    Catalog, ColumnId, ConstraintDescriptor, ConstraintKind, Oid, TableDescriptor, TemporalKey,
+    VirtualTable,
 };
 use datum::{Datum, PgVersion, SqlType};
+use syntax::schema::ForeignKeyMatch;
 
-pub(super) fn pg_constraint(
+pub(crate) fn pg_constraint(
     table: &VirtualTable,
     catalog: &Catalog,
     context: &VirtualContext,
@@ -51,7 +54,7 @@ pub(super) fn pg_constraint(
     rows
 }
 
-pub(super) fn plain_row<'t>(table: &'t VirtualTable, oid: Oid, name: &str, schema: Oid) -> Row<'t> {
+fn plain_row<'t>(table: &'t VirtualTable, oid: Oid, name: &str, schema: Oid) -> Row<'t> {
     Row::new(table)
         .put("oid", oid)
         .put("conname", name)
@@ -66,13 +69,13 @@ pub(super) fn plain_row<'t>(table: &'t VirtualTable, oid: Oid, name: &str, schem
 }
 
 /// Column numbers as int2[].
-pub(super) fn numbers(columns: impl IntoIterator<Item = ColumnId>) -> Datum {
+fn numbers(columns: impl IntoIterator<Item = ColumnId>) -> Datum {
     let items = columns.into_iter().map(|c| Datum::Int2(c.0 as i16)).collect();
     Datum::array(SqlType::Int2, items)
 }
 
 /// The columns that a constraint is about, in its own order.
-pub(super) fn constrained(
+pub(crate) fn constrained(
     table: &TableDescriptor,
     constraint: &ConstraintDescriptor,
 ) -> Vec<ColumnId> {
@@ -89,7 +92,7 @@ pub(super) fn constrained(
 }
 
 /// Which kind of key WITHOUT OVERLAPS a constraint is, if any.
-pub(super) fn temporal_key(
+pub(crate) fn temporal_key(
     table: &TableDescriptor,
     constraint: &ConstraintDescriptor,
 ) -> Option<TemporalKey> {

@@ -1,13 +1,20 @@
 //! What system relations need to know beyond the catalog. The session fills it in.
 
-use super::{
-    CastInfo, JobInfo, KeyUsage, OperatorInfo, PreparedTransactionInfo, RangeCheckInfo, Sought,
-    SpanInfo, StatementsInfo, UsageInfo, VersionInfo,
+pub(crate) mod activity;
+pub(crate) mod operations;
+pub(crate) mod sought;
+
+use crate::{
+    JobInfo, KeyUsage, PreparedTransactionInfo, RangeCheckInfo, Sought, SpanInfo, StatementsInfo,
+    UsageInfo, VersionInfo,
 };
-use crate::deparse::Names;
-use crate::keys::SequenceState;
-use crate::statistics::Analysis;
-use crate::{Oid, Rights};
+use catalog::deparse::{Names, Printer};
+use catalog::feeds::{SlotInfo, SubscriptionInfo};
+use catalog::keys::SequenceState;
+use catalog::statistics::Analysis;
+use catalog::usage::CallFinder;
+use catalog::view_shape::Inspector;
+use catalog::{Oid, Rights};
 use datum::TypeContext;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
@@ -20,9 +27,9 @@ pub struct VirtualContext {
     /// Those of the session's current role.
     pub rights: Rights,
     pub search_path: Vec<String>,
-    pub printer: Option<crate::definitions::Printer>,
-    pub call_finder: Option<crate::definitions::CallFinder>,
-    pub view_inspector: Option<crate::view_shape::Inspector>,
+    pub printer: Option<Printer>,
+    pub call_finder: Option<CallFinder>,
+    pub view_inspector: Option<Inspector>,
     pub token_mapper: Option<TokenMapper>,
     /// The start of the transaction, in microseconds since 1970.
     pub now: i64,
@@ -46,9 +53,9 @@ pub struct VirtualContext {
     pub conflicts: Vec<ConflictInfo>,
     pub events: Vec<EventInfo>,
     pub jobs: Vec<JobInfo>,
-    pub slots: Vec<crate::feeds::SlotInfo>,
+    pub slots: Vec<SlotInfo>,
     /// Their connection strings have only what the role may see.
-    pub subscriptions: Vec<crate::feeds::SubscriptionInfo>,
+    pub subscriptions: Vec<SubscriptionInfo>,
     pub range_checks: Vec<RangeCheckInfo>,
     pub versions: Vec<VersionInfo>,
     pub key_usage: Vec<KeyUsage>,
@@ -65,6 +72,30 @@ pub struct VirtualContext {
 
 /// The token types that a text search configuration indexes, each with the OID of its dictionary.
 type TokenMapper = fn(datum::search::Config) -> Vec<(i32, Oid)>;
+
+#[derive(Clone, Debug)]
+pub struct OperatorInfo {
+    pub oid: Oid,
+    pub name: &'static str,
+    /// Type OIDs. A prefix operator has zero on the left.
+    pub operands: [Oid; 2],
+    pub result: Oid,
+    /// The equality of a type that has an order.
+    pub is_equality: bool,
+    /// Zero if it has none, and so for the negator.
+    pub commutator: Oid,
+    pub negator: Oid,
+}
+
+#[derive(Clone, Debug)]
+pub struct CastInfo {
+    pub source: Oid,
+    pub target: Oid,
+    /// `e` explicit, `a` in assignments, `i` implicit.
+    pub context: u8,
+    /// It changes no value.
+    pub is_relabel: bool,
+}
 
 impl VirtualContext {
     pub fn names(&self) -> Names<'_> {

@@ -1,11 +1,12 @@
 //! The standard's views of composite types, array elements, domain constraints and collations.
 
-use super::{
-    Catalog, ColumnId, ColumnType, Datum, Oid, Row, Rows, TypeName, VirtualContext, VirtualTable,
-    database, is_accessible, measured, schema, yes_no,
-};
-use crate::types::TypeKind;
-use crate::virtual_tables::collations::{named, with_collation};
+use super::{TypeName, is_accessible, measured, schema};
+use crate::VirtualContext;
+use crate::collations::{named, with_collation};
+use crate::row::{Row, Rows, database, yes_no};
+use catalog::types::TypeKind;
+use catalog::{Catalog, ColumnId, Oid, VirtualTable};
+use datum::{ColumnType, Datum};
 
 pub(super) fn rows_of(name: &str) -> Option<Rows> {
     Some(match name {

@@ -2,10 +2,13 @@
 //!
 //! Each row names the user and then what it uses, each by database, schema and name.
 
-use super::{Catalog, Datum, Oid, Rows, VirtualContext, VirtualTable, database, schema};
-use crate::definitions::{Definition, Place};
-use crate::routine::RoutineDescriptor;
-use crate::{Dependency, Relation};
+use super::schema;
+use crate::VirtualContext;
+use crate::row::{Rows, database};
+use catalog::definitions::{Definition, Place};
+use catalog::routine::RoutineDescriptor;
+use catalog::{Catalog, Dependency, Oid, Relation, VirtualTable, usage};
+use datum::Datum;
 use std::collections::BTreeSet;
 
 pub(super) fn rows_of(name: &str) -> Option<Rows> {
@@ -62,7 +65,7 @@ fn routine_usage(
 
 fn check_usage(_: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
     let (uses, mut rows) = (Uses { catalog, context }, Vec::new());
-    for (holder, place, text) in catalog.definitions_of(context.database) {
+    for (holder, place, text) in usage::definitions_of(catalog, context.database) {
         let Place::Check(oid) = place else { continue };
         let of_domain = || {
             let ty = catalog.defined_type(holder)?;
@@ -119,8 +122,9 @@ impl Uses<'_> {
         is_listed: fn(&Relation<'_>) -> bool,
     ) -> Vec<Vec<Datum>> {
         let Self { catalog, context } = self;
-        let named = texts
-            .flat_map(|text| catalog.objects_used(context.database, text, context.call_finder));
+        let named = texts.flat_map(|text| {
+            usage::objects_used(catalog, context.database, text, context.call_finder)
+        });
         let oids = BTreeSet::from_iter(named.chain(read.iter().map(|own| own.relation)));
         let found = oids.into_iter().filter_map(|oid| self.owned(oid)).filter(is_listed);
         found.map(|own| self.name(own.schema(), own.name())).collect()
@@ -128,9 +132,9 @@ impl Uses<'_> {
 
     fn routines<'t>(&self, texts: impl IntoIterator<Item = Definition<'t>>) -> Vec<Vec<Datum>> {
         let Self { catalog, context } = self;
-        let called = texts
-            .into_iter()
-            .flat_map(|text| catalog.routines_called(context.database, text, context.call_finder));
+        let called = texts.into_iter().flat_map(|text| {
+            usage::routines_called(catalog, context.database, text, context.call_finder)
+        });
         BTreeSet::from_iter(called)
             .into_iter()
             .filter_map(|oid| catalog.routine(oid))

@@ -5,26 +5,23 @@ mod dependencies;
 mod routines;
 mod usage;
 
-use super::collations::with_collation;
-use super::constraints::{constrained, temporal_key};
-use super::row::Row;
-use super::{Rows, SystemSchema, VirtualContext, VirtualTable};
-use crate::BoundSql;
-use crate::bootstrap::BOOTSTRAP_ROLE;
-use crate::definitions::{Context, Definition};
-use crate::deparse;
-use crate::relation::SequenceDescriptor;
-use crate::snapshot::Catalog;
-use crate::table::{
-    ColumnDescriptor, ConstraintDescriptor, ConstraintKind, ForeignKeyMatch, TableDescriptor,
+use crate::VirtualContext;
+use crate::collations::with_collation;
+use crate::constraints::{constrained, temporal_key};
+use crate::row::{Row, Rows, database, yes_no};
+use catalog::builtin::BOOTSTRAP_ROLE;
+use catalog::definitions::{Context, Definition};
+use catalog::view_shape::Writes;
+use catalog::{
+    BoundSql, Catalog, ColumnDescriptor, ColumnId, ConstraintDescriptor, ConstraintKind, Oid,
+    Securable, SequenceDescriptor, SystemSchema, TableDescriptor, TemporalKey, VirtualTable,
+    deparse,
 };
-use crate::trigger::{TriggerEvent, TriggerTiming};
-use crate::view_shape::Writes;
-use crate::{ColumnId, Oid, Securable};
 use datum::{ColumnType, Datum, PgVersion, SqlType};
 use std::sync::Arc;
+use syntax::schema::{ForeignKeyMatch, TEMPORARY_SCHEMA_NAME, TriggerEvent, TriggerTiming};
 
-pub(super) fn rows_of(name: &str) -> Option<Rows> {
+pub(crate) fn rows_of(name: &str) -> Option<Rows> {
     Some(match name {
         "tables" => tables,
         "columns" => columns,
@@ -51,14 +48,6 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
     })
 }
 
-pub(super) fn yes_no(yes: bool) -> &'static str {
-    if yes { "YES" } else { "NO" }
-}
-
-pub(super) fn database(catalog: &Catalog, context: &VirtualContext) -> String {
-    catalog.database(context.database).map_or(String::new(), |d| d.name.clone())
-}
-
 fn schema(catalog: &Catalog, oid: Oid) -> &str {
     catalog.schema_name(oid).unwrap_or_default()
 }
@@ -67,7 +56,7 @@ fn tables(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> 
     let database = database(catalog, context);
     let row = |schema: &str, name: &str, is_view: bool, insertable: bool| {
         let kind = match is_view {
-            _ if schema == crate::temporary::TEMPORARY_SCHEMA_NAME => "LOCAL TEMPORARY",
+            _ if schema == TEMPORARY_SCHEMA_NAME => "LOCAL TEMPORARY",
             true => "VIEW",
             false => "BASE TABLE",
         };
@@ -386,8 +375,8 @@ fn table_constraints(
             ConstraintKind::Check(_) => ("CHECK", None),
             ConstraintKind::ForeignKey(_) => ("FOREIGN KEY", None),
             ConstraintKind::Exclusion { .. } => match temporal_key(of, c) {
-                Some(crate::TemporalKey::Primary) => ("PRIMARY KEY", None),
-                Some(crate::TemporalKey::Unique) => ("UNIQUE", Some(yes_no(true))),
+                Some(TemporalKey::Primary) => ("PRIMARY KEY", None),
+                Some(TemporalKey::Unique) => ("UNIQUE", Some(yes_no(true))),
                 None => continue,
             },
         };

@@ -1,14 +1,16 @@
 //! The standard's views of routines and their parameters. A role sees the routines that it owns or may execute.
 
-use super::{
-    Catalog, ColumnType, Datum, Oid, Row, Rows, Securable, SystemSchema, TypeName, VirtualContext,
-    VirtualTable, database, schema, yes_no,
-};
-use crate::routine::{Language, ParameterMode, RoutineDescriptor, RoutineKind, Volatility};
-use crate::virtual_tables::privileges::grants;
-use crate::virtual_tables::routines::source;
-use crate::virtual_tables::types;
-use crate::{Privileges, deparse};
+use super::{TypeName, schema};
+use crate::VirtualContext;
+use crate::privileges::grants;
+use crate::routines::source;
+use crate::row::{Row, Rows, database, yes_no};
+use catalog::builtin::types;
+use catalog::deparse::{self, routine};
+use catalog::routine::{Language, RoutineDescriptor, RoutineKind};
+use catalog::{Catalog, Oid, Privileges, Securable, SystemSchema, VirtualTable};
+use datum::{ColumnType, Datum};
+use syntax::schema::{ParameterMode, Volatility};
 
 pub(super) fn rows_of(name: &str) -> Option<Rows> {
     Some(match name {
@@ -154,7 +156,7 @@ fn parameters(
                 ParameterMode::Out | ParameterMode::Table => "OUT",
                 ParameterMode::InOut => "INOUT",
             };
-            let default = deparse::routine::parameter_default(catalog, context.names(), parameter);
+            let default = routine::parameter_default(catalog, context.names(), parameter);
             let row =
                 row(&Identity::of(routine, catalog, database), position, mode, parameter.ty.oid())
                     .put("parameter_name", parameter.name.as_ref())

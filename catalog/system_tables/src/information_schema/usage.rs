@@ -1,10 +1,12 @@
 //! The standard's views of what uses a type or a column. A role sees the uses of what it owns.
 
-use super::{
-    BOOTSTRAP_ROLE, Catalog, Datum, Row, Rows, Securable, VirtualContext, VirtualTable, database,
-    schema,
-};
-use crate::virtual_tables::lookup;
+use super::schema;
+use crate::VirtualContext;
+use crate::row::{Row, Rows, database};
+use catalog::builtin::BOOTSTRAP_ROLE;
+use catalog::builtin::virtual_tables::lookup;
+use catalog::{Catalog, Securable, VirtualTable};
+use datum::Datum;
 
 pub(super) fn rows_of(name: &str) -> Option<Rows> {
     Some(match name {
@@ -36,7 +38,7 @@ fn type_usage(
         let place = ty.and_then(|ty| catalog.type_place(context.database, ty.defined_oid()?));
         context.rights.inherits(place.map_or(BOOTSTRAP_ROLE, |place| place.owner))
     };
-    let rows = (source.rows)(source, catalog, context).into_iter();
+    let rows = all_rows(source, catalog, context).into_iter();
     rows.map(|row| positions.iter().map(|at| row[*at].clone()).collect())
         .filter(owns_type)
         .collect()
@@ -83,9 +85,14 @@ fn data_type_privileges(
     ] {
         let source = lookup("information_schema", source).expect("definitions.txt has the view");
         let identifier = source.column_index("dtd_identifier").expect("the view describes types");
-        for row in (source.rows)(source, catalog, context) {
+        for row in all_rows(source, catalog, context) {
             rows.push([&row[..3], &[Datum::from(kind), row[identifier].clone()]].concat());
         }
     }
     rows
+}
+
+/// The rows of another of the standard's views, before any filter by key.
+fn all_rows(view: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
+    super::rows_of(view.name).expect("the view has a row function")(view, catalog, context)
 }

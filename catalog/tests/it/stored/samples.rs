@@ -1,15 +1,15 @@
 //! The objects whose bytes are pinned. Together they use every field and variant of format 2. When a
 //! descriptor gains a field, give it its default here: the pinned bytes do not have it.
 
-use catalog::BoundSql;
 use catalog::{
-    CheckConstraint, ColumnDescriptor, ColumnId, ConstraintDescriptor, ConstraintKind,
-    DatabaseDescriptor, Dependency, ForeignKey, ForeignKeyAction, ForeignKeyMatch, Generated,
-    Identity, IndexColumn, IndexDescriptor, IndexState, RoleDescriptor, RoleMembership,
-    SchemaDescriptor, SequenceDescriptor, TableDescriptor, ViewColumn, ViewDescriptor,
+    BoundSql, CheckConstraint, ColumnDescriptor, ColumnId, ConstraintDescriptor, ConstraintKind,
+    DatabaseDescriptor, Dependency, ForeignKey, Generated, Identity, IndexColumn, IndexDescriptor,
+    IndexState, RoleDescriptor, RoleMembership, SchemaDescriptor, SequenceDescriptor,
+    TableDescriptor, ViewColumn, ViewDescriptor,
 };
 use core_domain::TableId;
 use datum::{ColumnType, SqlType};
+use syntax::schema::{ForeignKeyAction, ForeignKeyMatch};
 
 pub fn database() -> DatabaseDescriptor {
     DatabaseDescriptor {

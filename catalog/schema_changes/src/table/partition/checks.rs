@@ -1,9 +1,10 @@
 //! Whether a table and its bound fit the partitioned table that they are added to.
 
-use crate::collation::column_collation;
-use crate::partition::{PartitionBound, PartitionMap, PartitionStrategy, RangeValue};
-use crate::temporary::is_temporary;
-use crate::{Catalog, CatalogError, ColumnDescriptor, Result, TableDescriptor};
+use catalog::collation::column_collation;
+use catalog::snapshot::partitions::PartitionMap;
+use catalog::temporary::is_temporary;
+use catalog::{Catalog, CatalogError, ColumnDescriptor, Result, TableDescriptor};
+use syntax::schema::{PartitionBound, PartitionStrategy, RangeValue};
 
 /// Levels of partitions below one table. Changes and plans descend by recursion.
 const LEVELS_MAX: usize = 32;
@@ -76,10 +77,7 @@ pub(super) fn check_table(
     parent.columns.iter().try_for_each(|column| check_column(column, table))
 }
 
-pub(in crate::change) fn check_column(
-    wanted: &ColumnDescriptor,
-    table: &TableDescriptor,
-) -> Result<()> {
+pub(crate) fn check_column(wanted: &ColumnDescriptor, table: &TableDescriptor) -> Result<()> {
     let name = &wanted.name;
     let differs =
         |what| format!("child table \"{}\" has different {what} for column \"{name}\"", table.name);
@@ -107,10 +105,7 @@ pub(in crate::change) fn check_column(
 }
 
 /// An existing table must already have its parent's checks.
-pub(in crate::change) fn check_constraints(
-    parent: &TableDescriptor,
-    table: &TableDescriptor,
-) -> Result<()> {
+pub(crate) fn check_constraints(parent: &TableDescriptor, table: &TableDescriptor) -> Result<()> {
     for (constraint, wanted) in parent.checks().filter(|(_, own)| !own.no_inherit) {
         let (name, child) = (&constraint.name, &table.name);
         let message = match table.checks().find(|(own, _)| own.name == *name) {

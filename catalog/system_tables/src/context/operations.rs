@@ -1,0 +1,87 @@
+//! The jobs, versions, encryption keys and range checks that system relations show.
+
+use serde::{Deserialize, Serialize};
+
+/// Times are microseconds since 1970.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct JobInfo {
+    pub id: u64,
+    pub kind: &'static str,
+    pub status: &'static str,
+    pub description: String,
+    /// `None`: the cluster has started it.
+    pub role: Option<String>,
+    pub node: u64,
+    /// From zero to one.
+    pub progress: f64,
+    pub bytes: u64,
+    pub created: i64,
+    pub finished: Option<i64>,
+    /// The moment that it has saved or restored.
+    pub as_of: Option<i64>,
+    pub error: Option<String>,
+    /// One on each line.
+    pub warning: Option<String>,
+}
+
+/// One node's versions, or why they are not known.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct VersionInfo {
+    pub node: u64,
+    pub release: Option<String>,
+    /// The newest cluster version that its binary knows.
+    pub binary: Option<u32>,
+    pub cluster: Option<u32>,
+    pub problem: Option<String>,
+}
+
+/// The files that need one encryption key, on one node or in one backup location.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct KeyUsage {
+    /// `None` with a `problem`.
+    pub key: Option<String>,
+    pub node: Option<u64>,
+    pub backup_location: Option<String>,
+    pub is_active: bool,
+    pub files: u64,
+    pub bytes: u64,
+    pub problem: Option<String>,
+}
+
+impl KeyUsage {
+    pub fn of(key: impl ToString, is_active: bool) -> Self {
+        Self { key: Some(key.to_string()), is_active, ..Self::default() }
+    }
+
+    pub fn unknown(problem: impl ToString) -> Self {
+        Self { problem: Some(problem.to_string()), ..Self::default() }
+    }
+
+    pub fn add_file(&mut self, bytes: u64) {
+        self.files += 1;
+        self.bytes += bytes;
+    }
+}
+
+/// What comparing the replicas of one range has found.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct RangeCheckInfo {
+    pub range: u64,
+    /// Empty if no majority agrees.
+    pub agreeing: Vec<u64>,
+    pub differing: Vec<u64>,
+    /// Why some replicas, or all, were not compared.
+    pub problems: Vec<String>,
+    pub bytes: u64,
+}
+
+impl RangeCheckInfo {
+    pub(crate) fn status(&self) -> &'static str {
+        match (self.differing.is_empty(), self.agreeing.is_empty()) {
+            (false, false) => "rebuilding",
+            (false, true) => "inconsistent",
+            (true, false) if self.problems.is_empty() => "consistent",
+            (true, _) => "incomplete",
+        }
+    }
+}
