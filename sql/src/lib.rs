@@ -60,7 +60,6 @@ mod subscriptions;
 
 pub use backup::Bucket;
 pub use backups::schedule::BackupStatus;
-pub use catalog::virtual_tables::KeyUsage;
 pub use encryption::Keys;
 pub use executor::columns::COLUMN_BYTES_DEFAULT;
 pub use executor::outcome::{
@@ -85,3 +84,4 @@ pub use session::replication::Reply;
 pub use session::{Answer, Measurement, Session, Start, TransactionStatus};
 pub use sql_base::cpu::{release_worker, supervised};
 pub use sql_base::{Notice, Severity, SqlError, SqlResult};
+pub use system_tables::KeyUsage;

@@ -19,7 +19,7 @@ pub struct PolicyDescriptor {
     pub name: String,
     pub command: PolicyCommand,
     pub permissive: bool,
-    /// Never empty. [`PUBLIC`](crate::privileges::PUBLIC) stands for every role.
+    /// Never empty. [`PUBLIC`](crate::acl::PUBLIC) stands for every role.
     pub roles: Vec<Oid>,
     pub using: Option<PolicyExpression>,
     pub with_check: Option<PolicyExpression>,

@@ -4,13 +4,13 @@ use crate::config::Host;
 use crate::view::View;
 use async_trait::async_trait;
 use bytes::Bytes;
-use catalog::virtual_tables::KeyUsage;
 use cluster::Handler;
 use core_domain::blocking::spawn_blocking;
 use core_domain::{NodeId, NodeState, record};
 use sql::ClusterView as _;
 use std::sync::Arc;
 use std::time::Duration;
+use system_tables::KeyUsage;
 
 pub const KEY_USAGE_SERVICE: &str = "key-usage";
 /// A node reads the start of each of its files.

@@ -2,7 +2,6 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use catalog::virtual_tables::RangeCheckInfo;
 use cluster::Handler;
 use core_domain::services::Tracker;
 use core_domain::{KvStore, NodeId, RangeId, StatementMode, TxnOptions, record};
@@ -10,6 +9,7 @@ use replication::Store;
 use settings::system::SystemSettings;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use system_tables::RangeCheckInfo;
 use tokio::sync::watch;
 
 /// The request is a range's id and the answer a [`RangeCheckInfo`], each as a [`record`].

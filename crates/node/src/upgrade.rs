@@ -14,7 +14,6 @@ use crate::registry;
 use anyhow::{Result, anyhow};
 use async_trait::async_trait;
 use bytes::Bytes;
-use catalog::virtual_tables::VersionInfo;
 use cluster::identities::is_refusal_by_stranger;
 use cluster::{Handler, Membership, Peer, Transport, TransportError};
 use core_domain::services::Service;
@@ -25,6 +24,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
+use system_tables::VersionInfo;
 
 /// Where nodes tell their versions.
 pub const VERSION_SERVICE: &str = "version";

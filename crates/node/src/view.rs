@@ -4,7 +4,6 @@
 use crate::range_checks::{CHECK_SERVICE, RangeChecker};
 use async_trait::async_trait;
 use bytes::Bytes;
-use catalog::virtual_tables::{KeyUsage, NodeInfo, RangeCheckInfo, RangeInfo, VersionInfo};
 use cluster::{Handler, Membership, Transport};
 use core_domain::{ClusterVersion, NodeId, RangeId, Timeline, record};
 use replication::{Replica, ReplicaRole, Store};
@@ -12,6 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use system_tables::{KeyUsage, NodeInfo, RangeCheckInfo, RangeInfo, VersionInfo};
 use transactions::clock::ClusterClock;
 
 /// The name under which SQL servers answer each other.

@@ -6,10 +6,11 @@
 use crate::{Target, words};
 use binder::BindContext;
 use catalog::Catalog;
-use catalog::bootstrap::{BOOTSTRAP_ROLE, SHANGHAI_DATABASE};
+use catalog::builtin::{BOOTSTRAP_ROLE, SHANGHAI_DATABASE};
 use datum::TypeContext;
 use datum::keywords::quote_identifier;
 use plan::{DdlPlan, Plan, Planned};
+use schema_changes::{CatalogChange, table, view};
 use std::sync::{Arc, LazyLock};
 use syntax::{PlanError, Statement};
 
@@ -28,11 +29,11 @@ static CATALOG: LazyLock<Arc<Catalog>> = LazyLock::new(|| {
     for statement in syntax::parse(SCHEMA, catalog::TABLE_OPTIONS).expect("the schema parses") {
         let plan = bind(&statement, &catalog).expect("the schema binds").plan;
         let Plan::Ddl(ddl) = plan else { panic!("not DDL: {}", statement.text) };
-        let mut change = catalog.change(SHANGHAI_DATABASE, BOOTSTRAP_ROLE, &path);
+        let mut change = CatalogChange::new(&catalog, SHANGHAI_DATABASE, BOOTSTRAP_ROLE, &path);
         let created = match *ddl {
-            DdlPlan::CreateTable { table, .. } => change.create_table(table).map(drop),
-            DdlPlan::CreateIndex { index, .. } => change.create_index(index).map(drop),
-            DdlPlan::CreateView { view, .. } => change.create_view(view).map(drop),
+            DdlPlan::CreateTable { table, .. } => table::create_table(&mut change, table).map(drop),
+            DdlPlan::CreateIndex { index, .. } => table::create_index(&mut change, index).map(drop),
+            DdlPlan::CreateView { view, .. } => view::create_view(&mut change, view).map(drop),
             other => panic!("not part of a schema: {other:?}"),
         };
         created.expect("the schema is valid");
@@ -127,7 +128,7 @@ fn bind(statement: &Statement, catalog: &Catalog) -> syntax::Result<Planned> {
         types: &TypeContext::default(),
         user: "shanghai",
         session_user: "shanghai",
-        rights: &catalog::Rights::unrestricted(catalog::bootstrap::BOOTSTRAP_ROLE),
+        rights: &catalog::Rights::unrestricted(catalog::builtin::BOOTSTRAP_ROLE),
         interrupt: &|| Ok(()),
     };
     functions::install();

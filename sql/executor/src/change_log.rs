@@ -5,10 +5,11 @@
 
 use crate::context::ExecContext;
 use bytes::{Buf, Bytes, BytesMut};
-use catalog::persistence::ObjectKey;
-use catalog::publication::{Action, ReplicaIdentity};
+use catalog::publication::Action;
 use catalog::rows::RowEncoder;
-use catalog::{Catalog, ColumnId, Oid, TableDescriptor};
+use catalog::{
+    Catalog, ColumnId, ObjectKey, Oid, TableDescriptor, difference, persistence, publishing,
+};
 use core_domain::{Key, KvWrites, TableId, Value};
 use datum::Datum;
 use plan::DdlPlan;
@@ -16,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use sql_base::{SqlError, SqlResult};
 use std::collections::HashSet;
 use std::sync::Arc;
+use syntax::schema::ReplicaIdentity;
 
 const LENGTH_BYTES: usize = size_of::<u32>();
 
@@ -109,8 +111,7 @@ impl Record {
 
 impl LoggedRoute {
     pub fn all_of(table: &TableDescriptor, catalog: &Catalog) -> Vec<Self> {
-        let routes = catalog
-            .routes(table)
+        let routes = publishing::routes(catalog, table)
             .filter(|route| route.publication.via_root || !table.is_partitioned());
         let logged = routes.map(|route| {
             let omitted = route.relation.columns.iter().filter(|column| !route.sends(column));
@@ -131,13 +132,14 @@ impl TableLog {
     /// `None` if the action is not published, or the database has no log.
     ///
     /// # Errors
-    /// Those of [`Catalog::publishes`], whether or not there is a log.
+    /// Those of [`publishing::publishes`], whether or not there is a log.
     pub fn of(
         table: &TableDescriptor,
         action: Action,
         catalog: &Catalog,
     ) -> SqlResult<Option<Box<Self>>> {
-        let log = catalog.publishes(table, action)?.then(|| log_of(table.database, catalog));
+        let log =
+            publishing::publishes(catalog, table, action)?.then(|| log_of(table.database, catalog));
         let Some(log) = log.flatten() else { return Ok(None) };
         let routes =
             Record::Routes { table: table.oid, routes: LoggedRoute::all_of(table, catalog) }
@@ -204,7 +206,8 @@ pub fn log_schema_change(plan: &DdlPlan, after: &Arc<Catalog>, ctx: &ExecContext
     };
     let (before, after) = (ctx.catalog.without_temporary(), after.without_temporary());
     if let DdlPlan::Truncate { tables, cascade, restart_identity, .. } = plan {
-        let changed = before.changed_tables(&after).filter_map(|(old, new)| old.zip(new));
+        let changed =
+            difference::changed_tables(&before, &after).filter_map(|(old, new)| old.zip(new));
         let emptied = changed.filter(|(old, new)| old.id != new.id).map(|(old, _)| old);
         let (named, mut seen) =
             (tables.iter().flat_map(|oid| before.partition_tree(*oid)), HashSet::new());
@@ -222,7 +225,7 @@ pub fn log_schema_change(plan: &DdlPlan, after: &Arc<Catalog>, ctx: &ExecContext
         return Record::Truncate { tables, cascade: *cascade, restart_identity: *restart_identity }
             .append_to(log, &*ctx.txn);
     }
-    let mut records = before.changed_records(&after);
+    let mut records = persistence::changed_records(&before, &after);
     records.retain(|(object, _)| {
         !matches!(
             object,

@@ -9,7 +9,6 @@ use crate::rows::profile::Profile;
 use crate::statistics::activity::Changes;
 use crate::table_code::TableCode;
 use crate::write::Unseen;
-use catalog::virtual_tables::{CursorInfo, PreparedInfo};
 use catalog::{Catalog, TableDescriptor};
 use core_domain::{
     Key, KvResult, KvTransaction, ReadAt, SavepointKind, Span, Timestamp, WaitPolicy,
@@ -24,6 +23,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 use std::time::Duration;
 use syntax::locks::RowLockWait;
+use system_tables::{CursorInfo, PreparedInfo};
 
 /// What a session has given names to.
 #[derive(Default)]

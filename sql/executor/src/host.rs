@@ -14,8 +14,7 @@ use crate::statistics::uncommitted::Uncommitted;
 use crate::table_code::TableCodes;
 use crate::write::deferred::Deferred;
 use async_trait::async_trait;
-use catalog::virtual_tables::{RangeInfo, Sought, VirtualTable};
-use catalog::{Catalog, Rights, TableDescriptor, VirtualContext};
+use catalog::{Catalog, Rights, TableDescriptor, VirtualTable};
 use core_domain::{Feature, KvStore, KvTransaction, NodeId};
 use datum::Datum;
 use expr::{BoundRoutine, SessionFacts};
@@ -24,6 +23,7 @@ use plan::optimize::Optimizer;
 use settings::{Delegate, Effective, Restriction, Settings};
 use sql_base::{Notice, SqlResult};
 use std::sync::Arc;
+use system_tables::{RangeInfo, Sought, VirtualContext};
 
 /// What all executions of a process share.
 pub struct Shared {
@@ -105,7 +105,7 @@ pub trait Host: SessionFacts {
 
     fn node(&self) -> NodeId;
 
-    fn membership_rules(&self) -> catalog::MembershipRules;
+    fn membership_rules(&self) -> schema_changes::MembershipRules;
 
     /// Whether every node of the cluster understands `feature`.
     fn has_feature(&self, feature: Feature) -> bool;

@@ -4,7 +4,7 @@
 
 use crate::context::ExecContext;
 use catalog::trigger::TriggerDescriptor;
-use catalog::{Oid, Rights, TableDescriptor};
+use catalog::{Oid, Rights, TableDescriptor, privileges};
 use settings::{Delegate, Restriction, restricted};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
@@ -125,8 +125,12 @@ impl ExecContext {
         if !is_borrowed || !identity.actor.is_enforced {
             return Ok(None);
         }
-        let mut authors =
-            catalog.trigger_authors(table, trigger, may_hide_author && identity.is_confined());
+        let mut authors = privileges::trigger_authors(
+            catalog,
+            table,
+            trigger,
+            may_hide_author && identity.is_confined(),
+        );
         authors.retain(|author| !identity.trusts(role, *author, self.database, catalog));
         let Some(&author) = authors.first() else { return Ok(None) };
         if identity.is_confined() {
@@ -145,8 +149,9 @@ impl ExecContext {
             return Ok(None);
         }
         // The roles that can replace its code must not gain the author's privileges either.
-        let role =
-            self.weakest(authors.into_iter().chain(catalog.owners_in_trigger(table, trigger)));
+        let role = self.weakest(
+            authors.into_iter().chain(privileges::owners_in_trigger(catalog, table, trigger)),
+        );
         let restriction = Restriction::AllowsDeferral;
         Ok(Some(self.acting_for(Delegate { role, restriction, schema: Some(table.schema) })))
     }

@@ -9,9 +9,9 @@ use crate::nearest::VectorCode;
 use crate::usage::{Counters, Usage};
 use crate::write::Bindings;
 use catalog::keys::{IndexEntry, IndexKeys, RowKeys};
-use catalog::routine::Routines;
 use catalog::rows::{RowEncoder, RowView, Slot, decode_missing};
-use catalog::types::BoundTypes;
+use catalog::snapshot::routines::Routines;
+use catalog::snapshot::types::BoundTypes;
 use catalog::{Catalog, ConstraintKind, IndexDescriptor, IndexState, TableDescriptor};
 use core_domain::hash::HashMap;
 use core_domain::{Key, Value};
@@ -389,7 +389,7 @@ pub fn with_bind_context<T>(
     table: &TableDescriptor,
     bind: impl FnOnce(&binder::BindContext<'_>) -> SqlResult<T>,
 ) -> SqlResult<T> {
-    let search_path = ["public".to_owned(), catalog::temporary::TEMPORARY_ALIAS.to_owned()];
+    let search_path = ["public".to_owned(), syntax::schema::TEMPORARY_ALIAS.to_owned()];
     // The later version reads the constants of both.
     let types = TypeContext { version: datum::PgVersion::V18, ..TypeContext::default() };
     let context = binder::BindContext {

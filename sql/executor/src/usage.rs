@@ -3,11 +3,11 @@
 //! As in PostgreSQL, work counts whether or not its transaction commits.
 
 use catalog::Oid;
-use catalog::virtual_tables::RelationUsage;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use system_tables::RelationUsage;
 
 /// The counters of one table or index; see [`RelationUsage`].
 #[derive(Default)]

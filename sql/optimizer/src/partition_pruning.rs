@@ -3,7 +3,7 @@
 //! A key is compared with constants, parameters and stable expressions as they are in this execution. The plan is kept
 //! with its [`Pruning`], and serves only the executions that are left with the same partitions.
 
-use catalog::partition::{PartitionMap, PartitionStrategy, RangePartition};
+use catalog::snapshot::partitions::{PartitionMap, RangePartition};
 use catalog::{Oid, TableDescriptor};
 use datum::{Datum, SqlType, TextOrder};
 use expr::{Comparison, EvalContext, Expr};
@@ -13,6 +13,7 @@ use plan::conditions::is_same;
 use plan::keys::{compares_exactly, key_column};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use syntax::schema::PartitionStrategy;
 
 pub(crate) struct Pruning {
     tree: Arc<PartitionTree>,

@@ -1,6 +1,6 @@
 //! Partitioned tables with their keys bound: which partition takes a row.
 
-use catalog::partition::PartitionMap;
+use catalog::snapshot::partitions::PartitionMap;
 use catalog::{Oid, TableDescriptor};
 use datum::Datum;
 use expr::{EvalContext, Expr};

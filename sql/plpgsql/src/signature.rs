@@ -3,10 +3,11 @@
 use crate::ast::VariableId;
 use catalog::Oid;
 use catalog::deparse::Names;
-use catalog::routine::{ParameterMode, RoutineDescriptor, RoutineType};
+use catalog::routine::{RoutineDescriptor, RoutineType};
 use datum::{ColumnType, RecordShape, SqlType};
 use executor::nested::Nested;
 use std::sync::Arc;
+use syntax::schema::ParameterMode;
 
 pub(super) struct Signature {
     pub name: String,

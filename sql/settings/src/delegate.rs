@@ -6,7 +6,7 @@
 
 use crate::registry::{at, position};
 use crate::{Settings, domain};
-use catalog::search_guard::SearchGuard;
+use catalog::snapshot::search_guard::SearchGuard;
 use catalog::temporary::is_temporary;
 use catalog::{Catalog, Oid, Privileges, Rights, Securable};
 use sql_base::{SqlError, SqlResult};

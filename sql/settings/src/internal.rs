@@ -5,8 +5,8 @@
 
 use crate::{Delegate, Identity, Restriction, Settings};
 use catalog::routine::RoutineDescriptor;
-use catalog::search_guard::SearchGuard;
 use catalog::shadowing::NameScope;
+use catalog::snapshot::search_guard::SearchGuard;
 use catalog::{Catalog, FIRST_NORMAL_OID, Oid, Rights};
 
 #[derive(Clone, Debug, Default)]

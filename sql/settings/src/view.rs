@@ -2,7 +2,7 @@
 
 use crate::Settings;
 use crate::registry::{Domain, SPECS, Scope, Unit, is_for_superusers};
-use catalog::virtual_tables::SettingInfo;
+use system_tables::SettingInfo;
 
 impl Settings {
     /// By name.

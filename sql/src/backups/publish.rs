@@ -11,13 +11,14 @@ use crate::jobs::{Run, store};
 use crate::server::connect::{InternalRole, InternalSession};
 use crate::server::{catalog_commit, cluster_settings};
 use crate::session::Session;
-use catalog::change::restore::{Reservation, Restored, Source};
 use catalog::keys::sequence_key;
-use catalog::private::SchemaLocks;
-use catalog::{Catalog, CatalogUpdate, Oid, Validation};
+use catalog::{Catalog, Oid};
 use core_domain::{Key, KvTransaction, ReadAt, WaitPolicy};
 use executor::context::ExecContext;
 use executor::{ddl, number_blocks};
+use schema_changes::private::SchemaLocks;
+use schema_changes::restore::{self, Reservation, Restored, Source, constraints};
+use schema_changes::{CatalogUpdate, Validation};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
@@ -89,7 +90,8 @@ impl Publication<'_> {
         let mut change = self.task.begin_change(catalog)?;
         change.find_calls_with(binder::objects_used);
         let next_row_id = self.snapshot.next_row_id()?;
-        let restored = change.restore(self.source, self.reservation, next_row_id, is_enforced)?;
+        let restored =
+            restore::restore(&mut change, self.source, self.reservation, next_row_id, is_enforced)?;
         let update = change.finish();
         // Defaults and checks are kept as text, which must still bind where the tables are now.
         for table in restored.tables.iter().filter_map(|oid| update.catalog.table(*oid)) {
@@ -132,7 +134,9 @@ impl Publication<'_> {
         if !violated.is_empty() {
             let invalidate = |catalog: &Catalog| {
                 let mut change = self.task.begin_change(catalog)?;
-                violated.iter().try_for_each(|constraint| change.keep_as_not_valid(*constraint))?;
+                violated.iter().try_for_each(|constraint| {
+                    constraints::keep_as_not_valid(&mut change, *constraint)
+                })?;
                 Ok((change.finish(), ()))
             };
             warnings.extend(messages(&session.change_schema(invalidate).await?.0));

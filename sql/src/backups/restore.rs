@@ -15,13 +15,14 @@ use crate::jobs::store::{self, write};
 use crate::jobs::{Run, Task};
 use backup::{BackupError, Chain, Destination, Part, Rows};
 use bytes::{BufMut, BytesMut};
-use catalog::change::restore::{Reservation, Selection, Source};
-use catalog::{Catalog, CatalogChange, CatalogUpdate, Oid};
+use catalog::{Catalog, Oid};
 use core_domain::key::TABLE_PREFIX;
 use core_domain::{
     Key, KvTransaction, KvWrites, Span, TableId, Timestamp, TxnSettings, Value, WaitPolicy,
 };
 use futures::{StreamExt, TryStreamExt, stream};
+use schema_changes::restore::{self, Reservation, Selection, Source};
+use schema_changes::{CatalogChange, CatalogUpdate};
 use serde::{Deserialize, Serialize};
 use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeMap;
@@ -108,7 +109,7 @@ impl RestoreTask {
         if catalog.role(self.role).is_none() {
             return Err(SqlError::new("42704", "the role that started the restore was dropped"));
         }
-        Ok(catalog.change(self.database, self.role, &self.search_path))
+        Ok(CatalogChange::new(catalog, self.database, self.role, &self.search_path))
     }
 
     async fn reserve(
@@ -132,7 +133,7 @@ impl RestoreTask {
         source: &Source<'_>,
     ) -> SqlResult<(CatalogUpdate, Reservation)> {
         let mut change = self.begin_change(catalog)?;
-        let reservation = change.reserve(source)?;
+        let reservation = restore::reserve(&mut change, source)?;
         // What would fail at the end fails now, before any row is read.
         let trial = Publication { task: self, run, snapshot, source, reservation: &reservation };
         trial.change(change.catalog())?;

@@ -5,13 +5,13 @@
 //! it. No sequence ever moves back.
 
 use super::snapshot::Snapshot;
-use catalog::change::restore::{NumberedColumn, Restored};
 use catalog::keys::{SequenceState, sequence_key};
 use catalog::{Oid, RowKey, SequenceDescriptor};
 use core_domain::{ReadAt, ScanOptions};
 use datum::{Datum, SqlType};
 use executor::context::ExecContext;
 use executor::sequence::resets::{LockedSequence, Reset};
+use schema_changes::restore::{NumberedColumn, Restored};
 use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeSet;
 

@@ -48,7 +48,7 @@ impl Target {
         let Some(table) = catalog.table(oid).filter(|table| table.expires_rows()) else {
             return Ok(None);
         };
-        catalog::expiry::check_levels(table, catalog)?;
+        catalog::expiry_effects::check_levels(table, catalog)?;
         // Another role may have added a check to a domain, or a cast, that the expression would call.
         binder::check_expiration(catalog, table)?;
         // A partition's triggers run with the rights of the table's owner.

@@ -221,7 +221,7 @@ impl Decoder {
             self.schema_changes.first_entry().filter(|first| *first.key() <= upto)
         {
             let before = self.committed.clone();
-            self.committed = Arc::new(before.with_records(first.remove())?);
+            self.committed = Arc::new(persistence::with_records(&before, first.remove())?);
             self.warn_of_missing_publications(Some(&before));
         }
         if slots::is_abandoned(self.log, self.core.database_oid, &self.committed) {
@@ -301,7 +301,10 @@ impl Tables {
 
     fn output(&mut self, table: Oid, txn: &mut Transaction) -> SqlResult<Option<Arc<TableOutput>>> {
         if !txn.unapplied.is_empty() {
-            self.follow(&Arc::new(self.catalog.with_records(std::mem::take(&mut txn.unapplied))?));
+            self.follow(&Arc::new(persistence::with_records(
+                &self.catalog,
+                std::mem::take(&mut txn.unapplied),
+            )?));
         }
         let logged = txn.routes.get(&table);
         if let Some(known) =

@@ -1,6 +1,6 @@
 //! The options of `pgoutput` (manual, 54.5.1).
 
-use catalog::change::boolean_option;
+use schema_changes::publication::boolean_option;
 use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeSet;
 

@@ -2,7 +2,7 @@
 
 use super::options::StreamOptions;
 use crate::session::reg_name_in;
-use catalog::publication::{Action, ReplicaIdentity};
+use catalog::publication::Action;
 use catalog::rows::RowDecoder;
 use catalog::{Catalog, TableDescriptor};
 use core_domain::Value;
@@ -13,6 +13,7 @@ use expr::{EvalContext, Expr, NoSession};
 use pgstream::pgoutput::{Column, Field, Message, OldRow, Relation, Tuple};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
+use syntax::schema::ReplicaIdentity;
 
 pub(super) struct TableOutput {
     pub relation: Relation,
@@ -107,9 +108,7 @@ impl TableOutput {
                     Some(place) => (self.catalog.schema_name(place.schema)?, place.name.to_owned()),
                     None if column.ty == base.oid() => return None,
                     // A domain goes by the name of its base type.
-                    None => {
-                        ("", catalog::virtual_tables::types::by_oid(base.oid())?.name.to_owned())
-                    }
+                    None => ("", catalog::builtin::types::by_oid(base.oid())?.name.to_owned()),
                 };
                 Some(Message::Type { oid: column.ty, schema: schema.to_owned(), name })
             });

@@ -9,7 +9,7 @@
 use super::position;
 use crate::jobs::store;
 use crate::server::Server;
-use catalog::bootstrap::BOOTSTRAP_ROLE;
+use catalog::builtin::BOOTSTRAP_ROLE;
 use catalog::feeds::{Slot, SlotHolder, SlotInfo};
 use catalog::{Catalog, Oid};
 use core_domain::history::{encode_hold, slot_hold_key};
@@ -17,6 +17,7 @@ use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{Key, KvTransaction, Span, TableId, Timestamp};
 use datum::Lsn;
 use executor::change_log::log_of;
+use schema_changes::{CatalogChange, publication};
 use sql_base::{SqlError, SqlResult};
 use std::time::Duration;
 
@@ -110,8 +111,8 @@ impl Server {
             return Ok(log);
         }
         let changing = self.change_catalog(txn, |newest| {
-            let mut change = newest.change(database, BOOTSTRAP_ROLE, &[]);
-            change.set_change_log(is_wanted)?;
+            let mut change = CatalogChange::new(newest, database, BOOTSTRAP_ROLE, &[]);
+            publication::set_change_log(&mut change, is_wanted)?;
             Ok((change.finish(), ()))
         });
         Ok(log_of(database, &changing.await?.0.catalog))

@@ -21,7 +21,7 @@ use crate::server::Server;
 use crate::server::connect::{InternalRole, InternalSession};
 use crate::session::Session;
 use catalog::Resolution;
-use catalog::bootstrap::SHANGHAI_DATABASE;
+use catalog::builtin::SHANGHAI_DATABASE;
 use catalog::conflict::{Conflict, Verdict};
 use core_domain::blocking::suspendable;
 use core_domain::planted::{PlantedBug, is_planted};

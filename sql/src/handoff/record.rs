@@ -5,7 +5,6 @@
 //! its own: together they may be larger than one value.
 
 use super::{decode, encode};
-use catalog::virtual_tables::ConflictInfo;
 use core_domain::token::Dot;
 use core_domain::{Hint, HintChange, Key, KvReads, KvWrites, ReadAt, ScanOptions, Span, Value};
 use datum::{Datum, TypeContext};
@@ -13,6 +12,7 @@ use executor::outcome::Row;
 use executor::table_code::TableCode;
 use serde::{Deserialize, Serialize};
 use sql_base::{SqlError, SqlResult};
+use system_tables::ConflictInfo;
 
 const TEXT_CHARS_MAX: usize = 10_000;
 pub(super) const CONFLICTS: &str = "handoff/conflict/";

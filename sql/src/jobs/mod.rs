@@ -28,12 +28,12 @@ use crate::backups::{BackupTask, RestoreTask};
 use crate::online_index::IndexTask;
 use crate::server::Server;
 use catalog::Rights;
-use catalog::privileges::predefined::READ_ALL_STATS;
-use catalog::virtual_tables::JobInfo;
+use catalog::builtin::roles::READ_ALL_STATS;
 use core_domain::services::Service;
 use core_domain::{KvTransaction, NodeId, Timeline, Timestamp};
 use serde::{Deserialize, Serialize};
 use sql_base::{SqlError, SqlResult};
+use system_tables::JobInfo;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Job {

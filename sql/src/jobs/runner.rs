@@ -7,7 +7,6 @@ use crate::backups::chains::Chains;
 use crate::backups::schedule::{self, BackupStatus};
 use crate::server::Server;
 use crate::server::console::Viewer;
-use catalog::virtual_tables::JobInfo;
 use core_domain::services::{Blocker, Service, Subject, Tracker};
 use core_domain::{NodeId, TxnId};
 use parking_lot::Mutex;
@@ -16,6 +15,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
+use system_tables::JobInfo;
 use tokio::sync::Notify;
 use tokio::task::{AbortHandle, JoinSet};
 

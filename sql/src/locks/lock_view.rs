@@ -18,12 +18,12 @@ use crate::server::Server;
 use crate::server::peers::{Report, SessionReport, Unheard};
 use crate::session::SessionCore;
 use catalog::Catalog;
-use catalog::virtual_tables::LockInfo;
 use core_domain::services::Blocker;
 use core_domain::{LockMode, LockWait, TxnId};
 use sql_base::SqlResult;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::Duration;
+use system_tables::LockInfo;
 use tokio::sync::OnceCell;
 
 /// Sessions are shown without a quorum too.

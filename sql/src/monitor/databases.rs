@@ -1,10 +1,10 @@
 //! The counters of pg_stat_database that are no sums over tables.
 
 use catalog::Oid;
-use catalog::virtual_tables::DatabaseUsage;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
+use system_tables::DatabaseUsage;
 
 /// Each session holds that of its database.
 pub(crate) type DatabaseCounters = Arc<Mutex<DatabaseUsage>>;

@@ -19,9 +19,9 @@ mod times;
 pub(crate) use metrics::StatementKind;
 pub use metrics::{Metrics, Totals};
 
-use catalog::virtual_tables::SpanInfo;
 use std::sync::Arc;
 use std::time::Duration;
+use system_tables::SpanInfo;
 use telemetry::trace::Trace;
 
 /// Takes finished traces to a collector. It must not wait.

@@ -4,13 +4,13 @@
 
 use super::times::{Distribution, Times};
 use catalog::Oid;
-use catalog::virtual_tables::{StatementInfo, StatementsInfo};
 use core_domain::ConsistencyLevel;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
+use system_tables::{StatementInfo, StatementsInfo};
 
 const SHARDS: usize = 20;
 /// 5,000 in all, which is PostgreSQL's default.

@@ -1,8 +1,8 @@
 //! Summaries of durations that can be added up over nodes.
 
-use catalog::virtual_tables::TimesInfo;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
+use system_tables::TimesInfo;
 
 /// In milliseconds.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]

@@ -11,12 +11,12 @@
 //! tells what it sees itself and what it hears from others, and keeps the last [`EVENTS_MAX`] of each group.
 
 use super::Message;
-use catalog::privileges::predefined::READ_ALL_STATS;
-use catalog::virtual_tables::EventInfo;
+use catalog::builtin::roles::READ_ALL_STATS;
 use catalog::{Catalog, Rights};
 use core_domain::{AuditKind, DomainEvent, SeenEvent};
 use parking_lot::Mutex;
 use std::collections::VecDeque;
+use system_tables::EventInfo;
 
 const NODES: &str = "shanghai_nodes";
 const RANGES: &str = "shanghai_ranges";

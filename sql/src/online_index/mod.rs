@@ -24,13 +24,15 @@ mod validate;
 use crate::jobs::{Run, store};
 use crate::server::Server;
 use backfill::Checkpoint;
-use catalog::bootstrap::BOOTSTRAP_ROLE;
+use catalog::builtin::BOOTSTRAP_ROLE;
 use catalog::keys::IndexEntry;
-use catalog::{Catalog, CatalogChange, IndexDescriptor, IndexId, IndexState, Oid};
+use catalog::{Catalog, IndexDescriptor, IndexId, IndexState, Oid};
 use core_domain::{Key, KvReads, KvTransaction, ScanOptions, Span, TxnId, Value};
 use datum::TypeContext;
 use executor::table_code::{IndexCode, TableCode};
 use expr::{EvalContext, NoSession};
+use schema_changes::CatalogChange;
+use schema_changes::table::index_state;
 use serde::{Deserialize, Serialize};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
@@ -125,9 +127,9 @@ impl IndexTask {
             match (self.goal, change.catalog().index(self.index).map(|(_, index)| index.state)) {
                 (_, None) => {}
                 (Goal::Drop, Some(IndexState::WriteOnly)) => {
-                    change.set_index_state(self.index, IndexState::Public)?
+                    index_state::set_index_state(change, self.index, IndexState::Public)?
                 }
-                (_, Some(_)) => change.remove_invalid_index(self.index)?,
+                (_, Some(_)) => index_state::remove_invalid_index(change, self.index)?,
             }
             Ok(())
         };
@@ -140,8 +142,8 @@ impl IndexTask {
         let txn = store::begin(&*server.kv).await?;
         let step = |change: &mut CatalogChange| {
             match (change.catalog().index(self.index).is_some(), next) {
-                (true, Some(state)) => change.set_index_state(self.index, state)?,
-                (true, None) => change.remove_invalid_index(self.index)?,
+                (true, Some(state)) => index_state::set_index_state(change, self.index, state)?,
+                (true, None) => index_state::remove_invalid_index(change, self.index)?,
                 (false, _) if self.goal == Goal::Create => return Err(self.dropped()),
                 (false, _) => {}
             }
@@ -232,7 +234,7 @@ async fn write_change(
 ) -> SqlResult<Arc<Catalog>> {
     let make = |newest: &Catalog| {
         // The steps create nothing, so they need no database, owner or search path.
-        let mut change = newest.change(0, BOOTSTRAP_ROLE, &[]);
+        let mut change = CatalogChange::new(newest, 0, BOOTSTRAP_ROLE, &[]);
         apply(&mut change).map(|()| (change.finish(), ()))
     };
     Ok(server.change_catalog(txn, make).await?.0.catalog)

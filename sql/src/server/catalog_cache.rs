@@ -488,7 +488,7 @@ async fn load_changes(
     }
     let newest = records.get(&version_key).and_then(Option::as_deref);
     match newest.map(persistence::decode_version).transpose()? == Some(known.version() + steps) {
-        true => Ok(Some(known.with_records(records)?)),
+        true => Ok(Some(persistence::with_records(known, records)?)),
         false => Ok(None),
     }
 }

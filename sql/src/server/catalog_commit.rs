@@ -4,9 +4,10 @@
 
 use super::{Server, catalog_cache};
 use crate::jobs::store;
-use catalog::private::SchemaLocks;
-use catalog::{Catalog, CatalogUpdate, persistence};
+use catalog::{Catalog, persistence};
 use core_domain::{KvLocks, KvTransaction, LockMode, LockedValue, Unlock, WaitPolicy};
+use schema_changes::CatalogUpdate;
+use schema_changes::private::SchemaLocks;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 

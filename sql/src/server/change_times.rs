@@ -12,8 +12,7 @@
 //! One time for the whole catalog would be simpler, but any schema change would then stop the reads of a range without a leader.
 //! A recorded time may be later than the change, never earlier.
 
-use catalog::persistence::ObjectKey;
-use catalog::{Catalog, Oid, Securable, TableDescriptor};
+use catalog::{Catalog, ObjectKey, Oid, Securable, TableDescriptor, difference};
 use core_domain::Timestamp;
 use core_domain::hash::HashMap;
 
@@ -44,7 +43,7 @@ impl ChangeTimes {
             return;
         };
         let mut dropped = Vec::new();
-        for key in old.changed_objects(new) {
+        for key in difference::changed_objects(old, new) {
             self.objects.extend(affected(key, old, new).into_iter().map(|oid| (oid, self.last)));
             dropped.extend(dropped_object(key, new));
         }

@@ -2,8 +2,8 @@
 
 use super::Server;
 use backup::Chain;
-use catalog::virtual_tables::KeyUsage;
 use std::collections::BTreeMap;
+use system_tables::KeyUsage;
 
 impl Server {
     /// A place that cannot be inspected has a row with the problem, because a missing row would say that a key can be destroyed.

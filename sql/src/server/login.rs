@@ -5,8 +5,8 @@
 
 use crate::server::connect::{InternalRole, InternalSession};
 use crate::server::{ConnectParams, Server};
-use catalog::bootstrap::{self, BOOTSTRAP_ROLE};
-use catalog::{Catalog, DatabaseDescriptor, Oid, Privileges, RoleDescriptor, Securable};
+use catalog::builtin::BOOTSTRAP_ROLE;
+use catalog::{Catalog, DatabaseDescriptor, Oid, Privileges, RoleDescriptor, Securable, bootstrap};
 use core_domain::blocking::spawn_blocking;
 use datum::keywords::quote_identifier;
 use executor::ddl::role::{is_password_of, mac, verifier};

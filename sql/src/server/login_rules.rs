@@ -3,6 +3,7 @@
 use super::Server;
 use super::login::current_verifier;
 use catalog::Catalog;
+use catalog::snapshot::role_graph;
 use login::{Client, Denial, Ldap, Method, OAuth, Policy, Role, Rule, Transport};
 use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeMap;
@@ -147,7 +148,7 @@ fn describe(user: &str, catalog: &Catalog) -> Role {
     let role = catalog.role_named(user);
     let groups = role
         .iter()
-        .flat_map(|role| catalog.member_roles(role.oid))
+        .flat_map(|role| role_graph::member_roles(catalog, role.oid))
         .map(|oid| catalog.role_name(oid));
     Role {
         name: user.to_owned(),

@@ -73,7 +73,6 @@ use crate::session::SessionCore;
 use crate::session::prepared::Prepared;
 use async_trait::async_trait;
 use bytes::Bytes;
-use catalog::virtual_tables::{NodeInfo, ProvisionalInfo, RangeCheckInfo, RangeInfo};
 use core_domain::services::Service;
 use core_domain::{
     ClusterId, EventBus, KvStore, KvTransaction, LocalEvents, NodeId, RangeId, SystemClock,
@@ -93,6 +92,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use system_tables::{NodeInfo, ProvisionalInfo, RangeCheckInfo, RangeInfo};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -176,12 +176,12 @@ pub trait ClusterView: Send + Sync {
     }
 
     /// Asks every node which encryption keys its files need.
-    async fn key_usage(&self) -> Vec<catalog::virtual_tables::KeyUsage> {
+    async fn key_usage(&self) -> Vec<system_tables::KeyUsage> {
         Vec::new()
     }
 
     /// Asks every node for its versions.
-    async fn versions(&self) -> Vec<catalog::virtual_tables::VersionInfo> {
+    async fn versions(&self) -> Vec<system_tables::VersionInfo> {
         Vec::new()
     }
 

@@ -5,11 +5,12 @@
 
 use super::Server;
 use crate::jobs::store;
-use catalog::bootstrap::BOOTSTRAP_ROLE;
+use catalog::builtin::BOOTSTRAP_ROLE;
 use catalog::temporary::TEMPORARY_SCHEMA;
 use catalog::{Catalog, Oid, persistence};
 use core_domain::{KvLocks, LockMode, WaitPolicy};
 use parking_lot::Mutex;
+use schema_changes::CatalogChange;
 use sql_base::{SqlError, SqlResult};
 use std::ops::Range;
 use std::time::Duration;
@@ -98,7 +99,7 @@ impl Server {
         if end > TEMPORARY_SCHEMA {
             return Err(SqlError::new("54000", "the cluster has used up its OIDs"));
         }
-        let mut change = newest.change(0, BOOTSTRAP_ROLE, &[]);
+        let mut change = CatalogChange::new(&newest, 0, BOOTSTRAP_ROLE, &[]);
         change.skip_oids(end - start);
         let update = change.finish();
         store::write(&*txn, update.writes)?;

@@ -23,8 +23,7 @@ use crate::monitor::statements::{self, StatementKey};
 use crate::server::{Server, may_be_on};
 use crate::session::{SessionCore, now_micros};
 use bytes::Bytes;
-use catalog::privileges::predefined::SIGNAL_BACKEND;
-use catalog::virtual_tables::{NodeInfo, RangeInfo, StatementsInfo, UsageInfo};
+use catalog::builtin::roles::SIGNAL_BACKEND;
 use catalog::{Catalog, Oid, Rights};
 use core_domain::{NodeId, NodeState, Span};
 use futures::future::join_all;
@@ -36,6 +35,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use system_tables::{NodeInfo, RangeInfo, StatementsInfo, UsageInfo};
 
 const FORMAT: u8 = 3;
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);

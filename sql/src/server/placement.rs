@@ -1,8 +1,8 @@
 //! The placement rules that SQL has stored, for the layer that obeys them.
 
 use super::Server;
-use catalog::Catalog;
 use catalog::placement::{LEADER_LOCALITIES, REPLICATION_FACTOR};
+use catalog::{Catalog, placement_rules};
 use core_domain::placement::{Rule, Rules};
 use core_domain::{Feature, Key, Span};
 use sql_base::{SqlError, SqlResult};
@@ -28,7 +28,8 @@ impl Server {
         }
         let settings = self.settings.current();
         let replicas = settings.number(REPLICATION_FACTOR);
-        let mut rules = catalog.placement_rules(replicas, settings.text(LEADER_LOCALITIES));
+        let mut rules =
+            placement_rules::placement_rules(&catalog, replicas, settings.text(LEADER_LOCALITIES));
         confine_single_replicas(&mut rules, &catalog, replicas);
         Ok(rules)
     }

@@ -2,13 +2,14 @@
 
 use super::{Server, catalog_cache};
 use crate::jobs::store;
-use catalog::bootstrap::{BOOTSTRAP_ROLE, SHANGHAI_DATABASE};
-use catalog::virtual_tables::RangeCheckInfo;
+use catalog::builtin::{BOOTSTRAP_ROLE, SHANGHAI_DATABASE};
 use core_domain::{Key, NodeId, RangeId, ReadAt, Span, WaitPolicy};
 use executor::number_blocks;
 use futures::{StreamExt, stream};
+use schema_changes::CatalogChange;
 use sql_base::{SqlError, SqlResult};
 use std::time::Duration;
+use system_tables::RangeCheckInfo;
 
 const CHECKED_AT_ONCE: usize = 4;
 const CATALOG_PATIENCE: Duration = Duration::from_secs(1);
@@ -70,7 +71,7 @@ impl Server {
         let catalog = catalog_cache::load(&*txn, ReadAt::Latest)
             .await?
             .ok_or_else(|| SqlError::internal("the catalog is gone"))?;
-        let mut change = catalog.change(SHANGHAI_DATABASE, BOOTSTRAP_ROLE, &[]);
+        let mut change = CatalogChange::new(&catalog, SHANGHAI_DATABASE, BOOTSTRAP_ROLE, &[]);
         change.skip_oids(SKIPPED_OIDS);
         // A survivor may have cached schema changes that are lost.
         change.skip_versions(SKIPPED_VERSIONS);

@@ -29,6 +29,7 @@ use executor::context::ExecContext;
 use executor::limits::{Deadline, Limits};
 use executor::write::provisional::resolves;
 use plan::{Access, Plan};
+use schema_changes::temporary;
 use snapshot_schema::concurrent_schema_change;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
@@ -151,7 +152,7 @@ impl Session {
         };
         self.txn.snapshot_catalog = Some(match self.txn.as_of {
             None if plan.catalog.temporary_version() != 0 => {
-                then.with_temporary_of(&plan.catalog)?.0
+                temporary::with_temporary_of(&then, &plan.catalog)?.0
             }
             _ => then,
         });

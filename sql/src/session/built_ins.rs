@@ -1,9 +1,9 @@
 //! The built-in functions, operators and casts, as the catalogs list them.
 
-use catalog::virtual_tables::{CastInfo, FunctionInfo, OperatorInfo};
 use datum::SqlType;
 use expr::{ArgPattern, CoercionContext, Comparison, FuncRef, FunctionKind, Volatility};
 use std::sync::{Arc, LazyLock, OnceLock};
+use system_tables::{CastInfo, FunctionInfo, OperatorInfo};
 
 pub(super) static OPERATORS: LazyLock<Arc<[OperatorInfo]>> =
     LazyLock::new(|| expr::registry::all_operators().into_iter().map(operator).collect());

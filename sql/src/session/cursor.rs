@@ -8,7 +8,6 @@ use super::transaction::Block;
 use super::{Session, now_micros};
 use crate::session::prepared::{Prepared, VersionedPlan};
 use catalog::Oid;
-use catalog::virtual_tables::CursorInfo;
 use core_domain::Guarantee;
 use datum::Datum;
 use executor::current_rows::CurrentRow;
@@ -20,6 +19,7 @@ use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Instant;
 use syntax::options::FetchDirection;
+use system_tables::CursorInfo;
 
 type Positions = Vec<(Oid, Option<Arc<CurrentRow>>)>;
 

@@ -52,8 +52,8 @@ impl Facts {
             key.object == object && key.sub == 0 && class.is_none_or(|class| class == key.class)
         });
         let of_type = || {
-            use catalog::virtual_tables::class::TYPE;
-            use catalog::virtual_tables::type_comments::type_comments;
+            use catalog::builtin::class::TYPE;
+            use system_tables::type_comments::type_comments;
             type_comments()
                 .find(|(oid, _)| *oid == object && class.is_none_or(|class| class == TYPE))
         };
@@ -80,9 +80,14 @@ impl Facts {
             ObjectKind::Function => self.has_oid(kind, oid).then_some(true),
             ObjectKind::Collation => self.spelling().finds_collation(&self.catalog, oid),
             ObjectKind::Statistics => {
-                let (_, object) = self.catalog.statistics_object(oid)?;
+                let (_, object) = catalog::statistics::statistics_object(&self.catalog, oid)?;
                 let path = &self.authority.schemas;
-                let found = self.catalog.resolve_statistics(self.database, path, &object.name);
+                let found = catalog::statistics::resolve_statistics(
+                    &self.catalog,
+                    self.database,
+                    path,
+                    &object.name,
+                );
                 Some(found.is_some_and(|(_, own)| own.oid == oid))
             }
             ObjectKind::Operator | ObjectKind::OperatorClass | ObjectKind::TextSearch => {

@@ -11,9 +11,8 @@ use crate::monitor::statements::StatementKey;
 use crate::server::Server;
 use crate::server::peers::{Question, Signal};
 use crate::server::sizes::Sizes;
+use catalog::builtin::roles::READ_ALL_STATS;
 use catalog::keys::SequenceState;
-use catalog::privileges::predefined::READ_ALL_STATS;
-use catalog::virtual_tables::partitions;
 use catalog::{Catalog, CommentKey, Privileges, Relation, Securable, deparse};
 use core_domain::{ConsistencyLevel, KvTransaction, TxnId, TxnStatus, WaitPolicy};
 use datum::{Datum, TypeContext};
@@ -488,11 +487,11 @@ impl ObjectDefinitions for Facts {
     }
 
     fn partition_ancestors(&self, relation: u32) -> Vec<u32> {
-        partitions::ancestors(&self.catalog, relation)
+        system_tables::partitions::ancestors(&self.catalog, relation)
     }
 
     fn partitions(&self, relation: u32) -> Option<Vec<u32>> {
-        partitions::children(&self.catalog, relation)
+        system_tables::partitions::children(&self.catalog, relation)
     }
 
     fn index_definition(
@@ -556,7 +555,7 @@ impl ObjectDefinitions for Facts {
         column: i32,
     ) -> expr::Result<Option<String>> {
         let described =
-            deparse::describe_object(&self.catalog, self.spelling(), class, object, column);
+            system_tables::describe_object(&self.catalog, self.spelling(), class, object, column);
         Ok(described.map_err(SqlError::from)?)
     }
 
@@ -564,7 +563,7 @@ impl ObjectDefinitions for Facts {
         match self
             .catalog
             .relation_by_oid(relation)
-            .filter(|own| !partitions::is_partitioned(own))?
+            .filter(|own| !system_tables::partitions::is_partitioned(own))?
         {
             Relation::Table(table) => Some(table.id.number),
             Relation::Index(..) | Relation::Sequence(_) => Some(relation),

@@ -4,8 +4,7 @@ use super::facts::Facts;
 use super::identity::{Authority, authorize_setting};
 use crate::server::peers::authorize_signal_to;
 use async_trait::async_trait;
-use catalog::virtual_tables::{RangeInfo, Sought, VirtualTable};
-use catalog::{Catalog, Rights, TableDescriptor, VirtualContext};
+use catalog::{Catalog, Rights, TableDescriptor, VirtualTable};
 use core_domain::{Feature, KvTransaction, NodeId};
 use datum::Datum;
 use executor::context::ExecContext;
@@ -23,6 +22,7 @@ use settings::{Delegate, Restriction, Settings};
 use sql_base::{Notice, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use system_tables::{RangeInfo, Sought, VirtualContext};
 
 #[async_trait]
 impl Host for Facts {
@@ -44,7 +44,7 @@ impl Host for Facts {
     }
 
     fn authorize_stored_setting(&self, name: &str) -> SqlResult<()> {
-        if name.eq_ignore_ascii_case(catalog::shadowing::TRUSTED_OWNER) {
+        if name.eq_ignore_ascii_case(catalog::database::TRUSTED_OWNER) {
             return Ok(self.rights().require_superuser("mark a role as trusted")?);
         }
         position(name).map_or(Ok(()), |setting| authorize_setting(setting, self.rights()))
@@ -97,8 +97,8 @@ impl Host for Facts {
         self.server.config.node
     }
 
-    fn membership_rules(&self) -> catalog::MembershipRules {
-        use catalog::MembershipRules::{Postgres15, Postgres18, Upgrading};
+    fn membership_rules(&self) -> schema_changes::MembershipRules {
+        use schema_changes::MembershipRules::{Postgres15, Postgres18, Upgrading};
         match settings::version::of_cluster(&self.server.settings.current()) {
             datum::PgVersion::V15 => Postgres15,
             datum::PgVersion::V18 if self.has_feature(Feature::Grantors) => Postgres18,

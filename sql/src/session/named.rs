@@ -2,11 +2,11 @@
 
 use super::{Session, now_micros};
 use crate::session::prepared::Prepared;
-use catalog::virtual_tables::PreparedInfo;
 use executor::context::Named;
 use executor::outcome::Outcome;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
+use system_tables::PreparedInfo;
 
 pub(super) struct NamedStatement {
     prepared: Arc<Prepared>,

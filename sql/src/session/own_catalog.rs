@@ -3,9 +3,9 @@
 use super::Session;
 use crate::jobs::store;
 use catalog::Catalog;
-use catalog::private::PrivateCatalog;
 use core_domain::WaitPolicy;
 use parking_lot::Mutex;
+use schema_changes::private::PrivateCatalog;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 

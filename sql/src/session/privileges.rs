@@ -3,12 +3,12 @@
 //! They say what would be allowed, so while privileges are open every role has every privilege on every object.
 
 use super::facts::Facts;
-use catalog::virtual_tables::{LANGUAGES, types};
 use catalog::{Oid, Privileges, Relation, Rights, Securable};
 use datum::blanks::TrimBlanks;
 use expr::session_facts::{ConnectionInfo, ObjectKind, ObjectName, ObjectNames};
 use settings::Actor;
 use sql_base::{SqlError, SqlResult};
+use system_tables::LANGUAGES;
 
 pub(super) const PG_GLOBAL: Oid = 1664;
 const TABLESPACES: [(Oid, &str); 2] = [(1663, "pg_default"), (PG_GLOBAL, "pg_global")];
@@ -175,7 +175,8 @@ impl Facts {
                 self.catalog.routine(oid).is_some() || crate::session::built_ins::has_function(oid)
             }
             ObjectKind::Type => {
-                types::by_oid(oid).is_some() || self.catalog.column_type(oid).is_some()
+                catalog::builtin::types::by_oid(oid).is_some()
+                    || self.catalog.column_type(oid).is_some()
             }
             ObjectKind::Language => LANGUAGES.iter().any(|(own, _)| *own == oid),
             ObjectKind::Tablespace => TABLESPACES.iter().any(|(own, _)| *own == oid),

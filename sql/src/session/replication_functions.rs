@@ -8,7 +8,7 @@ use crate::feeds::decoder::{Batch, Decoder, Step};
 use crate::feeds::options::StreamOptions;
 use crate::feeds::{creation, position};
 use crate::jobs::store;
-use catalog::virtual_tables::column_numbers;
+use catalog::publishing;
 use core_domain::Timestamp;
 use datum::{Datum, Lsn};
 use executor::change_log::{Record, log_of};
@@ -17,6 +17,7 @@ use executor::relational::memory::Kept;
 use expr::{ReplicationCall, SessionFacts};
 use sql_base::{SqlError, SqlResult};
 use std::sync::atomic::Ordering;
+use system_tables::column_numbers;
 
 /// Of a message with its prefix, like the limit of a row.
 const MESSAGE_BYTES_MAX: usize = 3 << 20;
@@ -86,9 +87,11 @@ impl Facts {
         names.dedup();
         let publications =
             names.iter().map(|name| self.catalog.publication_named(self.database, name));
-        let routes = self
-            .catalog
-            .published_relations(self.database, &publications.collect::<Result<Vec<_>, _>>()?);
+        let routes = publishing::published_relations(
+            &self.catalog,
+            self.database,
+            &publications.collect::<Result<Vec<_>, _>>()?,
+        );
         let rows = routes.into_iter().map(|route| {
             let columns = column_numbers(route.columns().map(|column| column.id));
             vec![

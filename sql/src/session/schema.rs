@@ -8,8 +8,7 @@ use crate::server::Server;
 use crate::server::audit::audit_kind;
 use crate::server::peers::{Signal, authorize_signal_to};
 use crate::session::prepared::Prepared;
-use catalog::trigger::TriggerTiming;
-use catalog::{Catalog, TableDescriptor};
+use catalog::{Catalog, TableDescriptor, difference};
 use core_domain::Key;
 use executor::context::ExecContext;
 use executor::ddl::{self, SchemaChange};
@@ -20,6 +19,7 @@ use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use syntax::locks::TableLockMode;
+use syntax::schema::TriggerTiming;
 
 /// How long DROP DATABASE waits for other sessions to end, as in PostgreSQL.
 const DEPARTURE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -139,7 +139,7 @@ fn truncated_tables(
             || ctx.is_all_powerful(role)
             || asked.iter().filter_map(owner).any(|own| own == role)
     };
-    let emptied = before.changed_tables(after).filter_map(|(old, new)| old.zip(new));
+    let emptied = difference::changed_tables(before, after).filter_map(|(old, new)| old.zip(new));
     let emptied = emptied.filter(|(old, new)| new.id != old.id).map(|(old, _)| old.oid);
     for oid in named.iter().map(|(oid, _)| *oid).chain(emptied) {
         if !before.triggers_on(oid).is_empty() && tables.iter().all(|own| own.oid != oid) {
@@ -169,7 +169,7 @@ fn refuse_pending_events(command: &str, after: &Catalog, ctx: &ExecContext) -> S
         new.is_some_and(|new| new.id == old.id && new.columns == old.columns)
     };
     let deferred = ctx.host.deferred().lock();
-    let pending = ctx.catalog.changed_tables(after).find_map(|(old, new)| {
+    let pending = difference::changed_tables(&ctx.catalog, after).find_map(|(old, new)| {
         old.filter(|old| !keeps_rows(old, new) && deferred.has_trigger_events(old.oid))
     });
     let Some(name) = pending.map(|table| &table.name) else { return Ok(()) };

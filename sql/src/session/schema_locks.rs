@@ -17,13 +17,13 @@ use super::transaction::Block;
 use super::{Session, now_micros, schema};
 use crate::locks::table_locks::{TableGuards, changed_despite_lock};
 use crate::server::catalog_commit;
-use catalog::Catalog;
-use catalog::private::{PrivateCatalog, SchemaLocks};
+use catalog::{Catalog, difference};
 use core_domain::{Feature, KvTransaction, LockMode, StatementMode, Timestamp};
 use datum::Datum;
 use executor::context::ExecContext;
 use executor::ddl::{self, SchemaChange};
 use plan::{DdlPlan, Plan};
+use schema_changes::private::{PrivateCatalog, SchemaLocks};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use syntax::locks::TableLockMode;
@@ -290,7 +290,8 @@ impl Session {
     ) -> SqlResult<Option<Timestamp>> {
         let now = self.server.kv.now().await?;
         let newest = self.newest_catalog(Some(now)).await?;
-        let mut changed = base.committed().changed_tables(&newest).filter_map(|(a, b)| a.or(b));
+        let mut changed =
+            difference::changed_tables(base.committed(), &newest).filter_map(|(a, b)| a.or(b));
         Ok(changed.all(|table| table.database != database).then_some(now))
     }
 

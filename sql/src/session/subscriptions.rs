@@ -8,10 +8,9 @@ use crate::jobs::{self, Job, Status, Task};
 use crate::subscriptions::options::Options;
 use crate::subscriptions::publisher::{Publisher, connection_of, local_table};
 use crate::subscriptions::{SubscriptionTask, store};
-use catalog::bootstrap::BOOTSTRAP_ROLE;
-use catalog::change::ListEdit;
-use catalog::feeds::{Secret, SubscribedTable, Subscription};
-use catalog::privileges::predefined::CREATE_SUBSCRIPTION;
+use catalog::builtin::BOOTSTRAP_ROLE;
+use catalog::builtin::roles::CREATE_SUBSCRIPTION;
+use catalog::feeds::{SubscribedTable, Subscription};
 use catalog::{Catalog, Privileges, Rights, Securable};
 use core_domain::{AuditKind, KvTransaction, ReplicationMode, StatementMode, WaitPolicy};
 use datum::Lsn;
@@ -21,6 +20,7 @@ use plan::Tag;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use syntax::options::SubscriptionAction;
+use syntax::schema::{ListEdit, Secret};
 
 const SUBSCRIPTIONS_MAX: usize = 50;
 

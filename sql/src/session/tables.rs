@@ -10,14 +10,14 @@
 //! All are held before the statement's snapshot, so relatives also where no row turns out to need them. A partitioned
 //! table is held with all its partitions.
 
-use catalog::trigger::TriggerTiming;
-use catalog::{Catalog, ForeignKeyAction, TableDescriptor};
+use catalog::{Catalog, TableDescriptor};
 use core_domain::planted::{PlantedBug, is_planted};
 use expr::Expr;
 use plan::{ConflictAction, CopyDirection, MergeAction, Plan, Planned, WriteOp, WritePlan};
 use std::cmp::Reverse;
 use std::collections::HashSet;
 use syntax::locks::TableLockMode;
+use syntax::schema::{ForeignKeyAction, TriggerTiming};
 
 /// A table's oid, and how it is held.
 type Shared = (u32, TableLockMode);

@@ -1,13 +1,15 @@
 //! A session's temporary objects: the catalog that it sees with them, ON COMMIT, and their end.
 
 use super::Session;
-use catalog::temporary::OnCommit;
+use catalog::snapshot::session_layer;
 use catalog::{Catalog, Oid};
 use core_domain::{Key, Span, TableId};
 use parking_lot::Mutex;
+use schema_changes::{CatalogChange, temporary};
 use sql_base::{SqlError, SqlResult};
 use std::collections::HashSet;
 use std::sync::Arc;
+use syntax::schema::OnCommit;
 
 /// One state of a session's temporary objects.
 pub(crate) struct TemporaryObjects {
@@ -38,7 +40,7 @@ impl Session {
         let Some(objects) = self.temporary_objects() else { return Ok(shared) };
         let mut merged = objects.merged.lock();
         if !Arc::ptr_eq(&merged.0, &shared) {
-            let (catalog, lost) = shared.with_temporary_of(&merged.1)?;
+            let (catalog, lost) = temporary::with_temporary_of(&shared, &merged.1)?;
             for name in lost {
                 let message = format!("temporary relation \"{name}\" was dropped");
                 self.core
@@ -46,7 +48,7 @@ impl Session {
                         "Another session has dropped or changed a type that it used.",
                     ));
             }
-            let mut change = catalog.change(self.database.oid, 0, &[]);
+            let mut change = CatalogChange::new(&catalog, self.database.oid, 0, &[]);
             change.keep_in_session(None);
             // A definition that another session's rename has broken reports its error when it is used.
             drop(executor::ddl::respell(&mut change, &merged.1, self.database.oid, true));
@@ -75,11 +77,11 @@ impl Session {
         let merged = Mutex::new((shared.clone(), after.clone()));
         self.txn.temporary =
             Some((after.temporary_version() != 0).then(|| Arc::new(TemporaryObjects { merged })));
-        for oid in after.temporary_relations() {
+        for oid in session_layer::temporary_relations(after) {
             let indexes = after.table(oid).into_iter().flat_map(|table| &table.indexes);
             self.footprint.relations.extend(indexes.map(|index| index.oid).chain([oid]));
         }
-        self.footprint.storage.extend(after.temporary_storage());
+        self.footprint.storage.extend(session_layer::temporary_storage(after));
         shared
     }
 
@@ -94,14 +96,15 @@ impl Session {
         let before = objects.merged.lock().1.clone();
         if [OnCommit::Drop, OnCommit::DeleteRows]
             .iter()
-            .all(|action| before.tables_with(*action).is_empty())
+            .all(|action| session_layer::tables_with(&before, *action).is_empty())
         {
             return Ok(());
         }
-        let mut change = before.change(self.database.oid, 0, &[]);
+        let mut change = CatalogChange::new(&before, self.database.oid, 0, &[]);
         change.keep_in_session(None);
-        change
-            .run_on_commit(|table| kv.may_have_written(&Span::prefix(Key::table_prefix(table))))?;
+        temporary::run_on_commit(&mut change, |table| {
+            kv.may_have_written(&Span::prefix(Key::table_prefix(table)))
+        })?;
         self.note_change(&before, &change.finish().catalog);
         Ok(())
     }
@@ -145,7 +148,7 @@ impl Session {
             server.shared.codes.forget(oid);
             server.sequences.forget(oid);
         }
-        let used: HashSet<TableId> = current.temporary_storage().collect();
+        let used: HashSet<TableId> = session_layer::temporary_storage(&current).collect();
         for table in self.footprint.storage.extract_if(|table| !used.contains(table)) {
             server.shared.statistics.remove(table);
             server.temporary.free(table);

@@ -7,9 +7,9 @@ use super::transaction::Block;
 use super::{Session, now_micros};
 use crate::locks::prepared::{self, PreparedTransaction};
 use crate::locks::table_locks::TableGuards;
-use catalog::Catalog;
 use catalog::placement::REPLICATION_FACTOR;
 use catalog::temporary::is_temporary;
+use catalog::{Catalog, placement_rules};
 use core_domain::prepared::{Verdict, name_key};
 use core_domain::{
     IsolationLevel, Key, KvStore, KvTransaction, LockMode, LockedValue, ReplicationMode, Span,
@@ -93,7 +93,7 @@ impl Session {
     /// and the lost table could not be dropped.
     fn locks_unreplicated_rows(&self, catalog: &Catalog) -> bool {
         let replicas = self.server.settings.current().number(REPLICATION_FACTOR);
-        let rules = catalog.placement_rules(replicas, "");
+        let rules = placement_rules::placement_rules(catalog, replicas, "");
         self.table_locks_held()
             .iter()
             .filter(|(_, mode)| *mode != TableLockMode::AccessShare)

@@ -8,18 +8,19 @@ use crate::locks::prepared;
 use crate::monitor::span_infos;
 use crate::server::peers::Unheard;
 use crate::subscriptions;
-use catalog::VirtualContext;
+use catalog::VirtualTable;
 use catalog::feeds::SubscriptionInfo;
 use catalog::keys::SequenceState;
 use catalog::statistics::Analysis;
-use catalog::virtual_tables::{
-    PreparedTransactionInfo, SessionInfo, Sought, SpanInfo, StatementsInfo, UsageInfo, VirtualTable,
-};
 use executor::context::ExecContext;
 use sql_base::SqlResult;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use system_tables::{
+    PreparedTransactionInfo, SessionInfo, Sought, SpanInfo, StatementsInfo, UsageInfo,
+    VirtualContext,
+};
 
 impl Facts {
     /// Made for a statement that reads this system relation.
@@ -68,9 +69,16 @@ impl Facts {
             "pg_prepared_xacts" => self.prepared_transactions().await?,
             _ => Vec::new(),
         };
-        let slots = if table.shows_slots() { self.server.slot_infos().await? } else { Vec::new() };
-        let subscriptions =
-            if table.shows_subscriptions() { self.subscriptions(table).await? } else { Vec::new() };
+        let slots = if system_tables::shows_slots(table) {
+            self.server.slot_infos().await?
+        } else {
+            Vec::new()
+        };
+        let subscriptions = if system_tables::shows_subscriptions(table) {
+            self.subscriptions(table).await?
+        } else {
+            Vec::new()
+        };
         let range_checks = match table.name {
             "check_ranges" => {
                 self.authority.rights.require_superuser("check ranges")?;
@@ -187,7 +195,7 @@ impl Facts {
                     self.core.warn_once("pg_subscription does not show the passwords of other roles: a dump loses them");
                     *connection = info.without_secrets().to_secret_string();
                 }
-                _ => catalog::virtual_tables::HIDDEN_TEXT.clone_into(connection),
+                _ => system_tables::HIDDEN_TEXT.clone_into(connection),
             }
             let mut tables = subscriptions::store::tables(&*self.txn, subscription.oid).await?;
             tables.retain(|own| self.catalog.table(own.table).is_some());

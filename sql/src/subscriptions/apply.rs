@@ -7,7 +7,6 @@ use super::publisher::{local_table, name_list};
 use crate::session::Session;
 use catalog::Oid;
 use catalog::feeds::{SubscribedTable, Subscription};
-use catalog::trigger::TriggerEvent;
 use core_domain::services::Tracker;
 use datum::Lsn;
 use executor::write::replicated::{Destination, MISSING_ROW, RowChange};
@@ -16,6 +15,7 @@ use plan::CopyDirection;
 use sql_base::{SqlError, SqlResult};
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use syntax::schema::TriggerEvent;
 
 const PENDING_MAX: usize = 4000;
 const PENDING_BYTES_MAX: usize = 2 << 20;

@@ -2,9 +2,9 @@
 
 use crate::feeds::options::{check_streaming, is_origin_none, refuse_two_phase};
 use crate::feeds::slots::check_name;
-use catalog::change::boolean_option;
 use catalog::feeds::Subscription;
 use datum::Lsn;
+use schema_changes::publication::boolean_option;
 use sql_base::{SqlError, SqlResult};
 
 /// Those that have not been used yet.

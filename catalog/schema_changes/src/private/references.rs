@@ -1,6 +1,6 @@
 //! The objects that a record refers to: by OID, or by a qualified name in stored SQL text.
 //!
-//! These are the edges of `change/dependents.rs` in the other direction, and those to roles. A role must not come to lock
+//! These are the edges of `dependency` in the other direction, and those to roles. A role must not come to lock
 //! an object that it has only spelled in a string or an alias.
 
 use catalog::acl::Acl;

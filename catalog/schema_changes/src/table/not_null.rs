@@ -1,6 +1,6 @@
 //! The names of NOT NULL constraints.
 //!
-//! NOT NULL is a property of a column, not a [`ConstraintDescriptor`](crate::ConstraintDescriptor). The column stores a
+//! NOT NULL is a property of a column, not a [`ConstraintDescriptor`](catalog::ConstraintDescriptor). The column stores a
 //! name only if a statement or a parent gave one. Otherwise the name is `table_column_not_null`, from the present names of both.
 //! The previous release ignored these names, so another constraint may have the same name. That one is found first.
 

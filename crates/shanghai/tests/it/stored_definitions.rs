@@ -55,7 +55,8 @@ fn no_descriptor_holds_sql_as_a_plain_string() {
 
 /// The fields and variants of the catalog's serialized types whose own types mention one of `types`, as `Type.field`.
 fn stored_fields(types: &[&str]) -> BTreeSet<String> {
-    let source = sources(&file("catalog/src"));
+    let homes = ["catalog/src", "catalog/schema_changes/src", "sql/syntax/src/schema.rs"];
+    let source = homes.map(|home| sources(&file(home))).concat();
     let (mut fields, mut item, mut is_serialized) = (BTreeSet::new(), None, false);
     for line in source.lines().filter(|line| !line.trim_start().starts_with("//")) {
         let words = line.split(|c: char| !c.is_alphanumeric() && c != '_');
@@ -87,9 +88,9 @@ fn indentation(line: &str) -> usize {
     line.len() - line.trim_start().len()
 }
 
-/// Without the rows of system tables, and the frozen layout of version 1.
+/// Without the frozen layout of version 1.
 fn sources(path: &Path) -> String {
-    if path.ends_with("virtual_tables") || path.ends_with("version1.rs") {
+    if path.ends_with("version1.rs") {
         String::new()
     } else if path.is_dir() {
         path.read_dir().unwrap().map(|entry| sources(&entry.unwrap().path())).collect()

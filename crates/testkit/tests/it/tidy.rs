@@ -76,12 +76,17 @@ fn fenced_libraries_stay_in_their_crates() {
 /// Rust cannot make an item public to one other crate alone.
 #[test]
 fn fenced_items_stay_in_their_files() {
-    let fences: [(&str, &str, &[&str]); 3] = [
+    let fences: [(&str, &str, &[&str]); 4] = [
+        (
+            ".renamed(|",
+            "only schema changes edit stored SQL",
+            &["catalog/src/sql_text.rs", "catalog/schema_changes/src"],
+        ),
         (
             "from_binder",
             "only the binder's printer makes stored SQL",
             &[
-                "catalog/src/bound_sql.rs",
+                "catalog/src/descriptor/bound_sql.rs",
                 "sql/binder/src/bind/deparse",
                 "sql/binder/src/bind/typed_text.rs",
             ],

@@ -19,7 +19,6 @@ mod schema;
 mod statistics;
 
 use crate::context::BindContext;
-use catalog::privileges::predefined;
 use catalog::{Catalog, CatalogError, ColumnId, Oid, Privileges, Rights, Securable};
 use datum::PgVersion;
 use plan::{Plan, UtilityPlan};
@@ -164,9 +163,13 @@ impl Authorizer<'_> {
                     .filter(|at| !is_covered(tables[*at]) && !is_lent(*at))
                     .try_for_each(|at| self.require(any_of, Securable::Relation(tables[at])))
             }
-            UtilityPlan::Checkpoint if !self.rights.inherits(predefined::CHECKPOINT) => Err(
-                denied("must be superuser or have privileges of pg_checkpoint to do CHECKPOINT"),
-            ),
+            UtilityPlan::Checkpoint
+                if !self.rights.inherits(catalog::builtin::roles::CHECKPOINT) =>
+            {
+                Err(denied(
+                    "must be superuser or have privileges of pg_checkpoint to do CHECKPOINT",
+                ))
+            }
             UtilityPlan::Reindex(object) | UtilityPlan::Cluster(Some(object)) => {
                 self.require_maintainer(*object)
             }

@@ -1,10 +1,11 @@
 //! Privilege checks for publications. Only a table's owner publishes it, and only a superuser publishes future tables.
 
 use super::{Authorizer, denied};
-use catalog::change::{ListEdit, PublicationChange, PublicationObjects};
 use catalog::publication::Publication;
 use catalog::{Oid, Privileges, Rights, Securable};
+use schema_changes::{PublicationChange, PublicationObjects};
 use syntax::Result;
+use syntax::schema::ListEdit;
 
 impl Authorizer<'_> {
     pub(super) fn change_publication(&self, change: &PublicationChange) -> Result<()> {

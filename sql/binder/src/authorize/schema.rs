@@ -1,16 +1,17 @@
 //! Privilege checks for creating, altering and dropping databases, schemas and relations.
 
 use super::{Authorizer, denied};
-use catalog::change::{AutoIncrement, NewRange, NewTypeKind, TriggerSelector, TypeChange};
-use catalog::{
-    CatalogError, NewColumn, NewForeignKey, NewTable, Oid, Privileges, Rights, Securable,
-};
+use catalog::{CatalogError, Oid, Privileges, Rights, Securable};
 use plan::{
     AlterDatabase, AlterRelation, AlterSchema, AlterTable, CommentTarget, DdlPlan, NewConstraint,
+};
+use schema_changes::{
+    AutoIncrement, NewColumn, NewForeignKey, NewRange, NewTable, NewTypeKind, TypeChange,
 };
 use std::collections::HashSet;
 use syntax::Result;
 use syntax::options::ObjectKind;
+use syntax::schema::TriggerSelector;
 
 impl Authorizer<'_> {
     pub(super) fn schema_change(&self, plan: &DdlPlan) -> Result<()> {
@@ -274,8 +275,8 @@ impl Authorizer<'_> {
         }
     }
 
-    fn change_collation(&self, change: &catalog::change::CollationChange) -> Result<()> {
-        use catalog::change::CollationChange as C;
+    fn change_collation(&self, change: &schema_changes::CollationChange) -> Result<()> {
+        use schema_changes::CollationChange as C;
         let schema_of = |oid: Oid| self.catalog.collation(oid).map_or(0, |own| own.schema);
         match change {
             C::Create { schema, .. } => self.create_in(*schema),

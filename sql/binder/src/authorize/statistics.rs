@@ -1,14 +1,15 @@
 //! Privilege checks for statistics objects, which belong to the owner of their table.
 
 use super::{Authorizer, denied};
-use catalog::change::{AlterStatistics, StatisticsChange};
-use catalog::{Oid, Securable};
+use catalog::{Oid, Securable, statistics};
+use schema_changes::{AlterStatistics, StatisticsChange};
 use syntax::Result;
 
 impl Authorizer<'_> {
     pub(super) fn change_statistics(&self, change: &StatisticsChange) -> Result<()> {
-        let schema_of =
-            |oid: Oid| self.catalog.statistics_object(oid).map_or(0, |(_, own)| own.schema);
+        let schema_of = |oid: Oid| {
+            statistics::statistics_object(self.catalog, oid).map_or(0, |(_, own)| own.schema)
+        };
         match change {
             StatisticsChange::Create(new) => {
                 self.require_owner(Securable::Relation(new.table))?;
@@ -30,7 +31,7 @@ impl Authorizer<'_> {
     }
 
     fn require_statistics_owner(&self, oid: Oid) -> Result<()> {
-        match self.catalog.statistics_object(oid) {
+        match statistics::statistics_object(self.catalog, oid) {
             Some((table, own))
                 if !self.rights.owns(Securable::Relation(table.oid), self.catalog) =>
             {

@@ -3,13 +3,13 @@
 use super::scope::Clause;
 use super::table::{NamedType, refuse_generated, row_of};
 use super::{Binder, planned};
-use catalog::change::AutoIncrement;
 use catalog::{Relation, TableDescriptor};
 use expr::CoercionContext;
 use plan::{
     AlterDatabase, AlterRelation, AlterSchema, AlterSequence, AlterTable, DdlPlan, Plan, Planned,
     Tag,
 };
+use schema_changes::AutoIncrement;
 use std::sync::Arc;
 use syntax::ast::{
     AlterDatabaseAction, AlterObjectAction, AlterTableAction, AlterTableStmt, ConstraintClauseKind,
@@ -325,7 +325,10 @@ impl Binder<'_> {
     }
 
     /// What existing rows read as in a new column, if that is the same for all.
-    fn missing_value(&mut self, column: &catalog::NewColumn) -> Result<Option<datum::Datum>> {
+    fn missing_value(
+        &mut self,
+        column: &schema_changes::NewColumn,
+    ) -> Result<Option<datum::Datum>> {
         let Some(sql) = &column.default else { return Ok(None) };
         let expr = self.stored_expr(sql, super::scope::Scope::default(), Clause::Default)?;
         let expr = self.resolver.coerce(expr, &column.ty, CoercionContext::Assignment)?;

@@ -6,7 +6,7 @@ use super::scope::{Clause, Placeholder, make_outer, placeholders};
 use super::subquery::RIGHT_BASE;
 use catalog::extension::Extension;
 use catalog::routine::RoutineDescriptor;
-use catalog::search_guard::SearchGuard;
+use catalog::snapshot::search_guard::SearchGuard;
 use datum::{ColumnType, Since, SqlType};
 use expr::{CallOptions, Expr, FunctionKind, ResolvedCall, Resolver};
 use plan::{AggregateCall, Collation, SetCall, SortKey};

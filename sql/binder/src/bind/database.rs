@@ -6,6 +6,7 @@ use super::defined_collations::is_icu;
 use catalog::Oid;
 use catalog::collation::Locale;
 use plan::{DdlPlan, Planned};
+use schema_changes::template;
 use syntax::ast::{Ident, OptionValue, RoleSpec};
 use syntax::{PlanError, Result};
 
@@ -148,7 +149,7 @@ impl Binder<'_> {
     ) -> Result<Option<Oid>> {
         let catalog = self.context.catalog;
         let template = match (catalog.database_named(name.unwrap_or("template1")), name) {
-            (Some(template), _) if catalog.has_contents(template.oid) => template,
+            (Some(template), _) if template::has_contents(catalog, template.oid) => template,
             (None, Some(name)) => {
                 let message = format!("template database \"{name}\" does not exist");
                 return Err(PlanError::new("3D000", message));

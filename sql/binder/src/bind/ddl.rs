@@ -13,11 +13,11 @@ mod trigger;
 
 use super::Binder;
 use super::alter::ddl;
-use catalog::change::SequenceOptions;
 use catalog::temporary::{TEMPORARY_SCHEMA, is_temporary};
-use catalog::{NewSequence, NewView, Oid, Relation};
+use catalog::{Oid, Relation};
 use datum::SqlType;
 use plan::{CommentTarget, DdlPlan, Planned};
+use schema_changes::{NewSequence, NewView, SequenceOptions};
 use syntax::ast::{
     CommentOn, CreateSequenceStmt, Ident, ObjectName, RoleSpec, SequenceOption, Stmt, TableRef,
     TypeName,

@@ -5,14 +5,14 @@
 
 use super::Binder;
 use super::routine_call::overloads;
-use catalog::operator::CastContext;
 use catalog::routine::{FunctionRef, RoutineDescriptor};
-use catalog::search_guard::SearchGuard;
+use catalog::snapshot::search_guard::SearchGuard;
 use datum::{ColumnType, SqlType};
 use expr::resolve::ImplicitCast;
 use expr::{ArgPattern, CallOptions, CoercionContext, Expr, Resolver};
 use std::sync::Arc;
 use syntax::ast::{Call, Expr as Ast};
+use syntax::schema::CastContext;
 use syntax::{PlanError, Result};
 
 impl<'a> Binder<'a> {

@@ -2,10 +2,9 @@
 
 use super::Binder;
 use super::alter::ddl;
-use catalog::DropBehavior;
-use catalog::change::CollationChange;
 use catalog::collation::{DEFAULT_COLLATION, Locale};
 use plan::{DdlPlan, Planned};
+use schema_changes::{CollationChange, DropBehavior};
 use syntax::ast::{CollationAction, CollationStmt, Ident, ObjectName};
 use syntax::{PlanError, Result};
 

@@ -8,7 +8,7 @@ use super::Binder;
 use super::built_in_names::WrittenName;
 use super::routine_call::pattern;
 use catalog::routine::RoutineDescriptor;
-use catalog::search_guard::SearchGuard;
+use catalog::snapshot::search_guard::SearchGuard;
 use datum::{ColumnType, SqlType};
 use expr::{ArgPattern, CoercionContext, Comparison, Expr, Resolver};
 use std::sync::Arc;

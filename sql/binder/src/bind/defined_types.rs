@@ -5,11 +5,11 @@ use super::alter::ddl;
 use super::deparse::Tree;
 use super::scope::Clause;
 use super::table::NamedType;
-use catalog::change::{NewRange, NewType, NewTypeKind, TypeChange};
+use catalog::ViewColumn;
 use catalog::types::TypeDescriptor;
-use catalog::{NewCheck, ViewColumn};
 use datum::{ColumnType, SqlType};
 use plan::{DdlPlan, Planned};
+use schema_changes::{NewCheck, NewRange, NewType, NewTypeKind, TypeChange};
 use std::sync::Arc;
 use syntax::ast::{
     AlterTypeAction, ColumnClause, ColumnConstraint, ConstraintClause, ConstraintClauseKind, Ident,
@@ -110,7 +110,7 @@ impl<'a> Binder<'a> {
         let element =
             element.ok_or_else(|| PlanError::syntax("type attribute \"subtype\" is required"))?;
         if class.is_some_and(|name| {
-            !catalog::virtual_tables::is_default_operator_class(name, &element.ty)
+            !catalog::builtin::btree_classes::is_default_operator_class(name, &element.ty)
         }) {
             return Err(PlanError::unsupported("another subtype_opclass than the default one"));
         }

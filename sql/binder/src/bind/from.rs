@@ -9,14 +9,15 @@ use super::condition::barrier;
 use super::cte::CteBinding;
 use super::scope::{Clause, Scope, ScopeColumn, ScopeTable};
 use super::system_columns::ScanUse;
-use catalog::policy::PolicyCommand;
-use catalog::virtual_tables::{self, VirtualTable};
-use catalog::{ColumnId, Oid, Privileges, Relation, RowKey, TableDescriptor, ViewDescriptor};
+use catalog::{
+    ColumnId, Oid, Privileges, Relation, RowKey, TableDescriptor, ViewDescriptor, VirtualTable,
+};
 use datum::{ColumnType, PgVersion, SqlType};
 use expr::Expr;
 use plan::{ApplyKind, Collation, Field, JoinKind, Rel, RelNode, Sample, VirtualTableRef, one_row};
 use std::sync::Arc;
 use syntax::ast::{FromItem, Ident, ObjectName, Pos, Query, SampleClause, TableAlias};
+use syntax::schema::PolicyCommand;
 use syntax::{PlanError, Result};
 
 /// Tables that one FROM clause may join. Planning takes time with the cube of their number, and no
@@ -30,7 +31,7 @@ pub(crate) struct Source {
 }
 
 pub(super) fn virtual_scan(table: &'static VirtualTable) -> Rel {
-    let field = |(column, number): (&virtual_tables::VirtualColumn, i16)| Field {
+    let field = |(column, number): (&catalog::VirtualColumn, i16)| Field {
         origin: Some((table.oid, number)),
         ..Field::new(column.name, ColumnType::plain(column.ty.clone()))
     };

@@ -4,7 +4,7 @@ use super::Binder;
 use super::call::Bound;
 use super::from::{Source, lateral_apply, virtual_scan};
 use super::scope::{Clause, Scope};
-use catalog::virtual_tables;
+use catalog::builtin::virtual_tables;
 use datum::{ColumnType, SqlType};
 use expr::{BoundFunction, Expr, ResolvedCall};
 use plan::{
@@ -36,7 +36,7 @@ impl Binder<'_> {
                 call.name.schema().unwrap_or("pg_catalog"),
                 call.name.name(),
             )
-            && (table.schema != virtual_tables::SystemSchema::PgCatalog
+            && (table.schema != catalog::SystemSchema::PgCatalog
                 || !self.is_syntax_shadowed(call)?)
         {
             return self.named(virtual_scan(table), &call.name, alias);

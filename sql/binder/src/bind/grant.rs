@@ -3,10 +3,12 @@
 use super::Binder;
 use super::alter::ddl;
 use super::ddl::routine::class_includes;
-use catalog::privileges::PUBLIC;
-use catalog::{Grant, Privileges, Relation, Securable, SecurableKind};
+use catalog::acl::PUBLIC;
+use catalog::{Privileges, Relation, Securable};
 use plan::{DdlPlan, Planned};
+use schema_changes::Grant;
 use syntax::ast::{GrantOn, GrantStmt, Ident, ObjectName, PrivilegeItem, RoleSpec};
+use syntax::schema::SecurableKind;
 use syntax::{PlanError, Result};
 
 /// An object with its privileges; `None` is ALL.

@@ -6,15 +6,13 @@ use super::call::column_name;
 use super::deparse::Tree;
 use super::scope::Clause;
 use super::table::{NamedType, names, row_of};
-use catalog::change::NewExclusion;
+use catalog::builtin::btree_classes::{is_default_operator_class, operator_class_accepts};
 use catalog::collation::DEFAULT_COLLATION;
-use catalog::virtual_tables::{is_default_operator_class, operator_class_accepts};
-use catalog::{
-    ExclusionOperator, NewIndex, NewIndexColumn, NewKeyConstraint, Relation, TemporalKey,
-};
+use catalog::{ExclusionOperator, Relation, TemporalKey};
 use datum::SqlType;
 use expr::Volatility;
 use plan::{Collation, DdlPlan, Planned};
+use schema_changes::{NewExclusion, NewIndex, NewIndexColumn, NewKeyConstraint};
 use syntax::ast::{
     ConstraintClause, CreateIndexStmt, ExclusionClause, ExprKind, Ident, IndexElement, ObjectName,
     StoredText,

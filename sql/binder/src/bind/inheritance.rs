@@ -5,10 +5,11 @@
 use super::Binder;
 use super::from::{Source, table_scan};
 use super::table::{NamedType, row_of};
-use catalog::{NewTable, Relation, TableDescriptor};
+use catalog::{Relation, TableDescriptor};
 use datum::{Datum, SqlType};
 use expr::Expr;
 use plan::{Field, Rel, RelNode};
+use schema_changes::NewTable;
 use std::sync::Arc;
 use syntax::ast::{CreateTableStmt, ObjectName, TableAlias};
 use syntax::options::SetOperator;

@@ -13,7 +13,7 @@ use super::routine_call::volatility;
 use super::scope::{Clause, Scope, placeholders};
 use crate::context::BindContext;
 use catalog::routine::{Language, RoutineDescriptor};
-use catalog::search_guard::SearchGuard;
+use catalog::snapshot::search_guard::SearchGuard;
 use catalog::{Privileges, Rights, Securable};
 use datum::{ColumnType, SqlType};
 use expr::{BoundRoutine, CoercionContext, Expr, Volatility};

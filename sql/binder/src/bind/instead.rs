@@ -3,9 +3,9 @@
 
 use super::updatable::Command;
 use catalog::table::ROWS_INDEX;
-use catalog::trigger::{TriggerEvent, TriggerTiming};
 use catalog::{ColumnDescriptor, ColumnId, TableDescriptor, ViewColumn, ViewDescriptor};
 use core_domain::TableId;
+use syntax::schema::{TriggerEvent, TriggerTiming};
 
 pub(super) fn has_instead_trigger(view: &ViewDescriptor, command: Command) -> bool {
     let event = match command {

@@ -1,9 +1,9 @@
 //! The statements about backups and jobs: their tags and columns. Names in a backup are looked up by the job.
 
 use super::{Binder, planned};
-use catalog::change::restore::{Selection, TableName};
 use datum::{ColumnType, SqlType};
 use plan::{JobPlan, OutColumn, Plan, Planned, Tag};
+use schema_changes::restore::{Selection, TableName};
 use syntax::Result;
 use syntax::ast::{JobStmt, ObjectName, RestoreStmt, RestoreTarget};
 use syntax::options::SubscriptionAction;

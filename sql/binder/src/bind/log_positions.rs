@@ -9,7 +9,7 @@
 use super::Binder;
 use super::from::{depends_on, virtual_scan};
 use super::select::project;
-use catalog::virtual_tables::VirtualTable;
+use catalog::VirtualTable;
 use datum::SqlType;
 use expr::{CoercionContext, Expr, ResolvedCall};
 use plan::Rel;

@@ -611,8 +611,8 @@ impl<'a> Binder<'a> {
             0 => search_path,
             _ => {
                 let mut path = search_path.unwrap_or_else(|| self.search_path.clone());
-                path.retain(|name| !catalog::temporary::names_temporary_schema(name));
-                path.push(catalog::temporary::TEMPORARY_ALIAS.to_owned());
+                path.retain(|name| !syntax::schema::names_temporary_schema(name));
+                path.push(syntax::schema::TEMPORARY_ALIAS.to_owned());
                 Some(path)
             }
         };

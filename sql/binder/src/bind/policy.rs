@@ -15,12 +15,13 @@
 use super::Binder;
 use super::condition::Condition;
 use super::scope::Clause;
-use catalog::policy::{PolicyCommand, PolicyDescriptor, PolicyExpression};
-use catalog::privileges::PUBLIC;
+use catalog::acl::PUBLIC;
+use catalog::policy::{PolicyDescriptor, PolicyExpression};
 use catalog::{Oid, Rights, TableDescriptor, ViewDescriptor};
 use expr::Expr;
 use plan::{PolicyChecks, RowCheck};
 use std::sync::Arc;
+use syntax::schema::PolicyCommand;
 use syntax::{PlanError, Result};
 
 #[derive(Default)]

@@ -3,7 +3,7 @@
 use super::Binder;
 use super::alter::ddl;
 use catalog::Oid;
-use catalog::privileges::predefined::is_predefined;
+use catalog::builtin::roles::is_predefined;
 use expr::Expr;
 use plan::{DdlPlan, Planned};
 use syntax::ast::{Pos, RoleSpec, Stmt};

@@ -7,8 +7,7 @@ use super::{Binder, planned};
 use catalog::definitions::BUILT_IN_MARK;
 use catalog::deparse::Names;
 use catalog::routine::{
-    self, Aggregate, FunctionRef, Parameter, ParameterMode, PseudoType, RoutineDescriptor,
-    RoutineType,
+    Aggregate, FunctionRef, Parameter, PseudoType, RoutineDescriptor, RoutineType,
 };
 use catalog::{Catalog, Privileges, Securable};
 use datum::{ColumnType, Datum, SqlType};
@@ -20,6 +19,7 @@ use expr::{
 use plan::{CallPlan, OutColumn, Plan, Planned, Tag};
 use std::sync::Arc;
 use syntax::ast::{Arg, Call, Expr as Ast, ExprKind, Ident, ObjectName, Pos};
+use syntax::schema::{self, ParameterMode};
 use syntax::{PlanError, Result};
 
 /// A routine with one argument for each parameter that a call passes.
@@ -538,9 +538,9 @@ pub(super) fn pattern(ty: &RoutineType) -> ArgPattern {
 
 pub(super) fn volatility(routine: &RoutineDescriptor) -> Volatility {
     match routine.volatility {
-        routine::Volatility::Immutable => Volatility::Immutable,
-        routine::Volatility::Stable => Volatility::Stable,
-        routine::Volatility::Volatile => Volatility::Volatile,
+        schema::Volatility::Immutable => Volatility::Immutable,
+        schema::Volatility::Stable => Volatility::Stable,
+        schema::Volatility::Volatile => Volatility::Volatile,
     }
 }
 

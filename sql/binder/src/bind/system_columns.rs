@@ -144,7 +144,10 @@ impl Binder<'_> {
                 return Ok(Some(Expr::constant(Datum::Oid(relation), SqlType::Oid)));
             }
             // Any change of a system table's row changes the catalog's version.
-            "xmin" if table.is_none() && catalog::virtual_tables::by_oid(relation).is_some() => {
+            "xmin"
+                if table.is_none()
+                    && catalog::builtin::virtual_tables::by_oid(relation).is_some() =>
+            {
                 let xmin = catalog::xmin::of(TxnId(catalog.version()));
                 return Ok(Some(Expr::constant(Datum::Oid(xmin), SqlType::Xid)));
             }

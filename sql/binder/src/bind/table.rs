@@ -5,14 +5,13 @@ use super::deparse::Tree;
 use super::deparse::notes::Notes;
 use super::scope::{Clause, Scope, ScopeColumn, ScopeTable};
 use super::{Binder, planned};
-use catalog::change::{AutoIncrement, SequenceOptions};
-use catalog::{
-    BoundSql, Materialized, NewCheck, NewColumn, NewForeignKey, NewKeyConstraint, NewTable, Oid,
-    Relation, TableDescriptor,
-};
+use catalog::{BoundSql, Materialized, Oid, Relation, TableDescriptor};
 use datum::{ColumnType, SqlType};
 use expr::Expr;
 use plan::{Collation, DdlPlan, NewConstraint, Plan, Planned, Tag};
+use schema_changes::{
+    AutoIncrement, NewCheck, NewColumn, NewForeignKey, NewKeyConstraint, NewTable, SequenceOptions,
+};
 use syntax::ast::{
     ColumnClause, ColumnConstraint, ConstraintClause, ConstraintClauseKind, CreateAsSource,
     CreateTableAsStmt, CreateTableStmt, Ident, ObjectName, SequenceOption, StoredText,

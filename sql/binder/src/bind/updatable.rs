@@ -132,7 +132,7 @@ impl Binder<'_> {
         let (mut checks, mut is_cascaded) = (Vec::new(), false);
         for View { descriptor, condition, .. } in target.views.iter().rev() {
             let option = descriptor.options.check_option;
-            is_cascaded |= option == Some(catalog::CheckOption::Cascaded);
+            is_cascaded |= option == Some(syntax::schema::CheckOption::Cascaded);
             if let Some(condition) = condition.as_ref().filter(|_| is_cascaded || option.is_some())
             {
                 checks

@@ -10,7 +10,6 @@ use super::system_columns::ScanUse;
 use super::target::Given;
 use super::updatable::{Command, Target};
 use crate::oltp::access_without_statistics;
-use catalog::policy::PolicyCommand;
 use catalog::{ColumnDescriptor, Privileges, RowKey, TableDescriptor};
 use expr::Expr;
 use plan::optimize::{Choice, Plans};
@@ -22,6 +21,7 @@ use syntax::ast::{
     Assignment, Delete, Expr as Ast, ExprKind, FromItem, Ident, ObjectName, ReturningClause,
     TableAlias, Update,
 };
+use syntax::schema::PolicyCommand;
 use syntax::{PlanError, Result};
 
 /// The rows to change, found and with what the other clauses need.

@@ -4,8 +4,9 @@ use super::Binder;
 use super::alter::ddl;
 use super::deparse::Tree;
 use super::deparse::notes::Notes;
-use catalog::{BoundSql, ColumnId, Dependency, NewView, Relation, ViewColumn};
+use catalog::{BoundSql, ColumnId, Dependency, Relation, ViewColumn};
 use plan::{DdlPlan, Plan, Planned, Rel};
+use schema_changes::NewView;
 use syntax::ast::{Ident, ObjectName, Pos, Query, Stmt};
 use syntax::{PlanError, Result, Tok, tokenize};
 
@@ -51,7 +52,7 @@ impl Binder<'_> {
         &mut self,
         view: catalog::Oid,
         changes: &[(String, Option<String>)],
-    ) -> Result<catalog::ViewOptions> {
+    ) -> Result<syntax::schema::ViewOptions> {
         let view = self
             .context
             .catalog

@@ -4,6 +4,8 @@ use crate::support::World;
 use catalog::BoundSql;
 use catalog::definitions::{Context, Definition};
 use plan::{DdlPlan, Plan, RoutineChange};
+use schema_changes::table::column;
+use schema_changes::{CatalogChange, view};
 
 /// Format 7 kept a body as it was typed, so a column that takes a parameter's name would capture it.
 #[test]
@@ -21,9 +23,9 @@ fn a_body_that_was_stored_as_typed_is_printed_anew_when_a_column_would_capture_a
     routine.body = catalog::RoutineBody::standard(BoundSql::from_binder(typed));
     let body = Definition { sql: &routine.body, context: Context::Body(&routine) };
     let after_renaming_to = |name: &str| {
-        let mut change = before.change(database, routine.owner, &[]);
+        let mut change = CatalogChange::new(before, database, routine.owner, &[]);
         let table = before.resolve(database, &[], Some("public"), "t").unwrap().oid();
-        change.rename_column(table, "d", name).unwrap();
+        column::rename_column(&mut change, table, "d", name).unwrap();
         binder::respell_definition(before, &change.finish().catalog, database, [body; 2])
     };
 
@@ -41,8 +43,9 @@ fn a_view_of_format_7_keeps_log_positions_as_text() {
     let query = "SELECT restart_lsn AS a, pg_current_wal_lsn() AS b, pg_lsn('0/1') AS c FROM pg_replication_slots";
     view.definition = BoundSql::from_binder(query);
     let database = world.catalog.database_named("postgres").unwrap().oid;
-    let mut change = world.catalog.change(database, catalog::bootstrap::BOOTSTRAP_ROLE, &[]);
-    change.create_view(view).unwrap();
+    let mut change =
+        CatalogChange::new(&world.catalog, database, catalog::builtin::BOOTSTRAP_ROLE, &[]);
+    view::create_view(&mut change, view).unwrap();
     world.catalog = change.finish().catalog;
     world.run(&format!("create view recent as {query}"));
 

@@ -10,14 +10,13 @@ mod input;
 use crate::nested::{Executed, Nested};
 use crate::outcome::Row;
 use catalog::Oid;
-use catalog::routine::{
-    Language, Parallel, RoutineDescriptor, RoutineKind, RoutineType, Volatility,
-};
+use catalog::routine::{Language, RoutineDescriptor, RoutineKind, RoutineType};
 use datum::{ColumnType, Datum, SqlType};
 use expr::BoundRoutine;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use syntax::Variables;
+use syntax::schema::{Parallel, Volatility};
 
 /// What the session enters a call with, in place of a definition from the catalog.
 pub fn descriptor(bound: &BoundRoutine, database: Oid) -> RoutineDescriptor {

@@ -24,7 +24,6 @@ use crate::table_code::TableCode;
 use crate::write::lines::{self, KeyLines};
 use crate::write::{Effects, Modifier, Rules, Writer, volatile};
 use catalog::rows::Lineage;
-use catalog::trigger::TriggerEvent;
 use copy_format::{CopyOptions, Records, excerpt};
 use datum::{ColumnType, Datum};
 use expr::Expr;
@@ -34,6 +33,7 @@ use plan::{CopyDirection, CopyFrom, CopyPlan};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use syntax::options::CopyTarget;
+use syntax::schema::TriggerEvent;
 
 /// Bytes of rows that are written with one round of locks.
 const BATCH_BYTES: usize = 16 << 20;

@@ -1,22 +1,32 @@
-//! A DDL plan in the words of `catalog::CatalogChange`.
+//! A DDL plan in the words of `schema_changes`.
 
 use super::{programs, role};
 use crate::context::ExecContext;
-use catalog::change::{DatabaseCopy, TypeChange};
+use catalog::database::TRUSTED_OWNER;
 use catalog::keys::SequenceState;
-use catalog::partition::PartitionBound;
-use catalog::shadowing::{TRUSTED_OWNER, trust_mark};
+use catalog::shadowing::trust_mark;
 use catalog::temporary::TEMPORARY_SCHEMA;
-use catalog::virtual_tables::{VirtualTable, constraint_row};
-use catalog::{Catalog, CatalogChange, CommentKey, DropBehavior, PrimaryKeyPlacement, placement};
+use catalog::{Catalog, CommentKey, VirtualTable, placement};
 use expr::Expr;
 use plan::{
     AlterDatabase, AlterRelation, AlterSchema, AlterSequence, AlterTable, CommentTarget, DdlPlan,
     NewConstraint,
 };
+use schema_changes::role::owned;
+use schema_changes::table::partition::{self, clones};
+use schema_changes::table::{
+    self, column, constraint, foreign_key, inheritance, not_null, trigger,
+};
+use schema_changes::{
+    CatalogChange, DatabaseCopy, DropBehavior, PrimaryKeyPlacement, TypeChange, collation,
+    extension, grant, namespace, policy, publication, removal, sequence, statistics, template,
+    types, view,
+};
 use sql_base::{SqlError, SqlResult};
 use std::collections::HashMap;
 use syntax::options::{ObjectKind, SettingValue};
+use syntax::schema::PartitionBound;
+use system_tables::constraint_row;
 
 /// What the executor must know besides the catalog's own update.
 #[derive(Default)]
@@ -57,13 +67,17 @@ pub(super) fn apply(
             let owner = owner.unwrap_or(owner_of(ctx));
             let oid = match template {
                 Some(template) => {
-                    let copy =
-                        change.copy_database(*template, (name, owner), binder::objects_used)?;
+                    let copy = template::copy_database(
+                        change,
+                        *template,
+                        (name, owner),
+                        binder::objects_used,
+                    )?;
                     more.copy.insert(copy).restored.database
                 }
-                None => change.create_database(name, owner)?,
+                None => namespace::create_database(change, name, owner)?,
             };
-            change.alter_database(oid, |database| {
+            namespace::alter_database(change, oid, |database| {
                 database.connection_limit = connection_limit.unwrap_or(-1);
                 database.is_template = is_template.unwrap_or(false);
                 database.locale.clone_from(locale);
@@ -74,16 +88,16 @@ pub(super) fn apply(
             drop_database(name, *if_exists, *force, change, ctx)?;
         }
         DdlPlan::AlterDatabase { database, action } => match action {
-            AlterDatabase::Rename(to) => change.rename_database(*database, to)?,
-            AlterDatabase::Owner(role) => change.set_database_owner(*database, *role)?,
+            AlterDatabase::Rename(to) => namespace::rename_database(change, *database, to)?,
+            AlterDatabase::Owner(role) => namespace::set_database_owner(change, *database, *role)?,
             AlterDatabase::ConnectionLimit(limit) => {
-                change.alter_database(*database, |d| d.connection_limit = *limit)?;
+                namespace::alter_database(change, *database, |d| d.connection_limit = *limit)?;
             }
             AlterDatabase::IsTemplate(is) => {
-                change.alter_database(*database, |d| d.is_template = *is)?;
+                namespace::alter_database(change, *database, |d| d.is_template = *is)?;
             }
             AlterDatabase::AllowConnections(allow) => {
-                change.alter_database(*database, |d| d.allow_connections = *allow)?;
+                namespace::alter_database(change, *database, |d| d.allow_connections = *allow)?;
             }
         },
         DdlPlan::CreateSchema { name, if_not_exists, owner, .. } => {
@@ -91,15 +105,15 @@ pub(super) fn apply(
                 let message = format!("schema \"{name}\" already exists, skipping");
                 change.notice(message);
             } else {
-                change.create_schema(name, owner.unwrap_or(owner_of(ctx)))?;
+                namespace::create_schema(change, name, owner.unwrap_or(owner_of(ctx)))?;
             }
         }
         DdlPlan::AlterSchema { schema: TEMPORARY_SCHEMA, .. } => {
             return Err(changed_temporary_schema());
         }
         DdlPlan::AlterSchema { schema, action } => match action {
-            AlterSchema::Rename(to) => change.rename_schema(*schema, to)?,
-            AlterSchema::Owner(role) => change.set_schema_owner(*schema, *role)?,
+            AlterSchema::Rename(to) => namespace::rename_schema(change, *schema, to)?,
+            AlterSchema::Owner(role) => namespace::set_schema_owner(change, *schema, *role)?,
         },
         DdlPlan::CreateTable { table, if_not_exists, partition_of, .. } => {
             if !skip_existing(table.schema, &table.name, *if_not_exists, change) {
@@ -108,12 +122,12 @@ pub(super) fn apply(
                 if let Some((parent, bound)) = partition_of {
                     table.partition_of = Some((*parent, evaluated(bound, ctx)?));
                 }
-                more.created_table = Some(change.create_table(table)?);
+                more.created_table = Some(table::create_table(change, table)?);
             }
         }
         DdlPlan::CreateTableAs { table, if_not_exists, .. } => {
             if !skip_existing(table.schema, &table.name, *if_not_exists, change) {
-                more.created_table = Some(change.create_table(table.clone())?);
+                more.created_table = Some(table::create_table(change, table.clone())?);
             }
         }
         DdlPlan::AlterTable { table, actions, only } => {
@@ -127,23 +141,25 @@ pub(super) fn apply(
         DdlPlan::Trigger(relation, own) => programs::change_trigger(*relation, own, change)?,
         DdlPlan::Policy(table, own) => programs::change_policy(*table, own, change)?,
         DdlPlan::Publication(own) => {
-            change.change_publication(own)?;
+            publication::change_publication(change, own)?;
         }
         DdlPlan::Statistics(own) => {
-            change.change_statistics(own)?;
+            statistics::change_statistics(change, own)?;
         }
-        DdlPlan::AttachIndex { parent, index } => change.attach_partition_index(*parent, *index)?,
+        DdlPlan::AttachIndex { parent, index } => {
+            clones::attach_partition_index(change, *parent, *index)?
+        }
         DdlPlan::CreateIndex { index, if_not_exists, only, .. } => {
             change.set_only(*only);
             let schema = ctx.catalog.table(index.table).map_or(0, |table| table.schema);
             let name = index.name.as_deref().unwrap_or_default();
             if name.is_empty() || !skip_existing(schema, name, *if_not_exists, change) {
-                more.created_index = Some(change.create_index(index.clone())?);
+                more.created_index = Some(table::create_index(change, index.clone())?);
             }
         }
         DdlPlan::CreateSequence { sequence, if_not_exists } => {
             if !skip_existing(sequence.schema, &sequence.name, *if_not_exists, change) {
-                change.create_sequence(sequence.clone())?;
+                sequence::create_sequence(change, sequence.clone())?;
             }
         }
         DdlPlan::AlterSequence { sequence, change: alter } => {
@@ -153,32 +169,36 @@ pub(super) fn apply(
             if *becomes_temporary {
                 change.notice(format!("view \"{}\" will be a temporary view", view.name));
             }
-            change.create_view(view.clone())?;
+            view::create_view(change, view.clone())?;
         }
-        DdlPlan::Refresh { table, query } => change.refresh(*table, query.is_some())?,
-        DdlPlan::CreateType(new) => _ = change.create_type(new.clone())?,
+        DdlPlan::Refresh { table, query } => table::refresh(change, *table, query.is_some())?,
+        DdlPlan::CreateType(new) => _ = types::create_type(change, new.clone())?,
         DdlPlan::AlterType { ty, changes } => alter_type(*ty, changes, change, ctx)?,
         DdlPlan::DropTypes { types, missing, cascade } => {
             missing.iter().for_each(|message| change.notice(format!("{message}, skipping")));
-            change.drop_types(types, behavior(*cascade))?;
+            removal::drop_types(change, types, behavior(*cascade))?;
         }
-        DdlPlan::Collation(own) => change.change_collation(own)?,
+        DdlPlan::Collation(own) => collation::change_collation(change, own)?,
         DdlPlan::CreateExtension { extension, schema } => {
-            change.create_extension(extension, *schema)?
+            extension::create_extension(change, extension, *schema)?
         }
         DdlPlan::DropExtensions { extensions, missing, cascade } => {
             missing.iter().for_each(|message| change.notice(format!("{message}, skipping")));
-            change.drop_extensions(extensions, behavior(*cascade))?;
+            removal::drop_extensions(change, extensions, behavior(*cascade))?;
         }
         DdlPlan::AlterRelation { relation, action } => match action {
-            AlterRelation::Rename(to) => change.rename_relation(*relation, to)?,
+            AlterRelation::Rename(to) => table::rename_relation(change, *relation, to)?,
             AlterRelation::RenameColumn { from, to } => {
-                change.rename_column(*relation, from, to)?;
+                column::rename_column(change, *relation, from, to)?;
             }
-            AlterRelation::ViewOptions(options) => change.set_view_options(*relation, *options)?,
-            AlterRelation::IndexOptions(options) => change.set_index_options(*relation, options)?,
-            AlterRelation::SetSchema(schema) => change.set_schema(*relation, *schema)?,
-            AlterRelation::Owner(role) => change.set_owner(*relation, *role)?,
+            AlterRelation::ViewOptions(options) => {
+                view::set_view_options(change, *relation, *options)?
+            }
+            AlterRelation::IndexOptions(options) => {
+                table::set_index_options(change, *relation, options)?
+            }
+            AlterRelation::SetSchema(schema) => table::set_schema(change, *relation, *schema)?,
+            AlterRelation::Owner(role) => table::set_owner(change, *relation, *role)?,
         },
         DdlPlan::CreateRole { .. }
         | DdlPlan::AlterRole { .. }
@@ -190,7 +210,7 @@ pub(super) fn apply(
         }
         DdlPlan::Grant { grant, targets } => {
             for (object, privileges) in targets {
-                change.grant(grant, *object, *privileges, ctx.host.rights())?;
+                grant::grant(change, grant, *object, *privileges, ctx.host.rights())?;
             }
             warn_if_open("privileges are stored", &mut more, ctx);
         }
@@ -200,15 +220,16 @@ pub(super) fn apply(
             };
             for role in or(roles, owner_of(ctx)) {
                 for schema in or(schemas, 0) {
-                    change.grant_by_default(grant, (role, schema, *kind), *privileges)?;
+                    grant::grant_by_default(change, grant, (role, schema, *kind), *privileges)?;
                 }
             }
             warn_if_open("privileges are stored", &mut more, ctx);
         }
         DdlPlan::ReassignOwned { roles, to } => {
-            roles.iter().try_for_each(|role| change.reassign_owned(*role, *to))?;
+            roles.iter().try_for_each(|role| owned::reassign_owned(change, *role, *to))?;
         }
-        DdlPlan::DropOwned { roles, cascade } => change.drop_owned(
+        DdlPlan::DropOwned { roles, cascade } => owned::drop_owned(
+            change,
             roles,
             behavior(*cascade),
             ctx.host.rights(),
@@ -224,12 +245,17 @@ pub(super) fn apply(
                 ObjectKind::Schema if objects.contains(&TEMPORARY_SCHEMA) => {
                     return Err(changed_temporary_schema());
                 }
-                ObjectKind::Schema => change.drop_schemas(objects, behavior)?,
-                _ => change.drop_relations(objects, behavior)?,
+                ObjectKind::Schema => removal::drop_schemas(change, objects, behavior)?,
+                _ => removal::drop_relations(change, objects, behavior)?,
             }
         }
         DdlPlan::Truncate { tables, descendants, restart_identity, cascade } => {
-            change.truncate(&[&tables[..], descendants].concat(), *restart_identity, *cascade)?;
+            table::truncate(
+                change,
+                &[&tables[..], descendants].concat(),
+                *restart_identity,
+                *cascade,
+            )?;
         }
         DdlPlan::InvalidateConstraints { catalog, filter } => {
             more.updated_rows = invalidate_constraints(catalog.0, filter.as_ref(), change, ctx)?;
@@ -250,7 +276,7 @@ pub(super) fn apply(
 /// The owner of what the statement creates.
 pub(super) fn owner_of(ctx: &ExecContext) -> u32 {
     match ctx.host.rights().role() {
-        0 => catalog::bootstrap::BOOTSTRAP_ROLE,
+        0 => catalog::builtin::BOOTSTRAP_ROLE,
         role => role,
     }
 }
@@ -283,7 +309,7 @@ fn invalidate_constraints(
         for constraint in &table.constraints {
             let row = constraint_row(pg_constraint, &ctx.catalog, table, constraint);
             if crate::oltp::passes(filter, &row, &eval)? {
-                change.invalidate_constraint(table.oid, constraint.oid)?;
+                constraint::invalidate_constraint(change, table.oid, constraint.oid)?;
                 count += 1;
             }
         }
@@ -313,7 +339,7 @@ fn changed_temporary_schema() -> SqlError {
         .with_hint("DISCARD TEMP drops all temporary relations.")
 }
 
-fn refuse_deferred(table: &catalog::NewTable) -> SqlResult<()> {
+fn refuse_deferred(table: &schema_changes::NewTable) -> SqlResult<()> {
     match table.primary_key.iter().any(|key| key.initially_deferred) {
         true => Err(SqlError::unsupported("PRIMARY KEY ... INITIALLY DEFERRED")),
         false => Ok(()),
@@ -359,7 +385,7 @@ fn drop_database(
         .with_detail(detail));
     }
     ctx.host.terminate_sessions_in(name)?;
-    Ok(change.drop_database(database.oid)?)
+    Ok(removal::drop_database(change, database.oid)?)
 }
 
 /// Definitions follow each dropped attribute at once, so that one which is added next cannot take its place.
@@ -373,7 +399,7 @@ fn alter_type(
     for steps in steps.chunk_by(|step, next| !drops(step) && !drops(next)) {
         change.link_types()?;
         let before = change.catalog().clone();
-        steps.iter().try_for_each(|own| change.alter_type(ty, own))?;
+        steps.iter().try_for_each(|own| types::alter_type(change, ty, own))?;
         super::respell(
             change,
             &before,
@@ -393,12 +419,12 @@ fn alter_sequence(
     if alter.no_min || alter.no_max {
         return Err(SqlError::unsupported("ALTER SEQUENCE ... NO MINVALUE/NO MAXVALUE"));
     }
-    change.alter_sequence(sequence, alter.ty.clone(), &alter.options)?;
+    sequence::alter_sequence(change, sequence, alter.ty.clone(), &alter.options)?;
     match &alter.owned_by {
         None => {}
-        Some(None) => change.set_sequence_owner(sequence, None)?,
+        Some(None) => sequence::set_sequence_owner(change, sequence, None)?,
         Some(Some((table, column))) => {
-            change.set_sequence_owner(sequence, Some((*table, column)))?;
+            sequence::set_sequence_owner(change, sequence, Some((*table, column)))?;
         }
     }
     if let Some(restart) = alter.restart
@@ -434,90 +460,98 @@ fn alter_table(
                 change.notice(message);
                 return Ok(());
             }
-            change.add_column(table, column.clone())?;
+            column::add_column(change, table, column.clone())?;
             for constraint in constraints {
                 add_constraint(table, constraint, change)?;
             }
         }
         AlterTable::DropColumn { column, if_exists, cascade } => {
-            change.drop_column(table, column, *if_exists, behavior(*cascade))?;
+            column::drop_column(change, table, column, *if_exists, behavior(*cascade))?;
         }
         AlterTable::AddConstraint(constraint) => add_constraint(table, constraint, change)?,
         AlterTable::DropConstraint { name, if_exists, cascade } => {
-            change.drop_constraint(table, name, *if_exists, behavior(*cascade))?;
+            constraint::drop_constraint(change, table, name, *if_exists, behavior(*cascade))?;
         }
-        AlterTable::ValidateConstraint(name) => change.validate_constraint(table, name)?,
+        AlterTable::ValidateConstraint(name) => {
+            constraint::validate_constraint(change, table, name)?
+        }
         AlterTable::AlterConstraint { name, deferral, enforced } => {
             if let Some((deferrable, initially_deferred)) = *deferral {
-                change.set_deferral(table, name, deferrable, initially_deferred)?;
+                constraint::set_deferral(change, table, name, deferrable, initially_deferred)?;
             }
             if let Some(is_enforced) = *enforced {
-                change.set_enforced(table, name, is_enforced)?;
+                foreign_key::set_enforced(change, table, name, is_enforced)?;
             }
         }
         AlterTable::RenameConstraint { from, to } => {
-            change.rename_constraint(table, from, to)?;
+            constraint::rename_constraint(change, table, from, to)?;
         }
         AlterTable::SetDefault { column, default } => {
-            change.set_default(table, column, default.as_ref())?;
+            column::set_default(change, table, column, default.as_ref())?;
         }
         AlterTable::SetNotNull { column, not_null: true } => {
-            change.set_not_null(table, column)?;
+            column::set_not_null(change, table, column)?;
         }
         AlterTable::SetNotNull { column, not_null: false } => {
-            change.drop_not_null(table, column)?;
+            column::drop_not_null(change, table, column)?;
         }
         AlterTable::SetType { column, ty, collation, using, explicit_using } => {
             let found = change.catalog().table(table);
             let default = found
                 .and_then(|table| table.column_named(column))
                 .and_then(|(_, column)| column.default.clone());
-            change.set_type(table, column, ty.clone(), default, *explicit_using)?;
-            change.set_collation(table, column, *collation)?;
+            column::set_type(change, table, column, ty.clone(), default, *explicit_using)?;
+            schema_changes::table::collation::set_collation(change, table, column, *collation)?;
             let conversions = more.conversions.entry(table).or_default();
             conversions.push((column.clone(), using.clone()));
         }
         AlterTable::AddIdentity { column, auto } => {
-            change.add_identity(table, column, auto.clone())?;
+            column::add_identity(change, table, column, auto.clone())?;
         }
         AlterTable::SetIdentityAlways { column, always } => {
-            change.set_identity_always(table, column, *always)?;
+            column::set_identity_always(change, table, column, *always)?;
         }
         AlterTable::AlterIdentity { column, change: alter } => {
-            alter_sequence(change.identity_sequence(table, column)?, alter, change, more)?
+            alter_sequence(column::identity_sequence(change, table, column)?, alter, change, more)?
         }
         AlterTable::DropIdentity { column, if_exists } => {
-            change.drop_identity(table, column, *if_exists)?;
+            column::drop_identity(change, table, column, *if_exists)?;
         }
         AlterTable::SetExpression { column, sql, uses } => {
-            change.set_expression(table, column, sql, uses)?;
+            column::set_expression(change, table, column, sql, uses)?;
         }
-        AlterTable::DropExpression { column } => change.drop_expression(table, column)?,
+        AlterTable::DropExpression { column } => column::drop_expression(change, table, column)?,
         AlterTable::SetOptions { plain, expiration } => {
             if let Some(expiration) = expiration {
-                change.set_expiration(table, expiration.clone())?;
+                table::set_expiration(change, table, expiration.clone())?;
             }
-            change.set_options(table, plain)?;
+            table::set_options(change, table, plain)?;
         }
         AlterTable::EnableTriggers(selector, enabled) => {
-            change.enable_triggers(table, selector, *enabled)?
+            trigger::enable_triggers(change, table, selector, *enabled)?
         }
         AlterTable::EnableRowSecurity(on) => {
-            change.set_row_security(table, Some(*on), None)?;
+            policy::set_row_security(change, table, Some(*on), None)?;
             if *on {
                 warn_if_open("row-level security is enabled", more, ctx);
             }
         }
-        AlterTable::SetUnlogged(is) => change.set_unlogged(table, *is)?,
-        AlterTable::ReplicaIdentity(identity) => change.set_replica_identity(table, identity)?,
-        AlterTable::ForceRowSecurity(on) => change.set_row_security(table, None, Some(*on))?,
-        AlterTable::AttachPartition(partition, bound) => {
-            change.attach_partition(table, *partition, evaluated(bound, ctx)?)?
+        AlterTable::SetUnlogged(is) => publication::set_unlogged(change, table, *is)?,
+        AlterTable::ReplicaIdentity(identity) => {
+            publication::set_replica_identity(change, table, identity)?
         }
-        AlterTable::DetachPartition(partition) => change.detach_partition(table, *partition)?,
-        AlterTable::Inherit(parent) => change.inherit(table, *parent)?,
-        AlterTable::NoInherit(parent) => change.disinherit(table, *parent)?,
-        AlterTable::Owner(role) => change.set_owner(table, *role)?,
+        AlterTable::ForceRowSecurity(on) => {
+            policy::set_row_security(change, table, None, Some(*on))?
+        }
+        AlterTable::AttachPartition(partition, bound) => {
+            partition::attach_partition(change, table, *partition, evaluated(bound, ctx)?)?
+        }
+        AlterTable::DetachPartition(partition) => {
+            partition::detach_partition(change, table, *partition)?
+        }
+        AlterTable::Inherit(parent) => inheritance::inherit(change, table, *parent)?,
+        AlterTable::NoInherit(parent) => inheritance::disinherit(change, table, *parent)?,
+        AlterTable::Owner(role) => table::set_owner(change, table, *role)?,
     }
     Ok(())
 }
@@ -535,25 +569,25 @@ fn add_constraint(
     }
     match constraint {
         NewConstraint::PrimaryKey(key) => {
-            change.add_primary_key(table, key.clone(), PrimaryKeyPlacement::Rewrite)?;
+            constraint::add_primary_key(change, table, key.clone(), PrimaryKeyPlacement::Rewrite)?;
         }
         NewConstraint::Unique(key) => {
-            change.add_unique(table, key.clone())?;
+            constraint::add_unique(change, table, key.clone())?;
         }
         NewConstraint::UsingIndex { key, index, primary } => {
-            change.add_unique_using_index(*index, key, *primary)?;
+            constraint::add_unique_using_index(change, *index, key, *primary)?;
         }
         NewConstraint::Exclusion(exclusion) => {
-            change.add_exclusion(table, exclusion.clone())?;
+            constraint::add_exclusion(change, table, exclusion.clone())?;
         }
         NewConstraint::NotNull { column, name } => {
-            change.add_not_null(table, column, name.as_deref())?;
+            not_null::add_not_null(change, table, column, name.as_deref())?;
         }
         NewConstraint::Check(check) => {
-            change.add_check(table, check.clone())?;
+            constraint::add_check(change, table, check.clone())?;
         }
         NewConstraint::ForeignKey(key) => {
-            change.add_foreign_key(table, key.clone())?;
+            foreign_key::add_foreign_key(change, table, key.clone())?;
         }
     }
     Ok(())
@@ -572,7 +606,7 @@ fn alter_settings(
         let stored = ctx.catalog.settings().filter(|(scope, _)| **scope == (database, role));
         for (name, _) in stored.flat_map(|(_, list)| list) {
             if ctx.host.authorize_stored_setting(name).is_ok() {
-                change.set_setting(database, role, name, None);
+                namespace::set_setting(change, database, role, name, None);
             }
         }
         return Ok(());
@@ -583,7 +617,7 @@ fn alter_settings(
             SettingValue::Default => None,
             SettingValue::Values(values) => Some(trust_mark(&values.join(","))?),
         };
-        change.set_setting(database, role, TRUSTED_OWNER, mark);
+        namespace::set_setting(change, database, role, TRUSTED_OWNER, mark);
         return Ok(());
     }
     if placement::is_placement(&name.to_ascii_lowercase()) {
@@ -591,7 +625,7 @@ fn alter_settings(
     }
     let value = stored_value(name, value, ctx)?;
     let name = settings::Settings::canonical_name(name);
-    change.set_setting(database, role, &name, value);
+    namespace::set_setting(change, database, role, &name, value);
     Ok(())
 }
 
@@ -632,7 +666,7 @@ fn alter_placement(
         SettingValue::Values(values) => Some(values.join("; ")),
     };
     value.iter().try_for_each(|value| placement::check(name, value))?;
-    change.set_setting(database, 0, name, value);
+    namespace::set_setting(change, database, 0, name, value);
     Ok(())
 }
 
@@ -646,7 +680,7 @@ fn comment_key(target: &CommentTarget) -> CommentKey {
         CommentTarget::Constraint(oid) => (2606, *oid, 0),
         CommentTarget::Role(oid) => (1260, *oid, 0),
         CommentTarget::Type(oid) => (1247, *oid, 0),
-        CommentTarget::Publication(oid) => (catalog::virtual_tables::class::PUBLICATION, *oid, 0),
+        CommentTarget::Publication(oid) => (catalog::builtin::class::PUBLICATION, *oid, 0),
         CommentTarget::Extension(oid) => (3079, *oid, 0),
         CommentTarget::Collation(oid) => (3456, *oid, 0),
         CommentTarget::Routine(oid) => (1255, *oid, 0),

@@ -6,8 +6,8 @@ use crate::access::Cursor;
 use crate::context::ExecContext;
 use crate::table_code::TableCode;
 use catalog::TableDescriptor;
-use catalog::change::restore::{Conversion, Identifiers};
 use core_domain::{Key, ReadAt};
+use schema_changes::restore::{Conversion, Identifiers};
 use sql_base::SqlResult;
 use std::sync::Arc;
 

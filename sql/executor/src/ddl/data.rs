@@ -8,9 +8,9 @@ use crate::context::ExecContext;
 use crate::table_code::TableCode;
 use crate::write::{check_old_rows, check_partition_rows, violation};
 use catalog::ConstraintKind;
-use catalog::change::Validation;
 use core_domain::{PackedRows, ReadAt};
 use datum::Datum;
+use schema_changes::Validation;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 

@@ -1,8 +1,9 @@
 //! What a schema change must preserve of the tables whose rows expire.
 
 use binder::check_expiration;
-use catalog::expiry::{EXPRESSION, check_levels};
-use catalog::{Catalog, Oid};
+use catalog::expiry::EXPRESSION;
+use catalog::expiry_effects::check_levels;
+use catalog::{Catalog, Oid, difference};
 use plan::{AlterTable, DdlPlan};
 use sql_base::{SqlError, SqlResult};
 
@@ -15,7 +16,9 @@ pub(super) fn refuse_dropped_columns(
     before: &Catalog,
     after: &Catalog,
 ) -> SqlResult<()> {
-    for (old, new) in before.changed_tables(after).filter_map(|(old, new)| old.zip(new)) {
+    for (old, new) in
+        difference::changed_tables(before, after).filter_map(|(old, new)| old.zip(new))
+    {
         if new.expiration().is_none() || sets_expiration(plan, new.oid) {
             continue;
         }
@@ -36,7 +39,7 @@ pub(super) fn refuse_dropped_columns(
 /// # Errors
 /// Those of [`check_levels`] and [`check_expiration`].
 pub(super) fn check_changed(before: &Catalog, after: &Catalog) -> SqlResult<()> {
-    let changed = before.changed_tables(after).filter_map(|(_, new)| new);
+    let changed = difference::changed_tables(before, after).filter_map(|(_, new)| new);
     for table in changed.filter(|table| table.has_expiry_options()) {
         check_levels(table, after)?;
         check_expiration(after, table)?;

@@ -1,9 +1,9 @@
 //! The table locks of a schema change: those of the tables that it names, reads, or reaches without naming them.
 
-use catalog::persistence::ObjectKey;
 use catalog::temporary::is_temporary;
-use catalog::{Catalog, CatalogUpdate, ConstraintKind, Relation, TableDescriptor, Validation};
+use catalog::{Catalog, ConstraintKind, ObjectKey, Relation, TableDescriptor, difference};
 use plan::{AlterTable, DdlPlan, NewConstraint, Planned, TriggerChange};
+use schema_changes::{CatalogUpdate, Validation};
 use std::cmp::Reverse;
 use std::collections::HashSet;
 use syntax::locks::TableLockMode;
@@ -48,7 +48,7 @@ pub fn tables_reached(
     let after = &*update.catalog;
     let is_named: HashSet<u32> = named.iter().map(|(table, _)| *table).collect();
     let (mut locks, mut trees) = (Vec::new(), Vec::new());
-    for (old, new) in before.changed_tables(after) {
+    for (old, new) in difference::changed_tables(before, after) {
         let (old, new) = (old.map(|it| &**it), new.map(|it| &**it));
         if let Some(old) = old
             && (!is_named.contains(&old.oid) || new.is_none_or(|new| new.id != old.id))
@@ -93,7 +93,7 @@ pub fn tables_reached(
         }
     }
     locks.retain(|(table, _)| before.table(*table).is_some());
-    for object in before.changed_objects(after) {
+    for object in difference::changed_objects(before, after) {
         if let ObjectKey::View(view) = object
             && before.view(view).is_some()
         {

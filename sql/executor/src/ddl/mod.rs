@@ -41,15 +41,15 @@ use crate::outcome::RowStream;
 use crate::sequence::resets::{LockedSequence, Reset};
 use crate::table_code::{IndexCode, TableCode};
 use crate::write::{CHUNK_ROWS, Effects, Rules, Writer};
-use catalog::change::Validation;
 use catalog::keys::{SequenceState, sequence_key};
-use catalog::persistence::ObjectKey;
-use catalog::private::SchemaLocks;
 use catalog::temporary::{TemporaryIds, is_temporary};
-use catalog::{Catalog, CatalogChange, CatalogUpdate, IndexState, TableDescriptor};
+use catalog::{Catalog, IndexState, ObjectKey, TableDescriptor, difference};
 use core_domain::{AuditKind, Feature, Timestamp};
 use expr::Volatility;
 use plan::{DdlPlan, Planned};
+use schema_changes::private::SchemaLocks;
+use schema_changes::table::index_state;
+use schema_changes::{CatalogChange, CatalogUpdate, Validation, respell, temporary};
 use sql_base::{Severity, SqlError, SqlResult};
 use std::sync::Arc;
 use syntax::locks::TableLockMode;
@@ -99,7 +99,7 @@ impl SchemaChange {
             respell(&mut change, &ctx.catalog, ctx.database, plan.affects_definitions())?;
         }
         change.link_types()?;
-        change.check_persistence()?;
+        temporary::check_persistence(&change)?;
         let update = change.finish().uncommitted(&ctx.catalog);
         expiry::check_changed(&ctx.catalog, &update.catalog)?;
         Ok(Self { update, more, job_index: None, copies_at: None })
@@ -126,10 +126,10 @@ impl SchemaChange {
             (change, step) = (begin(first_oid, ctx), Some((index.oid, IndexState::WriteOnly)));
         }
         if let Some((index, state)) = step {
-            change.set_index_state(index, state)?;
+            index_state::set_index_state(&mut change, index, state)?;
         }
         change.link_types()?;
-        change.check_persistence()?;
+        temporary::check_persistence(&change)?;
         let update = change.finish().uncommitted(&ctx.catalog);
         Ok(Self { update, more, job_index: step.map(|(index, _)| index), copies_at: None })
     }
@@ -203,7 +203,7 @@ impl SchemaChange {
     pub async fn carry_out(mut self, ctx: &Arc<ExecContext>) -> SqlResult<AtCommit> {
         let changed = self.catalog();
         let shared = changed.without_temporary();
-        for table in ctx.catalog.changed_tables(changed).filter_map(|(_, new)| new) {
+        for table in difference::changed_tables(&ctx.catalog, changed).filter_map(|(_, new)| new) {
             // The job's progress refers to the rows where they are.
             if let Some(index) = table.invalid_index()
                 && ctx.catalog.table(table.oid).is_some_and(|old| old.id != table.id)
@@ -228,7 +228,7 @@ impl SchemaChange {
 
 fn begin(first_oid: u32, ctx: &ExecContext) -> CatalogChange {
     let (catalog, owner) = (ctx.catalog.numbering_from(first_oid), change::owner_of(ctx));
-    let mut change = catalog.change(ctx.database, owner, &ctx.schemas);
+    let mut change = CatalogChange::new(&catalog, ctx.database, owner, &ctx.schemas);
     change.find_calls_with(binder::objects_used);
     if !ctx.host.has_feature(Feature::LateSql) {
         change.suit_older_nodes();
@@ -254,7 +254,8 @@ pub fn respell(
     database: u32,
     renames: bool,
 ) -> SqlResult<()> {
-    Ok(change.respell_definitions(
+    Ok(respell::respell_definitions(
+        change,
         before,
         renames,
         |definition, after| binder::respell_definition(before, after, database, definition),

@@ -1,10 +1,12 @@
-//! Changes of routines, triggers and policies in the words of `catalog::CatalogChange`.
+//! Changes of routines, triggers and policies in the words of `schema_changes`.
 
 use super::change::{behavior, stored_value};
 use crate::context::ExecContext;
+use catalog::Oid;
 use catalog::routine::RoutineDescriptor;
-use catalog::{CatalogChange, Oid};
 use plan::{AlterRoutine, PolicyChange, RoutineChange, TriggerChange};
+use schema_changes::table::trigger;
+use schema_changes::{CatalogChange, policy, removal, routine};
 use settings::Settings;
 use sql_base::{SqlError, SqlResult};
 use syntax::options::RoutineOption;
@@ -20,7 +22,9 @@ pub(super) fn change_routine(
             let mut routine = RoutineDescriptor::clone(routine);
             apply_options(options, &mut routine, ctx)?;
             let has_body = !routine.is_syntax();
-            return Ok(Some(change.create_routine(routine, *or_replace)?).filter(|_| has_body));
+            return Ok(
+                Some(routine::create_routine(change, routine, *or_replace)?).filter(|_| has_body)
+            );
         }
         RoutineChange::Alter(oid, action) => {
             let old = ctx
@@ -34,11 +38,11 @@ pub(super) fn change_routine(
                 AlterRoutine::Owner(role) => new.owner = *role,
                 AlterRoutine::Options(options) => apply_options(options, &mut new, ctx)?,
             }
-            change.alter_routine(*oid, |own| *own = new)?;
+            routine::alter_routine(change, *oid, |own| *own = new)?;
         }
         RoutineChange::Drop { routines, missing, cascade } => {
             missing.iter().for_each(|message| change.notice(format!("{message}, skipping")));
-            change.drop_routines(routines, behavior(*cascade))?;
+            removal::drop_routines(change, routines, behavior(*cascade))?;
         }
     }
     Ok(None)
@@ -51,10 +55,10 @@ pub(super) fn change_trigger(
 ) -> catalog::Result<()> {
     match plan {
         TriggerChange::Create { trigger, or_replace } => {
-            change.create_trigger(relation, *trigger.clone(), *or_replace).map(drop)
+            trigger::create_trigger(change, relation, *trigger.clone(), *or_replace).map(drop)
         }
-        TriggerChange::Rename { from, to } => change.rename_trigger(relation, from, to),
-        TriggerChange::Drop(name) => change.drop_trigger(relation, name, false),
+        TriggerChange::Rename { from, to } => trigger::rename_trigger(change, relation, from, to),
+        TriggerChange::Drop(name) => trigger::drop_trigger(change, relation, name, false),
     }
 }
 
@@ -64,9 +68,9 @@ pub(super) fn change_policy(
     change: &mut CatalogChange,
 ) -> catalog::Result<()> {
     match plan.clone() {
-        PolicyChange::Create(policy) => change.create_policy(table, policy).map(drop),
+        PolicyChange::Create(policy) => policy::create_policy(change, table, policy).map(drop),
         PolicyChange::Alter { name, roles, using, with_check } => {
-            change.alter_policy(table, &name, |own| {
+            policy::alter_policy(change, table, &name, |own| {
                 if let Some(roles) = roles {
                     own.roles = roles;
                 }
@@ -74,8 +78,10 @@ pub(super) fn change_policy(
                 own.with_check = with_check.or(own.with_check.take());
             })
         }
-        PolicyChange::Rename { from, to } => change.alter_policy(table, &from, |own| own.name = to),
-        PolicyChange::Drop(name) => change.drop_policy(table, &name, false),
+        PolicyChange::Rename { from, to } => {
+            policy::alter_policy(change, table, &from, |own| own.name = to)
+        }
+        PolicyChange::Drop(name) => policy::drop_policy(change, table, &name, false),
     }
 }
 

@@ -13,11 +13,13 @@ use crate::outcome::Row;
 use crate::statistics::rewritten;
 use crate::statistics::sample::Sample;
 use crate::table_code::{TableCode, TableParts};
+use catalog::Catalog;
 use catalog::rows::{Lineage, RowView};
-use catalog::{Catalog, Rewrite};
 use datum::Datum;
 use expr::{BoundCast, EvalContext, Expr, Position};
 use plan::Check;
+use schema_changes::Rewrite;
+use schema_changes::table::column;
 use sql_base::{SqlError, SqlResult};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -132,7 +134,7 @@ fn redefinitions(from: &TableCode, to: &TableCode) -> Vec<(String, Expr)> {
 
 /// The table's expressions with the defaults that its new columns were added with. `None` if they still have those.
 fn parts_as_added(rewrite: &Rewrite, catalog: &Catalog) -> SqlResult<Option<Arc<TableParts>>> {
-    let Some(catalog) = catalog.with_added_defaults(rewrite) else { return Ok(None) };
+    let Some(catalog) = column::with_added_defaults(catalog, rewrite) else { return Ok(None) };
     let table = catalog.table(rewrite.table);
     table.map(|table| TableCode::new(table, &catalog)?.parts(&catalog)).transpose()
 }

@@ -5,15 +5,18 @@ mod saslprep;
 use crate::context::ExecContext;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use catalog::bootstrap::BOOTSTRAP_ROLE;
-use catalog::{CatalogChange, DropBehavior, MembershipOptions, RoleDescriptor, RoleGrant};
+use catalog::RoleDescriptor;
+use catalog::builtin::BOOTSTRAP_ROLE;
 use datum::{Datum, SqlType};
 use hmac::{Hmac, KeyInit, Mac};
 use plan::DdlPlan;
 use saslprep::{prepared, prepared_formerly};
+use schema_changes::role::{self, membership};
+use schema_changes::{CatalogChange, DropBehavior, RoleGrant};
 use sha2::{Digest, Sha256};
 use sql_base::{SqlError, SqlResult};
 use syntax::options::RoleOptions;
+use syntax::schema::MembershipOptions;
 
 /// PostgreSQL's default number of rounds.
 const SCRAM_ITERATIONS: u32 = 4096;
@@ -33,9 +36,13 @@ pub(super) fn apply(
             let mut role = RoleDescriptor::named(name.clone());
             set_options(&mut role, options, ctx)?;
             role.password = new_password(options, change)?.flatten();
-            let oid = change.create_role(role)?;
+            let oid = role::create_role(change, role)?;
             let mut grant = |role, members: &[u32], options, grantor| {
-                change.grant_role(RoleGrant { role, members, options, grantor, rules }, rights)
+                membership::grant_role(
+                    change,
+                    RoleGrant { role, members, options, grantor, rules },
+                    rights,
+                )
             };
             let plain = MembershipOptions::default();
             let admin = MembershipOptions { admin: Some(true), ..plain };
@@ -56,7 +63,7 @@ pub(super) fn apply(
             set_options(&mut probe, options, ctx)?;
             let password = new_password(options, change)?;
             let mut failed = None;
-            change.alter_role(*role, |role| {
+            role::alter_role(change, *role, |role| {
                 failed = set_options(role, options, ctx).err();
                 if let Some(password) = password {
                     role.password = password;
@@ -73,7 +80,7 @@ pub(super) fn apply(
             if rights.is_enforced() && *role == rights.role() {
                 return Err(SqlError::new("0A000", "current user cannot be renamed"));
             }
-            change.rename_role(*role, name)?;
+            role::rename_role(change, *role, name)?;
         }
         DdlPlan::DropRoles { roles, missing } => {
             for name in missing {
@@ -86,16 +93,20 @@ pub(super) fn apply(
                     return Err(SqlError::new("55006", "session user cannot be dropped"));
                 }
             }
-            change.drop_roles(roles, rules)?;
+            role::drop_roles(change, roles, rules)?;
         }
         DdlPlan::GrantRole { roles, to, options, grantor, revoke, cascade } => {
             for &role in roles {
                 let grant =
                     RoleGrant { role, members: to, options: *options, grantor: *grantor, rules };
                 match (revoke, cascade) {
-                    (true, true) => change.revoke_role(grant, DropBehavior::Cascade, rights)?,
-                    (true, false) => change.revoke_role(grant, DropBehavior::Restrict, rights)?,
-                    (false, _) => change.grant_role(grant, rights)?,
+                    (true, true) => {
+                        membership::revoke_role(change, grant, DropBehavior::Cascade, rights)?
+                    }
+                    (true, false) => {
+                        membership::revoke_role(change, grant, DropBehavior::Restrict, rights)?
+                    }
+                    (false, _) => membership::grant_role(change, grant, rights)?,
                 }
             }
         }

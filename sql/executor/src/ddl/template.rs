@@ -7,11 +7,11 @@ use super::converted::convert_rows;
 use super::data::insert;
 use crate::context::ExecContext;
 use crate::table_code::TableCode;
-use catalog::change::DatabaseCopy;
-use catalog::change::restore::Conversion;
 use catalog::keys::{SequenceState, sequence_key};
 use catalog::table::ROWS_INDEX;
 use core_domain::{Key, PackedRows, ReadAt, ScanOptions, Span, TableId, Timestamp};
+use schema_changes::DatabaseCopy;
+use schema_changes::restore::Conversion;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 

@@ -4,12 +4,12 @@ use super::context::QueryContext;
 use super::operator::{Batch, Operator};
 use crate::outcome::Row;
 use async_trait::async_trait;
-use catalog::virtual_tables::Sought;
 use datum::Datum;
 use plan::VirtualTableRef;
 use plan::physical::{Node, Op, SystemKey};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
+use system_tables::Sought;
 
 pub(super) struct SystemRead {
     /// `None` once it is read.
@@ -41,7 +41,8 @@ pub(super) async fn rows(node: &Node, left: &[Row], context: &QueryContext) -> S
     let sought = key.as_ref().and_then(|key| {
         Sought::new(table, key.ordinal, &key_values(key, left, context)?, catalog, exec.database)
     });
-    let rows = table.rows(catalog, &exec.host.virtual_context(exec, table, sought).await?);
+    let rows =
+        system_tables::rows(table, catalog, &exec.host.virtual_context(exec, table, sought).await?);
     let picked = |row: Row| columns.iter().map(|ordinal| row[*ordinal].clone()).collect();
     Ok(rows.into_iter().map(picked).collect())
 }

@@ -11,12 +11,12 @@ use crate::context::ExecContext;
 use sql_base::SqlResult;
 
 use crate::table_code::TableCode;
-use catalog::trigger::TriggerEvent;
-use catalog::{ConstraintDescriptor, ForeignKey, ForeignKeyAction, TableDescriptor};
+use catalog::{ConstraintDescriptor, ForeignKey, TableDescriptor};
 use core_domain::{LockMode, ReadAt};
 use datum::{Datum, PgVersion};
 use settings::{Delegate, Restriction};
 use std::sync::Arc;
+use syntax::schema::{ForeignKeyAction, TriggerEvent};
 
 impl Effects {
     /// Applies one foreign key of `table`, which stores children.

@@ -15,9 +15,9 @@ use crate::outcome::Row;
 use crate::relational::{Kept, row_bytes};
 use catalog::ConstraintDescriptor;
 use catalog::keys::IndexEntry;
-use catalog::trigger::TriggerConstraint;
 use core_domain::{Key, LockMode};
 use sql_base::{SqlError, SqlResult};
+use syntax::schema::TriggerConstraint;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;

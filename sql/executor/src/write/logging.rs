@@ -6,6 +6,7 @@ use super::writer::Writer;
 use crate::change_log::TableLog;
 use crate::outcome::Row;
 use catalog::publication::Action;
+use catalog::publishing;
 use core_domain::Key;
 use core_domain::planted::{PlantedBug, is_planted};
 use datum::Datum;
@@ -51,7 +52,7 @@ impl Writer<'_> {
     /// For rows that are all replaced at once. A consumer applies one change at a time, so a row whose unique value another
     /// takes is logged as a deletion before the updates, and an insertion after them.
     pub(super) fn log_replaced(&self, old: &[(Key, Row)], placed: &[Placed]) -> SqlResult<()> {
-        let mut routes = self.ctx.catalog.routes(&self.code.table).peekable();
+        let mut routes = publishing::routes(&self.ctx.catalog, &self.code.table).peekable();
         if routes.peek().is_none() {
             return Ok(());
         }

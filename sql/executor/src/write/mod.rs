@@ -59,7 +59,6 @@ use crate::outcome::Row;
 use crate::relational::{Kept, row_bytes};
 use crate::row_subqueries::RowEvaluator;
 use crate::{calls, oltp, rows};
-use catalog::trigger::TriggerEvent;
 use datum::Datum;
 use expr::Expr;
 use futures::future::{BoxFuture, TryFutureExt};
@@ -71,6 +70,7 @@ use plan::{
 use sql_base::{SqlError, SqlResult};
 use std::borrow::Cow;
 use std::sync::Arc;
+use syntax::schema::TriggerEvent;
 use triggers::Event;
 
 pub use bindings::Bindings;

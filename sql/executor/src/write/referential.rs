@@ -27,9 +27,7 @@ use crate::partitions::reordered;
 use crate::relational::{Kept, row_bytes};
 use crate::table_code::TableCode;
 use catalog::table::ROWS_INDEX;
-use catalog::{
-    ConstraintDescriptor, ForeignKey, ForeignKeyAction, ForeignKeyMatch, TableDescriptor,
-};
+use catalog::{ConstraintDescriptor, ForeignKey, TableDescriptor};
 use core_domain::Key;
 use datum::{ColumnType, Datum, SqlType, eq_as};
 use expr::{BoundCast, CoercionContext};
@@ -40,6 +38,7 @@ use sql_base::{SqlError, SqlResult};
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
+use syntax::schema::{ForeignKeyAction, ForeignKeyMatch};
 
 /// Parents that are not looked for again while a new constraint is checked: some ten megabytes.
 const PARENTS_MET_MAX: usize = 100_000;

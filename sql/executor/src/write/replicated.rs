@@ -9,7 +9,7 @@ use crate::context::ExecContext;
 use crate::outcome::Row;
 use crate::table_code::TableCode;
 use catalog::rows::Lineage;
-use catalog::trigger::TriggerEvent;
+use catalog::{expiry_effects, publishing};
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::services::Tracker;
 use core_domain::{Key, LockMode, LockedValue};
@@ -20,6 +20,7 @@ use plan::CopyFrom;
 use sql_base::{SqlError, SqlResult};
 use std::collections::HashSet;
 use std::sync::Arc;
+use syntax::schema::TriggerEvent;
 
 /// The SQLSTATE of an update or a deletion whose row is not there.
 pub const MISSING_ROW: &str = "P0002";
@@ -72,7 +73,7 @@ impl Destination {
         let catalog = &self.ctx.catalog;
         catalog.partition_tree(self.root.table.oid).into_iter().any(|table| {
             table.triggers.iter().any(|trigger| trigger.enabled.fires(true))
-                || catalog.routes(table).next().is_some()
+                || publishing::routes(catalog, table).next().is_some()
         })
     }
 
@@ -178,11 +179,14 @@ impl Destination {
     /// [`MISSING_ROW`], unless the row can have expired here, and an update has all that went with it.
     fn accept_missing(&self, change: &RowChange) -> SqlResult<()> {
         let (catalog, table) = (&self.ctx.catalog, self.root.table.oid);
-        if !catalog.loses_rows_to_expiry(table) || is_planted(PlantedBug::ExpiryStopsSubscription) {
+        if !expiry_effects::loses_rows_to_expiry(catalog, table)
+            || is_planted(PlantedBug::ExpiryStopsSubscription)
+        {
             return Err(self.missing(change)?);
         }
         if change.operation == TriggerEvent::Update
-            && (change.new.contains(&Field::Unchanged) || catalog.has_delete_actions(table))
+            && (change.new.contains(&Field::Unchanged)
+                || expiry_effects::has_delete_actions(catalog, table))
         {
             let hint = "It may have expired here, and the update cannot bring back its large values or dependent rows.";
             return Err(self.missing(change)?.with_hint(hint));

@@ -8,21 +8,18 @@
 pub(crate) mod programs;
 
 use super::Planned;
-use catalog::change::{
-    AutoIncrement, CollationChange, NewExclusion, NewType, SequenceOptions, StatisticsChange,
-    TriggerSelector, TypeChange,
-};
 use catalog::extension::Extension;
-use catalog::partition::PartitionBound;
 use catalog::temporary::is_temporary;
-use catalog::trigger::TriggerEnabled;
-use catalog::{
-    BoundSql, Grant, NewCheck, NewColumn, NewForeignKey, NewIndex, NewKeyConstraint, NewSequence,
-    NewTable, NewView, Oid, Privileges, Securable, SecurableKind,
-};
+use catalog::{BoundSql, Oid, Privileges, Securable};
 use datum::{ColumnType, SqlType};
 use programs::{AlterRoutine, PolicyChange, RoutineChange, TriggerChange};
+use schema_changes::{
+    AutoIncrement, CollationChange, Grant, NewCheck, NewColumn, NewExclusion, NewForeignKey,
+    NewIndex, NewKeyConstraint, NewSequence, NewTable, NewType, NewView, SequenceOptions,
+    StatisticsChange, TypeChange,
+};
 use syntax::options::{ObjectKind, RoleOptions, SettingValue};
+use syntax::schema::{PartitionBound, SecurableKind, TriggerEnabled, TriggerSelector};
 
 #[derive(Clone, Debug)]
 pub enum DdlPlan {
@@ -105,7 +102,7 @@ pub enum DdlPlan {
     Trigger(Oid, TriggerChange),
     Policy(Oid, PolicyChange),
     Statistics(StatisticsChange),
-    Publication(catalog::change::PublicationChange),
+    Publication(schema_changes::PublicationChange),
     AttachIndex {
         parent: Oid,
         index: Oid,
@@ -160,7 +157,7 @@ pub enum DdlPlan {
     GrantRole {
         roles: Vec<Oid>,
         to: Vec<Oid>,
-        options: catalog::MembershipOptions,
+        options: syntax::schema::MembershipOptions,
         /// GRANTED BY.
         grantor: Option<Oid>,
         revoke: bool,
@@ -335,7 +332,7 @@ pub enum AlterRelation {
         to: String,
     },
     SetSchema(Oid),
-    ViewOptions(catalog::ViewOptions),
+    ViewOptions(syntax::schema::ViewOptions),
     /// `None` resets an option.
     IndexOptions(Vec<(String, Option<String>)>),
     Owner(Oid),
@@ -423,7 +420,7 @@ pub enum AlterTable {
     EnableRowSecurity(bool),
     ForceRowSecurity(bool),
     SetUnlogged(bool),
-    ReplicaIdentity(catalog::publication::ReplicaIdentity<String>),
+    ReplicaIdentity(syntax::schema::ReplicaIdentity<String>),
     AttachPartition(Oid, PartitionBound<expr::Expr>),
     DetachPartition(Oid),
     /// These two name the parent.

@@ -98,7 +98,7 @@ pub enum JobPlan {
         is_detached: bool,
     },
     Restore {
-        selection: catalog::change::restore::Selection,
+        selection: schema_changes::restore::Selection,
         url: String,
         as_of: Option<std::sync::Arc<str>>,
         is_detached: bool,

@@ -4,7 +4,6 @@ use super::{READ_TIMEOUT, Viewer, table_name};
 use crate::handoff::record::{self, ConflictId, Sides};
 use crate::server::Server;
 use crate::server::peers::Question;
-use catalog::virtual_tables::{ConflictInfo, ProvisionalInfo};
 use catalog::{Catalog, Rights};
 use core_domain::{
     ConsistencyLevel, KvTransaction, ReadAt, ReadWish, StatementMode, TxnOptions, Value,
@@ -16,6 +15,7 @@ use sql_base::{SqlError, SqlResult};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use system_tables::{ConflictInfo, ProvisionalInfo};
 
 /// Of the pending writes, and of the conflicts.
 const ROWS_MAX: usize = 100;

@@ -27,7 +27,6 @@ pub use viewer::{Credential, Viewer};
 use super::Server;
 use super::peers::Signal;
 use crate::locks::lock_view::Locks;
-use catalog::virtual_tables::HIDDEN_TEXT;
 use catalog::{Catalog, Rights, TableDescriptor};
 use core_domain::{Key, Span};
 use serde::Serialize;
@@ -36,6 +35,7 @@ use settings::{Settings, system};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
+use system_tables::HIDDEN_TEXT;
 
 /// How long what may need another node's replica is waited for.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);

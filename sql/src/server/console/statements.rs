@@ -7,7 +7,6 @@ use crate::monitor::{milliseconds, span_infos};
 use crate::server::Server;
 use crate::server::connect::{InternalRole, InternalSession};
 use crate::server::peers::Question;
-use catalog::virtual_tables::{SpanInfo, StatementInfo};
 use catalog::{Catalog, Oid};
 use datum::{ColumnType, Datum, TypeContext};
 use executor::outcome::Outcome;
@@ -16,6 +15,7 @@ use serde::Serialize;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
+use system_tables::{SpanInfo, StatementInfo};
 
 #[derive(Serialize)]
 pub struct Statements {

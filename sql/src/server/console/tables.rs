@@ -4,13 +4,13 @@ use super::table_name;
 use crate::server::Server;
 use crate::server::peers::Question;
 use catalog::keys::{IndexKeys, RowKeys};
-use catalog::virtual_tables::UsageInfo;
 use catalog::{Oid, TableDescriptor};
 use core_domain::Span;
 use serde::{Deserialize, Serialize};
 use sql_base::SqlResult;
 use std::cmp::Reverse;
 use std::collections::HashMap;
+use system_tables::UsageInfo;
 
 #[derive(Clone, Copy, Default, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -18,7 +18,6 @@
 
 use crate::session::Session;
 use crate::session::prepared::{Prepared, VersionedPlan};
-use catalog::partition::PartitionBound;
 use catalog::routine::RoutineDescriptor;
 use catalog::temporary::is_temporary;
 use catalog::types::TypeKind;
@@ -32,6 +31,7 @@ use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use syntax::locks::TableLockMode;
+use syntax::schema::PartitionBound;
 
 impl Session {
     /// From this timestamp on, the objects that `plan` depends on have been as it was planned.

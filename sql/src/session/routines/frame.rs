@@ -13,7 +13,7 @@ use crate::session::Session;
 use crate::session::facts::Facts;
 use crate::session::identity::Authority;
 use crate::session::transaction::Block;
-use catalog::routine::{Language, RoutineDescriptor, Volatility};
+use catalog::routine::{Language, RoutineDescriptor};
 use catalog::{Catalog, Oid};
 use core_domain::{KvStatements, StatementState};
 use datum::TypeContext;
@@ -27,6 +27,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use syntax::Variables;
+use syntax::schema::Volatility;
 use tokio::time::Instant;
 
 /// Calls within each other.

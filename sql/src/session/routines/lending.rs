@@ -8,7 +8,9 @@ use crate::session::tables::written_tables;
 use crate::session::used_definitions::name_of;
 use binder::Borrower;
 use catalog::definitions::Context;
-use catalog::{Catalog, Oid, Privileges, Rights, Securable, TableDescriptor, ViewDescriptor};
+use catalog::{
+    Catalog, Oid, Privileges, Rights, Securable, TableDescriptor, ViewDescriptor, usage,
+};
 use datum::ColumnType;
 use plan::{Plan, Planned, WriteOp};
 use settings::Identity;
@@ -147,8 +149,8 @@ impl Lender<'_> {
 
     fn check(self, object: Oid, part: Part) -> Result<()> {
         let Self { catalog, database, .. } = self;
-        let found =
-            catalog.definitions_in_statement(object).filter(|(owner, _)| !self.trusts(*owner));
+        let found = usage::definitions_in_statement(catalog, object)
+            .filter(|(owner, _)| !self.trusts(*owner));
         let Some((owner, mut definitions)) = found else { return Ok(()) };
         let [lender, author] = [self.role, owner].map(|role| Rights::of(role, database, catalog));
         definitions.retain(|definition| match definition.context {

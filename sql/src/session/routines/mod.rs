@@ -19,7 +19,7 @@ mod statements;
 use super::Session;
 use super::transaction::Block;
 use catalog::routine::{Language, RoutineDescriptor, RoutineType};
-use catalog::{BoundSql, Catalog, ForeignKeyAction, Oid, TableDescriptor};
+use catalog::{BoundSql, Catalog, Oid, TableDescriptor};
 use core_domain::Guarantee;
 use core_domain::hash::HashMap;
 use datum::{ColumnType, Datum, SqlType};
@@ -38,6 +38,7 @@ use sql_body::SqlBody;
 use std::fmt::Display;
 use std::sync::Arc;
 use syntax::locks::TableLockMode;
+use syntax::schema::ForeignKeyAction;
 
 /// Compiled forms of one routine, for different types or tables.
 const VARIANTS_MAX: usize = 256;

@@ -4,10 +4,11 @@ use super::{BegunDdl, Source};
 use crate::server::catalog_commit;
 use crate::session::Session;
 use crate::session::own_catalog::OwnCatalog;
-use catalog::private::SchemaLocks;
-use catalog::{Catalog, CatalogUpdate, Oid};
+use catalog::{Catalog, Oid};
 use executor::context::ExecContext;
 use executor::ddl;
+use schema_changes::CatalogUpdate;
+use schema_changes::private::SchemaLocks;
 use sql_base::SqlResult;
 use std::sync::Arc;
 

@@ -5,7 +5,6 @@ use crate::bind::Binder;
 use crate::bind::routine_call::pattern;
 use catalog::routine::{
     Aggregate, FunctionRef, Language, PseudoType, RoutineDescriptor, RoutineKind, RoutineType,
-    Volatility,
 };
 use datum::SqlType;
 use expr::{ArgPattern, Resolver};
@@ -13,6 +12,7 @@ use plan::RoutineChange;
 use syntax::ast::{
     AttributeValue, CreateAggregateStmt, ObjectName, ParameterClause, TypeName, TypeRef,
 };
+use syntax::schema::Volatility;
 use syntax::{PlanError, Result, parallel_named, parse_type_name};
 
 const USED_ATTRIBUTES: [&str; 8] = [

@@ -1,10 +1,10 @@
 //! LIKE in CREATE TABLE.
 
 use crate::bind::Binder;
-use catalog::change::{AutoIncrement, NewExclusion, SequenceOptions};
-use catalog::{
-    ConstraintKind, IndexDescriptor, NewCheck, NewColumn, NewIndex, NewIndexColumn,
-    NewKeyConstraint, NewTable, Relation, TableDescriptor,
+use catalog::{ConstraintKind, IndexDescriptor, Relation, TableDescriptor};
+use schema_changes::{
+    AutoIncrement, NewCheck, NewColumn, NewExclusion, NewIndex, NewIndexColumn, NewKeyConstraint,
+    NewTable, SequenceOptions,
 };
 use syntax::ast::ObjectName;
 use syntax::{PlanError, Result};

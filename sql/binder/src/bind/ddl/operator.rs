@@ -5,10 +5,9 @@ use crate::bind::Binder;
 use crate::bind::routine_call::pattern;
 use catalog::deparse::Names;
 use catalog::extension::Extension;
-use catalog::operator::{Cast, CastContext, Operator};
+use catalog::operator::{Cast, Operator};
 use catalog::routine::{
-    FunctionRef, Language, Parameter, ParameterMode, RoutineDescriptor, RoutineKind, RoutineType,
-    Volatility,
+    FunctionRef, Language, Parameter, RoutineDescriptor, RoutineKind, RoutineType,
 };
 use catalog::temporary::is_temporary;
 use catalog::{Oid, RoutineBody, SystemSchema};
@@ -19,6 +18,7 @@ use syntax::ast::{
     AttributeValue, CreateCastStmt, CreateOperatorStmt, ObjectName, RoutineClass, RoutineRef,
     TypeName, TypeRef,
 };
+use syntax::schema::{CastContext, ParameterMode, Volatility};
 use syntax::{PlanError, Result, parse_type_name};
 
 const ATTRIBUTES: [&str; 10] = [

@@ -4,13 +4,14 @@ use crate::bind::Binder;
 use crate::bind::alter::ddl;
 use crate::bind::scope::Clause;
 use crate::bind::table::NamedType;
-use catalog::change::NewPartitionKey;
-use catalog::partition::{KeyPart, KeySource, PartitionBound, PartitionStrategy};
-use catalog::{NewTable, TableDescriptor};
+use catalog::TableDescriptor;
+use catalog::partition::{KeyPart, KeySource};
 use expr::{CoercionContext, Expr};
 use plan::{DdlPlan, NewConstraint, Planned};
+use schema_changes::{NewPartitionKey, NewTable};
 use syntax::ast::{ColumnConstraint, Expr as Ast, ExprKind, Ident, IndexElement, ObjectName};
 use syntax::options::ObjectKind;
+use syntax::schema::{PartitionBound, PartitionStrategy};
 use syntax::{PlanError, Result};
 
 impl Binder<'_> {

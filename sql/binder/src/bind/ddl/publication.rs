@@ -4,9 +4,9 @@ use crate::bind::Binder;
 use crate::bind::alter::ddl;
 use crate::bind::scope::Clause;
 use crate::bind::table::row_of;
-use catalog::change::{NewListing, PublicationChange, PublicationObjects};
 use catalog::{Oid, Relation};
 use plan::{DdlPlan, Planned};
+use schema_changes::{NewListing, PublicationChange, PublicationObjects};
 use std::collections::HashMap;
 use syntax::ast::{
     Ident, PublicationAction, PublicationObject, PublicationStmt, StoredText, TableRef,

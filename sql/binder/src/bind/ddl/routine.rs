@@ -4,9 +4,7 @@ use super::signature::{check_pseudo_types, invalid};
 use crate::bind::Binder;
 use crate::bind::alter::ddl;
 use catalog::RoutineBody;
-use catalog::routine::{
-    Language, ParameterMode, RoutineDescriptor, RoutineKind, RoutineType, StandardBody,
-};
+use catalog::routine::{Language, RoutineDescriptor, RoutineKind, RoutineType, StandardBody};
 use plan::{AlterRoutine, DdlPlan, Planned, RoutineChange};
 use std::sync::Arc;
 use syntax::ast::{
@@ -14,6 +12,7 @@ use syntax::ast::{
     RoutineStmt, Stmt,
 };
 use syntax::options::RoutineOption;
+use syntax::schema::ParameterMode;
 use syntax::{PlanError, Result};
 
 /// The estimate for a set-returning function without ROWS.

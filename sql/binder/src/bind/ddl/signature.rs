@@ -5,13 +5,12 @@ use crate::bind::deparse::Tree;
 use crate::bind::routine_call::pattern;
 use crate::bind::scope::Clause;
 use catalog::deparse::Names;
-use catalog::routine::{
-    Language, Parameter, ParameterMode, PseudoType, RoutineDescriptor, RoutineType,
-};
+use catalog::routine::{Language, Parameter, PseudoType, RoutineDescriptor, RoutineType};
 use catalog::{BoundSql, CatalogError, Relation};
 use datum::{ColumnType, SqlType};
 use expr::{CoercionContext, Resolver};
 use syntax::ast::{CreateRoutineStmt, ObjectName, ParameterClause, StoredText, TypeRef};
+use syntax::schema::ParameterMode;
 use syntax::{PlanError, Result};
 
 const INPUTS_MAX: usize = 100;

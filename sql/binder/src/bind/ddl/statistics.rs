@@ -2,10 +2,10 @@
 
 use crate::bind::Binder;
 use crate::bind::alter::ddl;
-use catalog::change::{AlterStatistics, NewStatistics, StatisticsChange};
 use catalog::temporary::is_temporary;
-use catalog::{Oid, Relation};
+use catalog::{Oid, Relation, statistics};
 use plan::{DdlPlan, Planned};
+use schema_changes::{AlterStatistics, NewStatistics, StatisticsChange};
 use syntax::ast::{CreateStatisticsStmt, Ident, ObjectName, StatisticsAction, StatisticsStmt};
 use syntax::{PlanError, Result};
 
@@ -84,10 +84,15 @@ impl Binder<'_> {
         self.check_usage(name)?;
         let catalog = self.context.catalog;
         let found = match name.schema() {
-            Some(schema) => catalog.statistics_named(self.schema(schema, name.pos())?, name.name()),
-            None => {
-                catalog.resolve_statistics(self.context.database, &self.search_path, name.name())
+            Some(schema) => {
+                statistics::statistics_named(catalog, self.schema(schema, name.pos())?, name.name())
             }
+            None => statistics::resolve_statistics(
+                catalog,
+                self.context.database,
+                &self.search_path,
+                name.name(),
+            ),
         };
         found.map(|(_, object)| object.oid).ok_or_else(|| {
             PlanError::new("42704", format!("statistics object \"{name}\" does not exist"))

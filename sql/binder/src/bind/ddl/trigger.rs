@@ -6,14 +6,12 @@ use crate::bind::deparse::Tree;
 use crate::bind::instead::view_as_table;
 use crate::bind::scope::{Clause, Scope};
 use catalog::routine::FunctionRef;
-use catalog::trigger::{
-    BUILT_IN_FUNCTIONS, TriggerConstraint, TriggerDescriptor, TriggerEnabled, TriggerEvent,
-    TriggerTiming,
-};
+use catalog::trigger::{BUILT_IN_FUNCTIONS, TriggerDescriptor};
 use catalog::{BoundSql, Relation, TableDescriptor};
 use plan::{CommentTarget, DdlPlan, Planned, TriggerChange};
 use std::sync::Arc;
 use syntax::ast::{NameOnTable, ObjectName, StoredText, TriggerAction, TriggerClauses};
+use syntax::schema::{TriggerConstraint, TriggerEnabled, TriggerEvent, TriggerTiming};
 use syntax::{PlanError, Result, Tok, tokenize};
 
 impl Binder<'_> {

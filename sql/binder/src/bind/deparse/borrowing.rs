@@ -4,13 +4,14 @@ use super::notes::Notes;
 use super::{with_binder, with_bound};
 use crate::bind::Binder;
 use catalog::definitions::{Context, Definition};
-use catalog::routine::{FunctionRef, Language, RoutineDescriptor, Volatility};
-use catalog::{Catalog, FIRST_NORMAL_OID, Oid, Privileges, Rights, Securable};
+use catalog::routine::{FunctionRef, Language, RoutineDescriptor};
+use catalog::{Catalog, FIRST_NORMAL_OID, Oid, Privileges, Rights, Securable, usage};
 use datum::{Datum, TypeContext};
 use std::cell::RefCell;
 use std::collections::HashSet;
 use syntax::Result;
 use syntax::ast::Stmt;
+use syntax::schema::Volatility;
 
 /// The volatile built-ins whose names start like this do the same for every role. All others count as using privileges.
 const UNPRIVILEGED: [&str; 9] = [
@@ -90,7 +91,9 @@ impl Borrower<'_> {
         objects.retain(|oid| {
             self.catalog.table(*oid).is_none() && self.visited.borrow_mut().insert(*oid)
         });
-        let all = objects.into_iter().filter_map(|oid| self.catalog.definitions_in_statement(oid));
+        let all = objects
+            .into_iter()
+            .filter_map(|oid| usage::definitions_in_statement(self.catalog, oid));
         all.flat_map(|(_, definitions)| definitions)
             .find_map(|own| plan::stack::with_stack(|| self.in_definition(own)).transpose())
             .transpose()

@@ -4,13 +4,13 @@ use super::{Printer, Style};
 use crate::bind::built_in_names::StoredName;
 use crate::bind::routine_call::{choose, overload_mark};
 use catalog::definitions::BUILT_IN_MARK;
-use catalog::routine::ParameterMode;
 use datum::SqlType;
 use datum::keywords::quote_identifier;
 use expr::{CallOptions, Expr, ResolvedCall};
 use syntax::Result;
 use syntax::ast::{Call, Expr as Ast, ExprKind, FrameEdge, OrderItem, Over, WindowSpec};
 use syntax::options::{FrameExclude, FrameMode};
+use syntax::schema::ParameterMode;
 
 impl Printer<'_> {
     pub(super) fn call(&mut self, ast: &Ast, call: &Call) -> Result<String> {

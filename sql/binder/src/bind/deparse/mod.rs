@@ -262,7 +262,7 @@ fn with_binder<T>(
     types: &TypeContext,
     bind: impl FnOnce(&mut Binder<'_>) -> Result<T>,
 ) -> Result<T> {
-    with_binder_of(catalog::bootstrap::BOOTSTRAP_ROLE, catalog, database, view, sql, types, bind)
+    with_binder_of(catalog::builtin::BOOTSTRAP_ROLE, catalog, database, view, sql, types, bind)
 }
 
 /// The same for text of `owner` that will be evaluated.

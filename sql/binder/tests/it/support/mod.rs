@@ -4,6 +4,7 @@ use binder::BindContext;
 use catalog::Catalog;
 use datum::{SqlType, TypeContext};
 use plan::{DdlPlan, Plan, Planned};
+use schema_changes::{CatalogChange, table, view};
 use std::sync::Arc;
 use syntax::PlanError;
 
@@ -54,11 +55,17 @@ impl World {
         let planned = self.plan(sql).unwrap_or_else(|e| panic!("{sql}: {e:?}"));
         let Plan::Ddl(ddl) = planned.plan else { panic!("{sql} is not DDL") };
         let path = ["public".to_string()];
-        let mut change = self.catalog.change(self.database, self.role, &path);
+        let mut change = CatalogChange::new(&self.catalog, self.database, self.role, &path);
         match *ddl {
-            DdlPlan::CreateTable { table, .. } => drop(change.create_table(table).expect(sql)),
-            DdlPlan::CreateIndex { index, .. } => drop(change.create_index(index).expect(sql)),
-            DdlPlan::CreateView { view, .. } => drop(change.create_view(view).expect(sql)),
+            DdlPlan::CreateTable { table, .. } => {
+                drop(table::create_table(&mut change, table).expect(sql))
+            }
+            DdlPlan::CreateIndex { index, .. } => {
+                drop(table::create_index(&mut change, index).expect(sql))
+            }
+            DdlPlan::CreateView { view, .. } => {
+                drop(view::create_view(&mut change, view).expect(sql))
+            }
             other => panic!("{sql}: {other:?}"),
         }
         self.catalog = change.finish().catalog;
@@ -80,7 +87,7 @@ impl World {
             types: &types,
             user: "shanghai",
             session_user: "shanghai",
-            rights: &catalog::Rights::unrestricted(catalog::bootstrap::BOOTSTRAP_ROLE),
+            rights: &catalog::Rights::unrestricted(catalog::builtin::BOOTSTRAP_ROLE),
             row_security: true,
             privilege_rules: datum::PgVersion::V15,
             optimizer: Some(&optimizer::CostBased),

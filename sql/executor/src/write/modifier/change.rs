@@ -12,12 +12,12 @@ use crate::write::routing::{self, convert};
 use crate::write::triggers::{Event, may_replace_updates};
 use crate::write::unique::Occupied;
 use crate::write::{Change, Effects};
-use catalog::trigger::TriggerEvent;
 use core_domain::{Key, LockMode};
 use datum::Datum;
 use plan::Check;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
+use syntax::schema::TriggerEvent;
 
 impl<'a> Modifier<'a> {
     /// Deletes rows that `leaf` stores. Returns how many no trigger has skipped.

@@ -22,7 +22,6 @@ use crate::context::ExecContext;
 use crate::outcome::Row;
 use crate::row_subqueries::RowEvaluator;
 use crate::table_code::{TableCode, TableParts};
-use catalog::trigger::{TriggerEvent, TriggerTiming};
 use catalog::{Oid, TableDescriptor};
 use core_domain::Key;
 use datum::Datum;
@@ -30,6 +29,7 @@ use plan::{PolicyChecks, RowCheck, WritePlan};
 use sql_base::SqlResult;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
+use syntax::schema::{TriggerEvent, TriggerTiming};
 
 pub(super) use insert::Group;
 

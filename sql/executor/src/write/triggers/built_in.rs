@@ -3,10 +3,11 @@
 use super::{Event, Triggers};
 use crate::outcome::Row;
 use catalog::TableDescriptor;
-use catalog::trigger::{TriggerDescriptor, TriggerEvent, TriggerTiming};
+use catalog::trigger::TriggerDescriptor;
 use datum::search::Config;
 use datum::{Datum, SqlType};
 use sql_base::{SqlError, SqlResult};
+use syntax::schema::{TriggerEvent, TriggerTiming};
 
 pub(super) fn call(
     name: &str,

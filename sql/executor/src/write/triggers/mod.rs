@@ -17,11 +17,12 @@ use crate::nested::TriggerCall;
 use crate::outcome::Row;
 use crate::table_code::TableCode;
 use catalog::routine::FunctionRef;
-use catalog::trigger::{TriggerDescriptor, TriggerEvent, TriggerTiming};
+use catalog::trigger::TriggerDescriptor;
 use catalog::{Catalog, TableDescriptor};
 use datum::Datum;
 use sql_base::SqlResult;
 use std::sync::Arc;
+use syntax::schema::{TriggerEvent, TriggerTiming};
 
 /// Fires the BEFORE or AFTER TRUNCATE triggers of one table.
 pub async fn fire_truncate(

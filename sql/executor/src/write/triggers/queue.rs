@@ -11,11 +11,12 @@ use crate::partitions::reordered;
 use crate::relational::row_bytes;
 use crate::table_code::TableCode;
 use crate::write::referential::{Effects, Step};
-use catalog::trigger::{TriggerDescriptor, TriggerEvent, TriggerTiming};
+use catalog::trigger::TriggerDescriptor;
 use catalog::{Oid, TableDescriptor};
 use settings::{Delegate, Restriction};
 use sql_base::SqlResult;
 use std::sync::Arc;
+use syntax::schema::{TriggerEvent, TriggerTiming};
 
 /// PostgreSQL enforces foreign keys by triggers whose names begin so. Users' triggers sort before or after them.
 const FOREIGN_KEY_TRIGGERS: &str = "RI_ConstraintTrigger";
