@@ -1,6 +1,7 @@
 //! What a transaction can do without waiting: no future, no request. Whoever hears `None` asks in the ordinary way,
 //! as if nothing had been tried.
 
+use super::guesses;
 use crate::routing::sender::Served;
 use crate::txn::transaction::Transaction;
 use core_domain::probes::CodeProbe;
@@ -84,7 +85,7 @@ impl Transaction {
             return None;
         }
         if !matches!(replica.leadership(), Leadership::Serving { .. }) {
-            return self.guess_lock(&replica, key, mode, acceptable);
+            return guesses::guess_lock(self, &replica, key, mode, acceptable);
         }
         let held = {
             let mut state = self.state.lock();

@@ -1,5 +1,6 @@
 //! Reads for the column cache: which committed rows have changed, and those rows.
 
+use super::{facts, reads, visible};
 use crate::routing::sender::surprise;
 use crate::txn::transaction::Transaction;
 use async_trait::async_trait;
@@ -25,10 +26,10 @@ impl KvCommitted for Transaction {
             }
             let (after, later) = (since.min(at), since.max(at));
             let request = RangeRequest::Changes(ChangesRequest { span: here, after, at: later });
-            match self.ask_for_rows(&descriptor, request, later).await? {
+            match reads::ask_for_rows(self, &descriptor, request, later).await? {
                 Some(RangeResponse::Changes(list)) => {
-                    self.report_spans_read(read_at, || [list.covered.clone()]);
-                    self.note_reads(read_at, at, || [list.covered.clone()]);
+                    facts::report_spans_read(self, read_at, || [list.covered.clone()]);
+                    visible::note_reads(self, read_at, at, || [list.covered.clone()]);
                     return Ok(Changes::Listed { at, list: *list });
                 }
                 Some(other) => return Err(surprise("a list of changes", &other)),
@@ -46,7 +47,7 @@ impl KvCommitted for Transaction {
     ) -> KvResult<SpansPage> {
         self.running()?;
         let options = ScanOptions { rows_max, bytes_max, ..ScanOptions::default() };
-        self.read_first_range(spans, &options, None, at, false).await
+        reads::read_first_range(self, spans, &options, None, at, false).await
     }
 }
 

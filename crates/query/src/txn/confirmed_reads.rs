@@ -71,91 +71,89 @@ impl Habits {
     }
 }
 
-impl Transaction {
-    /// As [`ask`](Self::ask), for a read at the statement's snapshot of a range that `follower` replicates.
-    pub(super) async fn read_confirmed(
-        &self,
-        follower: Arc<Replica>,
-        descriptor: &RangeDescriptor,
-        request: RangeRequest,
-        at: Timestamp,
-    ) -> KvResult<Option<RangeResponse>> {
-        if self.options.isolation.keeps_snapshot() {
-            self.context.habits.note(descriptor.range);
-        }
-        if let Some(response) = self.read_follower(follower, &request, at).await {
-            CodeProbe::ConfirmedReplicaRead.reach();
-            self.served(Served { node: self.context.sender.node(), ..Served::default() });
-            return Ok(Some(response));
-        }
-        let (followers, began) = (self.begin_confirmation(at), Instant::now());
-        if followers.is_empty() {
-            return self.ask(descriptor, request).await;
-        }
-        let confirmed = pin!(self.context.closed.confirm(followers, at));
-        let answer = match select(pin!(self.ask(descriptor, request)), confirmed).await {
-            Either::Left((answer, confirmed)) => {
-                // Another leader may be farther away, or down.
-                let wait = began.elapsed().min(self.context.sender.tuning.call_timeout / 4);
-                let _ = tokio::time::timeout(wait, confirmed).await;
-                answer
-            }
-            Either::Right(((), answer)) => answer.await,
-        };
-        let confirmations = &mut self.state.lock().confirmations;
-        let took = began.elapsed().min(self.context.sender.tuning.call_timeout / 4);
-        (confirmations.is_under_way, confirmations.took) = (false, took);
-        answer
+/// As [`ask`](Transaction::ask), for a read at the statement's snapshot of a range that `follower` replicates.
+pub(super) async fn read_confirmed(
+    transaction: &Transaction,
+    follower: Arc<Replica>,
+    descriptor: &RangeDescriptor,
+    request: RangeRequest,
+    at: Timestamp,
+) -> KvResult<Option<RangeResponse>> {
+    if transaction.options.isolation.keeps_snapshot() {
+        transaction.context.habits.note(descriptor.range);
     }
+    if let Some(response) = read_follower(transaction, follower, &request, at).await {
+        CodeProbe::ConfirmedReplicaRead.reach();
+        transaction.served(Served { node: transaction.context.sender.node(), ..Served::default() });
+        return Ok(Some(response));
+    }
+    let (followers, began) = (begin_confirmation(transaction, at), Instant::now());
+    if followers.is_empty() {
+        return transaction.ask(descriptor, request).await;
+    }
+    let confirmed = pin!(transaction.context.closed.confirm(followers, at));
+    let answer = match select(pin!(transaction.ask(descriptor, request)), confirmed).await {
+        Either::Left((answer, confirmed)) => {
+            // Another leader may be farther away, or down.
+            let wait = began.elapsed().min(transaction.context.sender.tuning.call_timeout / 4);
+            let _ = tokio::time::timeout(wait, confirmed).await;
+            answer
+        }
+        Either::Right(((), answer)) => answer.await,
+    };
+    let confirmations = &mut transaction.state.lock().confirmations;
+    let took = began.elapsed().min(transaction.context.sender.tuning.call_timeout / 4);
+    (confirmations.is_under_way, confirmations.took) = (false, took);
+    answer
+}
 
-    /// `None`: the leader must answer.
-    async fn read_follower(
-        &self,
-        follower: Arc<Replica>,
-        request: &RangeRequest,
-        at: Timestamp,
-    ) -> Option<RangeResponse> {
-        let (evaluator, began) = (self.context.sender.evaluator(), Instant::now());
-        // The entries below a confirmation are on their way with it.
-        let wait_max = self.state.lock().confirmations.took / 2;
-        while evaluator.closed(&*follower) < at {
-            if began.elapsed() + PAUSE > wait_max || evaluator.promised(follower.range()) < at {
-                return None;
-            }
-            tokio::time::sleep(PAUSE).await;
+/// `None`: the leader must answer.
+async fn read_follower(
+    transaction: &Transaction,
+    follower: Arc<Replica>,
+    request: &RangeRequest,
+    at: Timestamp,
+) -> Option<RangeResponse> {
+    let (evaluator, began) = (transaction.context.sender.evaluator(), Instant::now());
+    // The entries below a confirmation are on their way with it.
+    let wait_max = transaction.state.lock().confirmations.took / 2;
+    while evaluator.closed(&*follower) < at {
+        if began.elapsed() + PAUSE > wait_max || evaluator.promised(follower.range()) < at {
+            return None;
         }
-        evaluator.read_closed(&(follower as Arc<dyn Group>), request).ok()
+        tokio::time::sleep(PAUSE).await;
     }
+    evaluator.read_closed(&(follower as Arc<dyn Group>), request).ok()
+}
 
-    /// The followers to have confirmed now.
-    fn begin_confirmation(&self, at: Timestamp) -> Vec<Arc<Replica>> {
-        let (sender, state) = (&self.context.sender, &mut *self.state.lock());
-        let confirmations = &mut state.confirmations;
-        if std::mem::replace(&mut confirmations.at, at) != at {
-            (confirmations.count, confirmations.is_under_way) = (0, false);
-        }
-        // Only a strong snapshot is certain to come from the oracle.
-        let is_due = !confirmations.is_under_way
-            && confirmations.count < CONFIRMATIONS_MAX
-            && state.level == ConsistencyLevel::Strong;
-        if !is_due {
-            return Vec::new();
-        }
-        let of_spans = confirmations.spans.iter().map(|span| sender.store.groups_over(span).0);
-        let mut followers: Vec<Arc<Replica>> =
-            of_spans.filter(|replicas| replicas.len() <= RANGES_PER_SPAN_MAX).flatten().collect();
-        if self.options.isolation.keeps_snapshot() {
-            let habits = self.context.habits.ranges().into_iter();
-            followers.extend(habits.filter_map(|range| sender.store.group(range)));
-        }
-        followers.sort_unstable_by_key(|follower| follower.range());
-        followers.dedup_by_key(|follower| follower.range());
-        followers.retain(|follower| {
-            let range = follower.range();
-            sender.is_led_elsewhere(range) && sender.evaluator().promised(range) < at
-        });
-        confirmations.count += 1;
-        confirmations.is_under_way = !followers.is_empty();
-        followers
+/// The followers to have confirmed now.
+fn begin_confirmation(transaction: &Transaction, at: Timestamp) -> Vec<Arc<Replica>> {
+    let (sender, state) = (&transaction.context.sender, &mut *transaction.state.lock());
+    let confirmations = &mut state.confirmations;
+    if std::mem::replace(&mut confirmations.at, at) != at {
+        (confirmations.count, confirmations.is_under_way) = (0, false);
     }
+    // Only a strong snapshot is certain to come from the oracle.
+    let is_due = !confirmations.is_under_way
+        && confirmations.count < CONFIRMATIONS_MAX
+        && state.level == ConsistencyLevel::Strong;
+    if !is_due {
+        return Vec::new();
+    }
+    let of_spans = confirmations.spans.iter().map(|span| sender.store.groups_over(span).0);
+    let mut followers: Vec<Arc<Replica>> =
+        of_spans.filter(|replicas| replicas.len() <= RANGES_PER_SPAN_MAX).flatten().collect();
+    if transaction.options.isolation.keeps_snapshot() {
+        let habits = transaction.context.habits.ranges().into_iter();
+        followers.extend(habits.filter_map(|range| sender.store.group(range)));
+    }
+    followers.sort_unstable_by_key(|follower| follower.range());
+    followers.dedup_by_key(|follower| follower.range());
+    followers.retain(|follower| {
+        let range = follower.range();
+        sender.is_led_elsewhere(range) && sender.evaluator().promised(range) < at
+    });
+    confirmations.count += 1;
+    confirmations.is_under_way = !followers.is_empty();
+    followers
 }

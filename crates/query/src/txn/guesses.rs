@@ -44,58 +44,56 @@ impl OwnRows {
     }
 }
 
-impl Transaction {
-    pub(super) fn start_guessing(&self) {
-        let is_possible = self.is_plain();
-        let mut state = self.state.lock();
-        if is_possible && state.locked.is_empty() && state.buffer.is_empty() {
-            state.locking = Locking::Guessed(Vec::new());
-        }
+pub(super) fn start_guessing(transaction: &Transaction) {
+    let is_possible = transaction.is_plain();
+    let mut state = transaction.state.lock();
+    if is_possible && state.locked.is_empty() && state.buffer.is_empty() {
+        state.locking = Locking::Guessed(Vec::new());
     }
+}
 
-    pub(super) fn stop_guessing(&self) -> bool {
-        let state = &mut *self.state.lock();
-        let Locking::Guessed(guessed) = &state.locking else { return false };
-        let commits_guess = !guessed.is_empty() && !state.buffer.is_empty();
-        if !commits_guess {
-            for key in guessed {
-                state.locked.remove(key);
-            }
-            state.locking = Locking::Immediate;
+pub(super) fn stop_guessing(transaction: &Transaction) -> bool {
+    let state = &mut *transaction.state.lock();
+    let Locking::Guessed(guessed) = &state.locking else { return false };
+    let commits_guess = !guessed.is_empty() && !state.buffer.is_empty();
+    if !commits_guess {
+        for key in guessed {
+            state.locked.remove(key);
         }
-        CodeProbe::RowGuessed.reach_if(commits_guess);
-        commits_guess
+        state.locking = Locking::Immediate;
     }
+    CodeProbe::RowGuessed.reach_if(commits_guess);
+    commits_guess
+}
 
-    /// What a lock of `key` is likely to return, if that is `acceptable`.
-    pub(super) fn guess_lock(
-        &self,
-        follower: &Replica,
-        key: &Key,
-        mode: LockMode,
-        acceptable: impl FnOnce(&LockedValue) -> bool,
-    ) -> Option<KvResult<LockedValue>> {
-        if !matches!(self.state.lock().locking, Locking::Guessed(_)) {
-            return None;
-        }
-        let (sender, leader) = (&self.context.sender, follower.leader()?);
-        // A commit without an answer has an unknown outcome, while a lock without one merely fails.
-        if sender.liveness.is_silent(leader.node) {
-            return None;
-        }
-        let applied = sender.evaluator().try_get_applied(follower, key)?;
-        let applied = applied.map(|version| (version.commit, version.value));
-        let known = applied.into_iter().chain(self.context.own_rows.get(key));
-        let (committed_at, value) = known.max_by_key(|(commit, _)| *commit).unwrap_or_default();
-        // The statement acts on the newest version, as if it had begun after that.
-        let locked = LockedValue::Locked { value, committed_at, there_since: Timestamp::ZERO };
-        if !acceptable(&locked) {
-            return None;
-        }
-        if let Locking::Guessed(guessed) = &mut self.state.lock().locking {
-            guessed.push(key.clone());
-        }
-        self.served(Served { node: leader.node, ..Served::default() });
-        Some(self.note_lock(key, mode, locked))
+/// What a lock of `key` is likely to return, if that is `acceptable`.
+pub(super) fn guess_lock(
+    transaction: &Transaction,
+    follower: &Replica,
+    key: &Key,
+    mode: LockMode,
+    acceptable: impl FnOnce(&LockedValue) -> bool,
+) -> Option<KvResult<LockedValue>> {
+    if !matches!(transaction.state.lock().locking, Locking::Guessed(_)) {
+        return None;
     }
+    let (sender, leader) = (&transaction.context.sender, follower.leader()?);
+    // A commit without an answer has an unknown outcome, while a lock without one merely fails.
+    if sender.liveness.is_silent(leader.node) {
+        return None;
+    }
+    let applied = sender.evaluator().try_get_applied(follower, key)?;
+    let applied = applied.map(|version| (version.commit, version.value));
+    let known = applied.into_iter().chain(transaction.context.own_rows.get(key));
+    let (committed_at, value) = known.max_by_key(|(commit, _)| *commit).unwrap_or_default();
+    // The statement acts on the newest version, as if it had begun after that.
+    let locked = LockedValue::Locked { value, committed_at, there_since: Timestamp::ZERO };
+    if !acceptable(&locked) {
+        return None;
+    }
+    if let Locking::Guessed(guessed) = &mut transaction.state.lock().locking {
+        guessed.push(key.clone());
+    }
+    transaction.served(Served { node: leader.node, ..Served::default() });
+    Some(transaction.note_lock(key, mode, locked))
 }

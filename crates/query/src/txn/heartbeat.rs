@@ -1,5 +1,6 @@
 //! Keeps a transaction's locks and intents from expiring. The heartbeats follow its locks into ranges that have split off.
 
+use super::advisory;
 use crate::commit::release::Touched;
 use crate::registry::{HEARTBEAT_INTERVAL, Heartbeat};
 use crate::txn::transaction::Transaction;
@@ -17,10 +18,10 @@ impl Heartbeat for Transaction {
         if self.age() < HEARTBEAT_INTERVAL {
             return;
         }
-        if self.has_advisory_locks() {
+        if advisory::has_advisory_locks(&self) {
             let txn = self.clone();
             tokio::spawn(async move {
-                if let Err(error) = txn.renew().await {
+                if let Err(error) = advisory::renew(&txn).await {
                     tracing::debug!(txn = %txn.id(), %error, "advisory locks not renewed");
                 }
             });

@@ -5,6 +5,7 @@
 //!    ROLLBACK TO: steps undone, newest first      the end: released wherever touched
 //! ```
 
+use super::{advisory, commit, deferred_locks, facts, large, parallel_locks, provisional};
 use crate::commit::phases::PART_BYTES_MAX;
 use crate::commit::release::{Leftover, Touched};
 use crate::registry::UNKNOWN;
@@ -221,16 +222,17 @@ impl Transaction {
         self.running()?;
         self.refuse_past("lock")?;
         if self.is_provisional() {
-            return self.look(keys).await;
+            return provisional::look(self, keys).await;
         }
-        if self.defers_locks()
-            && let Some(noted) = Box::pin(self.note_deferred_locks(keys, mode, wait)).await?
+        if deferred_locks::defers_locks(self)
+            && let Some(noted) =
+                Box::pin(deferred_locks::note_deferred_locks(self, keys, mode, wait)).await?
         {
             return Ok(noted);
         }
         self.ensure_id().await?;
         if matches!(wait, WaitPolicy::Wait(_)) {
-            self.release_expected().await?;
+            parallel_locks::release_expected(self).await?;
         }
         let waited_before = {
             let mut state = self.state.lock();
@@ -239,12 +241,12 @@ impl Transaction {
         };
         let started = Instant::now();
         if self.bulk.get().is_some() {
-            Box::pin(self.settle_keys(keys)).await?;
+            Box::pin(large::settle_keys(self, keys)).await?;
         }
         let mut answers = Vec::with_capacity(keys.len());
         if !self.context.closed.is_alone()
             && let Some(locked) =
-                Box::pin(self.lock_in_parallel(keys, mode, wait, snapshot)).await?
+                Box::pin(parallel_locks::lock_in_parallel(self, keys, mode, wait, snapshot)).await?
         {
             self.note_locks(keys, mode, locked, &mut answers).await?;
         }
@@ -267,7 +269,7 @@ impl Transaction {
         // Whatever it was for.
         self.state.lock().guarantee.waited = waited_before + started.elapsed();
         if keys.first().is_some_and(Key::is_advisory) {
-            Box::pin(self.note_advisory_grant(started)).await?;
+            Box::pin(advisory::note_advisory_grant(self, started)).await?;
         }
         Ok(answers)
     }
@@ -298,7 +300,7 @@ impl Transaction {
         snapshot: Option<Timestamp>,
     ) -> KvResult<Option<Vec<LockedValue>>> {
         self.touch(descriptor, &keys[0]);
-        self.allocate_floor_beside(descriptor);
+        commit::allocate_floor_beside(self, descriptor);
         let held = self.state.lock().held_among(keys);
         let sending = LockRequest::new(self, keys, mode);
         let witnesses = sending.witnesses(&descriptor.span)?;
@@ -350,7 +352,7 @@ impl Transaction {
         let LockedValue::Locked { value, committed_at, there_since } = locked else {
             return Ok(locked);
         };
-        self.report_lock(key, mode);
+        facts::report_lock(self, key, mode);
         let mut state = self.state.lock();
         if state.ended {
             return Err(KvError::Aborted { txn: self.id() });
@@ -424,9 +426,9 @@ impl Transaction {
         if keys.is_empty() || self.is_provisional() {
             return Ok(());
         }
-        self.release_expected().await?;
+        parallel_locks::release_expected(self).await?;
         // What is being asserted is held, until that is done.
-        let _turn = match self.has_advisory_locks() {
+        let _turn = match advisory::has_advisory_locks(self) {
             true => Some(self.turn.lock().await),
             false => None,
         };
@@ -447,14 +449,14 @@ impl Transaction {
 
     /// Gives back what the last call for locks has added on `keys`.
     pub(super) async fn undo_last_request(&self, keys: &[Key]) -> KvResult<()> {
-        self.release_expected().await?;
+        parallel_locks::release_expected(self).await?;
         let (freed, weakened) = self.state.lock().undo_call(keys);
         self.release_keys(freed).await?;
         self.weaken_keys(weakened).await
     }
 
     pub(crate) async fn release_keys(&self, keys: Vec<Key>) -> KvResult<()> {
-        if self.defers_locks() {
+        if deferred_locks::defers_locks(self) {
             return Ok(());
         }
         let request = |keys| RangeRequest::ReleaseKeys { txn: self.id(), keys };
@@ -463,7 +465,7 @@ impl Transaction {
 
     /// Holds keys in weaker modes again.
     pub(crate) async fn weaken_keys(&self, locks: Vec<(Key, LockMode)>) -> KvResult<()> {
-        if self.defers_locks() {
+        if deferred_locks::defers_locks(self) {
             return Ok(());
         }
         let request = |locks| RangeRequest::WeakenKeys { txn: self.id(), locks };

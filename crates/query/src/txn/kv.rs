@@ -1,5 +1,8 @@
 //! `KvTransaction`, the interface that SQL uses. The work is done in the other files of this folder.
 
+use super::{
+    advisory, commit, deferred_locks, facts, guesses, large, log_entry, prepared, recent, visible,
+};
 use crate::txn::facts::{CommitKind, TxnFact};
 use crate::txn::held_locks::HeldLock;
 use crate::txn::state::Locking;
@@ -36,7 +39,7 @@ impl KvTransaction for Transaction {
         let TxnSettings { memory_bytes_max, read_by_quorum, fence_wait_limit, defers_locks } =
             settings;
         if defers_locks {
-            self.defer_locks();
+            deferred_locks::defer_locks(self);
         }
         if let Some(bytes_max) = memory_bytes_max {
             self.memory_bytes_max.store(bytes_max, Ordering::Relaxed);
@@ -51,7 +54,7 @@ impl KvTransaction for Transaction {
 
     fn summary(&self) -> TxnSummary {
         let has_spilled = self.has_spilled();
-        let is_sending = has_spilled && self.is_sending();
+        let is_sending = has_spilled && large::is_sending(self);
         let state = self.state.lock();
         TxnSummary {
             has_writes: has_spilled || !state.buffer.is_empty(),
@@ -67,8 +70,8 @@ impl KvTransaction for Transaction {
     }
 
     async fn commit(&self) -> KvResult<CommitReceipt> {
-        self.report_commit(CommitKind::Plain);
-        self.report_end(self.commit_by_kind().await)
+        facts::report_commit(self, CommitKind::Plain);
+        facts::report_end(self, commit::commit_by_kind(self).await)
     }
 
     async fn rollback(&self) {
@@ -76,8 +79,8 @@ impl KvTransaction for Transaction {
     }
 
     async fn prepare(&self, name: Key, description: Value) -> KvResult<CommitReceipt> {
-        self.report_commit(CommitKind::Prepare);
-        self.report_end(self.commit_as_prepared(name, description).await)
+        facts::report_commit(self, CommitKind::Prepare);
+        facts::report_end(self, prepared::commit_as_prepared(self, name, description).await)
     }
 
     async fn finish_prepared(
@@ -86,30 +89,30 @@ impl KvTransaction for Transaction {
         name: Key,
         verdict: Verdict,
     ) -> KvResult<CommitReceipt> {
-        self.report_commit(CommitKind::Finish(prepared, verdict));
-        self.report_end(self.commit_as_finisher(prepared, name, verdict).await)
+        facts::report_commit(self, CommitKind::Finish(prepared, verdict));
+        facts::report_end(self, prepared::commit_as_finisher(self, prepared, name, verdict).await)
     }
 }
 
 #[async_trait]
 impl KvStatements for Transaction {
     async fn begin_statement(&self, mode: StatementMode<'_>) -> KvResult<Timestamp> {
-        let asked = self.expect_new_snapshot(&mode);
+        let asked = facts::expect_new_snapshot(self, &mode);
         let at = match mode {
             StatementMode::Strong => self.start_strong().await,
             StatementMode::Write => self.start_writing().await,
             StatementMode::Read(options, spans) => self.start_reading(options, spans).await,
         }?;
         if let Some(asked) = asked {
-            self.report(|| TxnFact::Snapshot { asked, at });
+            facts::report(self, || TxnFact::Snapshot { asked, at });
         }
         Ok(at)
     }
 
     fn try_begin_recent(&self, statement: RecentStatement) -> Option<Timestamp> {
-        let snapshot = self.begin_recent(statement)?;
+        let snapshot = recent::begin_recent(self, statement)?;
         if statement.is_standalone {
-            self.report(|| TxnFact::Standalone);
+            facts::report(self, || TxnFact::Standalone);
         }
         Some(snapshot)
     }
@@ -138,13 +141,15 @@ impl KvStatements for Transaction {
 #[async_trait]
 impl KvReads for Transaction {
     async fn get(&self, key: &Key, at: ReadAt) -> KvResult<Option<Value>> {
-        self.read_key(key, at)
+        visible::read_key(self, key, at)
             .await
-            .inspect(|_| self.report_keys_read(at, std::slice::from_ref(key)))
+            .inspect(|_| facts::report_keys_read(self, at, std::slice::from_ref(key)))
     }
 
     async fn multi_get(&self, keys: &[Key], at: ReadAt) -> KvResult<Vec<Option<Value>>> {
-        self.read_keys(keys, at).await.inspect(|_| self.report_keys_read(at, keys))
+        visible::read_keys(self, keys, at)
+            .await
+            .inspect(|_| facts::report_keys_read(self, at, keys))
     }
 
     async fn scan_spans(
@@ -153,8 +158,8 @@ impl KvReads for Transaction {
         options: ScanOptions,
         pushdown: Option<&dyn Pushdown>,
     ) -> KvResult<SpansPage> {
-        let page = self.read_spans(spans, options, pushdown).await?;
-        self.report_spans_read(options.read_at, || page.covered(spans, options.reverse));
+        let page = visible::read_spans(self, spans, options, pushdown).await?;
+        facts::report_spans_read(self, options.read_at, || page.covered(spans, options.reverse));
         Ok(page)
     }
 
@@ -219,14 +224,14 @@ impl KvLocks for Transaction {
     }
 
     async fn prove_advisory_locks(&self) -> KvResult<()> {
-        self.renew_if_outdated().await
+        advisory::renew_if_outdated(self).await
     }
 }
 
 #[async_trait]
 impl KvWrites for Transaction {
     fn append(&self, log: core_domain::TableId, bytes: &[u8]) -> KvResult<()> {
-        self.append_to_log(log, bytes)
+        log_entry::append_to_log(self, log, bytes)
     }
 
     fn append_heading(
@@ -235,7 +240,7 @@ impl KvWrites for Transaction {
         subject: u32,
         bytes: &[u8],
     ) -> KvResult<()> {
-        self.append_heading_to_log(log, subject, bytes)
+        log_entry::append_heading_to_log(self, log, subject, bytes)
     }
 
     fn put(&self, key: Key, value: Value) -> KvResult<()> {
@@ -306,11 +311,11 @@ impl KvSavepoints for Transaction {
 #[async_trait]
 impl KvCommitConditions for Transaction {
     fn check_at_commit(&self, check: Arc<dyn core_domain::CommitCheck>) {
-        self.state.lock().checks.add(self.reporting(check));
+        self.state.lock().checks.add(facts::reporting(self, check));
     }
 
     fn require_unchanged(&self, rows: ReadSpan) {
-        self.report(|| TxnFact::Read { span: rows.span.clone(), at: Some(rows.since) });
+        facts::report(self, || TxnFact::Read { span: rows.span.clone(), at: Some(rows.since) });
         self.state.lock().unchanged.push(rows);
     }
 
@@ -341,11 +346,11 @@ impl KvNoWait for Transaction {
     }
 
     fn begin_guessing(&self) {
-        self.start_guessing();
+        guesses::start_guessing(self);
     }
 
     fn end_guessing(&self) -> bool {
-        self.stop_guessing()
+        guesses::stop_guessing(self)
     }
 
     fn is_present_nearby(&self, key: &Key) -> bool {

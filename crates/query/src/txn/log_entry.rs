@@ -45,66 +45,64 @@ impl LogEntry {
     }
 }
 
-impl Transaction {
-    /// Extends the last chunk while that is small and still in the buffer, so that a small transaction writes one key.
-    pub(super) fn append_to_log(&self, log: TableId, bytes: &[u8]) -> KvResult<()> {
-        let id = self.id.get().filter(|_| !self.is_provisional());
-        let id = *id
-            .ok_or_else(|| KvError::Internal(format!("{} cannot write a change log", self.id())))?;
-        for piece in bytes.chunks(CHUNK_BYTES_MAX) {
-            let mut state = self.state.lock();
-            let (key, before) =
-                (chunk_key(log, id, state.log_entry.last_chunk), state.buffer.bytes());
-            let (key, value) = match state.buffer.get(&key) {
-                Some(Some(last)) if last.len() + piece.len() <= EXTENDED_BYTES_MAX => {
-                    (key, [last, piece].concat())
-                }
-                _ => {
-                    state.log_entry.last_chunk += 1;
-                    (chunk_key(log, id, state.log_entry.last_chunk), piece.to_vec())
-                }
-            };
-            state.log_entry.log = Some(log);
-            drop(state);
-            self.write(key, Some(value.into()))?;
-            if !self.has_spilled() {
-                let state = &mut *self.state.lock();
-                let added = state.buffer.bytes().saturating_sub(before);
-                state.log_entry.grow(state.buffer.last_savepoint(), added);
+/// Extends the last chunk while that is small and still in the buffer, so that a small transaction writes one key.
+pub(super) fn append_to_log(transaction: &Transaction, log: TableId, bytes: &[u8]) -> KvResult<()> {
+    let id = transaction.id.get().filter(|_| !transaction.is_provisional());
+    let id = *id.ok_or_else(|| {
+        KvError::Internal(format!("{} cannot write a change log", transaction.id()))
+    })?;
+    for piece in bytes.chunks(CHUNK_BYTES_MAX) {
+        let mut state = transaction.state.lock();
+        let (key, before) = (chunk_key(log, id, state.log_entry.last_chunk), state.buffer.bytes());
+        let (key, value) = match state.buffer.get(&key) {
+            Some(Some(last)) if last.len() + piece.len() <= EXTENDED_BYTES_MAX => {
+                (key, [last, piece].concat())
             }
-        }
-        Ok(())
-    }
-
-    pub(super) fn append_heading_to_log(
-        &self,
-        log: TableId,
-        subject: u32,
-        bytes: &[u8],
-    ) -> KvResult<()> {
-        let is_known = self
-            .state
-            .lock()
-            .log_entry
-            .headings
-            .get(&(log, subject))
-            .is_some_and(|last| last == bytes);
-        if !is_known && self.has_extended_logs() {
-            self.append_to_log(log, bytes)?;
-            self.state.lock().log_entry.headings.insert((log, subject), bytes.to_vec());
-        }
-        Ok(())
-    }
-
-    /// How much later the transaction first spills because of its entry. After that it could not be prepared.
-    pub(super) fn log_allowance(&self) -> u64 {
-        match self.has_spilled() {
-            true => 0,
-            false => self.state.lock().log_entry.bytes().min(PREPARED_LOG_BYTES_MAX),
+            _ => {
+                state.log_entry.last_chunk += 1;
+                (chunk_key(log, id, state.log_entry.last_chunk), piece.to_vec())
+            }
+        };
+        state.log_entry.log = Some(log);
+        drop(state);
+        transaction.write(key, Some(value.into()))?;
+        if !transaction.has_spilled() {
+            let state = &mut *transaction.state.lock();
+            let added = state.buffer.bytes().saturating_sub(before);
+            state.log_entry.grow(state.buffer.last_savepoint(), added);
         }
     }
+    Ok(())
+}
 
-    pub(super) fn has_extended_logs(&self) -> bool {
-        self.context.sender.transport.cluster_version().allows(Feature::ExtendedChangeLogs)
+pub(super) fn append_heading_to_log(
+    transaction: &Transaction,
+    log: TableId,
+    subject: u32,
+    bytes: &[u8],
+) -> KvResult<()> {
+    let is_known = transaction
+        .state
+        .lock()
+        .log_entry
+        .headings
+        .get(&(log, subject))
+        .is_some_and(|last| last == bytes);
+    if !is_known && has_extended_logs(transaction) {
+        append_to_log(transaction, log, bytes)?;
+        transaction.state.lock().log_entry.headings.insert((log, subject), bytes.to_vec());
     }
+    Ok(())
+}
+
+/// How much later the transaction first spills because of its entry. After that it could not be prepared.
+pub(super) fn log_allowance(transaction: &Transaction) -> u64 {
+    match transaction.has_spilled() {
+        true => 0,
+        false => transaction.state.lock().log_entry.bytes().min(PREPARED_LOG_BYTES_MAX),
+    }
+}
+
+pub(super) fn has_extended_logs(transaction: &Transaction) -> bool {
+    transaction.context.sender.transport.cluster_version().allows(Feature::ExtendedChangeLogs)
 }

@@ -1,5 +1,8 @@
 //! A running transaction, from its first read until it hands its writes to a commit.
 //!
+//! The methods of `Transaction` are what every protocol needs: identity, snapshots, requests, locks and the write buffer.
+//! Each way to read, to take locks in fewer requests, or to commit is a module of functions over it.
+//!
 //! ```text
 //! transaction.rs      the handle: identity, begin, rollback
 //! state.rs            what it has read, locked and buffered

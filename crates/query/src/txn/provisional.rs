@@ -18,62 +18,67 @@ fn note(known: &mut Vec<Dot>, dot: Dot) {
     }
 }
 
-impl Transaction {
-    /// Whatever is laid over a snapshot after this call, its writer knows these hints.
-    pub(crate) fn note_known_hints(&self) {
-        let latest = self.context.hand_off.get().map(|log| log.latest()).unwrap_or_default();
-        let known = &mut self.state.lock().known_hints;
-        latest.into_iter().for_each(|dot| note(known, dot));
-    }
+/// Whatever is laid over a snapshot after this call, its writer knows these hints.
+pub(crate) fn note_known_hints(transaction: &Transaction) {
+    let latest = transaction.context.hand_off.get().map(|log| log.latest()).unwrap_or_default();
+    let known = &mut transaction.state.lock().known_hints;
+    latest.into_iter().for_each(|dot| note(known, dot));
+}
 
-    /// In place of locking: what is here.
-    pub(crate) async fn look(&self, keys: &[Key]) -> KvResult<Vec<LockedValue>> {
-        let values = self.multi_get(keys, ReadAt::Snapshot).await?;
-        let mut state = self.state.lock();
-        let at = state.snapshot.unwrap_or_default();
-        for (key, value) in keys.iter().zip(&values) {
-            if state.buffer.get(key).is_none() {
-                state.looked.insert(key.clone(), Seen { value: value.clone(), at });
-            }
+/// In place of locking: what is here.
+pub(crate) async fn look(transaction: &Transaction, keys: &[Key]) -> KvResult<Vec<LockedValue>> {
+    let values = transaction.multi_get(keys, ReadAt::Snapshot).await?;
+    let mut state = transaction.state.lock();
+    let at = state.snapshot.unwrap_or_default();
+    for (key, value) in keys.iter().zip(&values) {
+        if state.buffer.get(key).is_none() {
+            state.looked.insert(key.clone(), Seen { value: value.clone(), at });
         }
-        // Conditions are asked again: others may have written here since the statement's snapshot.
-        let (committed_at, there_since) = (Timestamp::MAX, Timestamp::MAX);
-        let looked = |value| LockedValue::Locked { value, committed_at, there_since };
-        Ok(values.into_iter().map(looked).collect())
     }
+    // Conditions are asked again: others may have written here since the statement's snapshot.
+    let (committed_at, there_since) = (Timestamp::MAX, Timestamp::MAX);
+    let looked = |value| LockedValue::Locked { value, committed_at, there_since };
+    Ok(values.into_iter().map(looked).collect())
+}
 
-    pub(crate) async fn commit_provisionally(&self, copies: usize) -> KvResult<CommitReceipt> {
-        assert!(self.bulk.get().is_none(), "rule 19: {} has also written through Raft", self.id());
-        let (changes, after, snapshot): (Vec<HintChange>, _, _) = {
-            let mut state = self.state.lock();
-            if std::mem::replace(&mut state.ended, true) {
-                return Err(KvError::Aborted { txn: self.id() });
-            }
-            let mut looked = std::mem::take(&mut state.looked);
-            let change = |(key, value): (Key, Option<Value>)| {
-                let seen = looked.remove(&key);
-                HintChange { key, value, seen }
-            };
-            // What it made and removed again was never anybody's: another's row may be there by now.
-            let is_nothing = |change: &HintChange| {
-                let found = change.seen.as_ref().is_none_or(|seen| seen.value.is_some());
-                change.value.is_none() && !found
-            };
-            let changes = state.buffer.take_writes().map(change);
-            let changes = changes.filter(|change| !is_nothing(change)).collect();
-            state.held = None;
-            state.hints = None;
-            let after = std::mem::take(&mut state.known_hints);
-            (changes, after, state.snapshot.unwrap_or_default())
+pub(crate) async fn commit_provisionally(
+    transaction: &Transaction,
+    copies: usize,
+) -> KvResult<CommitReceipt> {
+    assert!(
+        transaction.bulk.get().is_none(),
+        "rule 19: {} has also written through Raft",
+        transaction.id()
+    );
+    let (changes, after, snapshot): (Vec<HintChange>, _, _) = {
+        let mut state = transaction.state.lock();
+        if std::mem::replace(&mut state.ended, true) {
+            return Err(KvError::Aborted { txn: transaction.id() });
+        }
+        let mut looked = std::mem::take(&mut state.looked);
+        let change = |(key, value): (Key, Option<Value>)| {
+            let seen = looked.remove(&key);
+            HintChange { key, value, seen }
         };
-        if let (Some(log), false) = (self.context.hand_off.get(), changes.is_empty()) {
-            check_size("a provisional transaction", HintChange::bytes(&changes), HINT_BYTES_MAX)?;
-            let left = log.append(changes, after, copies).await?;
-            if !log.may_acknowledge(left.dot).await {
-                return Err(KvError::OutcomeUnknown { txn: self.id() });
-            }
-            return Ok(CommitReceipt { timestamp: snapshot, hint: Some(left) });
+        // What it made and removed again was never anybody's: another's row may be there by now.
+        let is_nothing = |change: &HintChange| {
+            let found = change.seen.as_ref().is_none_or(|seen| seen.value.is_some());
+            change.value.is_none() && !found
+        };
+        let changes = state.buffer.take_writes().map(change);
+        let changes = changes.filter(|change| !is_nothing(change)).collect();
+        state.held = None;
+        state.hints = None;
+        let after = std::mem::take(&mut state.known_hints);
+        (changes, after, state.snapshot.unwrap_or_default())
+    };
+    if let (Some(log), false) = (transaction.context.hand_off.get(), changes.is_empty()) {
+        check_size("a provisional transaction", HintChange::bytes(&changes), HINT_BYTES_MAX)?;
+        let left = log.append(changes, after, copies).await?;
+        if !log.may_acknowledge(left.dot).await {
+            return Err(KvError::OutcomeUnknown { txn: transaction.id() });
         }
-        Ok(CommitReceipt::at(snapshot))
+        return Ok(CommitReceipt { timestamp: snapshot, hint: Some(left) });
     }
+    Ok(CommitReceipt::at(snapshot))
 }

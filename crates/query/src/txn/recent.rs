@@ -52,71 +52,74 @@ impl TxnState {
     }
 }
 
-impl Transaction {
-    pub(super) fn begin_recent(&self, statement: RecentStatement) -> Option<Timestamp> {
-        if self.context.closed.is_alone() || !self.is_plain() {
-            return None;
-        }
-        let oracle = &self.context.oracle;
-        let recent = oracle.recent()?;
-        // A causal statement may have read at a later, closed timestamp.
-        let snapshot = recent.max(self.state.lock().snapshot.unwrap_or_default());
-        if statement.writes && self.id.get().is_none() {
-            let early = statement.allows_early_id.then(|| oracle.take_early_id()).flatten();
-            // A renewal may have come in between.
-            let id = early.filter(|id| id.0 < snapshot.0)?;
-            self.id.get_or_init(|| id);
-        }
-        self.start_at(snapshot, false, false);
-        let mut state = self.state.lock();
-        let unheld_id = self.id.get().filter(|_| state.held_id.is_none());
-        let oldest = unheld_id.map_or(snapshot, |id| snapshot.min(Timestamp(id.0)));
-        if state.held.as_ref().is_none_or(|held| oldest < held.start()) {
-            state.held = Some(self.context.snapshots.hold_past(oldest));
-        }
-        state.is_standalone = statement.is_standalone;
-        let is_checked = statement.is_checked;
-        state.recent =
-            Some(Recent { is_checked, usage: RecentUse::Unread, rows: 0, remote_reads: 0 });
-        Some(snapshot)
+pub(super) fn begin_recent(
+    transaction: &Transaction,
+    statement: RecentStatement,
+) -> Option<Timestamp> {
+    if transaction.context.closed.is_alone() || !transaction.is_plain() {
+        return None;
     }
+    let oracle = &transaction.context.oracle;
+    let recent = oracle.recent()?;
+    // A causal statement may have read at a later, closed timestamp.
+    let snapshot = recent.max(transaction.state.lock().snapshot.unwrap_or_default());
+    if statement.writes && transaction.id.get().is_none() {
+        let early = statement.allows_early_id.then(|| oracle.take_early_id()).flatten();
+        // A renewal may have come in between.
+        let id = early.filter(|id| id.0 < snapshot.0)?;
+        transaction.id.get_or_init(|| id);
+    }
+    transaction.start_at(snapshot, false, false);
+    let mut state = transaction.state.lock();
+    let unheld_id = transaction.id.get().filter(|_| state.held_id.is_none());
+    let oldest = unheld_id.map_or(snapshot, |id| snapshot.min(Timestamp(id.0)));
+    if state.held.as_ref().is_none_or(|held| oldest < held.start()) {
+        state.held = Some(transaction.context.snapshots.hold_past(oldest));
+    }
+    state.is_standalone = statement.is_standalone;
+    let is_checked = statement.is_checked;
+    state.recent = Some(Recent { is_checked, usage: RecentUse::Unread, rows: 0, remote_reads: 0 });
+    Some(snapshot)
+}
 
-    /// As [`ask`](Self::ask), for a read at the recent snapshot.
-    ///
-    /// # Errors
-    /// `Behind` if the statement must begin again.
-    pub(super) async fn read_if_newest(
-        &self,
-        descriptor: &RangeDescriptor,
-        request: RangeRequest,
-    ) -> KvResult<Option<RangeResponse>> {
-        let is_remote = self.context.sender.is_led_elsewhere(descriptor.range);
-        self.check_recent(|recent| {
-            recent.remote_reads += u32::from(is_remote);
-            recent.remote_reads <= REMOTE_READS_MAX
-        })?;
-        let answer = self.ask(descriptor, RangeRequest::IfNewest(Box::new(request))).await?;
-        self.check_recent(|recent| {
-            recent.rows += match &answer {
-                Some(RangeResponse::Values(values)) => values.len(),
-                Some(RangeResponse::Page(page)) => page.rows.len() + page.dropped as usize,
-                _ => 0,
-            };
-            let is_newer = answer == Some(RangeResponse::Newer);
-            CodeProbe::RecentSnapshotOutdated.reach_if(is_newer);
-            !is_newer && recent.rows <= ROWS_MAX
-        })?;
-        Ok(answer)
-    }
+/// As [`ask`](Transaction::ask), for a read at the recent snapshot.
+///
+/// # Errors
+/// `Behind` if the statement must begin again.
+pub(super) async fn read_if_newest(
+    transaction: &Transaction,
+    descriptor: &RangeDescriptor,
+    request: RangeRequest,
+) -> KvResult<Option<RangeResponse>> {
+    let is_remote = transaction.context.sender.is_led_elsewhere(descriptor.range);
+    check_recent(transaction, |recent| {
+        recent.remote_reads += u32::from(is_remote);
+        recent.remote_reads <= REMOTE_READS_MAX
+    })?;
+    let answer = transaction.ask(descriptor, RangeRequest::IfNewest(Box::new(request))).await?;
+    check_recent(transaction, |recent| {
+        recent.rows += match &answer {
+            Some(RangeResponse::Values(values)) => values.len(),
+            Some(RangeResponse::Page(page)) => page.rows.len() + page.dropped as usize,
+            _ => 0,
+        };
+        let is_newer = answer == Some(RangeResponse::Newer);
+        CodeProbe::RecentSnapshotOutdated.reach_if(is_newer);
+        !is_newer && recent.rows <= ROWS_MAX
+    })?;
+    Ok(answer)
+}
 
-    fn check_recent(&self, may_go_on: impl FnOnce(&mut Recent) -> bool) -> KvResult<()> {
-        let mut state = self.state.lock();
-        // A scan may outlive its statement, which has failed then.
-        let recent = state.recent.as_mut().ok_or_else(outdated)?;
-        let goes_on = recent.usage != RecentUse::Outdated && may_go_on(recent);
-        recent.usage = if goes_on { RecentUse::Read } else { RecentUse::Outdated };
-        if goes_on { Ok(()) } else { Err(outdated()) }
-    }
+fn check_recent(
+    transaction: &Transaction,
+    may_go_on: impl FnOnce(&mut Recent) -> bool,
+) -> KvResult<()> {
+    let mut state = transaction.state.lock();
+    // A scan may outlive its statement, which has failed then.
+    let recent = state.recent.as_mut().ok_or_else(outdated)?;
+    let goes_on = recent.usage != RecentUse::Outdated && may_go_on(recent);
+    recent.usage = if goes_on { RecentUse::Read } else { RecentUse::Outdated };
+    if goes_on { Ok(()) } else { Err(outdated()) }
 }
 
 fn outdated() -> KvError {

@@ -1,5 +1,6 @@
 //! A statement's snapshot, read by other nodes on its behalf.
 
+use super::{facts, visible};
 use crate::routing::sender::Served;
 use crate::txn::TxnContext;
 use crate::txn::state::tracks_reads;
@@ -40,8 +41,8 @@ impl KvShared for Transaction {
 
     fn note_shared_reads(&self, spans: Vec<Span>, replicas: &[NodeId]) {
         let snapshot = self.state.lock().snapshot.unwrap_or_default();
-        self.report_spans_read(ReadAt::Snapshot, || spans.clone());
-        self.note_reads(ReadAt::Snapshot, snapshot, || spans);
+        facts::report_spans_read(self, ReadAt::Snapshot, || spans.clone());
+        visible::note_reads(self, ReadAt::Snapshot, snapshot, || spans);
         for node in replicas {
             self.served(Served { node: *node, ..Served::default() });
         }

@@ -6,6 +6,7 @@
 //! causal, eventual   what the replicas here serve together, provisional writes on top; or else as a strong one
 //! ```
 
+use super::{deferred_locks, provisional};
 use crate::txn::state::TxnState;
 use crate::txn::transaction::Transaction;
 use core_domain::time::cluster_micros;
@@ -31,7 +32,10 @@ impl Transaction {
                 return Err(KvError::Behind(text));
             }
             // An optimistic transaction is likely to write, and should not ask the oracle again for its id.
-            let snapshot = match kept.is_none() && self.defers_locks() && !self.options.read_only {
+            let snapshot = match kept.is_none()
+                && deferred_locks::defers_locks(self)
+                && !self.options.read_only
+            {
                 true => self.start_writing().await?,
                 false => self.start_strong().await?,
             };
@@ -111,7 +115,7 @@ impl Transaction {
         let may_write =
             self.is_provisional() || self.options.isolation == IsolationLevel::RepeatableRead;
         if may_write && wish.level == ConsistencyLevel::Eventual {
-            self.note_known_hints();
+            provisional::note_known_hints(self);
         }
         self.context.follower_reads.hints(wish, snapshot)
     }

@@ -1,5 +1,6 @@
 //! Buffers a transaction's writes within its memory budget, and returns to savepoints.
 
+use super::large;
 use crate::commit::parts::{LOADED_ROW_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::handoff::log::HINT_BYTES_MAX;
 use crate::txn::large::check_savepoint;
@@ -59,7 +60,7 @@ impl Transaction {
             check_size("a row", size as u64, VALUE_BYTES_MAX)?;
         }
         self.ensure_id().await?;
-        self.insert_rows(rows, wait).await
+        large::insert_rows(self, rows, wait).await
     }
 
     /// Keeps the transaction within its memory budget.
@@ -69,13 +70,15 @@ impl Transaction {
             let bytes = self.state.lock().buffer.bytes();
             return check_size("a provisional transaction", bytes, HINT_BYTES_MAX);
         }
-        if self.bulk.get().is_none() && self.memory() <= self.memory_bytes_max().min(LIGHT_BYTES) {
+        if self.bulk.get().is_none()
+            && large::memory(self) <= self.memory_bytes_max().min(LIGHT_BYTES)
+        {
             return Ok(());
         }
         if self.has_writes() {
             self.ensure_id().await?;
         }
-        Box::pin(self.spill_to_leaders()).await
+        Box::pin(large::spill_to_leaders(self)).await
     }
 
     pub(super) fn undo_writes_since(&self, savepoint: SavepointId) -> KvResult<()> {
