@@ -7,6 +7,7 @@
 //! cost_based         implements `plan::optimize::Optimizer`
 //! cache              keeps a query's plans between executions
 //! steps              runs the steps in order
+//! validate/          checks the result of each step, in builds with debug assertions
 //! build/             physical operators; the order and methods of joins
 //! read/              the cheapest access to one table
 //! estimate, cost     selectivities, and the cost model
@@ -42,5 +43,6 @@ mod read;
 mod rewrite;
 mod steps;
 mod switches;
+mod validate;
 
 pub use cost_based::CostBased;
