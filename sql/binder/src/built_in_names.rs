@@ -1,21 +1,16 @@
 //! Where the built-in functions and operators stand in the search path, for a name that routines of the catalog have, too.
 
-use super::Binder;
 use catalog::extension::Extension;
 use catalog::routine::RoutineDescriptor;
 use catalog::shadowing::NameScope;
 use catalog::{CatalogError, Oid, SystemSchema};
-use datum::ColumnType;
-use expr::ExprError;
-use expr::FunctionDef;
 use expr::resolve::BuiltIns;
+use expr::{ExprError, FunctionDef};
 use std::sync::Arc;
-use syntax::ast::{Call, ObjectName};
-use syntax::{PlanError, Result};
 
 /// A name as a client has written it.
 #[derive(Clone, Copy)]
-pub(super) struct WrittenName<'a> {
+pub(crate) struct WrittenName<'a> {
     scope: NameScope<'a>,
     schema: Option<&'a str>,
     /// Those that it finds, in the order of the search path.
@@ -25,7 +20,7 @@ pub(super) struct WrittenName<'a> {
 }
 
 /// A name in a stored definition. Its schema and its overload mark keep the meaning that its creator gave it.
-pub(super) struct StoredName;
+pub(crate) struct StoredName;
 
 impl BuiltIns for StoredName {
     fn routines_before(&self, _: Option<&str>) -> Option<usize> {
@@ -76,7 +71,7 @@ impl<'a> WrittenName<'a> {
     }
 
     /// Whether the name means the first routine, which has the same parameters as `built_in`.
-    fn hides(&self, built_in: &FunctionDef, may_be_shadowed: bool) -> expr::Result<bool> {
+    pub fn hides(&self, built_in: &FunctionDef, may_be_shadowed: bool) -> expr::Result<bool> {
         match self.routines_before(self.extension_of(built_in)) {
             Some(0) if may_be_shadowed => {
                 self.admit_shadow(0, &built_in.signature()).map(|()| true)
@@ -118,56 +113,4 @@ fn expr_error(error: CatalogError) -> ExprError {
     let plain = ExprError::new(error.sqlstate, error.message);
     let detailed = error.detail.into_iter().fold(plain, ExprError::with_detail);
     error.hint.into_iter().fold(detailed, ExprError::with_hint)
-}
-
-impl Binder<'_> {
-    pub(super) fn name_scope(&self) -> NameScope<'_> {
-        NameScope { search_path: &self.search_path, ..self.facts.name_scope() }
-    }
-
-    /// # Errors
-    /// 42725.
-    pub(super) fn resolve_type(&self, name: &ObjectName) -> Result<Option<ColumnType>> {
-        let scope = self.name_scope();
-        // Stored text qualifies the types of users, so none of them hides a built-in one there.
-        if name.schema().is_none()
-            && self.binds_stored_text()
-            && let Some(ty) =
-                scope.catalog.resolve_type(scope.database, &[], Some("pg_catalog"), name.name())
-        {
-            return Ok(Some(ty));
-        }
-        let found = scope.resolve_type(name.schema(), name.name());
-        found.map_err(|error| PlanError::from(error).at(self.at(name.pos())))
-    }
-
-    /// Whether `name` means `routine`, which has the same parameters as `built_in`.
-    ///
-    /// # Errors
-    /// 42725.
-    pub(super) fn hides_built_in(
-        &self,
-        name: &ObjectName,
-        routine: &Arc<RoutineDescriptor>,
-        built_in: &FunctionDef,
-        may_be_shadowed: bool,
-    ) -> Result<bool> {
-        Ok(WrittenName::new(self.name_scope(), name.schema(), &[routine])
-            .hides(built_in, may_be_shadowed)?)
-    }
-
-    /// Whether routines take the place of a built-in that only looks like a function, such as `json_array(...)`.
-    ///
-    /// # Errors
-    /// 42725.
-    pub(super) fn is_syntax_shadowed(&self, call: &Call) -> Result<bool> {
-        let routines = self.routines_for(call)?;
-        if call.name.schema().is_none() {
-            let built_in = format!("{}(...)", call.name);
-            let admitted =
-                routines.iter().try_for_each(|own| self.name_scope().admit_routine(own, &built_in));
-            admitted.map_err(|error| PlanError::from(error).at(self.at(call.name.pos())))?;
-        }
-        Ok(!routines.is_empty())
-    }
 }

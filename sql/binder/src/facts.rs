@@ -1,6 +1,6 @@
 //! Looks up names for the constants that the binder evaluates.
 
-use super::built_in_names::{hides_built_in, type_named};
+use crate::built_in_names::{hides_built_in, type_named};
 use crate::context::BindContext;
 use catalog::shadowing::NameScope;
 use catalog::{Privileges, Securable};
@@ -9,7 +9,7 @@ use expr::session_facts::{ConnectionInfo, ObjectNames};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// What literals of type regclass and the like may ask while a statement is bound.
-pub(super) struct BindFacts<'a> {
+pub(crate) struct BindFacts<'a> {
     pub context: &'a BindContext<'a>,
     /// A view or a default is being bound. Its creator has looked up the names in it.
     pub is_stored_text: AtomicBool,

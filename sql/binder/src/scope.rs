@@ -5,16 +5,12 @@
 //! subqueries. The binder keeps a stack of levels; a name found `n` levels up is an outer column of
 //! depth `n - 1`, since exactly one Apply lies between two levels.
 
-use super::Binder;
-use super::locking::Part;
-use super::subquery::PendingSubquery;
 use catalog::{Oid, TableDescriptor};
 use datum::ColumnType;
 use expr::Expr;
-use plan::{AggregateCall, Collation, SetCall, WindowCall};
+use plan::{AggregateCall, ApplyKind, Collation, Field, Rel, RowSource, SetCall, WindowCall};
 use std::collections::HashMap;
 use std::sync::Arc;
-use syntax::Result;
 use syntax::ast::{Ident, Pos, WindowSpec};
 
 #[derive(Clone, Debug, Default)]
@@ -345,216 +341,6 @@ pub(crate) fn placeholders(expr: &Expr) -> Vec<Placeholder> {
     found
 }
 
-impl Binder<'_> {
-    pub(crate) fn push_level(&mut self, scope: Scope, clause: Clause) {
-        self.levels.push(Level::new(scope, clause));
-    }
-
-    pub(crate) fn pop_level(&mut self) -> Level {
-        self.levels.pop().expect("every pop_level follows its push_level")
-    }
-
-    pub(crate) fn level(&mut self) -> &mut Level {
-        self.levels.last_mut().expect("expressions are bound at some level")
-    }
-
-    /// Runs `inner` with the current level set to another clause.
-    pub(crate) fn in_clause<T>(
-        &mut self,
-        clause: Clause,
-        inner: impl FnOnce(&mut Self) -> Result<T>,
-    ) -> Result<T> {
-        let old = std::mem::replace(&mut self.level().clause, clause);
-        let result = inner(self);
-        self.level().clause = old;
-        result
-    }
-
-    /// `a`, `t.a`, `s.t.a`, or a whole row.
-    pub(crate) fn column(&mut self, parts: &[Ident]) -> Result<Expr> {
-        let pos = parts.first().map_or(0, |p| p.pos);
-        match parts {
-            [name] => {
-                if let Some(found) = self.bare_column(name)? {
-                    return Ok(found);
-                }
-                if let Some(row) = self.whole_row(parts) {
-                    return Ok(row);
-                }
-                if let Some(system) = self.system_column(&[], name)? {
-                    return Ok(system);
-                }
-                let message = format!("column \"{}\" does not exist", name.name);
-                Err(self.suggest_column(self.error("42703", message, pos), None, &name.name))
-            }
-            [qualifier @ .., name] => {
-                if let Some(found) = self.qualified_column(qualifier, name)? {
-                    return Ok(found);
-                }
-                Err(self.no_table(qualifier))
-            }
-            [] => Err(self.error("42601", "a name without parts", pos)),
-        }
-    }
-
-    fn bare_column(&mut self, name: &Ident) -> Result<Option<Expr>> {
-        for index in (0..self.levels.len()).rev() {
-            if self.levels[index].hidden {
-                continue;
-            }
-            let scope = &self.levels[index].scope;
-            let mut hits = scope
-                .columns
-                .iter()
-                .enumerate()
-                .filter(|(_, c)| c.bare && c.name == name.name)
-                .map(|(at, _)| at);
-            let Some(first) = hits.next() else { continue };
-            if hits.next().is_some() {
-                let message = format!("column reference \"{}\" is ambiguous", name.name);
-                return Err(self.error("42702", message, name.pos));
-            }
-            return Ok(Some(self.read(index, first, name.pos)));
-        }
-        Ok(None)
-    }
-
-    fn qualified_column(&mut self, qualifier: &[Ident], name: &Ident) -> Result<Option<Expr>> {
-        for index in (0..self.levels.len()).rev() {
-            if self.levels[index].hidden {
-                continue;
-            }
-            let scope = &self.levels[index].scope;
-            let Some(table) = scope.table_named(qualifier) else { continue };
-            if table.blocked {
-                return Err(self.blocked(qualifier));
-            }
-            let own = table.columns.iter().chain(&table.unexpanded).copied();
-            let mut hits = own.filter(|c| scope.columns[*c].name == name.name);
-            let Some(first) = hits.next() else {
-                if let Some(system) = self.system_column(qualifier, name)? {
-                    return Ok(Some(system));
-                }
-                let table = self.levels[index].scope.table_named(qualifier);
-                let alias = table.map_or("", |t| t.alias.as_str());
-                let message = format!("column {alias}.{} does not exist", name.name);
-                let error = self.error("42703", message, qualifier[0].pos);
-                return Err(self.suggest_column(error, Some(alias), &name.name));
-            };
-            if hits.next().is_some() {
-                let message = format!("column reference \"{}\" is ambiguous", name.name);
-                return Err(self.error("42702", message, qualifier[0].pos));
-            }
-            return Ok(Some(self.read(index, first, qualifier[0].pos)));
-        }
-        Ok(None)
-    }
-
-    /// 42P01 for a qualifier that names no table of the query.
-    pub(crate) fn no_table(&self, qualifier: &[Ident]) -> syntax::PlanError {
-        let name = qualifier.last().map_or("", |p| p.name.as_str());
-        let pos = qualifier.first().map_or(0, |p| p.pos);
-        let mut tables = self.levels.iter().rev().flat_map(|level| &level.scope.tables);
-        let is_renamed = |table: &&ScopeTable| {
-            table.alias != name && table.stored.as_ref().is_some_and(|(own, _)| own.name == name)
-        };
-        if let Some(ScopeTable { alias, .. }) = tables.find(is_renamed) {
-            let message = format!("invalid reference to FROM-clause entry for table \"{name}\"");
-            return self
-                .error("42P01", message, pos)
-                .hint(format!("Perhaps you meant to reference the table alias \"{alias}\"."));
-        }
-        self.error("42P01", format!("missing FROM-clause entry for table \"{name}\""), pos)
-    }
-
-    fn blocked(&self, qualifier: &[Ident]) -> syntax::PlanError {
-        let name = qualifier.last().map_or("", |p| p.name.as_str());
-        let message = format!("invalid reference to FROM-clause entry for table \"{name}\"");
-        self.error("42P10", message, qualifier[0].pos)
-            .detail("The combining JOIN type must be INNER or LEFT for a LATERAL reference.")
-    }
-
-    /// The expression for a column of a level, as seen from the innermost one.
-    pub(crate) fn read(&mut self, level: usize, column: usize, pos: Pos) -> Expr {
-        let depth = self.levels.len() - 1 - level;
-        let found = &self.levels[level].scope.columns[column];
-        let mut expr = found.expr.clone();
-        let origin = found.origin;
-        self.add_collation(found.collation.implicit());
-        if let Some((relation, ordinal)) = origin {
-            self.note_read(relation, Some(ordinal));
-        }
-        for index in expr.columns() {
-            self.levels[level].mentions.entry(index).or_insert(pos);
-        }
-        make_outer(&mut expr, depth);
-        expr
-    }
-
-    /// `t` as a value: the row of table `t`.
-    pub(crate) fn whole_row(&mut self, parts: &[Ident]) -> Option<Expr> {
-        let (mut fields, level, table) = self.table_fields(parts)?;
-        if table.scalar && fields.len() == 1 {
-            self.collation =
-                self.levels[level].scope.columns[table.columns[0]].collation.implicit();
-            return fields.pop();
-        }
-        let columns = &self.levels[level].scope.columns;
-        let names = super::names_of(table.columns.iter().map(|c| columns[*c].name.as_str()));
-        let row_type = table.relation.and_then(|oid| self.context.catalog.column_type(oid));
-        // A view's text cannot name columns that were added after it, but the table's row has them.
-        if let (Some((stored, _)), Some(first)) = (&table.stored, table.columns.first())
-            && let Some((_, ordinal)) = columns[*first].origin
-            && stored.columns.len() != fields.len()
-        {
-            let pos = parts.first().map_or(0, |part| part.pos);
-            fields = (0..stored.columns.len())
-                .map(|at| self.read(level, first - ordinal + at, pos))
-                .collect();
-        }
-        let row = match &row_type {
-            Some(_) => self.resolver.row(fields).ok()?,
-            None => self.resolver.named_row(fields, names),
-        };
-        let typed = row_type.and_then(|ty| {
-            self.resolver.coerce(row.clone(), &ty, expr::CoercionContext::Implicit).ok()
-        });
-        let row = typed.unwrap_or(row);
-        let mut witness = match table.presence {
-            Presence::Witness(index, ty) => Expr::column(index, ty),
-            Presence::Always => return Some(row),
-            Presence::Unknown => {
-                self.witnesses = Witnesses::Missed;
-                return Some(row);
-            }
-        };
-        make_outer(&mut witness, self.levels.len() - 1 - level);
-        let is_absent = self.resolver.is_null_value(witness, false).ok()?;
-        let ty = row.ty().clone();
-        let branches = vec![(is_absent, Expr::null(ty.clone()))];
-        Some(Expr::Case { branches, otherwise: Some(Box::new(row)), ty })
-    }
-
-    /// The columns of table `t`, its level, and the table.
-    pub(crate) fn table_fields(
-        &mut self,
-        parts: &[Ident],
-    ) -> Option<(Vec<Expr>, usize, ScopeTable)> {
-        let mut visible = self.levels.iter().enumerate().rev().filter(|(_, level)| !level.hidden);
-        let (level, table) =
-            visible.find_map(|(at, level)| Some((at, level.scope.table_named(parts)?.clone())))?;
-        let pos = parts.first().map_or(0, |p| p.pos);
-        let around = std::mem::take(&mut self.collation);
-        let fields = table.columns.iter().map(|c| self.read(level, *c, pos)).collect();
-        let columns = &self.levels[level].scope.columns;
-        let row = Collation::record(
-            table.columns.iter().map(|c| columns[*c].collation.implicit()).collect(),
-        );
-        self.collation = around.merge(row);
-        Some((fields, level, table))
-    }
-}
-
 /// Turns columns of a level into outer columns, `depth` levels further in.
 pub(crate) fn make_outer(expr: &mut Expr, depth: usize) {
     if depth == 0 {
@@ -565,4 +351,33 @@ pub(crate) fn make_outer(expr: &mut Expr, depth: usize) {
             *part = Expr::OuterColumn { depth: depth - 1, index: *index, ty: ty.clone() };
         }
     });
+}
+
+/// What FROM joins, where its rows must be told apart.
+#[derive(Clone, Debug)]
+pub(crate) struct Part {
+    /// What `OF` calls it: its name, or that of the view or subquery around it.
+    pub alias: String,
+    /// It is on a side of a FULL JOIN.
+    pub in_full_join: bool,
+    pub row: RowSource,
+}
+
+impl Part {
+    /// Its columns are `by` further on.
+    pub(crate) fn shift(&mut self, by: isize) {
+        let columns = &mut self.row.columns;
+        *columns = columns.start.strict_add_signed(by)..columns.end.strict_add_signed(by);
+    }
+}
+
+/// A subquery whose Apply is still to be placed.
+#[derive(Clone, Debug)]
+pub(crate) struct PendingSubquery {
+    pub kind: ApplyKind,
+    pub right: Rel,
+    /// What the Apply adds to its left input.
+    pub fields: Vec<Field>,
+    pub pos: Pos,
+    pub placed: bool,
 }

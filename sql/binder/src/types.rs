@@ -1,187 +1,177 @@
 //! Type names to types, with their modifiers checked.
 
-use super::Binder;
+use crate::state::Binder;
 use catalog::Relation;
 use datum::{BitString, ColumnType, SqlType};
-use expr::Expr;
 use std::sync::atomic::Ordering;
-use syntax::ast::{Expr as Ast, ObjectName, TypeName};
+use syntax::ast::{ObjectName, TypeName};
 use syntax::{PlanError, Result};
 
 /// `INTERVAL_FULL_RANGE` and `INTERVAL_FULL_PRECISION` of the typmod of interval.
 const INTERVAL_FULL_RANGE: i32 = 0x7fff;
 const INTERVAL_FULL_PRECISION: i32 = 0xffff;
 
-impl Binder<'_> {
-    /// # Errors
-    /// 42704 `type "x" does not exist`, 0A000 for PostgreSQL's types that are missing.
-    pub(crate) fn ty(&self, name: &TypeName) -> Result<ColumnType> {
-        if name.set_of {
-            return Err(self.error("42601", "SETOF is allowed in function results only", name.pos));
-        }
-        let Some(ty) = self.find_type(&name.name)? else { return Err(self.no_type(name)) };
-        if matches!(ty.ty, SqlType::Unknown) && !name.modifiers.is_empty() {
-            return Err(self.no_type(name));
-        }
-        let ty = match ty.domain {
-            // Like any other type without a modifier.
-            Some(_) => self.typmod(&SqlType::Bool, name).map(|_| ty)?,
-            None => ColumnType { typmod: self.typmod(&ty.ty, name)?, ..ty },
-        };
-        if name.array && ty.own_domain().is_some() && ty.ty.is_array() {
-            return Err(
-                PlanError::unsupported("an array of a domain over an array").at(self.at(name.pos))
-            );
-        }
-        let ty = if name.array { ty.array() } else { ty };
-        self.note(|notes| _ = notes.types.insert(name.pos, ty.clone()));
-        Ok(ty)
+/// # Errors
+/// 42704 `type "x" does not exist`, 0A000 for PostgreSQL's types that are missing.
+pub(crate) fn bind_type(binder: &Binder<'_>, name: &TypeName) -> Result<ColumnType> {
+    if name.set_of {
+        return Err(binder.error("42601", "SETOF is allowed in function results only", name.pos));
     }
-
-    /// # Errors
-    /// 3F000 for a schema that does not exist, 42501 for one that the role may not use.
-    pub(super) fn find_type(&self, name: &ObjectName) -> Result<Option<ColumnType>> {
-        self.check_database(name)?;
-        name.schema().map(|schema| self.schema(schema, name.pos())).transpose()?;
-        if !self.facts.is_stored_text.load(Ordering::Relaxed) {
-            self.check_usage(name)?;
-        }
-        let ty = self.resolve_type(name)?;
-        ty.iter().for_each(|own| self.note_since(own.ty.since()));
-        self.types.borrow_mut().extend(ty.as_ref().and_then(ColumnType::defined_oid));
-        Ok(ty)
+    let Some(ty) = find_type(binder, &name.name)? else { return Err(no_type(binder, name)) };
+    if matches!(ty.ty, SqlType::Unknown) && !name.modifiers.is_empty() {
+        return Err(no_type(binder, name));
     }
-
-    /// The type of a name that stands for a relation or a composite type. No built-in type is either.
-    pub(super) fn find_row_type(&self, name: &ObjectName) -> Result<Option<ColumnType>> {
-        let catalog = self.context.catalog;
-        match self.find_relation(name)?.and_then(|own| catalog.column_type(own.oid())) {
-            Some(row) if SqlType::from_name(name.name()).is_some() => Ok(Some(row)),
-            _ => self.find_type(name),
-        }
+    let ty = match ty.domain {
+        // Like any other type without a modifier.
+        Some(_) => typmod(binder, &SqlType::Bool, name).map(|_| ty)?,
+        None => ColumnType { typmod: typmod(binder, &ty.ty, name)?, ..ty },
+    };
+    if name.array && ty.own_domain().is_some() && ty.ty.is_array() {
+        return Err(
+            PlanError::unsupported("an array of a domain over an array").at(binder.at(name.pos))
+        );
     }
+    let ty = if name.array { ty.array() } else { ty };
+    binder.note(|notes| _ = notes.types.insert(name.pos, ty.clone()));
+    Ok(ty)
+}
 
-    /// Whether `name` is the pseudo-type `anyarray`, and not a user's type of that name.
-    pub(super) fn is_any_array(&self, name: &TypeName) -> bool {
-        name.name.name() == "anyarray"
-            && name.name.schema().is_none_or(|schema| schema == "pg_catalog")
-            && !(name.array || name.set_of)
-            && name.modifiers.is_empty()
-            && matches!(self.find_type(&name.name), Ok(None))
+/// # Errors
+/// 3F000 for a schema that does not exist, 42501 for one that the role may not use.
+pub(crate) fn find_type(binder: &Binder<'_>, name: &ObjectName) -> Result<Option<ColumnType>> {
+    binder.check_database(name)?;
+    name.schema().map(|schema| binder.schema(schema, name.pos())).transpose()?;
+    if !binder.facts.is_stored_text.load(Ordering::Relaxed) {
+        binder.check_usage(name)?;
     }
+    let ty = resolve_type(binder, name)?;
+    ty.iter().for_each(|own| binder.found.note_since(own.ty.since()));
+    binder.found.types.borrow_mut().extend(ty.as_ref().and_then(ColumnType::defined_oid));
+    Ok(ty)
+}
 
-    /// The array keeps its own type, and a stored definition names that type.
-    ///
-    /// # Errors
-    /// 42846 for a value that is no array.
-    pub(super) fn cast_to_any_array(&mut self, arg: &Ast, name: &TypeName) -> Result<Expr> {
-        let value = self.expr(arg)?;
-        if value.is_unknown() {
-            let what = "a cast of an untyped value to anyarray";
-            return Err(PlanError::unsupported(what).at(self.at(name.pos)));
-        }
-        if !value.sql_type().is_array() {
-            let message = format!("cannot cast type {} to anyarray", value.sql_type());
-            return Err(self.error("42846", message, name.pos));
-        }
-        self.note(|notes| _ = notes.types.insert(name.pos, value.ty().clone()));
-        Ok(value)
+/// The type of a name that stands for a relation or a composite type. No built-in type is either.
+pub(crate) fn find_row_type(binder: &Binder<'_>, name: &ObjectName) -> Result<Option<ColumnType>> {
+    let catalog = binder.context.catalog;
+    match binder.find_relation(name)?.and_then(|own| catalog.column_type(own.oid())) {
+        Some(row) if SqlType::from_name(name.name()).is_some() => Ok(Some(row)),
+        _ => find_type(binder, name),
     }
+}
 
-    fn no_type(&self, name: &TypeName) -> PlanError {
-        let word = name.name.name();
-        let known = ["txid_snapshot", "regcollation", "cid"];
-        if known.contains(&word) {
-            return PlanError::unsupported(format!("type {word}")).at(self.at(name.pos));
-        }
-        if let Ok(Some(Relation::Virtual(_))) = self.find_relation(&name.name) {
-            return PlanError::unsupported("the row type of a system table").at(self.at(name.pos));
-        }
-        self.error("42704", format!("type \"{}\" does not exist", name.name), name.pos)
+/// Whether `name` is the pseudo-type `anyarray`, and not a user's type of that name.
+pub(crate) fn is_any_array(binder: &Binder<'_>, name: &TypeName) -> bool {
+    name.name.name() == "anyarray"
+        && name.name.schema().is_none_or(|schema| schema == "pg_catalog")
+        && !(name.array || name.set_of)
+        && name.modifiers.is_empty()
+        && matches!(find_type(binder, &name.name), Ok(None))
+}
+
+fn no_type(binder: &Binder<'_>, name: &TypeName) -> PlanError {
+    let word = name.name.name();
+    let known = ["txid_snapshot", "regcollation", "cid"];
+    if known.contains(&word) {
+        return PlanError::unsupported(format!("type {word}")).at(binder.at(name.pos));
     }
+    if let Ok(Some(Relation::Virtual(_))) = binder.find_relation(&name.name) {
+        return PlanError::unsupported("the row type of a system table").at(binder.at(name.pos));
+    }
+    binder.error("42704", format!("type \"{}\" does not exist", name.name), name.pos)
+}
 
-    fn typmod(&self, ty: &SqlType, name: &TypeName) -> Result<i32> {
-        let bad = |message: String| Err(self.error("22023", message, name.pos));
-        let given = name.modifiers.as_slice();
-        match ty {
-            SqlType::Varchar | SqlType::Bpchar | SqlType::Bit | SqlType::Varbit => {
-                // The modifier of a string type counts a header of four bytes.
-                let (word, length_max, header) = match ty {
-                    SqlType::Varchar => ("varchar", 10_485_760, 4),
-                    SqlType::Bpchar => ("char", 10_485_760, 4),
-                    SqlType::Bit => ("bit", BitString::LENGTH_MAX as i64, 0),
-                    _ => ("varbit", BitString::LENGTH_MAX as i64, 0),
-                };
-                match given {
-                    [] => Ok(-1),
-                    [n] if *n < 1 => bad(format!("length for type {word} must be at least 1")),
-                    [n] if *n > length_max => {
-                        bad(format!("length for type {word} cannot exceed {length_max}"))
-                    }
-                    [n] => Ok(*n as i32 + header),
-                    _ => bad("invalid type modifier".to_string()),
+fn typmod(binder: &Binder<'_>, ty: &SqlType, name: &TypeName) -> Result<i32> {
+    let bad = |message: String| Err(binder.error("22023", message, name.pos));
+    let given = name.modifiers.as_slice();
+    match ty {
+        SqlType::Varchar | SqlType::Bpchar | SqlType::Bit | SqlType::Varbit => {
+            // The modifier of a string type counts a header of four bytes.
+            let (word, length_max, header) = match ty {
+                SqlType::Varchar => ("varchar", 10_485_760, 4),
+                SqlType::Bpchar => ("char", 10_485_760, 4),
+                SqlType::Bit => ("bit", BitString::LENGTH_MAX as i64, 0),
+                _ => ("varbit", BitString::LENGTH_MAX as i64, 0),
+            };
+            match given {
+                [] => Ok(-1),
+                [n] if *n < 1 => bad(format!("length for type {word} must be at least 1")),
+                [n] if *n > length_max => {
+                    bad(format!("length for type {word} cannot exceed {length_max}"))
                 }
-            }
-            SqlType::Vector(vector) => match (given, vector.dimensions_max() as i64) {
-                ([], _) => Ok(-1),
-                ([n], _) if *n < 1 => bad(format!("dimensions for type {ty} must be at least 1")),
-                ([n], max) if *n > max => {
-                    bad(format!("dimensions for type {ty} cannot exceed {max}"))
-                }
-                ([n], _) => Ok(*n as i32),
+                [n] => Ok(*n as i32 + header),
                 _ => bad("invalid type modifier".to_string()),
-            },
-            SqlType::Numeric => {
-                let (precision, scale) = match given {
-                    [] => return Ok(-1),
-                    [precision] => (*precision, 0),
-                    [precision, scale] => (*precision, *scale),
-                    _ => return bad("invalid NUMERIC type modifier".to_string()),
-                };
-                if !(1..=1000).contains(&precision) {
-                    return bad(format!(
-                        "NUMERIC precision {precision} must be between 1 and 1000"
-                    ));
-                }
-                if !(-1000..=1000).contains(&scale) {
-                    return bad(format!("NUMERIC scale {scale} must be between -1000 and 1000"));
-                }
-                Ok(ColumnType::numeric(precision as i32, scale as i32).typmod)
-            }
-            SqlType::Time | SqlType::Timetz | SqlType::Timestamp | SqlType::Timestamptz => {
-                match given {
-                    [] => Ok(-1),
-                    [n] if *n < 0 => bad(format!(
-                        "{}({n}) precision must not be negative",
-                        ty.name().to_uppercase()
-                    )),
-                    [n] => Ok((*n).min(6) as i32),
-                    _ => bad("invalid type modifier".to_string()),
-                }
-            }
-            SqlType::Interval => {
-                let precision = match given {
-                    [] => None,
-                    [n] if *n < 0 => {
-                        return bad(format!("INTERVAL({n}) precision must not be negative"));
-                    }
-                    [n] => Some((*n).min(6) as i32),
-                    _ => return bad("invalid INTERVAL type modifier".to_string()),
-                };
-                match (name.interval_fields, precision) {
-                    (None, None) => Ok(-1),
-                    (fields, precision) => {
-                        let range = fields.map_or(INTERVAL_FULL_RANGE, |mask| mask as i32);
-                        let precision = precision.unwrap_or(INTERVAL_FULL_PRECISION);
-                        Ok((range << 16) | (precision & 0xffff))
-                    }
-                }
-            }
-            _ if given.is_empty() => Ok(-1),
-            _ => {
-                let message = format!("type modifier is not allowed for type \"{}\"", name.name);
-                Err(self.error("42601", message, name.pos))
             }
         }
+        SqlType::Vector(vector) => match (given, vector.dimensions_max() as i64) {
+            ([], _) => Ok(-1),
+            ([n], _) if *n < 1 => bad(format!("dimensions for type {ty} must be at least 1")),
+            ([n], max) if *n > max => bad(format!("dimensions for type {ty} cannot exceed {max}")),
+            ([n], _) => Ok(*n as i32),
+            _ => bad("invalid type modifier".to_string()),
+        },
+        SqlType::Numeric => {
+            let (precision, scale) = match given {
+                [] => return Ok(-1),
+                [precision] => (*precision, 0),
+                [precision, scale] => (*precision, *scale),
+                _ => return bad("invalid NUMERIC type modifier".to_string()),
+            };
+            if !(1..=1000).contains(&precision) {
+                return bad(format!("NUMERIC precision {precision} must be between 1 and 1000"));
+            }
+            if !(-1000..=1000).contains(&scale) {
+                return bad(format!("NUMERIC scale {scale} must be between -1000 and 1000"));
+            }
+            Ok(ColumnType::numeric(precision as i32, scale as i32).typmod)
+        }
+        SqlType::Time | SqlType::Timetz | SqlType::Timestamp | SqlType::Timestamptz => {
+            match given {
+                [] => Ok(-1),
+                [n] if *n < 0 => {
+                    bad(format!("{}({n}) precision must not be negative", ty.name().to_uppercase()))
+                }
+                [n] => Ok((*n).min(6) as i32),
+                _ => bad("invalid type modifier".to_string()),
+            }
+        }
+        SqlType::Interval => {
+            let precision = match given {
+                [] => None,
+                [n] if *n < 0 => {
+                    return bad(format!("INTERVAL({n}) precision must not be negative"));
+                }
+                [n] => Some((*n).min(6) as i32),
+                _ => return bad("invalid INTERVAL type modifier".to_string()),
+            };
+            match (name.interval_fields, precision) {
+                (None, None) => Ok(-1),
+                (fields, precision) => {
+                    let range = fields.map_or(INTERVAL_FULL_RANGE, |mask| mask as i32);
+                    let precision = precision.unwrap_or(INTERVAL_FULL_PRECISION);
+                    Ok((range << 16) | (precision & 0xffff))
+                }
+            }
+        }
+        _ if given.is_empty() => Ok(-1),
+        _ => {
+            let message = format!("type modifier is not allowed for type \"{}\"", name.name);
+            Err(binder.error("42601", message, name.pos))
+        }
     }
+}
+
+/// # Errors
+/// 42725.
+pub(crate) fn resolve_type(binder: &Binder<'_>, name: &ObjectName) -> Result<Option<ColumnType>> {
+    let scope = binder.name_scope();
+    // Stored text qualifies the types of users, so none of them hides a built-in one there.
+    if name.schema().is_none()
+        && binder.binds_stored_text()
+        && let Some(ty) =
+            scope.catalog.resolve_type(scope.database, &[], Some("pg_catalog"), name.name())
+    {
+        return Ok(Some(ty));
+    }
+    let found = scope.resolve_type(name.schema(), name.name());
+    found.map_err(|error| PlanError::from(error).at(binder.at(name.pos())))
 }

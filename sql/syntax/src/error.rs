@@ -97,8 +97,8 @@ pub fn ignored_text(what: impl std::fmt::Display, why: &str) -> String {
 /// Called now and then while a statement is parsed or bound; its error ends that.
 pub type Interrupt<'a> = &'a (dyn Fn() -> Result<()> + Sync);
 
-impl From<::expr::ExprError> for PlanError {
-    fn from(e: ::expr::ExprError) -> Self {
+impl From<expr::ExprError> for PlanError {
+    fn from(e: expr::ExprError) -> Self {
         PlanError {
             sqlstate: interned(&e.sqlstate),
             message: e.message.clone(),

@@ -85,11 +85,7 @@ fn fenced_items_stay_in_their_files() {
         (
             "from_binder",
             "only the binder's printer makes stored SQL",
-            &[
-                "catalog/src/descriptor/bound_sql.rs",
-                "sql/binder/src/bind/deparse",
-                "sql/binder/src/bind/typed_text.rs",
-            ],
+            &["catalog/src/descriptor/bound_sql.rs", "sql/binder/src/definitions"],
         ),
         (
             "ConnectParams",

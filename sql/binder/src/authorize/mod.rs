@@ -19,23 +19,13 @@ mod schema;
 mod statistics;
 
 use crate::context::BindContext;
+use crate::findings::Requirement;
 use catalog::{Catalog, CatalogError, ColumnId, Oid, Privileges, Rights, Securable};
 use datum::PgVersion;
 use plan::{Plan, UtilityPlan};
 use std::collections::BTreeSet;
 use syntax::locks::TableLockMode;
 use syntax::{PlanError, Result};
-
-/// One privilege that a statement needs on a relation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Requirement {
-    /// The owner of the view that reads the relation. `None`: the role that runs the statement.
-    pub definer: Option<Oid>,
-    pub relation: Oid,
-    pub privilege: Privileges,
-    /// An ordinal. `None`: the privilege on any column will do.
-    pub column: Option<usize>,
-}
 
 struct Authorizer<'a> {
     catalog: &'a Catalog,

@@ -1,8 +1,12 @@
 //! CREATE AGGREGATE. Its functions, user-defined or built in, must take the declared types without a conversion.
 
-use super::signature::{check_determined, invalid, is_array};
-use crate::bind::Binder;
-use crate::bind::routine_call::pattern;
+use super::routine::routines_named;
+use super::signature::{
+    check_determined, invalid, is_array, routine_parameters, routine_type, routine_type_name,
+    signature_text,
+};
+use crate::query::scalar::routine_call::{pattern, routine_hides_built_in};
+use crate::state::Binder;
 use catalog::routine::{
     Aggregate, FunctionRef, Language, PseudoType, RoutineDescriptor, RoutineKind, RoutineType,
 };
@@ -35,139 +39,144 @@ struct Step {
     is_strict: bool,
 }
 
-impl Binder<'_> {
-    pub(super) fn create_aggregate(&mut self, stmt: &CreateAggregateStmt) -> Result<RoutineChange> {
-        for (name, _) in &stmt.attributes {
-            if !USED_ATTRIBUTES.contains(&name.name.trim_end_matches('1')) {
-                self.ignore(
-                    format_args!("aggregate attribute \"{}\"", name.name),
-                    "aggregates are computed by SFUNC and FINALFUNC alone",
-                );
+pub(super) fn create_aggregate(
+    binder: &mut Binder<'_>,
+    stmt: &CreateAggregateStmt,
+) -> Result<RoutineChange> {
+    for (name, _) in &stmt.attributes {
+        if !USED_ATTRIBUTES.contains(&name.name.trim_end_matches('1')) {
+            binder.found.ignore(
+                format_args!("aggregate attribute \"{}\"", name.name),
+                "aggregates are computed by SFUNC and FINALFUNC alone",
+            );
+        }
+    }
+    let schema = binder.creation_schema(&stmt.name)?;
+    let mut routine =
+        Box::new(RoutineDescriptor::new(schema, stmt.name.name(), Language::Internal));
+    routine.volatility = Volatility::Immutable;
+    let attributes = Attributes { stmt };
+    let state = attributes.required("stype")?;
+    routine.parameters = routine_parameters(binder, &attributes.parameter_clauses()?, false)?;
+    if let Some(word) = attributes.text("parallel") {
+        routine.parallel = parallel_named(word)?;
+    }
+    let state = routine_type(binder, &TypeRef::Named(state))?;
+    check_determined(&state, &routine, "transition")?;
+    let initial = attributes.text("initcond").map(str::to_owned);
+    if let (Some(text), Some(ty)) = (&initial, state.concrete()) {
+        expr::cast::parse_input(ty, text, binder.resolver.ctx)?;
+    }
+    let inputs = routine.inputs().map(|own| own.ty.clone());
+    let args = Vec::from_iter(std::iter::once(state.clone()).chain(inputs));
+    let transition = state_step(binder, "transition", &attributes.required("sfunc")?.name, &args)?;
+    let starts_with_input =
+        args.get(1).is_some_and(|first| is_same_value(&pattern(first), &pattern(&state)));
+    if transition.is_strict && initial.is_none() && !starts_with_input {
+        return Err(invalid(
+            "must not omit initial value when transition function is strict and transition type is not compatible with input type",
+        ));
+    }
+    let combine = attributes
+        .named("combinefunc")?
+        .map(|own| state_step(binder, "combine", &own.name, &[state.clone(), state.clone()]));
+    let final_extra = attributes
+        .text("finalfunc_extra")
+        .is_some_and(|text| !matches!(text, "false" | "off" | "0"));
+    let finish = attributes
+        .named("finalfunc")?
+        .map(|own| final_step(binder, &own.name, &args, final_extra))
+        .transpose()?;
+    routine.returns = finish.as_ref().map_or_else(|| state.clone(), |own| declared(&own.returns));
+    routine.kind = RoutineKind::Aggregate(Box::new(Aggregate {
+        transition: transition.function,
+        state_type: state,
+        final_function: finish.map(|own| own.function),
+        final_extra,
+        combine: combine.transpose()?.map(|own| own.function),
+        initial,
+    }));
+    Ok(RoutineChange::Create { routine, options: Vec::new(), or_replace: stmt.or_replace })
+}
+
+/// A function that returns the state, which is the first of `args`.
+fn state_step(
+    binder: &Binder<'_>,
+    role: &str,
+    name: &ObjectName,
+    args: &[RoutineType],
+) -> Result<Step> {
+    let step = find_step(binder, name, args)?;
+    if step.returns == pattern(&args[0]) {
+        return Ok(step);
+    }
+    let state = routine_type_name(binder, &args[0]);
+    Err(PlanError::new("42804", format!("return type of {role} function {name} is not {state}")))
+}
+
+fn final_step(
+    binder: &Binder<'_>,
+    name: &ObjectName,
+    args: &[RoutineType],
+    takes_all: bool,
+) -> Result<Step> {
+    let step = find_step(binder, name, if takes_all { args } else { &args[..1] })?;
+    if takes_all && step.is_strict {
+        return Err(invalid("final function with extra arguments must not be declared STRICT"));
+    }
+    Ok(step)
+}
+
+/// The function that fits `args` best, with the type that it returns for them.
+fn find_step(binder: &Binder<'_>, name: &ObjectName, args: &[RoutineType]) -> Result<Step> {
+    let patterns = Vec::from_iter(args.iter().map(pattern));
+    let fitting = step_candidates(binder, name)?
+        .into_iter()
+        .filter_map(|own| Some(Step { returns: own.result_for(&patterns)?, ..own }));
+    let best = fitting
+        .min_by_key(|own| own.parameters.iter().zip(&patterns).filter(|(a, b)| a != b).count());
+    let signature = signature_text(binder, name, args);
+    match best {
+        None => Err(PlanError::new("42883", format!("function {signature} does not exist"))),
+        Some(step) if step.returns_set => {
+            Err(PlanError::new("42804", format!("function {signature} returns a set")))
+        }
+        Some(step) => Ok(step),
+    }
+}
+
+fn step_candidates(binder: &Binder<'_>, name: &ObjectName) -> Result<Vec<Step>> {
+    let may_be_built_in = name.schema().is_none_or(|schema| schema == "pg_catalog");
+    let (routines, mut visible) = (routines_named(binder, name)?, Vec::new());
+    for own in expr::registry::functions(name.name()) {
+        let oids = Vec::from_iter(own.args.iter().map(ArgPattern::oid));
+        let is_hidden = match routines.iter().find(|routine| routine.input_oids() == oids) {
+            // Here the built-ins of format 8 have always come first.
+            Some(routine) => {
+                routine_hides_built_in(binder, name, routine, own, own.since > datum::Since(8))?
             }
-        }
-        let schema = self.creation_schema(&stmt.name)?;
-        let mut routine =
-            Box::new(RoutineDescriptor::new(schema, stmt.name.name(), Language::Internal));
-        routine.volatility = Volatility::Immutable;
-        let attributes = Attributes { stmt };
-        let state = attributes.required("stype")?;
-        routine.parameters = self.routine_parameters(&attributes.parameter_clauses()?, false)?;
-        if let Some(word) = attributes.text("parallel") {
-            routine.parallel = parallel_named(word)?;
-        }
-        let state = self.routine_type(&TypeRef::Named(state))?;
-        check_determined(&state, &routine, "transition")?;
-        let initial = attributes.text("initcond").map(str::to_owned);
-        if let (Some(text), Some(ty)) = (&initial, state.concrete()) {
-            expr::cast::parse_input(ty, text, self.resolver.ctx)?;
-        }
-        let inputs = routine.inputs().map(|own| own.ty.clone());
-        let args = Vec::from_iter(std::iter::once(state.clone()).chain(inputs));
-        let transition =
-            self.state_step("transition", &attributes.required("sfunc")?.name, &args)?;
-        let starts_with_input =
-            args.get(1).is_some_and(|first| is_same_value(&pattern(first), &pattern(&state)));
-        if transition.is_strict && initial.is_none() && !starts_with_input {
-            return Err(invalid(
-                "must not omit initial value when transition function is strict and transition type is not compatible with input type",
-            ));
-        }
-        let combine = attributes
-            .named("combinefunc")?
-            .map(|own| self.state_step("combine", &own.name, &[state.clone(), state.clone()]));
-        let final_extra = attributes
-            .text("finalfunc_extra")
-            .is_some_and(|text| !matches!(text, "false" | "off" | "0"));
-        let finish = attributes
-            .named("finalfunc")?
-            .map(|own| self.final_step(&own.name, &args, final_extra))
-            .transpose()?;
-        routine.returns =
-            finish.as_ref().map_or_else(|| state.clone(), |own| declared(&own.returns));
-        routine.kind = RoutineKind::Aggregate(Box::new(Aggregate {
-            transition: transition.function,
-            state_type: state,
-            final_function: finish.map(|own| own.function),
-            final_extra,
-            combine: combine.transpose()?.map(|own| own.function),
-            initial,
-        }));
-        Ok(RoutineChange::Create { routine, options: Vec::new(), or_replace: stmt.or_replace })
-    }
-
-    /// A function that returns the state, which is the first of `args`.
-    fn state_step(&self, role: &str, name: &ObjectName, args: &[RoutineType]) -> Result<Step> {
-        let step = self.find_step(name, args)?;
-        if step.returns == pattern(&args[0]) {
-            return Ok(step);
-        }
-        let state = self.routine_type_name(&args[0]);
-        Err(PlanError::new(
-            "42804",
-            format!("return type of {role} function {name} is not {state}"),
-        ))
-    }
-
-    fn final_step(&self, name: &ObjectName, args: &[RoutineType], takes_all: bool) -> Result<Step> {
-        let step = self.find_step(name, if takes_all { args } else { &args[..1] })?;
-        if takes_all && step.is_strict {
-            return Err(invalid("final function with extra arguments must not be declared STRICT"));
-        }
-        Ok(step)
-    }
-
-    /// The function that fits `args` best, with the type that it returns for them.
-    fn find_step(&self, name: &ObjectName, args: &[RoutineType]) -> Result<Step> {
-        let patterns = Vec::from_iter(args.iter().map(pattern));
-        let fitting = self
-            .step_candidates(name)?
-            .into_iter()
-            .filter_map(|own| Some(Step { returns: own.result_for(&patterns)?, ..own }));
-        let best = fitting
-            .min_by_key(|own| own.parameters.iter().zip(&patterns).filter(|(a, b)| a != b).count());
-        let signature = self.signature_text(name, args);
-        match best {
-            None => Err(PlanError::new("42883", format!("function {signature} does not exist"))),
-            Some(step) if step.returns_set => {
-                Err(PlanError::new("42804", format!("function {signature} returns a set")))
-            }
-            Some(step) => Ok(step),
+            None => !may_be_built_in,
+        };
+        if !is_hidden && !own.is_aggregate() && !own.is_window() {
+            visible.push(own);
         }
     }
-
-    fn step_candidates(&self, name: &ObjectName) -> Result<Vec<Step>> {
-        let may_be_built_in = name.schema().is_none_or(|schema| schema == "pg_catalog");
-        let (routines, mut visible) = (self.routines_named(name)?, Vec::new());
-        for own in expr::registry::functions(name.name()) {
-            let oids = Vec::from_iter(own.args.iter().map(ArgPattern::oid));
-            let is_hidden = match routines.iter().find(|routine| routine.input_oids() == oids) {
-                // Here the built-ins of format 8 have always come first.
-                Some(routine) => {
-                    self.hides_built_in(name, routine, own, own.since > datum::Since(8))?
-                }
-                None => !may_be_built_in,
-            };
-            if !is_hidden && !own.is_aggregate() && !own.is_window() {
-                visible.push(own);
-            }
-        }
-        let built_in = visible.into_iter().map(|own| Step {
-            function: FunctionRef::BuiltIn(own.name.to_owned()),
-            parameters: own.args.clone(),
-            returns: own.returns.clone(),
-            returns_set: own.returns_set(),
+    let built_in = visible.into_iter().map(|own| Step {
+        function: FunctionRef::BuiltIn(own.name.to_owned()),
+        parameters: own.args.clone(),
+        returns: own.returns.clone(),
+        returns_set: own.returns_set(),
+        is_strict: own.strict,
+    });
+    let defined =
+        routines.into_iter().filter(|own| own.kind == RoutineKind::Function).map(|own| Step {
+            function: FunctionRef::Routine(own.oid),
+            parameters: own.inputs().map(|input| pattern(&input.ty)).collect(),
+            returns: pattern(&own.returns),
+            returns_set: own.returns_set,
             is_strict: own.strict,
         });
-        let defined =
-            routines.into_iter().filter(|own| own.kind == RoutineKind::Function).map(|own| Step {
-                function: FunctionRef::Routine(own.oid),
-                parameters: own.inputs().map(|input| pattern(&input.ty)).collect(),
-                returns: pattern(&own.returns),
-                returns_set: own.returns_set,
-                is_strict: own.strict,
-            });
-        Ok(built_in.chain(defined).collect())
-    }
+    Ok(built_in.chain(defined).collect())
 }
 
 impl Step {

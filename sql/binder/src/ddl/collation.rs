@@ -1,7 +1,9 @@
 //! CREATE, ALTER and DROP COLLATION.
 
-use super::Binder;
-use super::alter::ddl;
+use super::role::resolve_role;
+use crate::planned::ddl;
+use crate::query::scalar::collation::find_collation;
+use crate::state::Binder;
 use catalog::collation::{DEFAULT_COLLATION, Locale};
 use plan::{DdlPlan, Planned};
 use schema_changes::{CollationChange, DropBehavior};
@@ -11,108 +13,110 @@ use syntax::{PlanError, Result};
 const OPTIONS: [&str; 7] =
     ["from", "locale", "lc_collate", "lc_ctype", "provider", "deterministic", "version"];
 
-impl Binder<'_> {
-    pub(super) fn collation_statement(&mut self, stmt: &CollationStmt) -> Result<Planned> {
-        let (change, tag) = match stmt {
-            CollationStmt::Create { name, if_not_exists, options } => {
-                let (schema, locale) =
-                    (self.creation_schema(name)?, self.collation_locale(options)?);
-                let (name, if_not_exists) = (name.name().to_owned(), *if_not_exists);
-                (
-                    CollationChange::Create { schema, name, locale, if_not_exists },
-                    "CREATE COLLATION",
-                )
-            }
-            CollationStmt::Alter { name, action } => {
-                let oid = self.find_collation(name)?.oid;
-                let change = match action {
-                    CollationAction::Rename(to) => CollationChange::Rename(oid, to.name.clone()),
-                    CollationAction::SetSchema(to) => {
-                        CollationChange::SetSchema(oid, self.schema(&to.name, to.pos)?)
-                    }
-                    CollationAction::Owner(role) => CollationChange::Owner(oid, self.role(role)?),
-                    CollationAction::RefreshVersion => CollationChange::RefreshVersion(oid),
-                };
-                (change, "ALTER COLLATION")
-            }
-            CollationStmt::Drop { names, if_exists, cascade } => {
-                (self.drop_collations(names, *if_exists, *cascade)?, "DROP COLLATION")
-            }
-        };
-        Ok(ddl(DdlPlan::Collation(change), tag))
-    }
-
-    fn collation_locale(&mut self, options: &[(Ident, ObjectName)]) -> Result<Locale> {
-        let mut values = [None; OPTIONS.len()];
-        for (option, value) in options {
-            let Some(at) = OPTIONS.iter().position(|own| *own == option.name) else {
-                let message = format!("collation attribute \"{}\" not recognized", option.name);
-                return Err(self.error("42601", message, option.pos));
-            };
-            if values[at].replace(value).is_some() {
-                return Err(self.error("42601", "conflicting or redundant options", option.pos));
-            }
+pub(super) fn collation_statement(
+    binder: &mut Binder<'_>,
+    stmt: &CollationStmt,
+) -> Result<Planned> {
+    let (change, tag) = match stmt {
+        CollationStmt::Create { name, if_not_exists, options } => {
+            let (schema, locale) =
+                (binder.creation_schema(name)?, collation_locale(binder, options)?);
+            let (name, if_not_exists) = (name.name().to_owned(), *if_not_exists);
+            (CollationChange::Create { schema, name, locale, if_not_exists }, "CREATE COLLATION")
         }
-        let [_, locale, lc_collate, lc_ctype, provider, deterministic, version] =
-            values.map(|value| value.map(ObjectName::name));
-        let conflict =
-            |detail| Err(PlanError::syntax("conflicting or redundant options").detail(detail));
-        if locale.is_some() && lc_collate.or(lc_ctype).is_some() {
-            return conflict("LOCALE cannot be specified together with LC_COLLATE or LC_CTYPE.");
-        }
-        if let Some(from) = values[0] {
-            if options.len() > 1 {
-                return conflict("FROM cannot be specified together with any other options.");
-            }
-            return match self.find_collation(from)? {
-                own if own.oid == DEFAULT_COLLATION => {
-                    Err(PlanError::new("42P17", "collation \"default\" cannot be copied"))
+        CollationStmt::Alter { name, action } => {
+            let oid = find_collation(binder, name)?.oid;
+            let change = match action {
+                CollationAction::Rename(to) => CollationChange::Rename(oid, to.name.clone()),
+                CollationAction::SetSchema(to) => {
+                    CollationChange::SetSchema(oid, binder.schema(&to.name, to.pos)?)
                 }
-                own => Ok(own.locale.clone()),
-            };
-        }
-        let required =
-            |name: &str| PlanError::new("42P17", format!("parameter \"{name}\" must be specified"));
-        let mut locale = match is_icu(provider, "collation")? {
-            true => Locale::icu(locale.ok_or_else(|| required("locale"))?)?,
-            false => Locale::libc(
-                lc_collate.or(locale).ok_or_else(|| required("lc_collate"))?,
-                lc_ctype.or(locale).ok_or_else(|| required("lc_ctype"))?,
-            )?,
-        };
-        match deterministic.map(str::to_ascii_lowercase).as_deref() {
-            None | Some("true" | "on" | "1") => {}
-            Some("false" | "off" | "0") => {
-                locale = locale.nondeterministic()?;
-            }
-            Some(_) => return Err(PlanError::syntax("deterministic requires a Boolean value")),
-        }
-        if let Some(version) = version.filter(|given| Some(*given) != locale.version()) {
-            self.ignore(format_args!("VERSION \"{version}\""), "the collation data is built in");
-        }
-        Ok(locale)
-    }
-
-    fn drop_collations(
-        &self,
-        names: &[ObjectName],
-        if_exists: bool,
-        cascade: bool,
-    ) -> Result<CollationChange> {
-        let (mut collations, mut missing) = (Vec::new(), Vec::new());
-        for name in names {
-            match self.find_collation(name) {
-                Ok(own) => collations.push(own.oid),
-                Err(error) if if_exists && error.sqlstate == "3F000" => missing.push(error.message),
-                Err(error) if if_exists && error.sqlstate == "42704" => {
-                    missing.push(format!("collation \"{name}\" does not exist"))
+                CollationAction::Owner(role) => {
+                    CollationChange::Owner(oid, resolve_role(binder, role)?)
                 }
-                Err(error) => return Err(error),
-            }
+                CollationAction::RefreshVersion => CollationChange::RefreshVersion(oid),
+            };
+            (change, "ALTER COLLATION")
         }
-        let behavior = if cascade { DropBehavior::Cascade } else { DropBehavior::Restrict };
-        Ok(CollationChange::Drop { collations, missing, behavior })
+        CollationStmt::Drop { names, if_exists, cascade } => {
+            (drop_collations(binder, names, *if_exists, *cascade)?, "DROP COLLATION")
+        }
+    };
+    Ok(ddl(DdlPlan::Collation(change), tag))
+}
+
+fn collation_locale(binder: &mut Binder<'_>, options: &[(Ident, ObjectName)]) -> Result<Locale> {
+    let mut values = [None; OPTIONS.len()];
+    for (option, value) in options {
+        let Some(at) = OPTIONS.iter().position(|own| *own == option.name) else {
+            let message = format!("collation attribute \"{}\" not recognized", option.name);
+            return Err(binder.error("42601", message, option.pos));
+        };
+        if values[at].replace(value).is_some() {
+            return Err(binder.error("42601", "conflicting or redundant options", option.pos));
+        }
     }
+    let [_, locale, lc_collate, lc_ctype, provider, deterministic, version] =
+        values.map(|value| value.map(ObjectName::name));
+    let conflict =
+        |detail| Err(PlanError::syntax("conflicting or redundant options").detail(detail));
+    if locale.is_some() && lc_collate.or(lc_ctype).is_some() {
+        return conflict("LOCALE cannot be specified together with LC_COLLATE or LC_CTYPE.");
+    }
+    if let Some(from) = values[0] {
+        if options.len() > 1 {
+            return conflict("FROM cannot be specified together with any other options.");
+        }
+        return match find_collation(binder, from)? {
+            own if own.oid == DEFAULT_COLLATION => {
+                Err(PlanError::new("42P17", "collation \"default\" cannot be copied"))
+            }
+            own => Ok(own.locale.clone()),
+        };
+    }
+    let required =
+        |name: &str| PlanError::new("42P17", format!("parameter \"{name}\" must be specified"));
+    let mut locale = match is_icu(provider, "collation")? {
+        true => Locale::icu(locale.ok_or_else(|| required("locale"))?)?,
+        false => Locale::libc(
+            lc_collate.or(locale).ok_or_else(|| required("lc_collate"))?,
+            lc_ctype.or(locale).ok_or_else(|| required("lc_ctype"))?,
+        )?,
+    };
+    match deterministic.map(str::to_ascii_lowercase).as_deref() {
+        None | Some("true" | "on" | "1") => {}
+        Some("false" | "off" | "0") => {
+            locale = locale.nondeterministic()?;
+        }
+        Some(_) => return Err(PlanError::syntax("deterministic requires a Boolean value")),
+    }
+    if let Some(version) = version.filter(|given| Some(*given) != locale.version()) {
+        binder
+            .found
+            .ignore(format_args!("VERSION \"{version}\""), "the collation data is built in");
+    }
+    Ok(locale)
+}
+
+fn drop_collations(
+    binder: &Binder<'_>,
+    names: &[ObjectName],
+    if_exists: bool,
+    cascade: bool,
+) -> Result<CollationChange> {
+    let (mut collations, mut missing) = (Vec::new(), Vec::new());
+    for name in names {
+        match find_collation(binder, name) {
+            Ok(own) => collations.push(own.oid),
+            Err(error) if if_exists && error.sqlstate == "3F000" => missing.push(error.message),
+            Err(error) if if_exists && error.sqlstate == "42704" => {
+                missing.push(format!("collation \"{name}\" does not exist"))
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    let behavior = if cascade { DropBehavior::Cascade } else { DropBehavior::Restrict };
+    Ok(CollationChange::Drop { collations, missing, behavior })
 }
 
 /// `kind` is what the provider provides, for the message.

@@ -1,8 +1,10 @@
 //! GRANT and REVOKE on objects, and ALTER DEFAULT PRIVILEGES: which objects and privileges are meant.
 
-use super::Binder;
-use super::alter::ddl;
-use super::ddl::routine::class_includes;
+use super::database_oid;
+use super::role::{resolve_role, role_list};
+use super::routine::{class_includes, existing_routine, is_built_in};
+use crate::planned::ddl;
+use crate::state::Binder;
 use catalog::acl::PUBLIC;
 use catalog::{Privileges, Relation, Securable};
 use plan::{DdlPlan, Planned};
@@ -14,208 +16,205 @@ use syntax::{PlanError, Result};
 /// An object with its privileges; `None` is ALL.
 type Target = (Securable, Option<Privileges>);
 
-impl<'a> Binder<'a> {
-    pub(crate) fn grant(&mut self, stmt: &GrantStmt) -> Result<Planned> {
-        if let Some(grantor) = &stmt.grantor
-            && self.role(grantor)? != self.context.rights.role()
-        {
-            return Err(PlanError::new("0A000", "grantor must be current user"));
-        }
-        let grantee =
-            |role: &RoleSpec| if *role == RoleSpec::Public { Ok(PUBLIC) } else { self.role(role) };
-        let grant = Grant {
-            is_revoke: stmt.revoke,
-            grantees: stmt.roles.iter().map(grantee).collect::<Result<_>>()?,
-            grant_option: stmt.grant_option,
-            cascade: stmt.cascade,
-            version: self.context.types.version,
-        };
-        let items = &stmt.privileges;
-        let targets = match &stmt.on {
-            GrantOn::Future { kind, roles, schemas } => {
-                return self.default_privileges(grant, items, *kind, roles, schemas);
-            }
-            GrantOn::Other(what) => {
-                return Err(PlanError::unsupported(format!("privileges on {what}")));
-            }
-            GrantOn::Databases(names) => {
-                let wanted = of_whole_objects(items, SecurableKind::Database)?;
-                let target = |name| Ok((Securable::Database(self.database_oid(name)?), wanted));
-                names.iter().map(target).collect::<Result<_>>()?
-            }
-            GrantOn::Schemas(names) => {
-                let wanted = of_whole_objects(items, SecurableKind::Schema)?;
-                let target = |name: &Ident| {
-                    Ok((Securable::Schema(self.schema(&name.name, name.pos)?), wanted))
-                };
-                names.iter().map(target).collect::<Result<_>>()?
-            }
-            GrantOn::Sequences(names) => self.sequence_targets(&self.relations(names)?, items)?,
-            GrantOn::Relations(names) => self.table_targets(&self.relations(names)?, items)?,
-            GrantOn::Routines(routines) => {
-                let wanted = of_whole_objects(items, SecurableKind::Function)?;
-                let mut targets = Vec::new();
-                for own in routines {
-                    if !stmt.revoke && self.is_built_in(own) {
-                        self.ignore(
-                            format_args!("GRANT on {}", own.name),
-                            "the privileges on built-in functions are fixed",
-                        );
-                    } else {
-                        targets.push((Securable::Routine(self.existing_routine(own)?.oid), wanted));
-                    }
-                }
-                targets
-            }
-            GrantOn::AllRoutinesInSchema(class, schemas) => {
-                let wanted = of_whole_objects(items, SecurableKind::Function)?;
-                let schemas = schemas
-                    .iter()
-                    .map(|name| self.usable_schema(name))
-                    .collect::<Result<Vec<_>>>()?;
-                let all = self.context.catalog.routines_of(self.context.database);
-                all.filter(|own| schemas.contains(&own.schema) && class_includes(*class, own))
-                    .map(|own| (Securable::Routine(own.oid), wanted))
-                    .collect()
-            }
-            GrantOn::AllInSchema(kind, schemas) => {
-                let relations = self.all_in(schemas, *kind)?;
-                match kind {
-                    SecurableKind::Table => self.table_targets(&relations, items)?,
-                    _ => self.sequence_targets(&relations, items)?,
-                }
-            }
-        };
-        Ok(ddl(DdlPlan::Grant { grant, targets }, if stmt.revoke { "REVOKE" } else { "GRANT" }))
+pub(super) fn bind_grant(binder: &mut Binder<'_>, stmt: &GrantStmt) -> Result<Planned> {
+    if let Some(grantor) = &stmt.grantor
+        && resolve_role(binder, grantor)? != binder.context.rights.role()
+    {
+        return Err(PlanError::new("0A000", "grantor must be current user"));
     }
-
-    fn default_privileges(
-        &self,
-        grant: Grant,
-        items: &[PrivilegeItem],
-        kind: SecurableKind,
-        roles: &[RoleSpec],
-        schemas: &[Ident],
-    ) -> Result<Planned> {
-        if items.iter().any(|item| !item.columns.is_empty()) {
-            return Err(PlanError::new("0LP01", "default privileges cannot be set for columns"));
+    let grantee = |role: &RoleSpec| {
+        if *role == RoleSpec::Public { Ok(PUBLIC) } else { resolve_role(binder, role) }
+    };
+    let grant = Grant {
+        is_revoke: stmt.revoke,
+        grantees: stmt.roles.iter().map(grantee).collect::<Result<_>>()?,
+        grant_option: stmt.grant_option,
+        cascade: stmt.cascade,
+        version: binder.context.types.version,
+    };
+    let items = &stmt.privileges;
+    let targets = match &stmt.on {
+        GrantOn::Future { kind, roles, schemas } => {
+            return default_privileges(binder, grant, items, *kind, roles, schemas);
         }
-        if kind == SecurableKind::Schema && !schemas.is_empty() {
-            return Err(PlanError::new(
-                "0LP01",
-                "cannot use IN SCHEMA clause when using GRANT/REVOKE ON SCHEMAS",
-            ));
+        GrantOn::Other(what) => {
+            return Err(PlanError::unsupported(format!("privileges on {what}")));
         }
-        let plan = DdlPlan::DefaultPrivileges {
-            privileges: of_whole_objects(items, kind)?.unwrap_or(grant.all_on(kind)),
-            grant,
-            kind,
-            roles: self.role_list(roles)?,
-            schemas: schemas
+        GrantOn::Databases(names) => {
+            let wanted = of_whole_objects(items, SecurableKind::Database)?;
+            let target = |name| Ok((Securable::Database(database_oid(binder, name)?), wanted));
+            names.iter().map(target).collect::<Result<_>>()?
+        }
+        GrantOn::Schemas(names) => {
+            let wanted = of_whole_objects(items, SecurableKind::Schema)?;
+            let target = |name: &Ident| {
+                Ok((Securable::Schema(binder.schema(&name.name, name.pos)?), wanted))
+            };
+            names.iter().map(target).collect::<Result<_>>()?
+        }
+        GrantOn::Sequences(names) => sequence_targets(&resolve_relations(binder, names)?, items)?,
+        GrantOn::Relations(names) => {
+            table_targets(binder, &resolve_relations(binder, names)?, items)?
+        }
+        GrantOn::Routines(routines) => {
+            let wanted = of_whole_objects(items, SecurableKind::Function)?;
+            let mut targets = Vec::new();
+            for own in routines {
+                if !stmt.revoke && is_built_in(binder, own) {
+                    binder.found.ignore(
+                        format_args!("GRANT on {}", own.name),
+                        "the privileges on built-in functions are fixed",
+                    );
+                } else {
+                    targets.push((Securable::Routine(existing_routine(binder, own)?.oid), wanted));
+                }
+            }
+            targets
+        }
+        GrantOn::AllRoutinesInSchema(class, schemas) => {
+            let wanted = of_whole_objects(items, SecurableKind::Function)?;
+            let schemas = schemas
                 .iter()
-                .map(|name| self.schema(&name.name, name.pos))
-                .collect::<Result<_>>()?,
-        };
-        Ok(ddl(plan, "ALTER DEFAULT PRIVILEGES"))
-    }
-
-    fn relations(&self, names: &[ObjectName]) -> Result<Vec<Relation<'a>>> {
-        names.iter().map(|name| self.relation(name)).collect()
-    }
-
-    fn usable_schema(&self, name: &Ident) -> Result<catalog::Oid> {
-        let schema = self.schema(&name.name, name.pos)?;
-        self.context.rights.require(
-            Privileges::USAGE,
-            Securable::Schema(schema),
-            self.context.catalog,
-        )?;
-        Ok(schema)
-    }
-
-    fn all_in(&self, schemas: &[Ident], kind: SecurableKind) -> Result<Vec<Relation<'a>>> {
-        let catalog = self.context.catalog;
-        let mut found = Vec::new();
-        for name in schemas {
-            let schema = self.usable_schema(name)?;
-            found.extend(catalog.relations_in(schema).filter(|relation| {
-                !matches!(relation, Relation::Index(..))
-                    && catalog.kind_of(Securable::Relation(relation.oid())) == kind
-            }));
+                .map(|name| usable_schema(binder, name))
+                .collect::<Result<Vec<_>>>()?;
+            let all = binder.context.catalog.routines_of(binder.context.database);
+            all.filter(|own| schemas.contains(&own.schema) && class_includes(*class, own))
+                .map(|own| (Securable::Routine(own.oid), wanted))
+                .collect()
         }
-        Ok(found)
-    }
-
-    fn sequence_targets(
-        &self,
-        relations: &[Relation<'_>],
-        items: &[PrivilegeItem],
-    ) -> Result<Vec<Target>> {
-        let wanted = of_whole_objects(items, SecurableKind::Sequence)?;
-        let target = |relation: &Relation<'_>| match relation {
-            Relation::Sequence(sequence) => Ok((Securable::Relation(sequence.oid), wanted)),
-            other => {
-                Err(PlanError::new("42809", format!("\"{}\" is not a sequence", other.name())))
+        GrantOn::AllInSchema(kind, schemas) => {
+            let relations = all_in(binder, schemas, *kind)?;
+            match kind {
+                SecurableKind::Table => table_targets(binder, &relations, items)?,
+                _ => sequence_targets(&relations, items)?,
             }
-        };
-        relations.iter().map(target).collect()
-    }
+        }
+    };
+    Ok(ddl(DdlPlan::Grant { grant, targets }, if stmt.revoke { "REVOKE" } else { "GRANT" }))
+}
 
-    /// ON TABLE also takes sequences.
-    fn table_targets(
-        &mut self,
-        relations: &[Relation<'_>],
-        items: &[PrivilegeItem],
-    ) -> Result<Vec<Target>> {
-        let (of_columns, of_relation): (Vec<_>, Vec<_>) =
-            items.iter().partition(|item| !item.columns.is_empty());
-        let mut targets = Vec::new();
-        for relation in relations {
-            let object = Securable::Relation(relation.oid());
-            let items = of_relation.iter().copied();
-            match relation {
-                Relation::Index(..) => {
-                    return Err(PlanError::new(
-                        "42809",
-                        format!("\"{}\" is an index", relation.name()),
+fn default_privileges(
+    binder: &Binder<'_>,
+    grant: Grant,
+    items: &[PrivilegeItem],
+    kind: SecurableKind,
+    roles: &[RoleSpec],
+    schemas: &[Ident],
+) -> Result<Planned> {
+    if items.iter().any(|item| !item.columns.is_empty()) {
+        return Err(PlanError::new("0LP01", "default privileges cannot be set for columns"));
+    }
+    if kind == SecurableKind::Schema && !schemas.is_empty() {
+        return Err(PlanError::new(
+            "0LP01",
+            "cannot use IN SCHEMA clause when using GRANT/REVOKE ON SCHEMAS",
+        ));
+    }
+    let plan = DdlPlan::DefaultPrivileges {
+        privileges: of_whole_objects(items, kind)?.unwrap_or(grant.all_on(kind)),
+        grant,
+        kind,
+        roles: role_list(binder, roles)?,
+        schemas: schemas
+            .iter()
+            .map(|name| binder.schema(&name.name, name.pos))
+            .collect::<Result<_>>()?,
+    };
+    Ok(ddl(plan, "ALTER DEFAULT PRIVILEGES"))
+}
+
+fn resolve_relations<'a>(binder: &Binder<'a>, names: &[ObjectName]) -> Result<Vec<Relation<'a>>> {
+    names.iter().map(|name| binder.relation(name)).collect()
+}
+
+fn usable_schema(binder: &Binder<'_>, name: &Ident) -> Result<catalog::Oid> {
+    let schema = binder.schema(&name.name, name.pos)?;
+    binder.context.rights.require(
+        Privileges::USAGE,
+        Securable::Schema(schema),
+        binder.context.catalog,
+    )?;
+    Ok(schema)
+}
+
+fn all_in<'a>(
+    binder: &Binder<'a>,
+    schemas: &[Ident],
+    kind: SecurableKind,
+) -> Result<Vec<Relation<'a>>> {
+    let catalog = binder.context.catalog;
+    let mut found = Vec::new();
+    for name in schemas {
+        let schema = usable_schema(binder, name)?;
+        found.extend(catalog.relations_in(schema).filter(|relation| {
+            !matches!(relation, Relation::Index(..))
+                && catalog.kind_of(Securable::Relation(relation.oid())) == kind
+        }));
+    }
+    Ok(found)
+}
+
+fn sequence_targets(relations: &[Relation<'_>], items: &[PrivilegeItem]) -> Result<Vec<Target>> {
+    let wanted = of_whole_objects(items, SecurableKind::Sequence)?;
+    let target = |relation: &Relation<'_>| match relation {
+        Relation::Sequence(sequence) => Ok((Securable::Relation(sequence.oid), wanted)),
+        other => Err(PlanError::new("42809", format!("\"{}\" is not a sequence", other.name()))),
+    };
+    relations.iter().map(target).collect()
+}
+
+/// ON TABLE also takes sequences.
+fn table_targets(
+    binder: &mut Binder<'_>,
+    relations: &[Relation<'_>],
+    items: &[PrivilegeItem],
+) -> Result<Vec<Target>> {
+    let (of_columns, of_relation): (Vec<_>, Vec<_>) =
+        items.iter().partition(|item| !item.columns.is_empty());
+    let mut targets = Vec::new();
+    for relation in relations {
+        let object = Securable::Relation(relation.oid());
+        let items = of_relation.iter().copied();
+        match relation {
+            Relation::Index(..) => {
+                return Err(PlanError::new(
+                    "42809",
+                    format!("\"{}\" is an index", relation.name()),
+                ));
+            }
+            _ if of_relation.is_empty() => {}
+            Relation::Sequence(_) => {
+                let valid = Privileges::all_on(SecurableKind::Sequence);
+                let wanted = privileges(
+                    items,
+                    Privileges::grantable_on(SecurableKind::Table) | valid,
+                    "relation",
+                )?;
+                if wanted.is_some_and(|wanted| !valid.contains(wanted)) {
+                    let name = relation.name();
+                    binder.found.ignored.push(format!(
+                        "sequence \"{name}\" only supports USAGE, SELECT, and UPDATE privileges"
                     ));
                 }
-                _ if of_relation.is_empty() => {}
-                Relation::Sequence(_) => {
-                    let valid = Privileges::all_on(SecurableKind::Sequence);
-                    let wanted = privileges(
-                        items,
-                        Privileges::grantable_on(SecurableKind::Table) | valid,
-                        "relation",
-                    )?;
-                    if wanted.is_some_and(|wanted| !valid.contains(wanted)) {
-                        let name = relation.name();
-                        self.ignored.push(format!(
-                            "sequence \"{name}\" only supports USAGE, SELECT, and UPDATE privileges"
-                        ));
-                    }
-                    targets.push((object, wanted.map(|wanted| wanted & valid)));
-                }
-                _ => targets.push((
-                    object,
-                    privileges(items, Privileges::grantable_on(SecurableKind::Table), "table")?,
-                )),
+                targets.push((object, wanted.map(|wanted| wanted & valid)));
             }
-            let columns = relation.columns();
-            for item in &of_columns {
-                let wanted =
-                    privileges([*item], Privileges::all_on(SecurableKind::Column), "column")?;
-                for name in &item.columns {
-                    let found = columns.iter().find(|(_, own)| *own == name.name);
-                    let (id, _) = found.ok_or_else(|| {
-                        catalog::CatalogError::no_column(&name.name, relation.name())
-                    })?;
-                    targets.push((Securable::Column(relation.oid(), *id), wanted));
-                }
+            _ => targets.push((
+                object,
+                privileges(items, Privileges::grantable_on(SecurableKind::Table), "table")?,
+            )),
+        }
+        let columns = relation.columns();
+        for item in &of_columns {
+            let wanted = privileges([*item], Privileges::all_on(SecurableKind::Column), "column")?;
+            for name in &item.columns {
+                let found = columns.iter().find(|(_, own)| *own == name.name);
+                let (id, _) = found
+                    .ok_or_else(|| catalog::CatalogError::no_column(&name.name, relation.name()))?;
+                targets.push((Securable::Column(relation.oid(), *id), wanted));
             }
         }
-        Ok(targets)
     }
+    Ok(targets)
 }
 
 fn of_whole_objects(items: &[PrivilegeItem], kind: SecurableKind) -> Result<Option<Privileges>> {

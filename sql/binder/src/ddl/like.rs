@@ -1,6 +1,6 @@
 //! LIKE in CREATE TABLE.
 
-use crate::bind::Binder;
+use crate::state::Binder;
 use catalog::{ConstraintKind, IndexDescriptor, Relation, TableDescriptor};
 use schema_changes::{
     AutoIncrement, NewCheck, NewColumn, NewExclusion, NewIndex, NewIndexColumn, NewKeyConstraint,
@@ -9,160 +9,156 @@ use schema_changes::{
 use syntax::ast::ObjectName;
 use syntax::{PlanError, Result};
 
-impl Binder<'_> {
-    pub(in crate::bind) fn like_source(
-        &self,
-        name: &ObjectName,
-    ) -> Result<std::sync::Arc<TableDescriptor>> {
-        match self.relation(name)? {
-            Relation::Table(table) => {
-                let source = catalog::Securable::Relation(table.oid);
-                self.context.rights.require(
-                    catalog::Privileges::SELECT,
-                    source,
-                    self.context.catalog,
-                )?;
-                Ok(table.clone())
-            }
-            _ => Err(PlanError::unsupported("LIKE of something that is not a table")
-                .at(self.at(name.pos()))),
+pub(super) fn like_source(
+    binder: &Binder<'_>,
+    name: &ObjectName,
+) -> Result<std::sync::Arc<TableDescriptor>> {
+    match binder.relation(name)? {
+        Relation::Table(table) => {
+            let source = catalog::Securable::Relation(table.oid);
+            binder.context.rights.require(
+                catalog::Privileges::SELECT,
+                source,
+                binder.context.catalog,
+            )?;
+            Ok(table.clone())
         }
+        _ => Err(PlanError::unsupported("LIKE of something that is not a table")
+            .at(binder.at(name.pos()))),
     }
+}
 
-    pub(in crate::bind) fn copy_like(
-        &mut self,
-        new: &mut NewTable,
-        name: &ObjectName,
-        including: &[String],
-    ) -> Result<()> {
-        let source = self.like_source(name)?;
-        self.note_use(source.oid, None);
-        let has = |word: &str| including.iter().any(|w| w == word);
-        let catalog = self.context.catalog;
-        if has("comments")
-            && catalog.comments().any(|(key, _)| key.object == source.oid && key.sub > 0)
-        {
-            self.ignore("INCLUDING COMMENTS", "comments are not copied");
-        }
-        if has("statistics") && !source.statistics.is_empty() {
-            self.ignore("INCLUDING STATISTICS", "statistics objects are not copied");
-        }
-        for column in &source.columns {
-            let mut copy = NewColumn::new(column.name.clone(), column.ty.clone());
-            copy.not_null = column.not_null;
-            copy.not_null_name.clone_from(&column.not_null_name);
-            copy.collation = column.collation;
-            if has("defaults") {
-                copy.default.clone_from(&column.default);
-            }
-            if let (true, Some(generated)) = (has("generated"), &column.generated) {
-                let uses = generated.uses.iter().filter_map(|id| source.column(*id));
-                let uses = uses.map(|c| c.name.clone()).collect();
-                copy.generated = Some((generated.sql.clone(), uses));
-                copy.is_virtual = generated.is_virtual;
-            }
-            if let (true, Some(identity)) = (has("identity"), &column.identity) {
-                let options = catalog.sequence(identity.sequence).map(|sequence| SequenceOptions {
-                    name: None,
-                    start: Some(sequence.start),
-                    increment: Some(sequence.increment),
-                    min: Some(sequence.min),
-                    max: Some(sequence.max),
-                    cache: Some(sequence.cache),
-                    cycle: Some(sequence.cycle),
-                });
-                let options = options.unwrap_or_default();
-                copy.auto = Some(AutoIncrement::Identity { always: identity.always, options });
-            }
-            new.columns.push(copy);
-        }
-        let column_names = |ids: &[catalog::ColumnId]| -> Vec<String> {
-            ids.iter().filter_map(|id| source.column(*id)).map(|c| c.name.clone()).collect()
-        };
-        for constraint in &source.constraints {
-            match &constraint.kind {
-                ConstraintKind::Check(check) if has("constraints") => new.checks.push(NewCheck {
-                    name: Some(constraint.name.clone()),
-                    sql: check.sql.clone(),
-                    columns: column_names(&check.columns),
-                    not_valid: false,
-                    no_inherit: check.no_inherit,
-                    not_enforced: check.not_enforced,
-                }),
-                ConstraintKind::PrimaryKey { index } | ConstraintKind::Unique { index }
-                    if has("indexes") =>
-                {
-                    let Some(index) = source.index(*index) else { continue };
-                    let ids: Vec<_> = index.columns.iter().map(|c| c.column).collect();
-                    let key = NewKeyConstraint {
-                        columns: column_names(&ids),
-                        include: column_names(&index.include),
-                        nulls_not_distinct: index.nulls_not_distinct,
-                        deferrable: constraint.deferrable,
-                        options: index.options.clone(),
-                        ..NewKeyConstraint::default()
-                    };
-                    match index.primary {
-                        true => new.primary_key = Some(key),
-                        false => new.uniques.push(key),
-                    }
-                }
-                ConstraintKind::Check(_)
-                | ConstraintKind::PrimaryKey { .. }
-                | ConstraintKind::Unique { .. }
-                | ConstraintKind::Exclusion { .. }
-                | ConstraintKind::ForeignKey(_) => {}
-            }
-        }
-        let is_plain = |index: &&IndexDescriptor| {
-            source.constraint_of_index(index.oid).is_none() || !index.exclusion.is_empty()
-        };
-        for index in source.valid_indexes().filter(|index| has("indexes") && is_plain(index)) {
-            let mut expressions = index.expressions.iter();
-            let columns = index.columns.iter().zip(source.index_keys(index)).enumerate().map(
-                |(at, (place, (name, _)))| {
-                    let key = (place.column == catalog::ColumnId::EXPRESSION)
-                        .then(|| expressions.next())
-                        .flatten();
-                    let class = index.operator_classes.iter().find(|(own, _)| *own == at);
-                    NewIndexColumn {
-                        name: name.to_owned(),
-                        expression: key.map(|key| {
-                            (key.sql.clone(), key.ty.clone(), column_names(&key.columns))
-                        }),
-                        operator_class: class.map(|(_, name)| name.clone()),
-                        collation: index
-                            .collations
-                            .iter()
-                            .find(|own| own.at == at)
-                            .and_then(|own| Some((own.collation?, own.is_declared))),
-                        descending: place.descending,
-                        nulls_first: Some(place.nulls_first),
-                    }
-                },
-            );
-            let copy = NewIndex {
-                table: 0,
-                name: None,
-                unique: index.unique,
-                nulls_not_distinct: index.nulls_not_distinct,
-                columns: columns.collect(),
-                include: column_names(&index.include),
-                predicate: index.predicate.clone(),
-                method: index.method.clone(),
-                options: index.options.clone(),
-            };
-            match source.constraint_of_index(index.oid) {
-                None => new.indexes.push(copy),
-                Some(own) => new.exclusions.push(NewExclusion {
-                    index: copy,
-                    operators: index.exclusion.clone(),
-                    temporal: index.temporal,
-                    deferrable: own.deferrable,
-                    initially_deferred: own.initially_deferred,
-                }),
-            }
-        }
-        Ok(())
+pub(super) fn copy_like(
+    binder: &mut Binder<'_>,
+    new: &mut NewTable,
+    name: &ObjectName,
+    including: &[String],
+) -> Result<()> {
+    let source = like_source(binder, name)?;
+    binder.found.note_use(source.oid, None);
+    let has = |word: &str| including.iter().any(|w| w == word);
+    let catalog = binder.context.catalog;
+    if has("comments") && catalog.comments().any(|(key, _)| key.object == source.oid && key.sub > 0)
+    {
+        binder.found.ignore("INCLUDING COMMENTS", "comments are not copied");
     }
+    if has("statistics") && !source.statistics.is_empty() {
+        binder.found.ignore("INCLUDING STATISTICS", "statistics objects are not copied");
+    }
+    for column in &source.columns {
+        let mut copy = NewColumn::new(column.name.clone(), column.ty.clone());
+        copy.not_null = column.not_null;
+        copy.not_null_name.clone_from(&column.not_null_name);
+        copy.collation = column.collation;
+        if has("defaults") {
+            copy.default.clone_from(&column.default);
+        }
+        if let (true, Some(generated)) = (has("generated"), &column.generated) {
+            let uses = generated.uses.iter().filter_map(|id| source.column(*id));
+            let uses = uses.map(|c| c.name.clone()).collect();
+            copy.generated = Some((generated.sql.clone(), uses));
+            copy.is_virtual = generated.is_virtual;
+        }
+        if let (true, Some(identity)) = (has("identity"), &column.identity) {
+            let options = catalog.sequence(identity.sequence).map(|sequence| SequenceOptions {
+                name: None,
+                start: Some(sequence.start),
+                increment: Some(sequence.increment),
+                min: Some(sequence.min),
+                max: Some(sequence.max),
+                cache: Some(sequence.cache),
+                cycle: Some(sequence.cycle),
+            });
+            let options = options.unwrap_or_default();
+            copy.auto = Some(AutoIncrement::Identity { always: identity.always, options });
+        }
+        new.columns.push(copy);
+    }
+    let column_names = |ids: &[catalog::ColumnId]| -> Vec<String> {
+        ids.iter().filter_map(|id| source.column(*id)).map(|c| c.name.clone()).collect()
+    };
+    for constraint in &source.constraints {
+        match &constraint.kind {
+            ConstraintKind::Check(check) if has("constraints") => new.checks.push(NewCheck {
+                name: Some(constraint.name.clone()),
+                sql: check.sql.clone(),
+                columns: column_names(&check.columns),
+                not_valid: false,
+                no_inherit: check.no_inherit,
+                not_enforced: check.not_enforced,
+            }),
+            ConstraintKind::PrimaryKey { index } | ConstraintKind::Unique { index }
+                if has("indexes") =>
+            {
+                let Some(index) = source.index(*index) else { continue };
+                let ids: Vec<_> = index.columns.iter().map(|c| c.column).collect();
+                let key = NewKeyConstraint {
+                    columns: column_names(&ids),
+                    include: column_names(&index.include),
+                    nulls_not_distinct: index.nulls_not_distinct,
+                    deferrable: constraint.deferrable,
+                    options: index.options.clone(),
+                    ..NewKeyConstraint::default()
+                };
+                match index.primary {
+                    true => new.primary_key = Some(key),
+                    false => new.uniques.push(key),
+                }
+            }
+            ConstraintKind::Check(_)
+            | ConstraintKind::PrimaryKey { .. }
+            | ConstraintKind::Unique { .. }
+            | ConstraintKind::Exclusion { .. }
+            | ConstraintKind::ForeignKey(_) => {}
+        }
+    }
+    let is_plain = |index: &&IndexDescriptor| {
+        source.constraint_of_index(index.oid).is_none() || !index.exclusion.is_empty()
+    };
+    for index in source.valid_indexes().filter(|index| has("indexes") && is_plain(index)) {
+        let mut expressions = index.expressions.iter();
+        let columns = index.columns.iter().zip(source.index_keys(index)).enumerate().map(
+            |(at, (place, (name, _)))| {
+                let key = (place.column == catalog::ColumnId::EXPRESSION)
+                    .then(|| expressions.next())
+                    .flatten();
+                let class = index.operator_classes.iter().find(|(own, _)| *own == at);
+                NewIndexColumn {
+                    name: name.to_owned(),
+                    expression: key
+                        .map(|key| (key.sql.clone(), key.ty.clone(), column_names(&key.columns))),
+                    operator_class: class.map(|(_, name)| name.clone()),
+                    collation: index
+                        .collations
+                        .iter()
+                        .find(|own| own.at == at)
+                        .and_then(|own| Some((own.collation?, own.is_declared))),
+                    descending: place.descending,
+                    nulls_first: Some(place.nulls_first),
+                }
+            },
+        );
+        let copy = NewIndex {
+            table: 0,
+            name: None,
+            unique: index.unique,
+            nulls_not_distinct: index.nulls_not_distinct,
+            columns: columns.collect(),
+            include: column_names(&index.include),
+            predicate: index.predicate.clone(),
+            method: index.method.clone(),
+            options: index.options.clone(),
+        };
+        match source.constraint_of_index(index.oid) {
+            None => new.indexes.push(copy),
+            Some(own) => new.exclusions.push(NewExclusion {
+                index: copy,
+                operators: index.exclusion.clone(),
+                temporal: index.temporal,
+                deferrable: own.deferrable,
+                initially_deferred: own.initially_deferred,
+            }),
+        }
+    }
+    Ok(())
 }

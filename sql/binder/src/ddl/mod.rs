@@ -1,370 +1,400 @@
-//! The other schema statements: schemas, sequences, DROP, COMMENT.
+//! The binder of schema statements, with a module for each kind of object. Schemas, sequences, DROP and COMMENT are here.
+//!
+//! It resolves names and types and makes a [`DdlPlan`], but changes no catalog. It has `query` bind the expressions and
+//! queries within a statement, and `definitions` make their stored form.
 
 mod aggregate;
+mod alter;
+mod collation;
+mod database;
+mod extension;
+mod grant;
+mod index;
+mod inheritance;
 mod like;
 mod operator;
-pub(super) mod partition;
+mod partition;
 mod policy;
 mod publication;
-pub(super) mod routine;
+pub(crate) mod role;
+mod routine;
 mod signature;
 mod statistics;
+mod table;
 mod trigger;
+mod types;
+mod view;
 
-use super::Binder;
-use super::alter::ddl;
+use crate::planned::{ddl, skip};
+use crate::query::scalar::collation::find_collation;
+use crate::query::write::{target_column, target_table};
+use crate::state::Binder;
+use crate::types::{bind_type, find_row_type};
+use alter::{alter_database, alter_object, alter_schema, alter_sequence, alter_table};
 use catalog::temporary::{TEMPORARY_SCHEMA, is_temporary};
 use catalog::{Oid, Relation};
+use collation::collation_statement;
+use database::create_database;
 use datum::SqlType;
+use extension::{extension_oid, extension_statement};
+use index::create_index;
+use partition::attach_index;
 use plan::{CommentTarget, DdlPlan, Planned};
+use policy::{existing_policy, policy_statement};
+use publication::{publication_oid, publication_statement};
+use role::{resolve_role, role_statement};
+use routine::{existing_routine, routine_statement};
 use schema_changes::{NewSequence, NewView, SequenceOptions};
+use statistics::statistics_statement;
 use syntax::ast::{
     CommentOn, CreateSequenceStmt, Ident, ObjectName, RoleSpec, SequenceOption, Stmt, TableRef,
     TypeName,
 };
 use syntax::options::ObjectKind;
 use syntax::{PlanError, Result};
+use table::{create_table, create_table_as, identity_options};
+use trigger::{existing_trigger, trigger_statement};
+use types::{defined_type, type_statement};
+use view::{allow_check_option, bind_refresh, new_view};
 
-impl Binder<'_> {
-    pub(crate) fn ddl_statement(&mut self, stmt: &Stmt) -> Result<Planned> {
-        match stmt {
-            Stmt::CreateDatabase { name, options } => self.create_database(name, options),
-            Stmt::AlterDatabase { name, action } => self.alter_database(name, action),
-            Stmt::DropDatabase { name, if_exists, force } => {
-                let name = name.name.clone();
-                let (if_exists, force) = (*if_exists, *force);
-                Ok(ddl(DdlPlan::DropDatabase { name, if_exists, force }, "DROP DATABASE"))
-            }
-            Stmt::CreateSchema { name, authorization, if_not_exists, elements } => {
-                self.create_schema(name.as_ref(), authorization.as_ref(), *if_not_exists, elements)
-            }
-            Stmt::AlterSchema { name, action } => self.alter_schema(name, action),
-            Stmt::CreateTable(create) => self.create_table(create),
-            Stmt::CreateTableAs(create) => self.create_table_as(create),
-            Stmt::AlterTable(alter) => self.alter_table(alter),
-            Stmt::CreateIndex(create) => self.create_index(create),
-            Stmt::CreateSequence(create) => self.create_sequence(create),
-            Stmt::AlterSequence { name, if_exists, options } => {
-                self.alter_sequence(name, *if_exists, options)
-            }
-            Stmt::CreateView { name, or_replace, columns, query, definition, options } => {
-                let view = self.new_view(name, columns, query, definition)?;
-                if options.check_option.is_some() {
-                    self.allow_check_option(query)?;
-                }
-                let becomes_temporary = !is_temporary(view.schema)
-                    && view.dependencies.iter().any(|used| is_temporary(used.relation));
-                if becomes_temporary && name.schema().is_some() {
-                    return Err(PlanError::temporary_in_permanent_schema());
-                }
-                let schema = if becomes_temporary { TEMPORARY_SCHEMA } else { view.schema };
-                let view = NewView { schema, options: *options, or_replace: *or_replace, ..view };
-                Ok(ddl(DdlPlan::CreateView { view, becomes_temporary }, "CREATE VIEW"))
-            }
-            Stmt::Refresh { name, concurrently, with_data } => {
-                self.refresh(name, *concurrently, *with_data)
-            }
-            Stmt::Routine(stmt) => self.routine_statement(stmt),
-            Stmt::Trigger(on, action) => self.trigger_statement(on, action),
-            Stmt::Policy(on, action) => self.policy_statement(on, action),
-            Stmt::Statistics(stmt) => self.statistics_statement(stmt),
-            Stmt::Publication(stmt) => self.publication_statement(stmt),
-            Stmt::AttachIndex { parent, index } => self.attach_index(parent, index),
-            Stmt::Type(stmt) => self.type_statement(stmt),
-            Stmt::Collation(stmt) => self.collation_statement(stmt),
-            Stmt::Extension(stmt) => self.extension_statement(stmt),
-            Stmt::AlterObject { kind, name, if_exists, action } => {
-                self.alter_object(*kind, name, *if_exists, action)
-            }
-            Stmt::Drop { kind, names, if_exists, cascade, concurrently } => {
-                self.drop(*kind, names, *if_exists, *cascade, *concurrently)
-            }
-            Stmt::Truncate { tables, restart_identity, cascade } => {
-                let oids: Vec<Oid> =
-                    tables.iter().map(|table| self.truncated(table)).collect::<Result<_>>()?;
-                let whole = oids.iter().zip(tables).filter(|(_, table)| !table.only);
-                let plan = DdlPlan::Truncate {
-                    descendants: whole
-                        .flat_map(|(oid, _)| self.context.catalog.descendants(*oid))
-                        .collect(),
-                    tables: oids,
-                    restart_identity: *restart_identity,
-                    cascade: *cascade,
-                };
-                Ok(ddl(plan, "TRUNCATE TABLE"))
-            }
-            Stmt::Comment { target, text } => {
-                let target = self.comment_target(target)?;
-                Ok(ddl(DdlPlan::Comment { target, text: text.clone() }, "COMMENT"))
-            }
-            Stmt::Skip { notice, tag } => Ok(super::alter::skip(notice.clone(), tag)),
-            Stmt::Unsupported(feature) => Err(PlanError::unsupported(feature)),
-            other => self.role_statement(other),
+pub(crate) fn ddl_statement(binder: &mut Binder<'_>, stmt: &Stmt) -> Result<Planned> {
+    match stmt {
+        Stmt::CreateDatabase { name, options } => create_database(binder, name, options),
+        Stmt::AlterDatabase { name, action } => alter_database(binder, name, action),
+        Stmt::DropDatabase { name, if_exists, force } => {
+            let name = name.name.clone();
+            let (if_exists, force) = (*if_exists, *force);
+            Ok(ddl(DdlPlan::DropDatabase { name, if_exists, force }, "DROP DATABASE"))
         }
+        Stmt::CreateSchema { name, authorization, if_not_exists, elements } => {
+            create_schema(binder, name.as_ref(), authorization.as_ref(), *if_not_exists, elements)
+        }
+        Stmt::AlterSchema { name, action } => alter_schema(binder, name, action),
+        Stmt::CreateTable(create) => create_table(binder, create),
+        Stmt::CreateTableAs(create) => create_table_as(binder, create),
+        Stmt::AlterTable(alter) => alter_table(binder, alter),
+        Stmt::CreateIndex(create) => create_index(binder, create),
+        Stmt::CreateSequence(create) => create_sequence(binder, create),
+        Stmt::AlterSequence { name, if_exists, options } => {
+            alter_sequence(binder, name, *if_exists, options)
+        }
+        Stmt::CreateView { name, or_replace, columns, query, definition, options } => {
+            let view = new_view(binder, name, columns, query, definition)?;
+            if options.check_option.is_some() {
+                allow_check_option(binder, query)?;
+            }
+            let becomes_temporary = !is_temporary(view.schema)
+                && view.dependencies.iter().any(|used| is_temporary(used.relation));
+            if becomes_temporary && name.schema().is_some() {
+                return Err(PlanError::temporary_in_permanent_schema());
+            }
+            let schema = if becomes_temporary { TEMPORARY_SCHEMA } else { view.schema };
+            let view = NewView { schema, options: *options, or_replace: *or_replace, ..view };
+            Ok(ddl(DdlPlan::CreateView { view, becomes_temporary }, "CREATE VIEW"))
+        }
+        Stmt::Refresh { name, concurrently, with_data } => {
+            bind_refresh(binder, name, *concurrently, *with_data)
+        }
+        Stmt::Routine(stmt) => routine_statement(binder, stmt),
+        Stmt::Trigger(on, action) => trigger_statement(binder, on, action),
+        Stmt::Policy(on, action) => policy_statement(binder, on, action),
+        Stmt::Statistics(stmt) => statistics_statement(binder, stmt),
+        Stmt::Publication(stmt) => publication_statement(binder, stmt),
+        Stmt::AttachIndex { parent, index } => attach_index(binder, parent, index),
+        Stmt::Type(stmt) => type_statement(binder, stmt),
+        Stmt::Collation(stmt) => collation_statement(binder, stmt),
+        Stmt::Extension(stmt) => extension_statement(binder, stmt),
+        Stmt::AlterObject { kind, name, if_exists, action } => {
+            alter_object(binder, *kind, name, *if_exists, action)
+        }
+        Stmt::Drop { kind, names, if_exists, cascade, concurrently } => {
+            bind_drop(binder, *kind, names, *if_exists, *cascade, *concurrently)
+        }
+        Stmt::Truncate { tables, restart_identity, cascade } => {
+            let oids: Vec<Oid> =
+                tables.iter().map(|table| truncated(binder, table)).collect::<Result<_>>()?;
+            let whole = oids.iter().zip(tables).filter(|(_, table)| !table.only);
+            let plan = DdlPlan::Truncate {
+                descendants: whole
+                    .flat_map(|(oid, _)| binder.context.catalog.descendants(*oid))
+                    .collect(),
+                tables: oids,
+                restart_identity: *restart_identity,
+                cascade: *cascade,
+            };
+            Ok(ddl(plan, "TRUNCATE TABLE"))
+        }
+        Stmt::Comment { target, text } => {
+            let target = comment_target(binder, target)?;
+            Ok(ddl(DdlPlan::Comment { target, text: text.clone() }, "COMMENT"))
+        }
+        Stmt::Skip { notice, tag } => Ok(skip(notice.clone(), tag)),
+        Stmt::Unsupported(feature) => Err(PlanError::unsupported(feature)),
+        other => role_statement(binder, other),
     }
+}
 
-    fn truncated(&mut self, TableRef { name, only }: &TableRef) -> Result<Oid> {
-        let table = self.target(name)?;
-        if *only && table.is_partitioned() {
-            return Err(PlanError::new("42809", "cannot truncate only a partitioned table"));
-        }
-        Ok(table.oid)
+fn truncated(binder: &mut Binder<'_>, TableRef { name, only }: &TableRef) -> Result<Oid> {
+    let table = target_table(binder, name)?;
+    if *only && table.is_partitioned() {
+        return Err(PlanError::new("42809", "cannot truncate only a partitioned table"));
     }
+    Ok(table.oid)
+}
 
-    // ---- databases and schemas ----
+// ---- databases and schemas ----
 
-    pub(crate) fn database_oid(&self, name: &Ident) -> Result<Oid> {
-        let found = self.context.catalog.database_named(&name.name);
-        found.map(|d| d.oid).ok_or_else(|| {
-            PlanError::new("3D000", format!("database \"{}\" does not exist", name.name))
-        })
+fn database_oid(binder: &Binder<'_>, name: &Ident) -> Result<Oid> {
+    let found = binder.context.catalog.database_named(&name.name);
+    found.map(|d| d.oid).ok_or_else(|| {
+        PlanError::new("3D000", format!("database \"{}\" does not exist", name.name))
+    })
+}
+
+fn create_schema(
+    binder: &mut Binder<'_>,
+    name: Option<&Ident>,
+    authorization: Option<&RoleSpec>,
+    if_not_exists: bool,
+    elements: &[syntax::Statement],
+) -> Result<Planned> {
+    let owner = authorization.map(|role| resolve_role(binder, role)).transpose()?;
+    let name = match (name, authorization) {
+        (Some(name), _) => name.name.clone(),
+        (None, Some(RoleSpec::Name(role))) => role.name.clone(),
+        (None, Some(RoleSpec::SessionUser)) => binder.context.session_user.to_string(),
+        (None, _) => binder.context.user.to_string(),
+    };
+    if name.starts_with("pg_") {
+        let message = format!("unacceptable schema name \"{name}\"");
+        return Err(PlanError::new("42939", message)
+            .detail("The prefix \"pg_\" is reserved for system schemas."));
     }
-
-    fn create_schema(
-        &mut self,
-        name: Option<&Ident>,
-        authorization: Option<&RoleSpec>,
-        if_not_exists: bool,
-        elements: &[syntax::Statement],
-    ) -> Result<Planned> {
-        let owner = authorization.map(|role| self.role(role)).transpose()?;
-        let name = match (name, authorization) {
-            (Some(name), _) => name.name.clone(),
-            (None, Some(RoleSpec::Name(role))) => role.name.clone(),
-            (None, Some(RoleSpec::SessionUser)) => self.context.session_user.to_string(),
-            (None, _) => self.context.user.to_string(),
-        };
-        if name.starts_with("pg_") {
-            let message = format!("unacceptable schema name \"{name}\"");
-            return Err(PlanError::new("42939", message)
-                .detail("The prefix \"pg_\" is reserved for system schemas."));
-        }
-        let mut elements = elements.to_vec();
-        for element in &elements {
-            if let (_, Some(other)) = schema_element(&element.ast)
-                && other != name
-                && self.context.catalog.schema_oid(self.context.database, other).is_none()
-            {
-                let message = format!(
-                    "CREATE specifies a schema ({other}) different from the one being created ({name})"
-                );
-                return Err(PlanError::new("42P15", message));
-            }
-        }
-        // PostgreSQL allows no other kinds. With one of them, the elements run as they are written.
-        if elements.iter().all(|own| schema_element(&own.ast).0.is_some()) {
-            elements.sort_by_key(|own| schema_element(&own.ast).0);
-        }
-        let plan = DdlPlan::CreateSchema { name, if_not_exists, owner, elements };
-        Ok(ddl(plan, "CREATE SCHEMA"))
-    }
-
-    // ---- sequences ----
-
-    fn create_sequence(&mut self, stmt: &CreateSequenceStmt) -> Result<Planned> {
-        let schema = self.creation_schema(&stmt.name)?;
-        let mut sequence = NewSequence {
-            schema,
-            name: stmt.name.name().to_string(),
-            ty: SqlType::Int8,
-            options: SequenceOptions::default(),
-            owned_by: None,
-        };
-        let mut rest = Vec::new();
-        for option in &stmt.options {
-            match option {
-                SequenceOption::As(ty) => sequence.ty = self.sequence_type(ty)?,
-                SequenceOption::OwnedBy(Some(column)) => {
-                    sequence.owned_by = Some(self.owner_column(column)?);
-                }
-                SequenceOption::OwnedBy(None) => sequence.owned_by = None,
-                SequenceOption::Name(_) => {
-                    return Err(PlanError::new("42601", "SEQUENCE NAME is not allowed here"));
-                }
-                other => rest.push(other.clone()),
-            }
-        }
-        sequence.options = self.identity_options(&rest)?;
-        let plan = DdlPlan::CreateSequence { sequence, if_not_exists: stmt.if_not_exists };
-        Ok(ddl(plan, "CREATE SEQUENCE"))
-    }
-
-    pub(crate) fn sequence_type(&self, ty: &TypeName) -> Result<SqlType> {
-        match self.ty(ty)?.ty {
-            ty @ (SqlType::Int2 | SqlType::Int4 | SqlType::Int8) => Ok(ty),
-            _ => Err(PlanError::new("22023", "sequence type must be smallint, integer, or bigint")),
-        }
-    }
-
-    /// `table.column` of OWNED BY.
-    pub(crate) fn owner_column(&mut self, name: &ObjectName) -> Result<(Oid, String)> {
-        let Some((column, table)) = name.parts.split_last().filter(|(_, t)| !t.is_empty()) else {
-            return Err(PlanError::new("42601", "invalid OWNED BY option")
-                .hint("Specify OWNED BY table.column or OWNED BY NONE."));
-        };
-        let table = self.target(&ObjectName { parts: table.to_vec() })?;
-        self.target_column(&table, column)?;
-        Ok((table.oid, column.name.clone()))
-    }
-
-    // ---- DROP ----
-
-    fn drop(
-        &mut self,
-        kind: ObjectKind,
-        names: &[ObjectName],
-        if_exists: bool,
-        cascade: bool,
-        concurrently: bool,
-    ) -> Result<Planned> {
-        let word = kind.word();
-        let tag = match kind {
-            ObjectKind::Table => "DROP TABLE",
-            ObjectKind::View => "DROP VIEW",
-            ObjectKind::MaterializedView => "DROP MATERIALIZED VIEW",
-            ObjectKind::Index => "DROP INDEX",
-            ObjectKind::Sequence => "DROP SEQUENCE",
-            ObjectKind::Schema => "DROP SCHEMA",
-        };
-        let mut objects = Vec::new();
-        let mut missing = Vec::new();
-        for name in names {
-            match self.droppable(kind, name, word)? {
-                Some(oid) if objects.contains(&oid) => {}
-                Some(oid) => objects.push(oid),
-                None if if_exists => missing.push(name.to_string()),
-                None => {
-                    let sqlstate = match kind {
-                        ObjectKind::Schema => "3F000",
-                        ObjectKind::Index => "42704",
-                        _ => "42P01",
-                    };
-                    return Err(PlanError::new(
-                        sqlstate,
-                        format!("{word} \"{name}\" does not exist"),
-                    ));
-                }
-            }
-        }
-        if concurrently
-            && let Some((table, index)) =
-                objects.first().and_then(|oid| self.context.catalog.index(*oid))
-            && table.is_partitioned()
+    let mut elements = elements.to_vec();
+    for element in &elements {
+        if let (_, Some(other)) = schema_element(&element.ast)
+            && other != name
+            && binder.context.catalog.schema_oid(binder.context.database, other).is_none()
         {
-            let message = format!("cannot drop partitioned index \"{}\" concurrently", index.name);
-            return Err(PlanError::new("0A000", message));
+            let message = format!(
+                "CREATE specifies a schema ({other}) different from the one being created ({name})"
+            );
+            return Err(PlanError::new("42P15", message));
         }
-        Ok(ddl(DdlPlan::Drop { kind, objects, missing, cascade, concurrently }, tag))
     }
-
-    fn droppable(&self, kind: ObjectKind, name: &ObjectName, word: &str) -> Result<Option<Oid>> {
-        if kind == ObjectKind::Schema {
-            return Ok(self.context.catalog.schema_oid(self.context.database, name.name()));
-        }
-        let Some(relation) = self.find_relation(name)? else { return Ok(None) };
-        if relation.kind() == word {
-            return Ok(Some(relation.oid()));
-        }
-        let an = if word == "index" { "an" } else { "a" };
-        let message = format!("\"{}\" is not {an} {word}", name.name());
-        let right = relation.kind();
-        let article = if right == "index" { "an" } else { "a" };
-        let hint = format!("Use DROP {} to remove {article} {right}.", right.to_uppercase());
-        Err(PlanError::new("42809", message).hint(hint))
+    // PostgreSQL allows no other kinds. With one of them, the elements run as they are written.
+    if elements.iter().all(|own| schema_element(&own.ast).0.is_some()) {
+        elements.sort_by_key(|own| schema_element(&own.ast).0);
     }
+    let plan = DdlPlan::CreateSchema { name, if_not_exists, owner, elements };
+    Ok(ddl(plan, "CREATE SCHEMA"))
+}
 
-    // ---- COMMENT ----
+// ---- sequences ----
 
-    fn comment_target(&mut self, target: &CommentOn) -> Result<CommentTarget> {
-        Ok(match target {
-            CommentOn::Database(name) => CommentTarget::Database(self.database_oid(name)?),
-            CommentOn::Schema(name) => CommentTarget::Schema(self.schema(&name.name, name.pos)?),
-            CommentOn::Role(name) => CommentTarget::Role(self.role(&RoleSpec::Name(name.clone()))?),
-            CommentOn::Relation(kind, name) => {
-                let relation = self.relation(name)?;
-                expect_kind(&relation, *kind)?;
-                CommentTarget::Relation(relation.oid())
+fn create_sequence(binder: &mut Binder<'_>, stmt: &CreateSequenceStmt) -> Result<Planned> {
+    let schema = binder.creation_schema(&stmt.name)?;
+    let mut sequence = NewSequence {
+        schema,
+        name: stmt.name.name().to_string(),
+        ty: SqlType::Int8,
+        options: SequenceOptions::default(),
+        owned_by: None,
+    };
+    let mut rest = Vec::new();
+    for option in &stmt.options {
+        match option {
+            SequenceOption::As(ty) => sequence.ty = sequence_type(binder, ty)?,
+            SequenceOption::OwnedBy(Some(column)) => {
+                sequence.owned_by = Some(owner_column(binder, column)?);
             }
-            CommentOn::Column(name) => {
-                let Some((column, table)) = name.parts.split_last().filter(|(_, t)| !t.is_empty())
-                else {
-                    return Err(PlanError::new("42601", "column name must be qualified"));
+            SequenceOption::OwnedBy(None) => sequence.owned_by = None,
+            SequenceOption::Name(_) => {
+                return Err(PlanError::new("42601", "SEQUENCE NAME is not allowed here"));
+            }
+            other => rest.push(other.clone()),
+        }
+    }
+    sequence.options = identity_options(binder, &rest)?;
+    let plan = DdlPlan::CreateSequence { sequence, if_not_exists: stmt.if_not_exists };
+    Ok(ddl(plan, "CREATE SEQUENCE"))
+}
+
+fn sequence_type(binder: &Binder<'_>, ty: &TypeName) -> Result<SqlType> {
+    match bind_type(binder, ty)?.ty {
+        ty @ (SqlType::Int2 | SqlType::Int4 | SqlType::Int8) => Ok(ty),
+        _ => Err(PlanError::new("22023", "sequence type must be smallint, integer, or bigint")),
+    }
+}
+
+/// `table.column` of OWNED BY.
+fn owner_column(binder: &mut Binder<'_>, name: &ObjectName) -> Result<(Oid, String)> {
+    let Some((column, table)) = name.parts.split_last().filter(|(_, t)| !t.is_empty()) else {
+        return Err(PlanError::new("42601", "invalid OWNED BY option")
+            .hint("Specify OWNED BY table.column or OWNED BY NONE."));
+    };
+    let table = target_table(binder, &ObjectName { parts: table.to_vec() })?;
+    target_column(binder, &table, column)?;
+    Ok((table.oid, column.name.clone()))
+}
+
+// ---- DROP ----
+
+fn bind_drop(
+    binder: &mut Binder<'_>,
+    kind: ObjectKind,
+    names: &[ObjectName],
+    if_exists: bool,
+    cascade: bool,
+    concurrently: bool,
+) -> Result<Planned> {
+    let word = kind.word();
+    let tag = match kind {
+        ObjectKind::Table => "DROP TABLE",
+        ObjectKind::View => "DROP VIEW",
+        ObjectKind::MaterializedView => "DROP MATERIALIZED VIEW",
+        ObjectKind::Index => "DROP INDEX",
+        ObjectKind::Sequence => "DROP SEQUENCE",
+        ObjectKind::Schema => "DROP SCHEMA",
+    };
+    let mut objects = Vec::new();
+    let mut missing = Vec::new();
+    for name in names {
+        match droppable(binder, kind, name, word)? {
+            Some(oid) if objects.contains(&oid) => {}
+            Some(oid) => objects.push(oid),
+            None if if_exists => missing.push(name.to_string()),
+            None => {
+                let sqlstate = match kind {
+                    ObjectKind::Schema => "3F000",
+                    ObjectKind::Index => "42704",
+                    _ => "42P01",
                 };
-                let table = ObjectName { parts: table.to_vec() };
-                let composite = self
-                    .find_row_type(&table)?
-                    .and_then(|ty| self.context.catalog.defined_type(ty.oid()));
-                if let Some(ty) = composite.filter(|ty| !ty.attributes().is_empty()) {
-                    let at = ty.attributes().iter().position(|own| own.name == column.name);
-                    let at =
-                        at.ok_or_else(|| catalog::CatalogError::no_column(&column.name, &ty.name))?;
-                    return Ok(CommentTarget::Column { relation: ty.oid, attnum: at as i16 + 1 });
+                return Err(PlanError::new(sqlstate, format!("{word} \"{name}\" does not exist")));
+            }
+        }
+    }
+    if concurrently
+        && let Some((table, index)) =
+            objects.first().and_then(|oid| binder.context.catalog.index(*oid))
+        && table.is_partitioned()
+    {
+        let message = format!("cannot drop partitioned index \"{}\" concurrently", index.name);
+        return Err(PlanError::new("0A000", message));
+    }
+    Ok(ddl(DdlPlan::Drop { kind, objects, missing, cascade, concurrently }, tag))
+}
+
+fn droppable(
+    binder: &Binder<'_>,
+    kind: ObjectKind,
+    name: &ObjectName,
+    word: &str,
+) -> Result<Option<Oid>> {
+    if kind == ObjectKind::Schema {
+        return Ok(binder.context.catalog.schema_oid(binder.context.database, name.name()));
+    }
+    let Some(relation) = binder.find_relation(name)? else { return Ok(None) };
+    if relation.kind() == word {
+        return Ok(Some(relation.oid()));
+    }
+    let an = if word == "index" { "an" } else { "a" };
+    let message = format!("\"{}\" is not {an} {word}", name.name());
+    let right = relation.kind();
+    let article = if right == "index" { "an" } else { "a" };
+    let hint = format!("Use DROP {} to remove {article} {right}.", right.to_uppercase());
+    Err(PlanError::new("42809", message).hint(hint))
+}
+
+// ---- COMMENT ----
+
+fn comment_target(binder: &mut Binder<'_>, target: &CommentOn) -> Result<CommentTarget> {
+    Ok(match target {
+        CommentOn::Database(name) => CommentTarget::Database(database_oid(binder, name)?),
+        CommentOn::Schema(name) => CommentTarget::Schema(binder.schema(&name.name, name.pos)?),
+        CommentOn::Role(name) => {
+            CommentTarget::Role(resolve_role(binder, &RoleSpec::Name(name.clone()))?)
+        }
+        CommentOn::Relation(kind, name) => {
+            let relation = binder.relation(name)?;
+            expect_kind(&relation, *kind)?;
+            CommentTarget::Relation(relation.oid())
+        }
+        CommentOn::Column(name) => {
+            let Some((column, table)) = name.parts.split_last().filter(|(_, t)| !t.is_empty())
+            else {
+                return Err(PlanError::new("42601", "column name must be qualified"));
+            };
+            let table = ObjectName { parts: table.to_vec() };
+            let composite = find_row_type(binder, &table)?
+                .and_then(|ty| binder.context.catalog.defined_type(ty.oid()));
+            if let Some(ty) = composite.filter(|ty| !ty.attributes().is_empty()) {
+                let at = ty.attributes().iter().position(|own| own.name == column.name);
+                let at =
+                    at.ok_or_else(|| catalog::CatalogError::no_column(&column.name, &ty.name))?;
+                return Ok(CommentTarget::Column { relation: ty.oid, attnum: at as i16 + 1 });
+            }
+            let relation = binder.relation(&table)?;
+            let attnum = match &relation {
+                Relation::Table(t) => t.column_named(&column.name).map(|(_, c)| c.id.0 as i16),
+                Relation::View(v) => {
+                    let at = v.columns.iter().position(|c| c.name == column.name);
+                    at.map(|i| i as i16 + 1)
                 }
-                let relation = self.relation(&table)?;
-                let attnum = match &relation {
-                    Relation::Table(t) => t.column_named(&column.name).map(|(_, c)| c.id.0 as i16),
-                    Relation::View(v) => {
-                        let at = v.columns.iter().position(|c| c.name == column.name);
-                        at.map(|i| i as i16 + 1)
-                    }
-                    Relation::Sequence(_) | Relation::Index(..) | Relation::Virtual(_) => None,
-                };
-                let Some(attnum) = attnum else {
-                    let message = format!(
-                        "column \"{}\" of relation \"{table}\" does not exist",
-                        column.name
-                    );
-                    return Err(PlanError::new("42703", message));
-                };
-                CommentTarget::Column { relation: relation.oid(), attnum }
-            }
-            CommentOn::Constraint { name, table } => {
-                let table = self.target(table)?;
-                match table.constraint_named(&name.name) {
-                    Some(constraint) => CommentTarget::Constraint(constraint.oid),
-                    None => {
-                        let message = format!(
-                            "constraint \"{}\" for table \"{}\" does not exist",
-                            name.name, table.name
-                        );
-                        return Err(PlanError::new("42704", message));
-                    }
-                }
-            }
-            CommentOn::Type { name, is_domain } => {
-                CommentTarget::Type(self.defined_type(name, *is_domain)?.oid)
-            }
-            CommentOn::DomainConstraint { name, domain } => {
-                let mut checks = self
-                    .defined_type(domain, true)?
-                    .domain()
-                    .into_iter()
-                    .flat_map(|own| &own.checks);
+                Relation::Sequence(_) | Relation::Index(..) | Relation::Virtual(_) => None,
+            };
+            let Some(attnum) = attnum else {
                 let message =
-                    format!("constraint \"{}\" for domain {domain} does not exist", name.name);
-                let check = checks
-                    .find(|check| check.name == name.name)
-                    .ok_or_else(|| PlanError::new("42704", message))?;
-                CommentTarget::Constraint(check.oid)
+                    format!("column \"{}\" of relation \"{table}\" does not exist", column.name);
+                return Err(PlanError::new("42703", message));
+            };
+            CommentTarget::Column { relation: relation.oid(), attnum }
+        }
+        CommentOn::Constraint { name, table } => {
+            let table = target_table(binder, table)?;
+            match table.constraint_named(&name.name) {
+                Some(constraint) => CommentTarget::Constraint(constraint.oid),
+                None => {
+                    let message = format!(
+                        "constraint \"{}\" for table \"{}\" does not exist",
+                        name.name, table.name
+                    );
+                    return Err(PlanError::new("42704", message));
+                }
             }
-            CommentOn::Collation(name) => CommentTarget::Collation(self.find_collation(name)?.oid),
-            CommentOn::Publication(name) => CommentTarget::Publication(self.publication(name)?),
-            CommentOn::Extension(name) => CommentTarget::Extension(self.extension(name)?),
-            CommentOn::Routine(routine) => {
-                CommentTarget::Routine(self.existing_routine(routine)?.oid)
-            }
-            CommentOn::Trigger(on) => self.existing_trigger(on)?,
-            CommentOn::Policy(on) => self.existing_policy(on)?,
-            CommentOn::Other(what) => {
-                return Err(PlanError::unsupported(format!("COMMENT ON {what}")));
-            }
-        })
-    }
+        }
+        CommentOn::Type { name, is_domain } => {
+            CommentTarget::Type(defined_type(binder, name, *is_domain)?.oid)
+        }
+        CommentOn::DomainConstraint { name, domain } => {
+            let mut checks = defined_type(binder, domain, true)?
+                .domain()
+                .into_iter()
+                .flat_map(|own| &own.checks);
+            let message =
+                format!("constraint \"{}\" for domain {domain} does not exist", name.name);
+            let check = checks
+                .find(|check| check.name == name.name)
+                .ok_or_else(|| PlanError::new("42704", message))?;
+            CommentTarget::Constraint(check.oid)
+        }
+        CommentOn::Collation(name) => CommentTarget::Collation(find_collation(binder, name)?.oid),
+        CommentOn::Publication(name) => CommentTarget::Publication(publication_oid(binder, name)?),
+        CommentOn::Extension(name) => CommentTarget::Extension(extension_oid(binder, name)?),
+        CommentOn::Routine(routine) => {
+            CommentTarget::Routine(existing_routine(binder, routine)?.oid)
+        }
+        CommentOn::Trigger(on) => existing_trigger(binder, on)?,
+        CommentOn::Policy(on) => existing_policy(binder, on)?,
+        CommentOn::Other(what) => {
+            return Err(PlanError::unsupported(format!("COMMENT ON {what}")));
+        }
+    })
 }
 
 /// # Errors
 /// 42809 if the relation is of another kind.
-pub(super) fn expect_kind(relation: &Relation<'_>, kind: ObjectKind) -> Result<()> {
+fn expect_kind(relation: &Relation<'_>, kind: ObjectKind) -> Result<()> {
     if relation.kind() == kind.word() {
         return Ok(());
     }

@@ -1,9 +1,12 @@
 //! Partition keys and bounds. The catalog checks how they fit the table and its other partitions.
 
-use crate::bind::Binder;
-use crate::bind::alter::ddl;
-use crate::bind::scope::Clause;
-use crate::bind::table::NamedType;
+use super::expect_kind;
+use super::index::index_key;
+use super::table::{column_default, new_constraint};
+use crate::planned::ddl;
+use crate::query::scalar::row_expr::{NamedType, row_expr};
+use crate::scope::Clause;
+use crate::state::Binder;
 use catalog::TableDescriptor;
 use catalog::partition::{KeyPart, KeySource};
 use expr::{CoercionContext, Expr};
@@ -14,132 +17,136 @@ use syntax::options::ObjectKind;
 use syntax::schema::{PartitionBound, PartitionStrategy};
 use syntax::{PlanError, Result};
 
-impl Binder<'_> {
-    pub(in crate::bind) fn new_partition_key(
-        &mut self,
-        (strategy, elements): &(PartitionStrategy, Vec<IndexElement>),
-        table: &str,
-        row: &[NamedType],
-    ) -> Result<NewPartitionKey> {
-        let mut parts = Vec::with_capacity(elements.len());
-        for element in elements {
-            let part = self.index_key(element, (table, row), "btree", Clause::PartitionKey)?;
-            if part.expression.as_ref().is_some_and(|(.., columns)| columns.is_empty()) {
-                return Err(PlanError::new(
-                    "42P17",
-                    "cannot use constant expression as partition key",
-                ));
-            }
-            if part.operator_class.is_some() {
-                return Err(PlanError::unsupported("an operator class in a partition key"));
-            }
-            parts.push(part);
+pub(super) fn new_partition_key(
+    binder: &mut Binder<'_>,
+    (strategy, elements): &(PartitionStrategy, Vec<IndexElement>),
+    table: &str,
+    row: &[NamedType],
+) -> Result<NewPartitionKey> {
+    let mut parts = Vec::with_capacity(elements.len());
+    for element in elements {
+        let part = index_key(binder, element, (table, row), "btree", Clause::PartitionKey)?;
+        if part.expression.as_ref().is_some_and(|(.., columns)| columns.is_empty()) {
+            return Err(PlanError::new("42P17", "cannot use constant expression as partition key"));
         }
-        Ok(NewPartitionKey { strategy: *strategy, parts })
-    }
-
-    /// Applies what PARTITION OF says about an inherited column, and returns the constraints among it.
-    pub(in crate::bind) fn column_options(
-        &mut self,
-        table: &mut NewTable,
-        table_name: &ObjectName,
-        (name, options): (&Ident, &[ColumnConstraint]),
-        row: &[NamedType],
-    ) -> Result<Vec<NewConstraint>> {
-        let column = table.columns.iter_mut().find(|own| own.name == name.name);
-        let column = column.ok_or_else(|| {
-            PlanError::new("42703", format!("column \"{}\" does not exist", name.name))
-        })?;
-        let mut constraints = Vec::new();
-        for option in options {
-            match option {
-                ColumnConstraint::Null => {}
-                ColumnConstraint::NotNull(given) => {
-                    column.not_null = true;
-                    if let Some(given) = given {
-                        column.not_null_name = Some(given.name.clone());
-                    }
-                }
-                ColumnConstraint::Default(text) => {
-                    column.default = self.column_default(text, &name.name, &column.ty)?
-                }
-                ColumnConstraint::Table(clause) => {
-                    constraints.push(self.new_constraint(clause, table_name, &table.name, row)?)
-                }
-                ColumnConstraint::Identity { .. } => {
-                    return Err(PlanError::new(
-                        "0A000",
-                        "identity columns are not supported on partitions",
-                    ));
-                }
-                ColumnConstraint::Generated { .. } => {
-                    return Err(PlanError::new(
-                        "0A000",
-                        "generated columns are not supported on partitions",
-                    ));
-                }
-            }
+        if part.operator_class.is_some() {
+            return Err(PlanError::unsupported("an operator class in a partition key"));
         }
-        Ok(constraints)
+        parts.push(part);
     }
-
-    /// The bound with each value cast to the type of its key part.
-    pub(in crate::bind) fn new_bound(
-        &mut self,
-        bound: &PartitionBound<Ast>,
-        parent: &TableDescriptor,
-    ) -> Result<PartitionBound<Expr>> {
-        let Some(key) = &parent.partition_key else {
-            return Err(PlanError::new(
-                "42P17",
-                format!("table \"{}\" is not partitioned", parent.name),
-            ));
-        };
-        let fits = match (bound, key.strategy) {
-            (PartitionBound::Range { from, to }, PartitionStrategy::Range) => {
-                from.len() == key.parts.len() && to.len() == key.parts.len()
-            }
-            (bound, strategy) => {
-                matches!(bound, PartitionBound::List(_)) && strategy == PartitionStrategy::List
-            }
-        };
-        bound.try_map(|at, value| match key.parts.get(at).filter(|_| fits) {
-            Some(part) => self.bound_value(value, part, parent),
-            // The catalog refuses a bound of the wrong kind or length.
-            None => Ok(Expr::bool(false)),
-        })
-    }
-
-    pub(super) fn attach_index(&self, parent: &ObjectName, index: &ObjectName) -> Result<Planned> {
-        let oid = |name| {
-            let relation = self.relation(name)?;
-            super::expect_kind(&relation, ObjectKind::Index).map(|()| relation.oid())
-        };
-        Ok(ddl(DdlPlan::AttachIndex { parent: oid(parent)?, index: oid(index)? }, "ALTER INDEX"))
-    }
-
-    fn bound_value(&mut self, ast: &Ast, part: &KeyPart, parent: &TableDescriptor) -> Result<Expr> {
-        if let ExprKind::Column(_) = ast.kind {
-            let message = "cannot use column reference in partition bound expression";
-            return Err(self.error("0A000", message, ast.pos));
-        }
-        let (value, ty) = (self.row_expr(ast, "", &[], Clause::PartitionBound)?, part.ty(parent));
-        if !self.resolver.can_coerce(value.sql_type(), &ty.ty, CoercionContext::Assignment) {
-            let name = match &part.source {
-                KeySource::Column(id) => parent.column(*id).map_or("", |own| &own.name),
-                KeySource::Expression(own) => &own.sql,
-            };
-            let message = format!(
-                "specified value cannot be cast to type {} for column \"{name}\"",
-                ty.ty.name()
-            );
-            return Err(self.error("42804", message, ast.pos));
-        }
-        Ok(self.resolver.coerce(value, ty, CoercionContext::Assignment)?)
-    }
+    Ok(NewPartitionKey { strategy: *strategy, parts })
 }
 
-pub(crate) fn no_inherit_on_partitioned(table: &str) -> PlanError {
+/// Applies what PARTITION OF says about an inherited column, and returns the constraints among it.
+pub(super) fn column_options(
+    binder: &mut Binder<'_>,
+    table: &mut NewTable,
+    table_name: &ObjectName,
+    (name, options): (&Ident, &[ColumnConstraint]),
+    row: &[NamedType],
+) -> Result<Vec<NewConstraint>> {
+    let column = table.columns.iter_mut().find(|own| own.name == name.name);
+    let column = column.ok_or_else(|| {
+        PlanError::new("42703", format!("column \"{}\" does not exist", name.name))
+    })?;
+    let mut constraints = Vec::new();
+    for option in options {
+        match option {
+            ColumnConstraint::Null => {}
+            ColumnConstraint::NotNull(given) => {
+                column.not_null = true;
+                if let Some(given) = given {
+                    column.not_null_name = Some(given.name.clone());
+                }
+            }
+            ColumnConstraint::Default(text) => {
+                column.default = column_default(binder, text, &name.name, &column.ty)?
+            }
+            ColumnConstraint::Table(clause) => {
+                constraints.push(new_constraint(binder, clause, table_name, &table.name, row)?)
+            }
+            ColumnConstraint::Identity { .. } => {
+                return Err(PlanError::new(
+                    "0A000",
+                    "identity columns are not supported on partitions",
+                ));
+            }
+            ColumnConstraint::Generated { .. } => {
+                return Err(PlanError::new(
+                    "0A000",
+                    "generated columns are not supported on partitions",
+                ));
+            }
+        }
+    }
+    Ok(constraints)
+}
+
+/// The bound with each value cast to the type of its key part.
+pub(super) fn new_bound(
+    binder: &mut Binder<'_>,
+    bound: &PartitionBound<Ast>,
+    parent: &TableDescriptor,
+) -> Result<PartitionBound<Expr>> {
+    let Some(key) = &parent.partition_key else {
+        return Err(PlanError::new(
+            "42P17",
+            format!("table \"{}\" is not partitioned", parent.name),
+        ));
+    };
+    let fits = match (bound, key.strategy) {
+        (PartitionBound::Range { from, to }, PartitionStrategy::Range) => {
+            from.len() == key.parts.len() && to.len() == key.parts.len()
+        }
+        (bound, strategy) => {
+            matches!(bound, PartitionBound::List(_)) && strategy == PartitionStrategy::List
+        }
+    };
+    bound.try_map(|at, value| match key.parts.get(at).filter(|_| fits) {
+        Some(part) => bound_value(binder, value, part, parent),
+        // The catalog refuses a bound of the wrong kind or length.
+        None => Ok(Expr::bool(false)),
+    })
+}
+
+pub(super) fn attach_index(
+    binder: &Binder<'_>,
+    parent: &ObjectName,
+    index: &ObjectName,
+) -> Result<Planned> {
+    let oid = |name| {
+        let relation = binder.relation(name)?;
+        expect_kind(&relation, ObjectKind::Index).map(|()| relation.oid())
+    };
+    Ok(ddl(DdlPlan::AttachIndex { parent: oid(parent)?, index: oid(index)? }, "ALTER INDEX"))
+}
+
+fn bound_value(
+    binder: &mut Binder<'_>,
+    ast: &Ast,
+    part: &KeyPart,
+    parent: &TableDescriptor,
+) -> Result<Expr> {
+    if let ExprKind::Column(_) = ast.kind {
+        let message = "cannot use column reference in partition bound expression";
+        return Err(binder.error("0A000", message, ast.pos));
+    }
+    let (value, ty) = (row_expr(binder, ast, "", &[], Clause::PartitionBound)?, part.ty(parent));
+    if !binder.resolver.can_coerce(value.sql_type(), &ty.ty, CoercionContext::Assignment) {
+        let name = match &part.source {
+            KeySource::Column(id) => parent.column(*id).map_or("", |own| &own.name),
+            KeySource::Expression(own) => &own.sql,
+        };
+        let message = format!(
+            "specified value cannot be cast to type {} for column \"{name}\"",
+            ty.ty.name()
+        );
+        return Err(binder.error("42804", message, ast.pos));
+    }
+    Ok(binder.resolver.coerce(value, ty, CoercionContext::Assignment)?)
+}
+
+pub(super) fn no_inherit_on_partitioned(table: &str) -> PlanError {
     PlanError::new(
         "42P16",
         format!("cannot add NO INHERIT constraint to partitioned table \"{table}\""),

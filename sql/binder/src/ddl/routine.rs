@@ -1,15 +1,24 @@
 //! CREATE FUNCTION and CREATE PROCEDURE; ALTER and DROP of all routines; finding a routine by its signature.
 
-use super::signature::{check_pseudo_types, invalid};
-use crate::bind::Binder;
-use crate::bind::alter::ddl;
+use super::aggregate::create_aggregate;
+use super::operator::{create_cast, create_operator, find_operator_or_cast};
+use super::role::resolve_role;
+use super::signature::{
+    check_pseudo_types, invalid, routine_parameters, routine_result, routine_type, signature_text,
+};
+use super::view::dependencies;
+use crate::definitions::body::{body_statement, stored_body};
+use crate::definitions::typed_text::qualified_text;
+use crate::planned::ddl;
+use crate::query::scalar::variables::with_parameters;
+use crate::state::Binder;
 use catalog::RoutineBody;
 use catalog::routine::{Language, RoutineDescriptor, RoutineKind, RoutineType, StandardBody};
 use plan::{AlterRoutine, DdlPlan, Planned, RoutineChange};
 use std::sync::Arc;
 use syntax::ast::{
     AlterRoutineAction, BodyClause, CreateRoutineStmt, ObjectName, RoutineClass, RoutineRef,
-    RoutineStmt, Stmt,
+    RoutineStmt,
 };
 use syntax::options::RoutineOption;
 use syntax::schema::ParameterMode;
@@ -18,248 +27,233 @@ use syntax::{PlanError, Result};
 /// The estimate for a set-returning function without ROWS.
 const DEFAULT_ROWS: f32 = 1000.0;
 
-impl<'a> Binder<'a> {
-    pub(super) fn routine_statement(&mut self, stmt: &RoutineStmt) -> Result<Planned> {
-        let (change, tag) = match stmt {
-            RoutineStmt::Create(stmt) => (
-                self.create_routine(stmt)?,
-                if stmt.is_procedure { "CREATE PROCEDURE" } else { "CREATE FUNCTION" },
-            ),
-            RoutineStmt::CreateAggregate(stmt) => {
-                (self.create_aggregate(stmt)?, "CREATE AGGREGATE")
-            }
-            RoutineStmt::CreateOperator(stmt) => (self.create_operator(stmt)?, "CREATE OPERATOR"),
-            RoutineStmt::CreateCast(stmt) => (self.create_cast(stmt)?, "CREATE CAST"),
-            RoutineStmt::Alter { routine, action } => {
-                (self.alter_routine(routine, action)?, class_tags(routine.class).0)
-            }
-            RoutineStmt::Drop { class, routines, if_exists, cascade } => {
-                (self.drop_routines(routines, *if_exists, *cascade)?, class_tags(*class).1)
-            }
-        };
-        Ok(ddl(DdlPlan::Routine(change), tag))
-    }
-
-    /// # Errors
-    /// Those of [`find_routine`](Self::find_routine); 0A000 for a built-in function.
-    pub(in crate::bind) fn existing_routine(
-        &self,
-        wanted: &RoutineRef,
-    ) -> Result<&'a RoutineDescriptor> {
-        if self.is_built_in(wanted) {
-            return Err(PlanError::unsupported(format!(
-                "changing the built-in function {}",
-                wanted.name
-            )));
+pub(super) fn routine_statement(binder: &mut Binder<'_>, stmt: &RoutineStmt) -> Result<Planned> {
+    let (change, tag) = match stmt {
+        RoutineStmt::Create(stmt) => (
+            create_routine(binder, stmt)?,
+            if stmt.is_procedure { "CREATE PROCEDURE" } else { "CREATE FUNCTION" },
+        ),
+        RoutineStmt::CreateAggregate(stmt) => (create_aggregate(binder, stmt)?, "CREATE AGGREGATE"),
+        RoutineStmt::CreateOperator(stmt) => (create_operator(binder, stmt)?, "CREATE OPERATOR"),
+        RoutineStmt::CreateCast(stmt) => (create_cast(binder, stmt)?, "CREATE CAST"),
+        RoutineStmt::Alter { routine, action } => {
+            (alter_routine(binder, routine, action)?, class_tags(routine.class).0)
         }
-        self.find_routine(wanted)
-    }
-
-    /// Whether only built-in functions have the name.
-    pub(in crate::bind) fn is_built_in(&self, wanted: &RoutineRef) -> bool {
-        expr::Resolver::exists(wanted.name.name())
-            && self.routines_named(&wanted.name).is_ok_and(|found| found.is_empty())
-    }
-
-    /// The overloads that the search path shows.
-    pub(super) fn routines_named(
-        &self,
-        name: &ObjectName,
-    ) -> Result<Vec<&'a Arc<RoutineDescriptor>>> {
-        Ok(self.all_named(name)?.into_iter().filter(|own| !own.is_syntax()).collect())
-    }
-
-    /// The same with operators.
-    pub(super) fn all_named(&self, name: &ObjectName) -> Result<Vec<&'a Arc<RoutineDescriptor>>> {
-        self.check_database(name)?;
-        name.schema().map(|schema| self.schema(schema, name.pos())).transpose()?;
-        self.check_usage(name)?;
-        let context = self.context;
-        Ok(context.catalog.resolve_routines(
-            context.database,
-            &self.search_path,
-            name.schema(),
-            name.name(),
-        ))
-    }
-
-    /// # Errors
-    /// 42883 if there is none, 42725 if there are several, 42809 if it is of another class.
-    fn find_routine(&self, wanted: &RoutineRef) -> Result<&'a RoutineDescriptor> {
-        let RoutineRef { class, name, parameters } = wanted;
-        if matches!(class, RoutineClass::Operator | RoutineClass::Cast) {
-            return self.find_operator_or_cast(wanted);
+        RoutineStmt::Drop { class, routines, if_exists, cascade } => {
+            (drop_routines(binder, routines, *if_exists, *cascade)?, class_tags(*class).1)
         }
-        let (mut found, word) = (self.routines_named(name)?, class_word(*class));
-        let mut signature = None;
-        if let Some(parameters) = parameters {
-            let inputs = parameters.iter().filter(|own| own.mode != Some(ParameterMode::Out));
-            let types = inputs.map(|own| self.routine_type(&own.ty)).collect::<Result<Vec<_>>>()?;
-            let oids = Vec::from_iter(types.iter().map(RoutineType::oid));
-            // The SQL standard names a procedure by all of its parameters.
-            let may_list_outputs = matches!(class, RoutineClass::Procedure | RoutineClass::Routine)
-                && parameters.iter().all(|own| own.mode.is_none());
-            found.retain(|own| {
-                let all = own.parameters.iter().map(|own| own.ty.oid());
-                own.input_oids() == oids || (may_list_outputs && all.eq(oids.iter().copied()))
-            });
-            signature = Some(self.signature_text(name, &types));
-        } else {
-            found.retain(|own| class_includes(*class, own));
-        }
-        Err(match (&found[..], signature) {
-            (&[only], _) if class_includes(*class, only) => return Ok(only),
-            ([], None) => {
-                PlanError::new("42883", format!("could not find a {word} named \"{name}\""))
-            }
-            ([], Some(signature)) => {
-                PlanError::new("42883", format!("{word} {signature} does not exist"))
-            }
-            ([_], Some(signature)) if *class == RoutineClass::Aggregate => {
-                PlanError::new("42809", format!("function {signature} is not an aggregate"))
-            }
-            ([_], Some(signature)) => {
-                PlanError::new("42809", format!("{signature} is not a {word}"))
-            }
-            _ => PlanError::new("42725", format!("{word} name \"{name}\" is not unique"))
-                .hint("Add the argument list."),
-        })
-    }
-
-    fn create_routine(&mut self, stmt: &CreateRoutineStmt) -> Result<RoutineChange> {
-        let schema = self.creation_schema(&stmt.name)?;
-        let mut routine =
-            Box::new(RoutineDescriptor::new(schema, stmt.name.name(), language(stmt)?));
-        if stmt.is_procedure {
-            routine.kind = RoutineKind::Procedure;
-        }
-        if stmt.returns_set {
-            (routine.returns_set, routine.rows) = (true, DEFAULT_ROWS);
-        }
-        check_options(&stmt.options, &routine)?;
-        routine.parameters = self.routine_parameters(&stmt.parameters, stmt.is_procedure)?;
-        routine.returns = self.routine_result(stmt, &routine)?;
-        check_pseudo_types(&routine)?;
-        match (&stmt.source[..], &stmt.standard_body) {
-            ([source], None) => routine.body = RoutineBody::quoted(source),
-            ([], Some(body)) => self.set_standard_body(&mut routine, body)?,
-            ([], None) => return Err(invalid("no function body specified")),
-            (_, Some(_)) => return Err(invalid("duplicate function body specified")),
-            (_, None) => {
-                let language = routine.language.name();
-                return Err(invalid(format!(
-                    "only one AS item needed for language \"{language}\""
-                )));
-            }
-        }
-        Ok(RoutineChange::Create {
-            routine,
-            options: stmt.options.clone(),
-            or_replace: stmt.or_replace,
-        })
-    }
-
-    fn set_standard_body(
-        &mut self,
-        routine: &mut RoutineDescriptor,
-        body: &BodyClause,
-    ) -> Result<()> {
-        if routine.language != Language::Sql {
-            return Err(invalid("inline SQL function body only valid for language SQL"));
-        }
-        if routine.inputs().any(|own| own.ty.is_polymorphic()) {
-            return Err(invalid(
-                "SQL function with unquoted function body cannot have polymorphic arguments",
-            ));
-        }
-        let bind = |b: &mut Self| {
-            body.statements.iter().try_for_each(|stmt| match stmt {
-                Stmt::Query(_)
-                | Stmt::Insert(_)
-                | Stmt::Update(_)
-                | Stmt::Delete(_)
-                | Stmt::Merge(_) => b.statement(stmt).map(drop),
-                _ => Err(PlanError::unsupported(
-                    "a utility statement in an unquoted SQL function body",
-                )),
-            })
-        };
-        let ((), notes) = self.with_parameters(routine, |b| b.noting(bind))?;
-        routine.body = RoutineBody::standard(self.stored_body(body, routine, &notes)?);
-        // With all its parentheses it may be nested too deeply to be read back.
-        if self.bind_stored_body(routine).is_err() {
-            routine.body = RoutineBody::standard(self.qualified_text(&body.sql, body.pos, &notes)?);
-        }
-        routine.standard_body = Some(StandardBody {
-            search_path: self.search_path.clone(),
-            dependencies: self.dependencies(),
-            routines: notes.routines_used().into_iter().collect(),
-        });
-        Ok(())
-    }
-
-    /// Also makes the routine depend on the columns that only the stored form names, such as those of INSERT.
-    fn bind_stored_body(&mut self, routine: &RoutineDescriptor) -> Result<()> {
-        let statements = syntax::parse_standard_body(&routine.body, catalog::TABLE_OPTIONS)?;
-        let bind =
-            |b: &mut Self| statements.iter().try_for_each(|own| b.statement(&own.ast).map(drop));
-        self.apart(None, |b| b.with_parameters(routine, |b| b.noting(bind))).map(drop)
-    }
-
-    fn alter_routine(
-        &self,
-        wanted: &RoutineRef,
-        action: &AlterRoutineAction,
-    ) -> Result<RoutineChange> {
-        let routine = self.existing_routine(wanted)?;
-        let action = match action {
-            AlterRoutineAction::Rename(to) => AlterRoutine::Rename(to.name.clone()),
-            AlterRoutineAction::SetSchema(to) => {
-                AlterRoutine::SetSchema(self.schema(&to.name, to.pos)?)
-            }
-            AlterRoutineAction::Owner(role) => AlterRoutine::Owner(self.role(role)?),
-            AlterRoutineAction::Options(_) if routine.aggregate().is_some() => {
-                return Err(is_an_aggregate(&wanted.name));
-            }
-            AlterRoutineAction::Options(options) => {
-                check_options(options, routine)?;
-                AlterRoutine::Options(options.clone())
-            }
-        };
-        Ok(RoutineChange::Alter(routine.oid, action))
-    }
-
-    fn drop_routines(
-        &self,
-        named: &[RoutineRef],
-        if_exists: bool,
-        cascade: bool,
-    ) -> Result<RoutineChange> {
-        let (mut routines, mut missing) = (Vec::new(), Vec::new());
-        for wanted in named {
-            match if if_exists { self.find_routine(wanted) } else { self.existing_routine(wanted) }
-            {
-                Ok(routine)
-                    if wanted.class == RoutineClass::Function && routine.aggregate().is_some() =>
-                {
-                    return Err(is_an_aggregate(&wanted.name).hint("Use DROP AGGREGATE."));
-                }
-                Ok(routine) if routines.contains(&routine.oid) => {}
-                Ok(routine) => routines.push(routine.oid),
-                // The routine, its schema or one of its types is missing.
-                Err(error)
-                    if if_exists && matches!(error.sqlstate, "42883" | "3F000" | "42704") =>
-                {
-                    missing.push(error.message)
-                }
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(RoutineChange::Drop { routines, missing, cascade })
-    }
+    };
+    Ok(ddl(DdlPlan::Routine(change), tag))
 }
 
-pub(in crate::bind) fn class_includes(class: RoutineClass, routine: &RoutineDescriptor) -> bool {
+/// # Errors
+/// Those of [`find_routine`]; 0A000 for a built-in function.
+pub(super) fn existing_routine<'a>(
+    binder: &Binder<'a>,
+    wanted: &RoutineRef,
+) -> Result<&'a RoutineDescriptor> {
+    if is_built_in(binder, wanted) {
+        return Err(PlanError::unsupported(format!(
+            "changing the built-in function {}",
+            wanted.name
+        )));
+    }
+    find_routine(binder, wanted)
+}
+
+/// Whether only built-in functions have the name.
+pub(super) fn is_built_in(binder: &Binder<'_>, wanted: &RoutineRef) -> bool {
+    expr::Resolver::exists(wanted.name.name())
+        && routines_named(binder, &wanted.name).is_ok_and(|found| found.is_empty())
+}
+
+/// The overloads that the search path shows.
+pub(super) fn routines_named<'a>(
+    binder: &Binder<'a>,
+    name: &ObjectName,
+) -> Result<Vec<&'a Arc<RoutineDescriptor>>> {
+    Ok(all_named(binder, name)?.into_iter().filter(|own| !own.is_syntax()).collect())
+}
+
+/// The same with operators.
+pub(super) fn all_named<'a>(
+    binder: &Binder<'a>,
+    name: &ObjectName,
+) -> Result<Vec<&'a Arc<RoutineDescriptor>>> {
+    binder.check_database(name)?;
+    name.schema().map(|schema| binder.schema(schema, name.pos())).transpose()?;
+    binder.check_usage(name)?;
+    let context = binder.context;
+    Ok(context.catalog.resolve_routines(
+        context.database,
+        &binder.search_path,
+        name.schema(),
+        name.name(),
+    ))
+}
+
+/// # Errors
+/// 42883 if there is none, 42725 if there are several, 42809 if it is of another class.
+fn find_routine<'a>(binder: &Binder<'a>, wanted: &RoutineRef) -> Result<&'a RoutineDescriptor> {
+    let RoutineRef { class, name, parameters } = wanted;
+    if matches!(class, RoutineClass::Operator | RoutineClass::Cast) {
+        return find_operator_or_cast(binder, wanted);
+    }
+    let (mut found, word) = (routines_named(binder, name)?, class_word(*class));
+    let mut signature = None;
+    if let Some(parameters) = parameters {
+        let inputs = parameters.iter().filter(|own| own.mode != Some(ParameterMode::Out));
+        let types = inputs.map(|own| routine_type(binder, &own.ty)).collect::<Result<Vec<_>>>()?;
+        let oids = Vec::from_iter(types.iter().map(RoutineType::oid));
+        // The SQL standard names a procedure by all of its parameters.
+        let may_list_outputs = matches!(class, RoutineClass::Procedure | RoutineClass::Routine)
+            && parameters.iter().all(|own| own.mode.is_none());
+        found.retain(|own| {
+            let all = own.parameters.iter().map(|own| own.ty.oid());
+            own.input_oids() == oids || (may_list_outputs && all.eq(oids.iter().copied()))
+        });
+        signature = Some(signature_text(binder, name, &types));
+    } else {
+        found.retain(|own| class_includes(*class, own));
+    }
+    Err(match (&found[..], signature) {
+        (&[only], _) if class_includes(*class, only) => return Ok(only),
+        ([], None) => PlanError::new("42883", format!("could not find a {word} named \"{name}\"")),
+        ([], Some(signature)) => {
+            PlanError::new("42883", format!("{word} {signature} does not exist"))
+        }
+        ([_], Some(signature)) if *class == RoutineClass::Aggregate => {
+            PlanError::new("42809", format!("function {signature} is not an aggregate"))
+        }
+        ([_], Some(signature)) => PlanError::new("42809", format!("{signature} is not a {word}")),
+        _ => PlanError::new("42725", format!("{word} name \"{name}\" is not unique"))
+            .hint("Add the argument list."),
+    })
+}
+
+fn create_routine(binder: &mut Binder<'_>, stmt: &CreateRoutineStmt) -> Result<RoutineChange> {
+    let schema = binder.creation_schema(&stmt.name)?;
+    let mut routine = Box::new(RoutineDescriptor::new(schema, stmt.name.name(), language(stmt)?));
+    if stmt.is_procedure {
+        routine.kind = RoutineKind::Procedure;
+    }
+    if stmt.returns_set {
+        (routine.returns_set, routine.rows) = (true, DEFAULT_ROWS);
+    }
+    check_options(&stmt.options, &routine)?;
+    routine.parameters = routine_parameters(binder, &stmt.parameters, stmt.is_procedure)?;
+    routine.returns = routine_result(binder, stmt, &routine)?;
+    check_pseudo_types(&routine)?;
+    match (&stmt.source[..], &stmt.standard_body) {
+        ([source], None) => routine.body = RoutineBody::quoted(source),
+        ([], Some(body)) => set_standard_body(binder, &mut routine, body)?,
+        ([], None) => return Err(invalid("no function body specified")),
+        (_, Some(_)) => return Err(invalid("duplicate function body specified")),
+        (_, None) => {
+            let language = routine.language.name();
+            return Err(invalid(format!("only one AS item needed for language \"{language}\"")));
+        }
+    }
+    Ok(RoutineChange::Create {
+        routine,
+        options: stmt.options.clone(),
+        or_replace: stmt.or_replace,
+    })
+}
+
+fn set_standard_body(
+    binder: &mut Binder<'_>,
+    routine: &mut RoutineDescriptor,
+    body: &BodyClause,
+) -> Result<()> {
+    if routine.language != Language::Sql {
+        return Err(invalid("inline SQL function body only valid for language SQL"));
+    }
+    if routine.inputs().any(|own| own.ty.is_polymorphic()) {
+        return Err(invalid(
+            "SQL function with unquoted function body cannot have polymorphic arguments",
+        ));
+    }
+    let bind = |b: &mut Binder<'_>| {
+        body.statements.iter().try_for_each(|stmt| body_statement(b, stmt).map(drop))
+    };
+    let ((), notes) = with_parameters(binder, routine, |b| b.noting(bind))?;
+    routine.body = RoutineBody::standard(stored_body(binder, body, routine, &notes)?);
+    // With all its parentheses it may be nested too deeply to be read back.
+    if bind_stored_body(binder, routine).is_err() {
+        routine.body = RoutineBody::standard(qualified_text(binder, &body.sql, body.pos, &notes)?);
+    }
+    routine.standard_body = Some(StandardBody {
+        search_path: binder.search_path.clone(),
+        dependencies: dependencies(binder),
+        routines: notes.routines_used().into_iter().collect(),
+    });
+    Ok(())
+}
+
+/// Also makes the routine depend on the columns that only the stored form names, such as those of INSERT.
+fn bind_stored_body(binder: &mut Binder<'_>, routine: &RoutineDescriptor) -> Result<()> {
+    let statements = syntax::parse_standard_body(&routine.body, catalog::TABLE_OPTIONS)?;
+    let bind = |b: &mut Binder<'_>| {
+        statements.iter().try_for_each(|own| body_statement(b, &own.ast).map(drop))
+    };
+    binder.apart(None, |b| with_parameters(b, routine, |b| b.noting(bind))).map(drop)
+}
+
+fn alter_routine(
+    binder: &Binder<'_>,
+    wanted: &RoutineRef,
+    action: &AlterRoutineAction,
+) -> Result<RoutineChange> {
+    let routine = existing_routine(binder, wanted)?;
+    let action = match action {
+        AlterRoutineAction::Rename(to) => AlterRoutine::Rename(to.name.clone()),
+        AlterRoutineAction::SetSchema(to) => {
+            AlterRoutine::SetSchema(binder.schema(&to.name, to.pos)?)
+        }
+        AlterRoutineAction::Owner(role) => AlterRoutine::Owner(resolve_role(binder, role)?),
+        AlterRoutineAction::Options(_) if routine.aggregate().is_some() => {
+            return Err(is_an_aggregate(&wanted.name));
+        }
+        AlterRoutineAction::Options(options) => {
+            check_options(options, routine)?;
+            AlterRoutine::Options(options.clone())
+        }
+    };
+    Ok(RoutineChange::Alter(routine.oid, action))
+}
+
+fn drop_routines(
+    binder: &Binder<'_>,
+    named: &[RoutineRef],
+    if_exists: bool,
+    cascade: bool,
+) -> Result<RoutineChange> {
+    let (mut routines, mut missing) = (Vec::new(), Vec::new());
+    for wanted in named {
+        match if if_exists {
+            find_routine(binder, wanted)
+        } else {
+            existing_routine(binder, wanted)
+        } {
+            Ok(routine)
+                if wanted.class == RoutineClass::Function && routine.aggregate().is_some() =>
+            {
+                return Err(is_an_aggregate(&wanted.name).hint("Use DROP AGGREGATE."));
+            }
+            Ok(routine) if routines.contains(&routine.oid) => {}
+            Ok(routine) => routines.push(routine.oid),
+            // The routine, its schema or one of its types is missing.
+            Err(error) if if_exists && matches!(error.sqlstate, "42883" | "3F000" | "42704") => {
+                missing.push(error.message)
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(RoutineChange::Drop { routines, missing, cascade })
+}
+
+pub(super) fn class_includes(class: RoutineClass, routine: &RoutineDescriptor) -> bool {
     match class {
         RoutineClass::Operator => routine.operator().is_some(),
         RoutineClass::Cast => routine.cast().is_some(),

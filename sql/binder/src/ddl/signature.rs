@@ -1,9 +1,12 @@
 //! The parameters and result of a routine that is being defined, and the rules that they must obey.
 
-use crate::bind::Binder;
-use crate::bind::deparse::Tree;
-use crate::bind::routine_call::pattern;
-use crate::bind::scope::Clause;
+use crate::definitions::stored_text;
+use crate::deparse::Tree;
+use crate::query::scalar::routine_call::pattern;
+use crate::query::scalar::row_expr::row_expr;
+use crate::scope::Clause;
+use crate::state::Binder;
+use crate::types::{bind_type, find_row_type};
 use catalog::deparse::Names;
 use catalog::routine::{Language, Parameter, PseudoType, RoutineDescriptor, RoutineType};
 use catalog::{BoundSql, CatalogError, Relation};
@@ -18,132 +21,134 @@ const INPUTS_MAX: usize = 100;
 /// PostgreSQL's pseudo-types that no routine can have here.
 const MISSING_TYPES: [&str; 3] = ["any", "cstring", "internal"];
 
-impl Binder<'_> {
-    pub(super) fn routine_parameters(
-        &mut self,
-        clauses: &[ParameterClause],
-        is_procedure: bool,
-    ) -> Result<Vec<Parameter>> {
-        let mut parameters = Vec::with_capacity(clauses.len());
-        for clause in clauses {
-            if matches!(&clause.ty, TypeRef::Named(ty) if ty.set_of) {
-                return Err(invalid("functions cannot accept set arguments"));
-            }
-            let ty = self.routine_type(&clause.ty)?;
-            let parameter = Parameter {
-                name: clause.name.as_ref().map(|name| name.name.clone()),
-                mode: clause.mode.unwrap_or_default(),
-                default: clause
-                    .default
-                    .as_ref()
-                    .map(|text| self.parameter_default(text, &ty))
-                    .transpose()?,
-                ty,
-            };
-            check_parameter(&parameter, &parameters, is_procedure)?;
-            parameters.push(parameter);
+pub(super) fn routine_parameters(
+    binder: &mut Binder<'_>,
+    clauses: &[ParameterClause],
+    is_procedure: bool,
+) -> Result<Vec<Parameter>> {
+    let mut parameters = Vec::with_capacity(clauses.len());
+    for clause in clauses {
+        if matches!(&clause.ty, TypeRef::Named(ty) if ty.set_of) {
+            return Err(invalid("functions cannot accept set arguments"));
         }
-        if parameters.iter().filter(|own| own.mode.is_input()).count() > INPUTS_MAX {
-            return Err(PlanError::new(
-                "54023",
-                format!("functions cannot have more than {INPUTS_MAX} arguments"),
-            ));
-        }
-        Ok(parameters)
-    }
-
-    pub(super) fn routine_result(
-        &self,
-        stmt: &CreateRoutineStmt,
-        routine: &RoutineDescriptor,
-    ) -> Result<RoutineType> {
-        let implied = match Vec::from_iter(routine.outputs())[..] {
-            [] => stmt.is_procedure.then(|| RoutineType::Concrete(SqlType::Void.into())),
-            [only] if !stmt.is_procedure => Some(only.ty.clone()),
-            _ => Some(RoutineType::Concrete(SqlType::Record.into())),
+        let ty = routine_type(binder, &clause.ty)?;
+        let parameter = Parameter {
+            name: clause.name.as_ref().map(|name| name.name.clone()),
+            mode: clause.mode.unwrap_or_default(),
+            default: clause
+                .default
+                .as_ref()
+                .map(|text| parameter_default(binder, text, &ty))
+                .transpose()?,
+            ty,
         };
-        match (stmt.returns.as_ref().map(|ty| self.routine_type(ty)).transpose()?, implied) {
-            (Some(declared), Some(implied)) if declared.oid() != implied.oid() => {
-                let name = self.routine_type_name(&implied);
-                Err(invalid(format!(
-                    "function result type must be {name} because of OUT parameters"
-                )))
-            }
-            (declared, implied) => declared
-                .or(implied)
-                .ok_or_else(|| invalid("function result type must be specified")),
+        check_parameter(&parameter, &parameters, is_procedure)?;
+        parameters.push(parameter);
+    }
+    if parameters.iter().filter(|own| own.mode.is_input()).count() > INPUTS_MAX {
+        return Err(PlanError::new(
+            "54023",
+            format!("functions cannot have more than {INPUTS_MAX} arguments"),
+        ));
+    }
+    Ok(parameters)
+}
+
+pub(super) fn routine_result(
+    binder: &Binder<'_>,
+    stmt: &CreateRoutineStmt,
+    routine: &RoutineDescriptor,
+) -> Result<RoutineType> {
+    let implied = match Vec::from_iter(routine.outputs())[..] {
+        [] => stmt.is_procedure.then(|| RoutineType::Concrete(SqlType::Void.into())),
+        [only] if !stmt.is_procedure => Some(only.ty.clone()),
+        _ => Some(RoutineType::Concrete(SqlType::Record.into())),
+    };
+    match (stmt.returns.as_ref().map(|ty| routine_type(binder, ty)).transpose()?, implied) {
+        (Some(declared), Some(implied)) if declared.oid() != implied.oid() => {
+            let name = routine_type_name(binder, &implied);
+            Err(invalid(format!("function result type must be {name} because of OUT parameters")))
+        }
+        (declared, implied) => {
+            declared.or(implied).ok_or_else(|| invalid("function result type must be specified"))
         }
     }
+}
 
-    /// As in PostgreSQL, a type modifier is dropped.
-    pub(super) fn routine_type(&self, ty: &TypeRef) -> Result<RoutineType> {
-        let ty = match ty {
-            TypeRef::OfColumn(name) => self.type_of_column(name)?,
-            TypeRef::Named(ty) => {
-                let name = ty.name.name();
-                let is_built_in =
-                    !ty.array && ty.name.schema().is_none_or(|own| own == "pg_catalog");
-                if is_built_in && let Some(pseudo) = PseudoType::named(name) {
-                    return Ok(RoutineType::Pseudo(pseudo));
-                }
-                if is_built_in && MISSING_TYPES.contains(&name) {
-                    return Err(PlanError::unsupported(format!("type {name}")));
-                }
-                self.ty(ty)?
+/// As in PostgreSQL, a type modifier is dropped.
+pub(super) fn routine_type(binder: &Binder<'_>, ty: &TypeRef) -> Result<RoutineType> {
+    let ty = match ty {
+        TypeRef::OfColumn(name) => type_of_column(binder, name)?,
+        TypeRef::Named(ty) => {
+            let name = ty.name.name();
+            let is_built_in = !ty.array && ty.name.schema().is_none_or(|own| own == "pg_catalog");
+            if is_built_in && let Some(pseudo) = PseudoType::named(name) {
+                return Ok(RoutineType::Pseudo(pseudo));
             }
-        };
-        Ok(RoutineType::Concrete(if ty.domain.is_some() { ty } else { ColumnType::plain(ty.ty) }))
-    }
-
-    pub(super) fn routine_type_name(&self, ty: &RoutineType) -> String {
-        ty.name(self.context.catalog, Names::new(self.context.database, &self.search_path))
-    }
-
-    /// `name(integer, text)`
-    pub(super) fn signature_text(&self, name: &ObjectName, types: &[RoutineType]) -> String {
-        let types = Vec::from_iter(types.iter().map(|ty| self.routine_type_name(ty)));
-        format!("{name}({})", types.join(", "))
-    }
-
-    fn type_of_column(&self, name: &ObjectName) -> Result<ColumnType> {
-        let table = ObjectName { parts: name.parts[..name.parts.len() - 1].to_vec() };
-        let row = self.find_row_type(&table)?;
-        let Some(row) = row.as_ref().and_then(|row| row.ty.composite()) else {
-            return Err(match self.relation(&table)? {
-                Relation::Virtual(_) => PlanError::unsupported("%TYPE of a system table's column"),
-                _ => CatalogError::no_column(name.name(), table.name()).into(),
-            });
-        };
-        let at = row.names.iter().position(|own| **own == *name.name());
-        Ok(row.fields[at.ok_or_else(|| CatalogError::no_column(name.name(), table.name()))?]
-            .clone())
-    }
-
-    fn parameter_default(&mut self, text: &StoredText, ty: &RoutineType) -> Result<BoundSql> {
-        let (bound, notes) = self.noting(|b| b.row_expr(&text.expr, "", &[], Clause::Default))?;
-        let from = bound.sql_type().clone();
-        let fits = match ty.concrete() {
-            Some(to) => self.resolver.can_coerce(&from, &to.ty, CoercionContext::Assignment),
-            None => {
-                bound.is_unknown()
-                    || Resolver::concrete_type(
-                        &pattern(ty),
-                        &[pattern(ty)],
-                        std::slice::from_ref(&from),
-                    )
-                    .is_ok()
+            if is_built_in && MISSING_TYPES.contains(&name) {
+                return Err(PlanError::unsupported(format!("type {name}")));
             }
-        };
-        if !fits {
-            let (to, from) = (self.routine_type_name(ty), from.name());
-            let message = format!("argument of DEFAULT must be type {to}, not type {from}");
-            return Err(self.error("42804", message, text.expr.pos));
+            bind_type(binder, ty)?
         }
-        if let Some(to) = ty.concrete() {
-            self.resolver.coerce(bound, to, CoercionContext::Assignment)?;
+    };
+    Ok(RoutineType::Concrete(if ty.domain.is_some() { ty } else { ColumnType::plain(ty.ty) }))
+}
+
+pub(super) fn routine_type_name(binder: &Binder<'_>, ty: &RoutineType) -> String {
+    ty.name(binder.context.catalog, Names::new(binder.context.database, &binder.search_path))
+}
+
+/// `name(integer, text)`
+pub(super) fn signature_text(
+    binder: &Binder<'_>,
+    name: &ObjectName,
+    types: &[RoutineType],
+) -> String {
+    let types = Vec::from_iter(types.iter().map(|ty| routine_type_name(binder, ty)));
+    format!("{name}({})", types.join(", "))
+}
+
+fn type_of_column(binder: &Binder<'_>, name: &ObjectName) -> Result<ColumnType> {
+    let table = ObjectName { parts: name.parts[..name.parts.len() - 1].to_vec() };
+    let row = find_row_type(binder, &table)?;
+    let Some(row) = row.as_ref().and_then(|row| row.ty.composite()) else {
+        return Err(match binder.relation(&table)? {
+            Relation::Virtual(_) => PlanError::unsupported("%TYPE of a system table's column"),
+            _ => CatalogError::no_column(name.name(), table.name()).into(),
+        });
+    };
+    let at = row.names.iter().position(|own| **own == *name.name());
+    Ok(row.fields[at.ok_or_else(|| CatalogError::no_column(name.name(), table.name()))?].clone())
+}
+
+fn parameter_default(
+    binder: &mut Binder<'_>,
+    text: &StoredText,
+    ty: &RoutineType,
+) -> Result<BoundSql> {
+    let (bound, notes) = binder.noting(|b| row_expr(b, &text.expr, "", &[], Clause::Default))?;
+    let from = bound.sql_type().clone();
+    let fits = match ty.concrete() {
+        Some(to) => binder.resolver.can_coerce(&from, &to.ty, CoercionContext::Assignment),
+        None => {
+            bound.is_unknown()
+                || Resolver::concrete_type(
+                    &pattern(ty),
+                    &[pattern(ty)],
+                    std::slice::from_ref(&from),
+                )
+                .is_ok()
         }
-        self.stored_text(Tree::Expr(&text.expr, ty.concrete()), &notes, text)
+    };
+    if !fits {
+        let (to, from) = (routine_type_name(binder, ty), from.name());
+        let message = format!("argument of DEFAULT must be type {to}, not type {from}");
+        return Err(binder.error("42804", message, text.expr.pos));
     }
+    if let Some(to) = ty.concrete() {
+        binder.resolver.coerce(bound, to, CoercionContext::Assignment)?;
+    }
+    stored_text(binder, Tree::Expr(&text.expr, ty.concrete()), &notes, text)
 }
 
 /// 42P13.

@@ -1,7 +1,8 @@
 //! CREATE, ALTER and DROP STATISTICS.
 
-use crate::bind::Binder;
-use crate::bind::alter::ddl;
+use super::role::resolve_role;
+use crate::planned::ddl;
+use crate::state::Binder;
 use catalog::temporary::is_temporary;
 use catalog::{Oid, Relation, statistics};
 use plan::{DdlPlan, Planned};
@@ -9,93 +10,94 @@ use schema_changes::{AlterStatistics, NewStatistics, StatisticsChange};
 use syntax::ast::{CreateStatisticsStmt, Ident, ObjectName, StatisticsAction, StatisticsStmt};
 use syntax::{PlanError, Result};
 
-impl Binder<'_> {
-    pub(super) fn statistics_statement(&mut self, stmt: &StatisticsStmt) -> Result<Planned> {
-        let (change, tag) = match stmt {
-            StatisticsStmt::Create(create) => {
-                (StatisticsChange::Create(self.new_statistics(create)?), "CREATE STATISTICS")
-            }
-            StatisticsStmt::Alter { name, action } => {
-                let oid = self.statistics_object(name)?;
-                let action = match action {
-                    StatisticsAction::Rename(to) => AlterStatistics::Rename(to.name.clone()),
-                    StatisticsAction::SetSchema(to) => {
-                        AlterStatistics::SetSchema(self.schema(&to.name, to.pos)?)
-                    }
-                    StatisticsAction::Owner(to) => AlterStatistics::Owner(self.role(to)?),
-                };
-                (StatisticsChange::Alter(oid, action), "ALTER STATISTICS")
-            }
-            StatisticsStmt::Drop { names, if_exists } => {
-                let (mut objects, mut missing) = (Vec::new(), Vec::new());
-                for name in names {
-                    match self.statistics_object(name) {
-                        Ok(oid) => objects.push(oid),
-                        Err(error) if *if_exists && matches!(error.sqlstate, "42704" | "3F000") => {
-                            missing.push(error.message);
-                        }
-                        Err(error) => return Err(error),
-                    }
-                }
-                (StatisticsChange::Drop { objects, missing }, "DROP STATISTICS")
-            }
-        };
-        Ok(ddl(DdlPlan::Statistics(change), tag))
-    }
-
-    fn new_statistics(&mut self, stmt: &CreateStatisticsStmt) -> Result<NewStatistics> {
-        let table = match self.relation(&stmt.table)? {
-            Relation::Table(table) => table,
-            Relation::Virtual(table) => {
-                let message = format!("permission denied: \"{}\" is a system catalog", table.name);
-                return Err(PlanError::new("42501", message));
-            }
-            other => {
-                let message = format!("cannot define statistics for relation \"{}\"", other.name());
-                return Err(PlanError::new("42809", message));
-            }
-        };
-        if table.is_partitioned() {
-            self.ignore(
-                "a statistics object on a partitioned table",
-                "the planner uses those of the partitions",
-            );
+pub(super) fn statistics_statement(
+    binder: &mut Binder<'_>,
+    stmt: &StatisticsStmt,
+) -> Result<Planned> {
+    let (change, tag) = match stmt {
+        StatisticsStmt::Create(create) => {
+            (StatisticsChange::Create(new_statistics(binder, create)?), "CREATE STATISTICS")
         }
-        let schema = match &stmt.name {
-            Some(name) if name.schema().is_some() || !is_temporary(table.oid) => {
-                self.creation_schema(name)?
+        StatisticsStmt::Alter { name, action } => {
+            let oid = statistics_object(binder, name)?;
+            let action = match action {
+                StatisticsAction::Rename(to) => AlterStatistics::Rename(to.name.clone()),
+                StatisticsAction::SetSchema(to) => {
+                    AlterStatistics::SetSchema(binder.schema(&to.name, to.pos)?)
+                }
+                StatisticsAction::Owner(to) => AlterStatistics::Owner(resolve_role(binder, to)?),
+            };
+            (StatisticsChange::Alter(oid, action), "ALTER STATISTICS")
+        }
+        StatisticsStmt::Drop { names, if_exists } => {
+            let (mut objects, mut missing) = (Vec::new(), Vec::new());
+            for name in names {
+                match statistics_object(binder, name) {
+                    Ok(oid) => objects.push(oid),
+                    Err(error) if *if_exists && matches!(error.sqlstate, "42704" | "3F000") => {
+                        missing.push(error.message);
+                    }
+                    Err(error) => return Err(error),
+                }
             }
-            _ => table.schema,
-        };
-        let texts =
-            |names: &[Ident]| -> Vec<String> { names.iter().map(|own| own.name.clone()).collect() };
-        Ok(NewStatistics {
-            table: table.oid,
-            schema,
-            name: stmt.name.as_ref().map(|name| name.name().to_owned()),
-            if_not_exists: stmt.if_not_exists,
-            columns: texts(&stmt.columns),
-            kinds: texts(&stmt.kinds),
-        })
-    }
+            (StatisticsChange::Drop { objects, missing }, "DROP STATISTICS")
+        }
+    };
+    Ok(ddl(DdlPlan::Statistics(change), tag))
+}
 
-    fn statistics_object(&self, name: &ObjectName) -> Result<Oid> {
-        self.check_database(name)?;
-        self.check_usage(name)?;
-        let catalog = self.context.catalog;
-        let found = match name.schema() {
-            Some(schema) => {
-                statistics::statistics_named(catalog, self.schema(schema, name.pos())?, name.name())
-            }
-            None => statistics::resolve_statistics(
-                catalog,
-                self.context.database,
-                &self.search_path,
-                name.name(),
-            ),
-        };
-        found.map(|(_, object)| object.oid).ok_or_else(|| {
-            PlanError::new("42704", format!("statistics object \"{name}\" does not exist"))
-        })
+fn new_statistics(binder: &mut Binder<'_>, stmt: &CreateStatisticsStmt) -> Result<NewStatistics> {
+    let table = match binder.relation(&stmt.table)? {
+        Relation::Table(table) => table,
+        Relation::Virtual(table) => {
+            let message = format!("permission denied: \"{}\" is a system catalog", table.name);
+            return Err(PlanError::new("42501", message));
+        }
+        other => {
+            let message = format!("cannot define statistics for relation \"{}\"", other.name());
+            return Err(PlanError::new("42809", message));
+        }
+    };
+    if table.is_partitioned() {
+        binder.found.ignore(
+            "a statistics object on a partitioned table",
+            "the planner uses those of the partitions",
+        );
     }
+    let schema = match &stmt.name {
+        Some(name) if name.schema().is_some() || !is_temporary(table.oid) => {
+            binder.creation_schema(name)?
+        }
+        _ => table.schema,
+    };
+    let texts =
+        |names: &[Ident]| -> Vec<String> { names.iter().map(|own| own.name.clone()).collect() };
+    Ok(NewStatistics {
+        table: table.oid,
+        schema,
+        name: stmt.name.as_ref().map(|name| name.name().to_owned()),
+        if_not_exists: stmt.if_not_exists,
+        columns: texts(&stmt.columns),
+        kinds: texts(&stmt.kinds),
+    })
+}
+
+fn statistics_object(binder: &Binder<'_>, name: &ObjectName) -> Result<Oid> {
+    binder.check_database(name)?;
+    binder.check_usage(name)?;
+    let catalog = binder.context.catalog;
+    let found = match name.schema() {
+        Some(schema) => {
+            statistics::statistics_named(catalog, binder.schema(schema, name.pos())?, name.name())
+        }
+        None => statistics::resolve_statistics(
+            catalog,
+            binder.context.database,
+            &binder.search_path,
+            name.name(),
+        ),
+    };
+    found.map(|(_, object)| object.oid).ok_or_else(|| {
+        PlanError::new("42704", format!("statistics object \"{name}\" does not exist"))
+    })
 }

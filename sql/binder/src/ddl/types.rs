@@ -1,10 +1,16 @@
 //! CREATE, ALTER and DROP of enums, domains, composite types and range types.
 
-use super::Binder;
-use super::alter::ddl;
-use super::deparse::Tree;
-use super::scope::Clause;
-use super::table::NamedType;
+use super::role::resolve_role;
+use super::table::stored_default;
+use crate::definitions::stored_text;
+use crate::deparse::Tree;
+use crate::planned::ddl;
+use crate::query::scalar::collation::declared_collation;
+use crate::query::scalar::domains::domain_default;
+use crate::query::scalar::row_expr::{NamedType, row_expr};
+use crate::scope::Clause;
+use crate::state::Binder;
+use crate::types::{bind_type, find_type};
 use catalog::ViewColumn;
 use catalog::types::TypeDescriptor;
 use datum::{ColumnType, SqlType};
@@ -17,233 +23,229 @@ use syntax::ast::{
 };
 use syntax::{PlanError, Result};
 
-impl<'a> Binder<'a> {
-    pub(super) fn type_statement(&mut self, stmt: &TypeStmt) -> Result<Planned> {
-        let (name, kind, tag) = match stmt {
-            TypeStmt::CreateEnum { name, labels } => {
-                (name, NewTypeKind::Enum(labels.clone()), "CREATE TYPE")
-            }
-            TypeStmt::CreateComposite { name, attributes } => {
-                let attributes = attributes.iter().map(|clause| self.attribute(clause));
-                (name, NewTypeKind::Composite(attributes.collect::<Result<_>>()?), "CREATE TYPE")
-            }
-            TypeStmt::CreateRange { name, options } => {
-                (name, NewTypeKind::Range(self.new_range(options)?), "CREATE TYPE")
-            }
-            TypeStmt::CreateDomain { name, clause } => {
-                (name, self.new_domain(clause)?, "CREATE DOMAIN")
-            }
-            TypeStmt::Alter { name, is_domain, actions } => {
-                let ty = self.defined_type(name, *is_domain)?;
-                let changes = actions.iter().map(|action| self.type_change(ty, action));
-                let plan =
-                    DdlPlan::AlterType { ty: ty.oid, changes: changes.collect::<Result<_>>()? };
-                return Ok(ddl(plan, if *is_domain { "ALTER DOMAIN" } else { "ALTER TYPE" }));
-            }
-            TypeStmt::Drop { names, is_domain, if_exists, cascade } => {
-                return self.drop_types(names, *is_domain, *if_exists, *cascade);
-            }
-        };
-        let new =
-            NewType { schema: self.creation_schema(name)?, name: name.name().to_owned(), kind };
-        Ok(ddl(DdlPlan::CreateType(new), tag))
-    }
+pub(super) fn type_statement(binder: &mut Binder<'_>, stmt: &TypeStmt) -> Result<Planned> {
+    let (name, kind, tag) = match stmt {
+        TypeStmt::CreateEnum { name, labels } => {
+            (name, NewTypeKind::Enum(labels.clone()), "CREATE TYPE")
+        }
+        TypeStmt::CreateComposite { name, attributes } => {
+            let attributes = attributes.iter().map(|clause| bind_attribute(binder, clause));
+            (name, NewTypeKind::Composite(attributes.collect::<Result<_>>()?), "CREATE TYPE")
+        }
+        TypeStmt::CreateRange { name, options } => {
+            (name, NewTypeKind::Range(new_range(binder, options)?), "CREATE TYPE")
+        }
+        TypeStmt::CreateDomain { name, clause } => {
+            (name, new_domain(binder, clause)?, "CREATE DOMAIN")
+        }
+        TypeStmt::Alter { name, is_domain, actions } => {
+            let ty = defined_type(binder, name, *is_domain)?;
+            let changes = actions.iter().map(|action| type_change(binder, ty, action));
+            let plan = DdlPlan::AlterType { ty: ty.oid, changes: changes.collect::<Result<_>>()? };
+            return Ok(ddl(plan, if *is_domain { "ALTER DOMAIN" } else { "ALTER TYPE" }));
+        }
+        TypeStmt::Drop { names, is_domain, if_exists, cascade } => {
+            return drop_types(binder, names, *is_domain, *if_exists, *cascade);
+        }
+    };
+    let new = NewType { schema: binder.creation_schema(name)?, name: name.name().to_owned(), kind };
+    Ok(ddl(DdlPlan::CreateType(new), tag))
+}
 
-    /// # Errors
-    /// 42704 if there is no such type, 42809 if it is built in, a row type, or no domain where one is wanted.
-    pub(super) fn defined_type(
-        &self,
-        name: &ObjectName,
-        is_domain: bool,
-    ) -> Result<&'a Arc<TypeDescriptor>> {
-        let missing = || PlanError::new("42704", format!("type \"{name}\" does not exist"));
-        let (ty, catalog) = (self.find_type(name)?.ok_or_else(missing)?, self.context.catalog);
-        match catalog.defined_type(ty.oid()) {
-            Some(found) if !is_domain || found.domain().is_some() => Ok(found),
-            _ if is_domain => Err(PlanError::new("42809", format!("{ty} is not a domain"))),
-            _ if catalog.relation_by_oid(ty.oid()).is_some() && ty.defined_oid().is_some() => {
-                Err(PlanError::new("42809", format!("{ty} is a table's row type"))
-                    .hint("Use ALTER TABLE instead."))
+/// # Errors
+/// 42704 if there is no such type, 42809 if it is built in, a row type, or no domain where one is wanted.
+pub(super) fn defined_type<'a>(
+    binder: &Binder<'a>,
+    name: &ObjectName,
+    is_domain: bool,
+) -> Result<&'a Arc<TypeDescriptor>> {
+    let missing = || PlanError::new("42704", format!("type \"{name}\" does not exist"));
+    let (ty, catalog) = (find_type(binder, name)?.ok_or_else(missing)?, binder.context.catalog);
+    match catalog.defined_type(ty.oid()) {
+        Some(found) if !is_domain || found.domain().is_some() => Ok(found),
+        _ if is_domain => Err(PlanError::new("42809", format!("{ty} is not a domain"))),
+        _ if catalog.relation_by_oid(ty.oid()).is_some() && ty.defined_oid().is_some() => {
+            Err(PlanError::new("42809", format!("{ty} is a table's row type"))
+                .hint("Use ALTER TABLE instead."))
+        }
+        _ => Err(PlanError::new(
+            "42809",
+            format!("{ty} is not an enum, a domain or a composite type"),
+        )),
+    }
+}
+
+fn bind_attribute(binder: &Binder<'_>, clause: &ColumnClause) -> Result<ViewColumn> {
+    let ty = bind_type(binder, &clause.ty)?;
+    if is_pseudo(&ty) {
+        let message = format!("column \"{}\" has pseudo-type {ty}", clause.name.name);
+        return Err(PlanError::new("42P16", message));
+    }
+    let collation = declared_collation(binder, clause.collation.as_ref(), &ty)?;
+    Ok(ViewColumn { name: clause.name.name.clone(), ty, collation })
+}
+
+fn new_range(binder: &mut Binder<'_>, options: &[(Ident, TypeName)]) -> Result<NewRange> {
+    let (mut element, mut collation, mut multirange, mut class) = (None, None, None, None);
+    for (at, (option, value)) in options.iter().enumerate() {
+        if options[..at].iter().any(|(earlier, _)| earlier.name == option.name) {
+            return Err(binder.error("42601", "conflicting or redundant options", option.pos));
+        }
+        match option.name.as_str() {
+            "subtype" => element = Some(bind_type(binder, value)?),
+            "collation" => collation = Some(&value.name),
+            "subtype_opclass" => class = Some(value.name.name()),
+            "multirange_type_name" => {
+                multirange =
+                    Some((binder.creation_schema(&value.name)?, value.name.name().to_owned()));
             }
-            _ => Err(PlanError::new(
-                "42809",
-                format!("{ty} is not an enum, a domain or a composite type"),
-            )),
+            "subtype_diff" => {
+                binder.found.ignore("subtype_diff", "indexes of ranges do not need it")
+            }
+            "canonical" => {
+                return Err(PlanError::unsupported("a canonical function of a range type"));
+            }
+            other => {
+                return Err(PlanError::syntax(format!(
+                    "type attribute \"{other}\" not recognized"
+                )));
+            }
         }
     }
-
-    fn attribute(&self, clause: &ColumnClause) -> Result<ViewColumn> {
-        let ty = self.ty(&clause.ty)?;
-        if is_pseudo(&ty) {
-            let message = format!("column \"{}\" has pseudo-type {ty}", clause.name.name);
-            return Err(PlanError::new("42P16", message));
-        }
-        let collation = self.declared_collation(clause.collation.as_ref(), &ty)?;
-        Ok(ViewColumn { name: clause.name.name.clone(), ty, collation })
+    let element =
+        element.ok_or_else(|| PlanError::syntax("type attribute \"subtype\" is required"))?;
+    if class.is_some_and(|name| {
+        !catalog::builtin::btree_classes::is_default_operator_class(name, &element.ty)
+    }) {
+        return Err(PlanError::unsupported("another subtype_opclass than the default one"));
     }
+    Ok(NewRange {
+        collation: declared_collation(binder, collation, &element)?,
+        element,
+        multirange,
+    })
+}
 
-    fn new_range(&mut self, options: &[(Ident, TypeName)]) -> Result<NewRange> {
-        let (mut element, mut collation, mut multirange, mut class) = (None, None, None, None);
-        for (at, (option, value)) in options.iter().enumerate() {
-            if options[..at].iter().any(|(earlier, _)| earlier.name == option.name) {
-                return Err(self.error("42601", "conflicting or redundant options", option.pos));
-            }
-            match option.name.as_str() {
-                "subtype" => element = Some(self.ty(value)?),
-                "collation" => collation = Some(&value.name),
-                "subtype_opclass" => class = Some(value.name.name()),
-                "multirange_type_name" => {
-                    multirange =
-                        Some((self.creation_schema(&value.name)?, value.name.name().to_owned()));
-                }
-                "subtype_diff" => self.ignore("subtype_diff", "indexes of ranges do not need it"),
-                "canonical" => {
-                    return Err(PlanError::unsupported("a canonical function of a range type"));
-                }
-                other => {
-                    return Err(PlanError::syntax(format!(
-                        "type attribute \"{other}\" not recognized"
-                    )));
+fn new_domain(binder: &mut Binder<'_>, clause: &ColumnClause) -> Result<NewTypeKind> {
+    let base = bind_type(binder, &clause.ty)?;
+    if is_pseudo(&base) {
+        return Err(PlanError::new(
+            "42804",
+            format!("\"{base}\" is not a valid base type for a domain"),
+        ));
+    }
+    let collation = declared_collation(binder, clause.collation.as_ref(), &base)?;
+    let (mut not_null, mut default, mut checks) = (None, None, Vec::new());
+    for constraint in &clause.constraints {
+        match constraint {
+            ColumnConstraint::NotNull(_) | ColumnConstraint::Null => {
+                let is = matches!(constraint, ColumnConstraint::NotNull(_));
+                if *not_null.get_or_insert(is) != is {
+                    return Err(PlanError::syntax("conflicting NULL/NOT NULL constraints"));
                 }
             }
-        }
-        let element =
-            element.ok_or_else(|| PlanError::syntax("type attribute \"subtype\" is required"))?;
-        if class.is_some_and(|name| {
-            !catalog::builtin::btree_classes::is_default_operator_class(name, &element.ty)
-        }) {
-            return Err(PlanError::unsupported("another subtype_opclass than the default one"));
-        }
-        Ok(NewRange {
-            collation: self.declared_collation(collation, &element)?,
-            element,
-            multirange,
-        })
-    }
-
-    fn new_domain(&mut self, clause: &ColumnClause) -> Result<NewTypeKind> {
-        let base = self.ty(&clause.ty)?;
-        if is_pseudo(&base) {
-            return Err(PlanError::new(
-                "42804",
-                format!("\"{base}\" is not a valid base type for a domain"),
-            ));
-        }
-        let collation = self.declared_collation(clause.collation.as_ref(), &base)?;
-        let (mut not_null, mut default, mut checks) = (None, None, Vec::new());
-        for constraint in &clause.constraints {
-            match constraint {
-                ColumnConstraint::NotNull(_) | ColumnConstraint::Null => {
-                    let is = matches!(constraint, ColumnConstraint::NotNull(_));
-                    if *not_null.get_or_insert(is) != is {
-                        return Err(PlanError::syntax("conflicting NULL/NOT NULL constraints"));
-                    }
-                }
-                ColumnConstraint::Default(_) if default.is_some() => {
-                    return Err(PlanError::syntax("multiple default expressions"));
-                }
-                ColumnConstraint::Default(text) => {
-                    default = Some(self.default(text, &clause.name.name, &base)?)
-                }
-                ColumnConstraint::Table(check) => checks.push(self.domain_check(check, &base)?),
-                ColumnConstraint::Identity { .. } | ColumnConstraint::Generated { .. } => {
-                    return Err(PlanError::new(
-                        "0A000",
-                        "specifying GENERATED not supported for domains",
-                    ));
-                }
+            ColumnConstraint::Default(_) if default.is_some() => {
+                return Err(PlanError::syntax("multiple default expressions"));
+            }
+            ColumnConstraint::Default(text) => {
+                default = Some(stored_default(binder, text, &clause.name.name, &base)?)
+            }
+            ColumnConstraint::Table(check) => checks.push(domain_check(binder, check, &base)?),
+            ColumnConstraint::Identity { .. } | ColumnConstraint::Generated { .. } => {
+                return Err(PlanError::new(
+                    "0A000",
+                    "specifying GENERATED not supported for domains",
+                ));
             }
         }
-        // A domain over a domain starts with that one's default.
-        let default = default.or_else(|| self.domain_default(&base).cloned());
-        Ok(NewTypeKind::Domain {
-            base,
-            not_null: not_null == Some(true),
-            default,
-            checks,
-            collation,
-        })
     }
+    // A domain over a domain starts with that one's default.
+    let default = default.or_else(|| domain_default(binder, &base).cloned());
+    Ok(NewTypeKind::Domain { base, not_null: not_null == Some(true), default, checks, collation })
+}
 
-    fn domain_check(&mut self, clause: &ConstraintClause, base: &ColumnType) -> Result<NewCheck> {
-        let refusal = |kind: &str| {
-            Err(PlanError::syntax(format!("{kind} constraints not possible for domains")))
-        };
-        let text = match &clause.kind {
-            ConstraintClauseKind::Check(_) if clause.enforced.is_some() => {
-                let message = "specifying constraint enforceability not supported for domains";
-                return Err(PlanError::new("0A000", message));
-            }
-            ConstraintClauseKind::Check(text) => text,
-            ConstraintClauseKind::NotNull(_) => return refusal("column not-null"),
-            ConstraintClauseKind::TemporalKey { .. } => return refusal("key"),
-            ConstraintClauseKind::Exclusion(_) => return refusal("exclusion"),
-            ConstraintClauseKind::PrimaryKey { .. } => return refusal("primary key"),
-            ConstraintClauseKind::ForeignKey { .. } => return refusal("foreign key"),
-            ConstraintClauseKind::Unique { .. } | ConstraintClauseKind::UsingIndex { .. } => {
-                return refusal("unique");
-            }
-        };
-        let row = [NamedType::value(base)];
-        let (bound, notes) = self.noting(|b| b.row_expr(&text.expr, "", &row, Clause::Check))?;
-        self.resolver.coerce_to_boolean(bound, "argument of CHECK")?;
-        let sql = self.stored_text(Tree::OverValue(&text.expr), &notes, text)?;
-        let name = clause.name.as_ref().map(|name| name.name.clone());
-        Ok(NewCheck { name, sql, not_valid: clause.not_valid, ..NewCheck::default() })
-    }
-
-    fn type_change(&mut self, ty: &TypeDescriptor, action: &AlterTypeAction) -> Result<TypeChange> {
-        let not_a_domain = || PlanError::new("42809", format!("{} is not a domain", ty.name));
-        let base = || ty.domain().map(|domain| &domain.base).ok_or_else(not_a_domain);
-        Ok(match action {
-            AlterTypeAction::Plain(edit) => plain_change(edit.clone()),
-            AlterTypeAction::SetSchema(schema) => {
-                TypeChange::SetSchema(self.schema(&schema.name, schema.pos)?)
-            }
-            AlterTypeAction::Owner(role) => TypeChange::Owner(self.role(role)?),
-            AlterTypeAction::AddAttribute(clause) => {
-                TypeChange::AddAttribute(self.attribute(clause)?)
-            }
-            AlterTypeAction::RetypeAttribute(clause) => {
-                TypeChange::RetypeAttribute(self.attribute(clause)?)
-            }
-            AlterTypeAction::SetDefault(text) => {
-                TypeChange::SetDefault(Some(self.default(text, &ty.name, base()?)?))
-            }
-            AlterTypeAction::AddCheck(clause) => {
-                TypeChange::AddCheck(self.domain_check(clause, base()?)?)
-            }
-        })
-    }
-
-    fn drop_types(
-        &self,
-        names: &[TypeName],
-        is_domain: bool,
-        if_exists: bool,
-        cascade: bool,
-    ) -> Result<Planned> {
-        let (mut types, mut missing) = (Vec::new(), Vec::new());
-        for name in names {
-            match self.ty(name) {
-                Ok(ty) if is_domain && ty.own_domain().is_none() => {
-                    return Err(PlanError::new(
-                        "42809",
-                        format!("\"{}\" is not a domain", name.name),
-                    ));
-                }
-                Ok(ty) => types.push(ty.oid()),
-                Err(error) if if_exists && matches!(error.sqlstate, "42704" | "3F000") => {
-                    missing.push(error.message)
-                }
-                Err(error) => return Err(error),
-            }
+fn domain_check(
+    binder: &mut Binder<'_>,
+    clause: &ConstraintClause,
+    base: &ColumnType,
+) -> Result<NewCheck> {
+    let refusal =
+        |kind: &str| Err(PlanError::syntax(format!("{kind} constraints not possible for domains")));
+    let text = match &clause.kind {
+        ConstraintClauseKind::Check(_) if clause.enforced.is_some() => {
+            let message = "specifying constraint enforceability not supported for domains";
+            return Err(PlanError::new("0A000", message));
         }
-        Ok(ddl(
-            DdlPlan::DropTypes { types, missing, cascade },
-            if is_domain { "DROP DOMAIN" } else { "DROP TYPE" },
-        ))
+        ConstraintClauseKind::Check(text) => text,
+        ConstraintClauseKind::NotNull(_) => return refusal("column not-null"),
+        ConstraintClauseKind::TemporalKey { .. } => return refusal("key"),
+        ConstraintClauseKind::Exclusion(_) => return refusal("exclusion"),
+        ConstraintClauseKind::PrimaryKey { .. } => return refusal("primary key"),
+        ConstraintClauseKind::ForeignKey { .. } => return refusal("foreign key"),
+        ConstraintClauseKind::Unique { .. } | ConstraintClauseKind::UsingIndex { .. } => {
+            return refusal("unique");
+        }
+    };
+    let row = [NamedType::value(base)];
+    let (bound, notes) = binder.noting(|b| row_expr(b, &text.expr, "", &row, Clause::Check))?;
+    binder.resolver.coerce_to_boolean(bound, "argument of CHECK")?;
+    let sql = stored_text(binder, Tree::OverValue(&text.expr), &notes, text)?;
+    let name = clause.name.as_ref().map(|name| name.name.clone());
+    Ok(NewCheck { name, sql, not_valid: clause.not_valid, ..NewCheck::default() })
+}
+
+fn type_change(
+    binder: &mut Binder<'_>,
+    ty: &TypeDescriptor,
+    action: &AlterTypeAction,
+) -> Result<TypeChange> {
+    let not_a_domain = || PlanError::new("42809", format!("{} is not a domain", ty.name));
+    let base = || ty.domain().map(|domain| &domain.base).ok_or_else(not_a_domain);
+    Ok(match action {
+        AlterTypeAction::Plain(edit) => plain_change(edit.clone()),
+        AlterTypeAction::SetSchema(schema) => {
+            TypeChange::SetSchema(binder.schema(&schema.name, schema.pos)?)
+        }
+        AlterTypeAction::Owner(role) => TypeChange::Owner(resolve_role(binder, role)?),
+        AlterTypeAction::AddAttribute(clause) => {
+            TypeChange::AddAttribute(bind_attribute(binder, clause)?)
+        }
+        AlterTypeAction::RetypeAttribute(clause) => {
+            TypeChange::RetypeAttribute(bind_attribute(binder, clause)?)
+        }
+        AlterTypeAction::SetDefault(text) => {
+            TypeChange::SetDefault(Some(stored_default(binder, text, &ty.name, base()?)?))
+        }
+        AlterTypeAction::AddCheck(clause) => {
+            TypeChange::AddCheck(domain_check(binder, clause, base()?)?)
+        }
+    })
+}
+
+fn drop_types(
+    binder: &Binder<'_>,
+    names: &[TypeName],
+    is_domain: bool,
+    if_exists: bool,
+    cascade: bool,
+) -> Result<Planned> {
+    let (mut types, mut missing) = (Vec::new(), Vec::new());
+    for name in names {
+        match bind_type(binder, name) {
+            Ok(ty) if is_domain && ty.own_domain().is_none() => {
+                return Err(PlanError::new("42809", format!("\"{}\" is not a domain", name.name)));
+            }
+            Ok(ty) => types.push(ty.oid()),
+            Err(error) if if_exists && matches!(error.sqlstate, "42704" | "3F000") => {
+                missing.push(error.message)
+            }
+            Err(error) => return Err(error),
+        }
     }
+    Ok(ddl(
+        DdlPlan::DropTypes { types, missing, cascade },
+        if is_domain { "DROP DOMAIN" } else { "DROP TYPE" },
+    ))
 }
 
 fn is_pseudo(ty: &ColumnType) -> bool {

@@ -1,8 +1,11 @@
 //! Finds what a definition could do with the privileges of the role that runs it, and not with those of its author.
 
-use super::notes::Notes;
 use super::{with_binder, with_bound};
-use crate::bind::Binder;
+use crate::notes::Notes;
+use crate::query::scalar::inline::body_statements;
+use crate::query::scalar::variables::with_parameters;
+use crate::query::top_query;
+use crate::state::Binder;
 use catalog::definitions::{Context, Definition};
 use catalog::routine::{FunctionRef, Language, RoutineDescriptor};
 use catalog::{Catalog, FIRST_NORMAL_OID, Oid, Privileges, Rights, Securable, usage};
@@ -41,7 +44,7 @@ pub fn objects_within(
 }
 
 fn objects_bound(binder: &Binder<'_>) -> Vec<Oid> {
-    binder.all_routines.iter().chain(&*binder.types.borrow()).copied().collect()
+    binder.found.all_routines.iter().chain(&*binder.found.types.borrow()).copied().collect()
 }
 
 /// The author of definitions that an internal session would run as another role.
@@ -106,12 +109,12 @@ impl Borrower<'_> {
         if routine.language != Language::Sql || !has_known_names {
             return false;
         }
-        let statements = crate::bind::inline::body_statements(routine).unwrap_or_default();
+        let statements = body_statements(routine).unwrap_or_default();
         let [statement] = &statements[..] else { return false };
         let Stmt::Query(query) = &*statement.ast else { return false };
         let inspect = |binder: &mut Binder<'_>| {
             let (_, notes) =
-                binder.with_parameters(routine, |b| b.noting(|b| b.top_query(query)))?;
+                with_parameters(binder, routine, |b| b.noting(|b| top_query(b, query)))?;
             Ok(notes.relations.is_empty()
                 && objects_bound(binder).is_empty()
                 && self.in_calls(&notes).is_none())

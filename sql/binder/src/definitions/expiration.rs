@@ -1,11 +1,12 @@
 //! The expression by which a table's rows expire. A statement gives it as a string, among the table's options.
 
-use super::notes::Notes;
-use super::{Tree, with_binder_of, with_context};
-use crate::bind::Binder;
-use crate::bind::scope::Clause;
-use crate::bind::table::{NamedType, row_of};
+use super::{stored_text, with_binder_of, with_context};
 use crate::context::BindContext;
+use crate::deparse::Tree;
+use crate::notes::Notes;
+use crate::query::scalar::row_expr::{NamedType, row_expr, row_of};
+use crate::scope::Clause;
+use crate::state::Binder;
 use catalog::expiry::EXPRESSION;
 use catalog::{BoundSql, Catalog, ColumnId, Rights, TableDescriptor};
 use datum::{SqlType, TypeContext};
@@ -28,44 +29,40 @@ pub fn check_expiration(catalog: &Catalog, table: &TableDescriptor) -> Result<Ve
     })
 }
 
-impl Binder<'_> {
-    /// Reads the literals of `typed` under the session's settings, but in the job's time zone.
-    ///
-    /// # Errors
-    /// As [`check_expiration`].
-    pub(in crate::bind) fn expiration(
-        &self,
-        typed: &str,
-        table: &str,
-        row: &[NamedType],
-    ) -> Result<BoundSql> {
-        let types = &TypeContext {
-            timezone: TypeContext::default().timezone,
-            ..self.context.types.clone()
-        };
-        bind(
-            &BindContext { types, ..*self.context },
-            typed,
-            table,
-            row,
-            |binder, Bound { text, notes, .. }| {
-                binder.stored_text(Tree::Expr(&text.expr, None), &notes, text)
-            },
-        )
-    }
+/// Reads the literals of `typed` under the session's settings, but in the job's time zone.
+///
+/// # Errors
+/// As [`check_expiration`].
+pub(crate) fn bind_expiration(
+    binder: &Binder<'_>,
+    typed: &str,
+    table: &str,
+    row: &[NamedType],
+) -> Result<BoundSql> {
+    let types =
+        &TypeContext { timezone: TypeContext::default().timezone, ..binder.context.types.clone() };
+    bind(
+        &BindContext { types, ..*binder.context },
+        typed,
+        table,
+        row,
+        |binder, Bound { text, notes, .. }| {
+            stored_text(binder, Tree::Expr(&text.expr, None), &notes, text)
+        },
+    )
+}
 
-    /// Takes the expression out of the options of a new table, and binds it.
-    pub(in crate::bind) fn bind_new_expiration(
-        &self,
-        table: &mut NewTable,
-        row: &[NamedType],
-    ) -> Result<()> {
-        if let Some((_, typed)) = table.options.iter().find(|(name, _)| name == EXPRESSION) {
-            table.expiration = Some(self.expiration(typed, &table.name, row)?);
-            table.options.retain(|(name, _)| name != EXPRESSION);
-        }
-        Ok(())
+/// Takes the expression out of the options of a new table, and binds it.
+pub(crate) fn bind_new_expiration(
+    binder: &Binder<'_>,
+    table: &mut NewTable,
+    row: &[NamedType],
+) -> Result<()> {
+    if let Some((_, typed)) = table.options.iter().find(|(name, _)| name == EXPRESSION) {
+        table.expiration = Some(bind_expiration(binder, typed, &table.name, row)?);
+        table.options.retain(|(name, _)| name != EXPRESSION);
     }
+    Ok(())
 }
 
 struct Bound<'t> {
@@ -94,7 +91,7 @@ fn bind<T>(
     let rights = &Rights::unrestricted(context.rights.role());
     with_context(&BindContext { search_path: &[], rights, ..*context }, sql, |binder| {
         binder.facts.is_stored_text.store(false, Ordering::Relaxed);
-        let bound = binder.noting(|own| own.row_expr(&text.expr, table, row, Clause::Expiration));
+        let bound = binder.noting(|own| row_expr(own, &text.expr, table, row, Clause::Expiration));
         let (expr, notes) = bound.map_err(in_option)?;
         if expr.calls_routine() || expr.is_volatile() {
             let what = format!("a volatile or user-defined function in {EXPRESSION}");

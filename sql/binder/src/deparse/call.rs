@@ -1,8 +1,9 @@
 //! Function calls, with the syntax that some have of their own, and windows.
 
+use super::xml::xml_syntax;
 use super::{Printer, Style};
-use crate::bind::built_in_names::StoredName;
-use crate::bind::routine_call::{choose, overload_mark};
+use crate::built_in_names::StoredName;
+use crate::query::scalar::routine_call::{choose, overload_mark};
 use catalog::definitions::BUILT_IN_MARK;
 use datum::SqlType;
 use datum::keywords::quote_identifier;
@@ -328,6 +329,6 @@ fn special_syntax(name: &str, values: &[&Ast], args: &[String]) -> Option<String
                 characters.first().map_or_else(String::new, |set| format!("{set} "))
             )
         }
-        _ => return super::xml::xml_syntax(name, values, args),
+        _ => return xml_syntax(name, values, args),
     })
 }

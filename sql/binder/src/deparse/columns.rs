@@ -7,8 +7,8 @@
 //! a JOIN b USING (id)      ALTER TABLE b RENAME id TO key      a JOIN b b(id) USING (id)
 //! ```
 
-use super::notes::{ColumnSource, RowPart};
 use super::{Printer, Style};
+use crate::notes::{ColumnSource, RowPart};
 use catalog::{Catalog, Oid};
 use datum::keywords::quote_identifier;
 use std::collections::{HashMap, HashSet};

@@ -1,7 +1,8 @@
 //! The operators and casts of the catalog. Stored text calls them by name, and the other styles show their syntax.
 
-use super::expr::{Shape, Text};
+use super::expr::{Parent, Shape, Text};
 use super::{Printer, Style};
+use crate::query::scalar::routine_call::{choose, overload_mark, pattern};
 use catalog::Oid;
 use catalog::deparse::qualified;
 use catalog::routine::RoutineDescriptor;
@@ -65,8 +66,7 @@ impl Printer<'_> {
             return self.cast_of(operands.remove(0), to);
         }
         // An operator of pg_catalog comes first in every search path.
-        let patterns =
-            Vec::from_iter(routine.inputs().map(|own| crate::bind::routine_call::pattern(&own.ty)));
+        let patterns = Vec::from_iter(routine.inputs().map(|own| pattern(&own.ty)));
         let is_hidden =
             expr::registry::operators(&routine.name).iter().any(|own| own.args == patterns);
         let names = if is_hidden {
@@ -76,8 +76,7 @@ impl Printer<'_> {
         };
         let symbol = routine.qualified_symbol(self.catalog, names);
         let symbol = if symbol == routine.name { symbol } else { format!("OPERATOR({symbol})") };
-        let within =
-            |text: Text| self.within(text, super::expr::Parent::Other(Shape::Operator, true));
+        let within = |text: Text| self.within(text, Parent::Other(Shape::Operator, true));
         let mut words = Vec::from_iter(operands.into_iter().map(within));
         words.insert(words.len().saturating_sub(1), symbol);
         let sql = words.join(" ");
@@ -89,7 +88,6 @@ impl Printer<'_> {
 
     /// Which overload a stored call means, if the types of its arguments do not tell.
     fn mark_among_overloads(&self, routine: &RoutineDescriptor, types: &[SqlType]) -> Option<u64> {
-        use crate::bind::routine_call::{choose, overload_mark};
         let catalog = self.catalog;
         let all = catalog.resolve_routines(
             routine.database,

@@ -1,9 +1,9 @@
 //! The items of FROM, and the names that qualify their columns.
 
 use super::columns::numbered;
-use super::notes::Qualifier;
 use super::{Printer, Style, Tree};
-use crate::bind::call::column_name;
+use crate::notes::Qualifier;
+use crate::query::scalar::call::column_name;
 use catalog::Oid;
 use datum::SqlType;
 use datum::keywords::quote_identifier;

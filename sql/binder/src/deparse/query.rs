@@ -2,11 +2,11 @@
 
 use super::call::direction;
 use super::from::quoted_names;
-use super::notes::StarPart;
 use super::reference::is_star;
 use super::{BREAK, Printer, Style, Tree};
-use crate::bind::call::column_name;
-use crate::bind::locking::words;
+use crate::notes::StarPart;
+use crate::query::locking::words;
+use crate::query::scalar::call::column_name;
 use datum::keywords::quote_identifier;
 use datum::{PgVersion, SqlType};
 use syntax::ast::{

@@ -1,7 +1,7 @@
 //! What names stand for in expressions: columns, whole rows, fields, parameters, and `*` in a list.
 
-use super::notes::{ColumnSource, Qualifier};
 use super::{Printer, Style, Tree};
+use crate::notes::{ColumnSource, Qualifier};
 use datum::SqlType;
 use datum::keywords::quote_identifier;
 use syntax::Result;

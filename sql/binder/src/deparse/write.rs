@@ -1,9 +1,9 @@
 //! INSERT, UPDATE, DELETE and MERGE, which the bodies of routines may have. INSERT always gets its list of columns.
 
-use super::notes::Qualifier;
 use super::query::LEVEL;
 use super::{Printer, Style};
-use crate::bind::indirection::Part;
+use crate::notes::Qualifier;
+use crate::query::write::indirection::Part;
 use catalog::Oid;
 use datum::keywords::quote_identifier;
 use datum::{ColumnType, SqlType};

@@ -1,11 +1,12 @@
 //! Conditions that policies and updatable views put on a table's rows. Each is bound once, and then becomes a filter
 //! on the rows that are read or a check on those that are written.
 
-use super::Binder;
 use super::from::{filter, table_fields};
-use super::scope::{Clause, Level, Scope};
+use super::scalar::subquery::place_subqueries;
 use super::select::strip;
-use super::subquery::PendingSubquery;
+use crate::scope::{Clause, Level, PendingSubquery, Scope};
+use crate::simplify::simplify;
+use crate::state::Binder;
 use catalog::TableDescriptor;
 use expr::Expr;
 use plan::conditions::{is_leakproof, only_if};
@@ -15,7 +16,7 @@ use std::sync::Arc;
 use syntax::Result;
 
 #[derive(Clone)]
-pub(super) struct Condition {
+pub(crate) struct Condition {
     /// Over the table's row, with placeholders for `subqueries`.
     pub expr: Expr,
     pub subqueries: Vec<PendingSubquery>,
@@ -51,66 +52,63 @@ pub(super) fn barrier(input: Rel) -> Rel {
     Rel::new(RelNode::Barrier { input: Box::new(input) }, fields)
 }
 
-impl Binder<'_> {
-    /// The rows of `rel` that meet all `conditions`. They begin with the table's columns.
-    pub(super) fn restricted(
-        &mut self,
-        mut rel: Rel,
-        conditions: impl IntoIterator<Item = Condition>,
-    ) -> Result<Rel> {
-        for Condition { mut expr, subqueries, is_barrier } in conditions {
-            let width = rel.width();
-            rel = self.with_subqueries(rel, subqueries, &mut [&mut expr])?;
-            let added = width..rel.width();
-            rel = strip(filter(rel, expr), added);
-            if is_barrier {
-                rel = barrier(rel);
-            }
+/// The rows of `rel` that meet all `conditions`. They begin with the table's columns.
+pub(super) fn restricted(
+    binder: &mut Binder<'_>,
+    mut rel: Rel,
+    conditions: impl IntoIterator<Item = Condition>,
+) -> Result<Rel> {
+    for Condition { mut expr, subqueries, is_barrier } in conditions {
+        let width = rel.width();
+        rel = with_subqueries(binder, rel, subqueries, &mut [&mut expr])?;
+        let added = width..rel.width();
+        rel = strip(filter(rel, expr), added);
+        if is_barrier {
+            rel = barrier(rel);
         }
-        Ok(rel)
     }
+    Ok(rel)
+}
 
-    pub(super) fn row_check(
-        &mut self,
-        name: &str,
-        condition: Condition,
-        table: &TableDescriptor,
-    ) -> Result<RowCheck> {
-        let Condition { mut expr, subqueries, .. } = condition;
-        let subqueries = self.row_subqueries(table_fields(table), subqueries, &mut [&mut expr])?;
-        Ok(RowCheck { name: name.to_owned(), expr, subqueries })
-    }
+pub(super) fn row_check(
+    binder: &mut Binder<'_>,
+    name: &str,
+    condition: Condition,
+    table: &TableDescriptor,
+) -> Result<RowCheck> {
+    let Condition { mut expr, subqueries, .. } = condition;
+    let subqueries = row_subqueries(binder, table_fields(table), subqueries, &mut [&mut expr])?;
+    Ok(RowCheck { name: name.to_owned(), expr, subqueries })
+}
 
-    /// Plans the subqueries of `exprs`, which the writer evaluates on a row with these `fields`.
-    pub(super) fn row_subqueries(
-        &mut self,
-        fields: Vec<Field>,
-        pending: Vec<PendingSubquery>,
-        exprs: &mut [&mut Expr],
-    ) -> Result<Option<Arc<Subqueries>>> {
-        if pending.is_empty() {
-            return Ok(None);
-        }
-        let start = fields.len();
-        let input =
-            Rel::new(RelNode::CteRef { id: Subqueries::INPUT, name: "row".to_owned() }, fields);
-        let rel = self.with_subqueries(input, pending, exprs)?;
-        Ok(Some(Arc::new(Subqueries {
-            start,
-            rel: crate::simplify::simplify(rel, self.resolver.ctx)?,
-            plans: Plans::default(),
-        })))
+/// Plans the subqueries of `exprs`, which the writer evaluates on a row with these `fields`.
+pub(super) fn row_subqueries(
+    binder: &mut Binder<'_>,
+    fields: Vec<Field>,
+    pending: Vec<PendingSubquery>,
+    exprs: &mut [&mut Expr],
+) -> Result<Option<Arc<Subqueries>>> {
+    if pending.is_empty() {
+        return Ok(None);
     }
+    let start = fields.len();
+    let input = Rel::new(RelNode::CteRef { id: Subqueries::INPUT, name: "row".to_owned() }, fields);
+    let rel = with_subqueries(binder, input, pending, exprs)?;
+    Ok(Some(Arc::new(Subqueries {
+        start,
+        rel: simplify(rel, binder.resolver.ctx)?,
+        plans: Plans::default(),
+    })))
+}
 
-    pub(super) fn with_subqueries(
-        &mut self,
-        rel: Rel,
-        subqueries: Vec<PendingSubquery>,
-        exprs: &mut [&mut Expr],
-    ) -> Result<Rel> {
-        self.levels.push(Level { subqueries, ..Level::new(Scope::default(), Clause::Where) });
-        let placed = self.place_subqueries(rel, exprs, &|expr| Some(expr.clone()));
-        self.pop_level();
-        placed
-    }
+pub(super) fn with_subqueries(
+    binder: &mut Binder<'_>,
+    rel: Rel,
+    subqueries: Vec<PendingSubquery>,
+    exprs: &mut [&mut Expr],
+) -> Result<Rel> {
+    binder.levels.push(Level { subqueries, ..Level::new(Scope::default(), Clause::Where) });
+    let placed = place_subqueries(binder, rel, exprs, &|expr| Some(expr.clone()));
+    binder.pop_level();
+    placed
 }

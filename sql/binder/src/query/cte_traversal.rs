@@ -6,8 +6,10 @@
 //! | BREADTH FIRST | `ROW(0, columns)` | `ROW(depth + 1, columns)` |
 //! | The mark of CYCLE | The default | Whether the old path has `ROW(columns)`. A marked row is not followed. |
 
-use super::Binder;
-use super::scope::{Clause, Scope, ScopeColumn};
+use super::scalar::bind_exprs;
+use super::write::stored_expr;
+use crate::scope::{Clause, Scope, ScopeColumn};
+use crate::state::Binder;
 use expr::Expr;
 use plan::{Field, Rel, RelNode};
 use syntax::ast::{CteDef, Cycle, Expr as Ast, ExprKind, FromItem, Ident, SelectItem, SetExpr};
@@ -16,7 +18,7 @@ use syntax::{PlanError, Result};
 /// The last column of a search by breadth. It does not leave the recursive query.
 const DEPTH: &str = "*DEPTH*";
 
-pub(super) struct Traversal<'a> {
+pub(crate) struct Traversal<'a> {
     def: &'a CteDef,
     /// The number of the query's own columns.
     width: usize,
@@ -34,152 +36,143 @@ struct Added {
     next: String,
 }
 
-impl Binder<'_> {
-    /// `fields`: the query's own columns.
-    pub(super) fn traversal<'a>(
-        &mut self,
-        def: &'a CteDef,
-        fields: &[Field],
-    ) -> Result<Option<Traversal<'a>>> {
-        if def.search.is_none() && def.cycle.is_none() {
-            return Ok(None);
+/// `fields`: the query's own columns.
+pub(super) fn bind_traversal<'a>(
+    binder: &mut Binder<'_>,
+    def: &'a CteDef,
+    fields: &[Field],
+) -> Result<Option<Traversal<'a>>> {
+    if def.search.is_none() && def.cycle.is_none() {
+        return Ok(None);
+    }
+    check_added_names(binder, def, fields)?;
+    let mut traversal =
+        Traversal { def, width: fields.len(), added: Vec::new(), marks: Vec::new(), filter: None };
+    let depth = fields.len() + 1 + 2 * usize::from(def.cycle.is_some());
+    if let Some(search) = &def.search {
+        let (name, columns) =
+            (&search.sequence.name, listed(binder, "search", &search.columns, fields)?);
+        match search.is_breadth_first {
+            true => traversal.add(
+                name,
+                format!("ROW(0::int8, {columns})"),
+                format!("ROW(c{depth} + 1, {columns})"),
+            ),
+            false => traversal.add_path(name, &columns),
         }
-        self.check_added_names(def, fields)?;
-        let mut traversal = Traversal {
-            def,
-            width: fields.len(),
-            added: Vec::new(),
-            marks: Vec::new(),
-            filter: None,
+    }
+    if let Some(cycle) = &def.cycle {
+        let columns = listed(binder, "cycle", &cycle.columns, fields)?;
+        let mark = traversal.width + traversal.added.len();
+        let next = format!("CASE WHEN ROW({columns}) = ANY (c{}) THEN m0 ELSE m1 END", mark + 1);
+        traversal.add(&cycle.mark.name, "m1".to_owned(), next);
+        traversal.add_path(&cycle.path.name, &columns);
+        traversal.marks = marks(binder, cycle)?;
+        traversal.filter = Some(format!("c{mark} <> m0"));
+    }
+    if traversal.has_depth() {
+        traversal.add(DEPTH, "0::int8".to_owned(), format!("c{depth} + 1"));
+    }
+    Ok(Some(traversal))
+}
+
+/// The first term with the added columns.
+pub(super) fn begin_traversal(
+    binder: &mut Binder<'_>,
+    traversal: &Traversal<'_>,
+    term: Rel,
+) -> Result<Rel> {
+    with_added(binder, traversal, term, |added| &added.first)
+}
+
+/// `term` has the added columns of the rows that it has read.
+pub(super) fn continue_traversal(
+    binder: &mut Binder<'_>,
+    traversal: &Traversal<'_>,
+    mut term: Rel,
+) -> Result<Rel> {
+    if let Some(filter) = &traversal.filter {
+        let predicate = stored_expr(binder, filter, traversal.scope(&term), Clause::Where)?;
+        let fields = term.fields.clone();
+        term = Rel::new(RelNode::Filter { input: Box::new(term), predicate }, fields);
+    }
+    with_added(binder, traversal, term, |added| &added.next)
+}
+
+fn with_added(
+    binder: &mut Binder<'_>,
+    traversal: &Traversal<'_>,
+    term: Rel,
+    sql: fn(&Added) -> &str,
+) -> Result<Rel> {
+    let mut fields = term.fields[..traversal.width].to_vec();
+    let mut exprs = reading(&fields);
+    for added in &traversal.added {
+        let expr = stored_expr(binder, sql(added), traversal.scope(&term), Clause::Where)?;
+        fields.push(Field::new(added.name.clone(), expr.ty().clone()));
+        exprs.push(expr);
+    }
+    Ok(Rel::new(RelNode::Project { input: Box::new(term), exprs }, fields))
+}
+
+/// The columns of a BY or CYCLE list, as `c1, c0`.
+fn listed(binder: &Binder<'_>, clause: &str, names: &[Ident], fields: &[Field]) -> Result<String> {
+    let mut columns = Vec::new();
+    for Ident { name, pos } in names {
+        let Some(at) = fields.iter().position(|field| field.name == *name) else {
+            let message = format!("{clause} column \"{name}\" not in WITH query column list");
+            return Err(binder.error("42601", message, *pos));
         };
-        let depth = fields.len() + 1 + 2 * usize::from(def.cycle.is_some());
-        if let Some(search) = &def.search {
-            let (name, columns) =
-                (&search.sequence.name, self.listed("search", &search.columns, fields)?);
-            match search.is_breadth_first {
-                true => traversal.add(
-                    name,
-                    format!("ROW(0::int8, {columns})"),
-                    format!("ROW(c{depth} + 1, {columns})"),
-                ),
-                false => traversal.add_path(name, &columns),
-            }
-        }
-        if let Some(cycle) = &def.cycle {
-            let columns = self.listed("cycle", &cycle.columns, fields)?;
-            let mark = traversal.width + traversal.added.len();
-            let next =
-                format!("CASE WHEN ROW({columns}) = ANY (c{}) THEN m0 ELSE m1 END", mark + 1);
-            traversal.add(&cycle.mark.name, "m1".to_owned(), next);
-            traversal.add_path(&cycle.path.name, &columns);
-            traversal.marks = self.marks(cycle)?;
-            traversal.filter = Some(format!("c{mark} <> m0"));
-        }
-        if traversal.has_depth() {
-            traversal.add(DEPTH, "0::int8".to_owned(), format!("c{depth} + 1"));
-        }
-        Ok(Some(traversal))
-    }
-
-    /// The first term with the added columns.
-    pub(super) fn begin_traversal(&mut self, traversal: &Traversal<'_>, term: Rel) -> Result<Rel> {
-        self.with_added(traversal, term, |added| &added.first)
-    }
-
-    /// `term` has the added columns of the rows that it has read.
-    pub(super) fn continue_traversal(
-        &mut self,
-        traversal: &Traversal<'_>,
-        mut term: Rel,
-    ) -> Result<Rel> {
-        if let Some(filter) = &traversal.filter {
-            let predicate = self.stored_expr(filter, traversal.scope(&term), Clause::Where)?;
-            let fields = term.fields.clone();
-            term = Rel::new(RelNode::Filter { input: Box::new(term), predicate }, fields);
-        }
-        self.with_added(traversal, term, |added| &added.next)
-    }
-
-    fn with_added(
-        &mut self,
-        traversal: &Traversal<'_>,
-        term: Rel,
-        sql: fn(&Added) -> &str,
-    ) -> Result<Rel> {
-        let mut fields = term.fields[..traversal.width].to_vec();
-        let mut exprs = reading(&fields);
-        for added in &traversal.added {
-            let expr = self.stored_expr(sql(added), traversal.scope(&term), Clause::Where)?;
-            fields.push(Field::new(added.name.clone(), expr.ty().clone()));
-            exprs.push(expr);
-        }
-        Ok(Rel::new(RelNode::Project { input: Box::new(term), exprs }, fields))
-    }
-
-    /// The columns of a BY or CYCLE list, as `c1, c0`.
-    fn listed(&self, clause: &str, names: &[Ident], fields: &[Field]) -> Result<String> {
-        let mut columns = Vec::new();
-        for Ident { name, pos } in names {
-            let Some(at) = fields.iter().position(|field| field.name == *name) else {
-                let message = format!("{clause} column \"{name}\" not in WITH query column list");
-                return Err(self.error("42601", message, *pos));
-            };
-            let column = format!("c{at}");
-            if columns.contains(&column) {
-                return Err(self.error(
-                    "42701",
-                    format!("{clause} column \"{name}\" specified more than once"),
-                    *pos,
-                ));
-            }
-            columns.push(column);
-        }
-        Ok(columns.join(", "))
-    }
-
-    fn check_added_names(&self, def: &CteDef, fields: &[Field]) -> Result<()> {
-        let of_search = def.search.iter().map(|own| ("search sequence", &own.sequence));
-        let of_cycle =
-            def.cycle.iter().flat_map(|own| [("cycle mark", &own.mark), ("cycle path", &own.path)]);
-        let added = Vec::from_iter(of_search.chain(of_cycle));
-        for (at, (role, Ident { name, pos })) in added.iter().enumerate() {
-            let message = match added[..at].iter().find(|(_, other)| other.name == *name) {
-                Some((other, _)) => {
-                    format!("{other} column name and {role} column name are the same")
-                }
-                None if fields.iter().any(|field| field.name == *name) => {
-                    format!("{role} column name \"{name}\" already used in WITH query column list")
-                }
-                None => continue,
-            };
-            return Err(self.error("42601", message, *pos));
-        }
-        Ok(())
-    }
-
-    fn marks(&mut self, cycle: &Cycle) -> Result<Vec<Expr>> {
-        let Some(values) = &cycle.values else {
-            return Ok(vec![Expr::bool(true), Expr::bool(false)]);
-        };
-        self.push_level(Scope::default(), Clause::Where);
-        let marks = self.exprs(&values[..]);
-        self.pop_level();
-        let marks = marks?;
-        if let Some(at) =
-            marks.iter().position(|mark| !mark.is_row_independent() || mark.is_volatile())
-        {
-            return Err(self.error(
-                "42601",
-                "a cycle mark value must be a constant",
-                values[at].pos,
+        let column = format!("c{at}");
+        if columns.contains(&column) {
+            return Err(binder.error(
+                "42701",
+                format!("{clause} column \"{name}\" specified more than once"),
+                *pos,
             ));
         }
-        let ty = self.resolver.common_type("CYCLE", &Vec::from_iter(&marks))?;
-        marks
-            .into_iter()
-            .map(|mark| Ok(self.resolver.coerce_to_common("CYCLE", mark, &ty)?))
-            .collect()
+        columns.push(column);
     }
+    Ok(columns.join(", "))
+}
+
+fn check_added_names(binder: &Binder<'_>, def: &CteDef, fields: &[Field]) -> Result<()> {
+    let of_search = def.search.iter().map(|own| ("search sequence", &own.sequence));
+    let of_cycle =
+        def.cycle.iter().flat_map(|own| [("cycle mark", &own.mark), ("cycle path", &own.path)]);
+    let added = Vec::from_iter(of_search.chain(of_cycle));
+    for (at, (role, Ident { name, pos })) in added.iter().enumerate() {
+        let message = match added[..at].iter().find(|(_, other)| other.name == *name) {
+            Some((other, _)) => {
+                format!("{other} column name and {role} column name are the same")
+            }
+            None if fields.iter().any(|field| field.name == *name) => {
+                format!("{role} column name \"{name}\" already used in WITH query column list")
+            }
+            None => continue,
+        };
+        return Err(binder.error("42601", message, *pos));
+    }
+    Ok(())
+}
+
+fn marks(binder: &mut Binder<'_>, cycle: &Cycle) -> Result<Vec<Expr>> {
+    let Some(values) = &cycle.values else {
+        return Ok(vec![Expr::bool(true), Expr::bool(false)]);
+    };
+    binder.push_level(Scope::default(), Clause::Where);
+    let marks = bind_exprs(binder, &values[..]);
+    binder.pop_level();
+    let marks = marks?;
+    if let Some(at) = marks.iter().position(|mark| !mark.is_row_independent() || mark.is_volatile())
+    {
+        return Err(binder.error("42601", "a cycle mark value must be a constant", values[at].pos));
+    }
+    let ty = binder.resolver.common_type("CYCLE", &Vec::from_iter(&marks))?;
+    marks
+        .into_iter()
+        .map(|mark| Ok(binder.resolver.coerce_to_common("CYCLE", mark, &ty)?))
+        .collect()
 }
 
 impl Traversal<'_> {
@@ -213,7 +206,7 @@ impl Traversal<'_> {
     }
 
     /// The recursive term, made to pass on the added columns of the rows that it reads.
-    pub(super) fn reading_added(&self, term: &SetExpr) -> Result<SetExpr> {
+    pub(crate) fn reading_added(&self, term: &SetExpr) -> Result<SetExpr> {
         let name = &self.def.name;
         let mut term = term.clone();
         let select = match &mut term {
@@ -240,7 +233,7 @@ impl Traversal<'_> {
         Ok(term)
     }
 
-    pub(super) fn without_depth(&self, rel: Rel) -> Rel {
+    pub(crate) fn without_depth(&self, rel: Rel) -> Rel {
         if !self.has_depth() {
             return rel;
         }

@@ -21,35 +21,20 @@
 //! what groups or combines rows is refused. Unlike there, that goes for a view with UNION as well,
 //! whose rows PostgreSQL answers without locking them.
 
-use super::Binder;
+use super::bind_query;
 use super::from::Source;
+use super::select::select_in_from;
+use crate::scope::Part;
+use crate::state::Binder;
 use catalog::TableDescriptor;
 use core_domain::LockMode;
 use datum::{ColumnType, SqlType};
 use expr::Expr;
-use plan::{Field, Rel, RelNode, RowLock, RowSource, SourceId, one_row};
+use plan::{Field, Rel, RelNode, RowLock, RowSource, one_row};
 use std::sync::Arc;
 use syntax::ast::{Locking, Query, Select, SetExpr};
 use syntax::locks::RowLockWait;
 use syntax::{PlanError, Result};
-
-/// What FROM joins, where its rows must be told apart.
-#[derive(Clone, Debug)]
-pub(crate) struct Part {
-    /// What `OF` calls it: its name, or that of the view or subquery around it.
-    pub alias: String,
-    /// It is on a side of a FULL JOIN.
-    pub in_full_join: bool,
-    row: RowSource,
-}
-
-impl Part {
-    /// Its columns are `by` further on.
-    pub(crate) fn shift(&mut self, by: isize) {
-        let columns = &mut self.row.columns;
-        *columns = columns.start.strict_add_signed(by)..columns.end.strict_add_signed(by);
-    }
-}
 
 /// The rows of a query in FROM.
 pub(crate) struct Handed {
@@ -91,7 +76,7 @@ pub(crate) fn words(clause: &Locking) -> &'static str {
 }
 
 /// 0A000: `FOR UPDATE is not allowed with GROUP BY clause`.
-pub(crate) fn not_allowed(clause: &Locking, with: &str) -> PlanError {
+pub(super) fn not_allowed(clause: &Locking, with: &str) -> PlanError {
     PlanError::new("0A000", format!("{} is not allowed with {with}", words(clause)))
 }
 
@@ -101,7 +86,7 @@ pub(crate) fn not_allowed(clause: &Locking, with: &str) -> PlanError {
 /// # Errors
 /// 0A000 within a FULL JOIN, also where WHERE would make an inner one of it: a row that has changed may
 /// come out as two.
-pub(crate) fn locked(clauses: &[Locking], parts: Vec<Part>) -> Result<Vec<RowSource>> {
+pub(super) fn locked(clauses: &[Locking], parts: Vec<Part>) -> Result<Vec<RowSource>> {
     let patience = |wait: &RowLockWait| match wait {
         RowLockWait::NoWait => 0,
         RowLockWait::SkipLocked => 1,
@@ -123,7 +108,7 @@ pub(crate) fn locked(clauses: &[Locking], parts: Vec<Part>) -> Result<Vec<RowSou
 }
 
 /// Adds a column that is never NULL: a row of NULLs is not the empty side of an outer join.
-pub(crate) fn mark_rows(rel: &mut Rel) {
+pub(super) fn mark_rows(rel: &mut Rel) {
     let input = Box::new(std::mem::replace(rel, one_row()));
     let mut fields = input.fields.clone();
     let columns = fields.iter().enumerate();
@@ -133,106 +118,105 @@ pub(crate) fn mark_rows(rel: &mut Rel) {
     *rel = Rel::new(RelNode::Project { input, exprs }, fields);
 }
 
-impl Binder<'_> {
-    /// Whether FOR UPDATE or its kin lock the rows of the FROM item called `alias`.
-    pub(crate) fn is_locked(&self, alias: &str) -> bool {
-        self.locking.iter().flatten().any(|clause| means(clause, alias))
-    }
+/// Whether FOR UPDATE or its kin lock the rows of the FROM item called `alias`.
+pub(super) fn is_locked(binder: &Binder<'_>, alias: &str) -> bool {
+    binder.locking.iter().flatten().any(|clause| means(clause, alias))
+}
 
-    /// Remembers a bound item of a FROM clause whose rows must be told apart. `table`: they are that table's.
-    pub(crate) fn note_part(&mut self, source: &mut Source, table: Option<Arc<TableDescriptor>>) {
-        // A join is known by what it joins, and so is a query that hands up its parts.
-        if self.locking.is_none() || !source.scope.parts.is_empty() {
-            return;
+/// Remembers a bound item of a FROM clause whose rows must be told apart. `table`: they are that table's.
+pub(super) fn note_part(
+    binder: &mut Binder<'_>,
+    source: &mut Source,
+    table: Option<Arc<TableDescriptor>>,
+) {
+    // A join is known by what it joins, and so is a query that hands up its parts.
+    if binder.locking.is_none() || !source.scope.parts.is_empty() {
+        return;
+    }
+    if table.is_none() {
+        mark_rows(&mut source.rel);
+    }
+    let id = binder.fresh_source();
+    source.rel.source = Some(id);
+    let alias = source.scope.tables.first().map_or_else(String::new, |t| t.alias.clone());
+    let row = RowSource { id, columns: 0..source.rel.width(), table, lock: None };
+    source.scope.parts.push(Part { alias, in_full_join: false, row });
+}
+
+/// A query in FROM, a view's or a subquery called `alias`.
+pub(super) fn query_in_from(binder: &mut Binder<'_>, query: &Query, alias: &str) -> Result<Handed> {
+    let Some(around) = binder.locking.take() else {
+        return bind_query(binder, query).map(Handed::whole);
+    };
+    let meant = around.iter().filter(|clause| means(clause, alias));
+    let clauses: Vec<Locking> =
+        meant.map(|clause| Locking { of: Vec::new(), ..clause.clone() }).collect();
+    let chooses = query.with.is_some()
+        || query.limit.is_some()
+        || query.offset.is_some()
+        || !query.locking.is_empty();
+    let result = match &query.body {
+        SetExpr::Select(select) if !chooses => select_in_from(binder, select, query, &clauses),
+        SetExpr::Select(_) | SetExpr::SetOp { .. } | SetExpr::Nested(_) if !clauses.is_empty() => {
+            let mut query = query.clone();
+            query.locking.extend(clauses);
+            bind_query(binder, &query).map(Handed::whole)
         }
-        if table.is_none() {
-            mark_rows(&mut source.rel);
+        SetExpr::Select(_) | SetExpr::SetOp { .. } | SetExpr::Nested(_) | SetExpr::Values(_) => {
+            bind_query(binder, query).map(Handed::whole)
         }
-        let id = self.fresh_source();
-        source.rel.source = Some(id);
-        let alias = source.scope.tables.first().map_or_else(String::new, |t| t.alias.clone());
-        let row = RowSource { id, columns: 0..source.rel.width(), table, lock: None };
-        source.scope.parts.push(Part { alias, in_full_join: false, row });
-    }
+    };
+    binder.locking = Some(around);
+    let mut handed = result?;
+    handed.parts.iter_mut().for_each(|part| part.alias = alias.to_owned());
+    Ok(handed)
+}
 
-    pub(crate) fn fresh_source(&mut self) -> SourceId {
-        self.next_source += 1;
-        SourceId(self.next_source)
-    }
-
-    /// A query in FROM, a view's or a subquery called `alias`.
-    pub(crate) fn query_in_from(&mut self, query: &Query, alias: &str) -> Result<Handed> {
-        let Some(around) = self.locking.take() else { return self.query(query).map(Handed::whole) };
-        let meant = around.iter().filter(|clause| means(clause, alias));
-        let clauses: Vec<Locking> =
-            meant.map(|clause| Locking { of: Vec::new(), ..clause.clone() }).collect();
-        let chooses = query.with.is_some()
-            || query.limit.is_some()
-            || query.offset.is_some()
-            || !query.locking.is_empty();
-        let result = match &query.body {
-            SetExpr::Select(select) if !chooses => self.select_in_from(select, query, &clauses),
-            SetExpr::Select(_) | SetExpr::SetOp { .. } | SetExpr::Nested(_)
-                if !clauses.is_empty() =>
-            {
-                let mut query = query.clone();
-                query.locking.extend(clauses);
-                self.query(&query).map(Handed::whole)
+/// # Errors
+/// Names after OF of which nothing can be locked: 42P01, 0A000, 42601.
+pub(super) fn check_locked_names(binder: &mut Binder<'_>, clause: &Locking) -> Result<()> {
+    let words = words(clause);
+    for name in &clause.of {
+        if name.parts.len() > 1 {
+            let message = format!("{words} must specify unqualified relation names");
+            return Err(binder.error("42601", message, name.pos()));
+        }
+        let scope = &binder.level().scope;
+        let table = scope.tables.iter().find(|table| table.alias == name.name());
+        // Tables may be meant though the alias of a join hides them.
+        let is_part = scope.parts.iter().any(|part| part.alias == name.name());
+        let (state, message) = match table.map(|table| table.rowless) {
+            Some(Some(what)) => ("0A000", format!("{words} cannot be applied to {what}")),
+            None if !is_part => {
+                ("42P01", format!("relation \"{name}\" in {words} clause not found in FROM clause"))
             }
-            SetExpr::Select(_)
-            | SetExpr::SetOp { .. }
-            | SetExpr::Nested(_)
-            | SetExpr::Values(_) => self.query(query).map(Handed::whole),
+            Some(None) | None => continue,
         };
-        self.locking = Some(around);
-        let mut handed = result?;
-        handed.parts.iter_mut().for_each(|part| part.alias = alias.to_owned());
-        Ok(handed)
+        return Err(binder.error(state, message, name.pos()));
     }
+    Ok(())
+}
 
-    /// # Errors
-    /// Names after OF of which nothing can be locked: 42P01, 0A000, 42601.
-    pub(crate) fn check_locked_names(&mut self, clause: &Locking) -> Result<()> {
-        let words = words(clause);
-        for name in &clause.of {
-            if name.parts.len() > 1 {
-                let message = format!("{words} must specify unqualified relation names");
-                return Err(self.error("42601", message, name.pos()));
-            }
-            let scope = &self.level().scope;
-            let table = scope.tables.iter().find(|table| table.alias == name.name());
-            // Tables may be meant though the alias of a join hides them.
-            let is_part = scope.parts.iter().any(|part| part.alias == name.name());
-            let (state, message) = match table.map(|table| table.rowless) {
-                Some(Some(what)) => ("0A000", format!("{words} cannot be applied to {what}")),
-                None if !is_part => (
-                    "42P01",
-                    format!("relation \"{name}\" in {words} clause not found in FROM clause"),
-                ),
-                Some(None) | None => continue,
-            };
-            return Err(self.error(state, message, name.pos()));
-        }
-        Ok(())
-    }
-
-    /// What keeps the rows of a SELECT from being those of its tables.
-    pub(crate) fn merges_rows(&mut self, select: &Select, grouped: bool) -> Option<&'static str> {
-        let level = self.level();
-        if select.distinct.is_some() {
-            Some("DISTINCT clause")
-        } else if !select.group.is_empty() {
-            Some("GROUP BY clause")
-        } else if select.having.is_some() {
-            Some("HAVING clause")
-        } else if grouped {
-            Some("aggregate functions")
-        } else if !level.windows.is_empty() {
-            Some("window functions")
-        } else if !level.sets.is_empty() {
-            Some("set-returning functions in the target list")
-        } else {
-            None
-        }
+/// What keeps the rows of a SELECT from being those of its tables.
+pub(super) fn merges_rows(
+    binder: &mut Binder<'_>,
+    select: &Select,
+    grouped: bool,
+) -> Option<&'static str> {
+    let level = binder.level();
+    if select.distinct.is_some() {
+        Some("DISTINCT clause")
+    } else if !select.group.is_empty() {
+        Some("GROUP BY clause")
+    } else if select.having.is_some() {
+        Some("HAVING clause")
+    } else if grouped {
+        Some("aggregate functions")
+    } else if !level.windows.is_empty() {
+        Some("window functions")
+    } else if !level.sets.is_empty() {
+        Some("set-returning functions in the target list")
+    } else {
+        None
     }
 }

@@ -1,9 +1,17 @@
 //! COPY.
 
-use super::instead::has_instead_trigger;
-use super::scope::Clause;
-use super::updatable::{Command, Target};
-use super::{Binder, planned};
+use super::bind_statement;
+use crate::planned::{plan_query, planned};
+use crate::query::from::{from_item, readable, stored_table};
+use crate::query::scalar::bind_condition;
+use crate::query::scalar::domains::{as_domain, domain_default};
+use crate::query::select::project;
+use crate::query::write::insert::whole_row_of;
+use crate::query::write::instead::has_instead_trigger;
+use crate::query::write::updatable::{Command, Target, write_target};
+use crate::query::write::{bind_checks, bind_generated, default_expr, row_scope, target_column};
+use crate::scope::Clause;
+use crate::state::Binder;
 use catalog::{Privileges, Relation, TableDescriptor};
 use copy_format::{CopyFormat, CopyHeader, CopyOptions, LogVerbosity, OnError};
 use expr::Expr;
@@ -11,322 +19,314 @@ use plan::{CopyDirection, CopyField, CopyFrom, CopyPlan, Plan, Planned, Tag};
 use syntax::ast::{CopySource, CopyStmt, Ident, OptionValue, Stmt};
 use syntax::{PlanError, Result, option_is_on};
 
-impl Binder<'_> {
-    pub(crate) fn copy(&mut self, copy: &CopyStmt) -> Result<Planned> {
-        let mut direction = match (&copy.source, copy.from) {
-            (CopySource::Table(name), true) => {
-                if let Relation::View(view) = self.relation(name)?
-                    && !has_instead_trigger(view, Command::Insert)
-                {
-                    let message = format!("cannot copy to view \"{}\"", view.name);
-                    return Err(PlanError::new("42809", message).hint(
-                        "To enable copying to a view, provide an INSTEAD OF INSERT trigger.",
-                    ));
-                }
-                let target = self.write_target(name, Command::Insert)?;
-                CopyDirection::From(self.copy_from(copy, target)?)
+pub(super) fn bind_copy(binder: &mut Binder<'_>, copy: &CopyStmt) -> Result<Planned> {
+    let mut direction = match (&copy.source, copy.from) {
+        (CopySource::Table(name), true) => {
+            if let Relation::View(view) = binder.relation(name)?
+                && !has_instead_trigger(view, Command::Insert)
+            {
+                let message = format!("cannot copy to view \"{}\"", view.name);
+                return Err(PlanError::new("42809", message)
+                    .hint("To enable copying to a view, provide an INSTEAD OF INSERT trigger."));
             }
-            (CopySource::Table(name), false) => {
-                if let Relation::View(view) = self.relation(name)? {
-                    let message = format!("cannot copy from view \"{}\"", view.name);
-                    return Err(PlanError::new("42809", message)
-                        .hint("Try the COPY (SELECT ...) TO variant."));
-                }
-                CopyDirection::To { query: Box::new(self.copy_table_to(copy, name)?) }
-            }
-            (CopySource::Query(stmt), _) => {
-                let query = self.statement(stmt)?;
-                if query.columns.is_none() {
-                    let message = match **stmt {
-                        Stmt::Query(_) => "COPY query must return rows",
-                        _ => "COPY query must have a RETURNING clause",
-                    };
-                    return Err(PlanError::new("0A000", message));
-                }
-                CopyDirection::To { query: Box::new(query) }
-            }
-        };
-        let columns: Vec<String> = match &direction {
-            CopyDirection::From(from) => {
-                from.columns.iter().map(|o| from.table.columns[*o].name.clone()).collect()
-            }
-            CopyDirection::To { query } => {
-                query.columns.iter().flatten().map(|c| c.name.clone()).collect()
-            }
-        };
-        let options = self.copy_options(&copy.options, &columns, copy.from)?;
-        if let CopyDirection::From(from) = &mut direction
-            && (options.default.is_some() || options.on_error == OnError::Ignore)
-        {
-            for ordinal in &from.columns {
-                from.fields.push(self.copy_field(&from.table, *ordinal, &options)?);
-            }
+            let target = write_target(binder, name, Command::Insert)?;
+            CopyDirection::From(copy_from(binder, copy, target)?)
         }
-        let plan = CopyPlan { direction, target: copy.target.clone(), options };
-        Ok(planned(Plan::Copy(Box::new(plan)), Tag("COPY")))
-    }
-
-    fn copy_columns(&mut self, names: &[Ident], table: &TableDescriptor) -> Result<Vec<usize>> {
-        if names.is_empty() {
-            let columns = table.columns.iter().enumerate();
-            return Ok(columns.filter(|(_, c)| c.generated.is_none()).map(|(i, _)| i).collect());
-        }
-        let mut columns = Vec::with_capacity(names.len());
-        for name in names {
-            let ordinal = self.target_column(table, name).map_err(|mut e| {
-                e.position = None;
-                e
-            })?;
-            if columns.contains(&ordinal) {
-                let message = format!("column \"{}\" specified more than once", name.name);
-                return Err(PlanError::new("42701", message));
-            }
-            if table.columns[ordinal].generated.is_some() {
-                let message = format!("column \"{}\" is a generated column", name.name);
-                return Err(PlanError::new("42P10", message)
-                    .detail("Generated columns cannot be used in COPY."));
-            }
-            columns.push(ordinal);
-        }
-        Ok(columns)
-    }
-
-    fn copy_from(&mut self, copy: &CopyStmt, target: Target) -> Result<CopyFrom> {
-        if target.policies.is_some() {
-            return Err(PlanError::new("0A000", "COPY FROM not supported with row-level security")
-                .hint("Use INSERT statements instead."));
-        }
-        let table = target.table;
-        let columns = self.copy_columns(&copy.columns, &table)?;
-        let values = columns
-            .iter()
-            .enumerate()
-            .map(|(i, o)| Expr::column(i, table.columns[*o].ty.clone()))
-            .collect();
-        let project = self.whole_row_of(&table, &columns, values)?;
-        let filter = match &copy.filter {
-            Some(ast) => {
-                self.push_level(Self::row_scope(&table, &table.name, 0), Clause::CopyWhere);
-                let bound = self.condition(ast, "argument of WHERE");
-                let level = self.pop_level();
-                if !level.subqueries.is_empty() {
-                    let message = "cannot use subquery in COPY FROM WHERE condition";
-                    return Err(PlanError::new("0A000", message));
-                }
-                Some(bound?)
-            }
-            None => None,
-        };
-        Ok(CopyFrom {
-            checks: self.checks(&table, None)?,
-            generated: self.generated(&table, None)?,
-            table,
-            instead: target.instead.is_some(),
-            columns,
-            fields: Vec::new(),
-            project,
-            filter,
-        })
-    }
-
-    fn copy_field(
-        &mut self,
-        table: &TableDescriptor,
-        ordinal: usize,
-        options: &CopyOptions,
-    ) -> Result<CopyField> {
-        let column = &table.columns[ordinal];
-        let has_default = column.identity.is_some()
-            || column.default.is_some()
-            || self.domain_default(&column.ty).is_some();
-        let mut field = CopyField { default: None, domain_check: None };
-        if has_default && options.default.is_some() {
-            field.default = Some(self.default_expr(table, ordinal)?);
-        }
-        if options.on_error == OnError::Ignore {
-            let checked = self.as_domain(Expr::column(0, column.ty.clone()), &column.ty)?;
-            field.domain_check = Some(checked).filter(|own| !matches!(own, Expr::Column { .. }));
-        }
-        Ok(field)
-    }
-
-    /// `COPY t (a, b) TO` is `COPY (SELECT a, b FROM t) TO`.
-    fn copy_table_to(
-        &mut self,
-        copy: &CopyStmt,
-        name: &syntax::ast::ObjectName,
-    ) -> Result<Planned> {
-        let source = match self.relation(name)? {
-            Relation::Table(table) if table.is_partitioned() => {
-                let message = format!("cannot copy from partitioned table \"{}\"", table.name);
+        (CopySource::Table(name), false) => {
+            if let Relation::View(view) = binder.relation(name)? {
+                let message = format!("cannot copy from view \"{}\"", view.name);
                 return Err(
                     PlanError::new("42809", message).hint("Try the COPY (SELECT ...) TO variant.")
                 );
             }
-            Relation::Table(table) => {
-                let table = table.clone();
-                let columns = self.copy_columns(&copy.columns, &table)?;
-                self.need_each(Privileges::SELECT, table.oid, &columns);
-                self.note_use(table.oid, None);
-                columns.iter().for_each(|ordinal| self.note_use(table.oid, Some(*ordinal)));
-                let source = self.stored(&table, name, None, false)?;
-                let exprs: Vec<Expr> = columns
-                    .iter()
-                    .map(|o| Expr::column(*o, table.columns[*o].ty.clone()))
-                    .collect();
-                let names: Vec<String> =
-                    columns.iter().map(|o| table.columns[*o].name.clone()).collect();
-                super::select::project(self.readable(source.rel, &table, false)?, exprs, &names)
-            }
-            _ => {
-                let item = syntax::ast::FromItem::Table {
-                    name: name.clone(),
-                    alias: None,
-                    sample: None,
-                    only: false,
+            CopyDirection::To { query: Box::new(copy_table_to(binder, copy, name)?) }
+        }
+        (CopySource::Query(stmt), _) => {
+            let query = bind_statement(binder, stmt)?;
+            if query.columns.is_none() {
+                let message = match **stmt {
+                    Stmt::Query(_) => "COPY query must return rows",
+                    _ => "COPY query must have a RETURNING clause",
                 };
-                self.from_item(&item)?.rel
+                return Err(PlanError::new("0A000", message));
             }
-        };
-        self.plan_query(source)
-    }
-
-    fn copy_options(
-        &self,
-        given: &[(Ident, OptionValue)],
-        columns: &[String],
-        from: bool,
-    ) -> Result<CopyOptions> {
-        let format = match given.iter().rev().find(|(name, _)| name.name == "format") {
-            None => CopyFormat::Text,
-            Some((name, value)) => match value.text() {
-                Some("text") => CopyFormat::Text,
-                Some("csv") => CopyFormat::Csv,
-                Some("binary") => CopyFormat::Binary,
-                other => {
-                    let message = format!("COPY format \"{}\" not recognized", other.unwrap_or(""));
-                    return Err(self.error("22023", message, name.pos));
-                }
-            },
-        };
-        let mut options = CopyOptions::of(format);
-        let mut escape = None;
-        for (at, (name, value)) in given.iter().enumerate() {
-            match name.name.as_str() {
-                "default" | "on_error" | "reject_limit" | "log_verbosity" => {
-                    if given[..at].iter().any(|(earlier, _)| earlier.name == name.name) {
-                        let message = "conflicting or redundant options";
-                        return Err(self.error("42601", message, name.pos));
-                    }
-                    self.loading_option(&mut options, name, value, from)?;
-                }
-                "format" => {}
-                "delimiter" => options.delimiter = self.copy_char("delimiter", value)?,
-                "null" => options.null = value.text().unwrap_or("").to_string(),
-                "header" => {
-                    options.header = match value.text() {
-                        Some(text) if text.eq_ignore_ascii_case("match") => CopyHeader::Match,
-                        _ if option_is_on(value) => CopyHeader::Present,
-                        _ => CopyHeader::None,
-                    };
-                }
-                "quote" => options.quote = self.copy_char("quote", value)?,
-                "escape" => escape = Some(self.copy_char("escape", value)?),
-                "freeze" => options.freeze = option_is_on(value),
-                "encoding" => {
-                    let Some(encoding) = value.text().and_then(datum::Encoding::named) else {
-                        let message =
-                            "argument to option \"encoding\" must be a valid encoding name";
-                        return Err(self.error("22023", message, name.pos));
-                    };
-                    options.encoding = Some(encoding.supported().map_err(expr::ExprError::from)?);
-                }
-                "force_quote" => {
-                    options.force_quote = Some(match value {
-                        OptionValue::Star => Vec::new(),
-                        other => self.copy_names(other, columns, name)?,
-                    });
-                }
-                "force_not_null" => {
-                    options.force_not_null = self.copy_names(value, columns, name)?
-                }
-                "force_null" => options.force_null = self.copy_names(value, columns, name)?,
-                other => {
-                    let message = format!("option \"{other}\" not recognized");
-                    return Err(self.error("42601", message, name.pos));
-                }
-            }
+            CopyDirection::To { query: Box::new(query) }
         }
-        options.escape = escape.unwrap_or(options.quote);
-        check_copy_options(&options, given, from)?;
-        check_loading_options(&options, from)?;
-        Ok(options)
-    }
-
-    /// DEFAULT, ON_ERROR, REJECT_LIMIT or LOG_VERBOSITY.
-    fn loading_option(
-        &self,
-        options: &mut CopyOptions,
-        name: &Ident,
-        value: &OptionValue,
-        from: bool,
-    ) -> Result<()> {
-        let is_default = matches!(value, OptionValue::Default);
-        let Some(text) = value.text().or(is_default.then_some("default")) else {
-            return Err(PlanError::new("42601", format!("{} requires a parameter", name.name)));
-        };
-        match (name.name.as_str(), text.to_ascii_lowercase().as_str()) {
-            ("default", _) => options.default = Some(text.to_owned()),
-            ("reject_limit", _) => options.reject_limit = Some(reject_limit(text)?),
-            ("on_error", _) if !from => {
-                let message = "COPY ON_ERROR cannot be used with COPY TO";
-                return Err(self.error("22023", message, name.pos));
-            }
-            ("on_error", "stop") => options.on_error = OnError::Stop,
-            ("on_error", "ignore") => options.on_error = OnError::Ignore,
-            ("log_verbosity", "silent") => options.log_verbosity = LogVerbosity::Silent,
-            ("log_verbosity", "default") => options.log_verbosity = LogVerbosity::Default,
-            ("log_verbosity", "verbose") => options.log_verbosity = LogVerbosity::Verbose,
-            (option, _) => {
-                let message = format!("COPY {} \"{text}\" not recognized", option.to_uppercase());
-                return Err(self.error("22023", message, name.pos));
-            }
+    };
+    let columns: Vec<String> = match &direction {
+        CopyDirection::From(from) => {
+            from.columns.iter().map(|o| from.table.columns[*o].name.clone()).collect()
         }
-        Ok(())
-    }
-
-    fn copy_char(&self, what: &str, value: &OptionValue) -> Result<u8> {
-        match value.text().map(str::as_bytes) {
-            Some([byte]) => Ok(*byte),
-            _ => {
-                let message = format!("COPY {what} must be a single one-byte character");
-                Err(PlanError::new("0A000", message))
-            }
+        CopyDirection::To { query } => {
+            query.columns.iter().flatten().map(|c| c.name.clone()).collect()
+        }
+    };
+    let options = copy_options(binder, &copy.options, &columns, copy.from)?;
+    if let CopyDirection::From(from) = &mut direction
+        && (options.default.is_some() || options.on_error == OnError::Ignore)
+    {
+        for ordinal in &from.columns {
+            from.fields.push(copy_field(binder, &from.table, *ordinal, &options)?);
         }
     }
+    let plan = CopyPlan { direction, target: copy.target.clone(), options };
+    Ok(planned(Plan::Copy(Box::new(plan)), Tag("COPY")))
+}
 
-    fn copy_names(
-        &self,
-        value: &OptionValue,
-        columns: &[String],
-        option: &Ident,
-    ) -> Result<Vec<usize>> {
-        let names: Vec<String> = match value {
-            OptionValue::List(names) => names.clone(),
-            OptionValue::Star => return Ok((0..columns.len()).collect()),
-            other => other.text().map(str::to_string).into_iter().collect(),
-        };
-        names
-            .iter()
-            .map(|name| {
-                columns.iter().position(|c| c == name).ok_or_else(|| {
-                    let word = option.name.to_uppercase();
-                    let message = format!("{word} column \"{name}\" not referenced by COPY");
-                    PlanError::new("42P10", message)
-                })
+fn copy_columns(
+    binder: &mut Binder<'_>,
+    names: &[Ident],
+    table: &TableDescriptor,
+) -> Result<Vec<usize>> {
+    if names.is_empty() {
+        let columns = table.columns.iter().enumerate();
+        return Ok(columns.filter(|(_, c)| c.generated.is_none()).map(|(i, _)| i).collect());
+    }
+    let mut columns = Vec::with_capacity(names.len());
+    for name in names {
+        let ordinal = target_column(binder, table, name).map_err(|mut e| {
+            e.position = None;
+            e
+        })?;
+        if columns.contains(&ordinal) {
+            let message = format!("column \"{}\" specified more than once", name.name);
+            return Err(PlanError::new("42701", message));
+        }
+        if table.columns[ordinal].generated.is_some() {
+            let message = format!("column \"{}\" is a generated column", name.name);
+            return Err(PlanError::new("42P10", message)
+                .detail("Generated columns cannot be used in COPY."));
+        }
+        columns.push(ordinal);
+    }
+    Ok(columns)
+}
+
+fn copy_from(binder: &mut Binder<'_>, copy: &CopyStmt, target: Target) -> Result<CopyFrom> {
+    if target.policies.is_some() {
+        return Err(PlanError::new("0A000", "COPY FROM not supported with row-level security")
+            .hint("Use INSERT statements instead."));
+    }
+    let table = target.table;
+    let columns = copy_columns(binder, &copy.columns, &table)?;
+    let values = columns
+        .iter()
+        .enumerate()
+        .map(|(i, o)| Expr::column(i, table.columns[*o].ty.clone()))
+        .collect();
+    let project = whole_row_of(binder, &table, &columns, values)?;
+    let filter = match &copy.filter {
+        Some(ast) => {
+            binder.push_level(row_scope(&table, &table.name, 0), Clause::CopyWhere);
+            let bound = bind_condition(binder, ast, "argument of WHERE");
+            let level = binder.pop_level();
+            if !level.subqueries.is_empty() {
+                let message = "cannot use subquery in COPY FROM WHERE condition";
+                return Err(PlanError::new("0A000", message));
+            }
+            Some(bound?)
+        }
+        None => None,
+    };
+    Ok(CopyFrom {
+        checks: bind_checks(binder, &table, None)?,
+        generated: bind_generated(binder, &table, None)?,
+        table,
+        instead: target.instead.is_some(),
+        columns,
+        fields: Vec::new(),
+        project,
+        filter,
+    })
+}
+
+fn copy_field(
+    binder: &mut Binder<'_>,
+    table: &TableDescriptor,
+    ordinal: usize,
+    options: &CopyOptions,
+) -> Result<CopyField> {
+    let column = &table.columns[ordinal];
+    let has_default = column.identity.is_some()
+        || column.default.is_some()
+        || domain_default(binder, &column.ty).is_some();
+    let mut field = CopyField { default: None, domain_check: None };
+    if has_default && options.default.is_some() {
+        field.default = Some(default_expr(binder, table, ordinal)?);
+    }
+    if options.on_error == OnError::Ignore {
+        let checked = as_domain(binder, Expr::column(0, column.ty.clone()), &column.ty)?;
+        field.domain_check = Some(checked).filter(|own| !matches!(own, Expr::Column { .. }));
+    }
+    Ok(field)
+}
+
+/// `COPY t (a, b) TO` is `COPY (SELECT a, b FROM t) TO`.
+fn copy_table_to(
+    binder: &mut Binder<'_>,
+    copy: &CopyStmt,
+    name: &syntax::ast::ObjectName,
+) -> Result<Planned> {
+    let source = match binder.relation(name)? {
+        Relation::Table(table) if table.is_partitioned() => {
+            let message = format!("cannot copy from partitioned table \"{}\"", table.name);
+            return Err(
+                PlanError::new("42809", message).hint("Try the COPY (SELECT ...) TO variant.")
+            );
+        }
+        Relation::Table(table) => {
+            let table = table.clone();
+            let columns = copy_columns(binder, &copy.columns, &table)?;
+            binder.need_each(Privileges::SELECT, table.oid, &columns);
+            binder.found.note_use(table.oid, None);
+            columns.iter().for_each(|ordinal| binder.found.note_use(table.oid, Some(*ordinal)));
+            let source = stored_table(binder, &table, name, None, false)?;
+            let exprs: Vec<Expr> =
+                columns.iter().map(|o| Expr::column(*o, table.columns[*o].ty.clone())).collect();
+            let names: Vec<String> =
+                columns.iter().map(|o| table.columns[*o].name.clone()).collect();
+            project(readable(binder, source.rel, &table, false)?, exprs, &names)
+        }
+        _ => {
+            let item = syntax::ast::FromItem::Table {
+                name: name.clone(),
+                alias: None,
+                sample: None,
+                only: false,
+            };
+            from_item(binder, &item)?.rel
+        }
+    };
+    plan_query(binder, source)
+}
+
+fn copy_options(
+    binder: &Binder<'_>,
+    given: &[(Ident, OptionValue)],
+    columns: &[String],
+    from: bool,
+) -> Result<CopyOptions> {
+    let format = match given.iter().rev().find(|(name, _)| name.name == "format") {
+        None => CopyFormat::Text,
+        Some((name, value)) => match value.text() {
+            Some("text") => CopyFormat::Text,
+            Some("csv") => CopyFormat::Csv,
+            Some("binary") => CopyFormat::Binary,
+            other => {
+                let message = format!("COPY format \"{}\" not recognized", other.unwrap_or(""));
+                return Err(binder.error("22023", message, name.pos));
+            }
+        },
+    };
+    let mut options = CopyOptions::of(format);
+    let mut escape = None;
+    for (at, (name, value)) in given.iter().enumerate() {
+        match name.name.as_str() {
+            "default" | "on_error" | "reject_limit" | "log_verbosity" => {
+                if given[..at].iter().any(|(earlier, _)| earlier.name == name.name) {
+                    let message = "conflicting or redundant options";
+                    return Err(binder.error("42601", message, name.pos));
+                }
+                loading_option(binder, &mut options, name, value, from)?;
+            }
+            "format" => {}
+            "delimiter" => options.delimiter = copy_char("delimiter", value)?,
+            "null" => options.null = value.text().unwrap_or("").to_string(),
+            "header" => {
+                options.header = match value.text() {
+                    Some(text) if text.eq_ignore_ascii_case("match") => CopyHeader::Match,
+                    _ if option_is_on(value) => CopyHeader::Present,
+                    _ => CopyHeader::None,
+                };
+            }
+            "quote" => options.quote = copy_char("quote", value)?,
+            "escape" => escape = Some(copy_char("escape", value)?),
+            "freeze" => options.freeze = option_is_on(value),
+            "encoding" => {
+                let Some(encoding) = value.text().and_then(datum::Encoding::named) else {
+                    let message = "argument to option \"encoding\" must be a valid encoding name";
+                    return Err(binder.error("22023", message, name.pos));
+                };
+                options.encoding = Some(encoding.supported().map_err(expr::ExprError::from)?);
+            }
+            "force_quote" => {
+                options.force_quote = Some(match value {
+                    OptionValue::Star => Vec::new(),
+                    other => copy_names(other, columns, name)?,
+                });
+            }
+            "force_not_null" => options.force_not_null = copy_names(value, columns, name)?,
+            "force_null" => options.force_null = copy_names(value, columns, name)?,
+            other => {
+                let message = format!("option \"{other}\" not recognized");
+                return Err(binder.error("42601", message, name.pos));
+            }
+        }
+    }
+    options.escape = escape.unwrap_or(options.quote);
+    check_copy_options(&options, given, from)?;
+    check_loading_options(&options, from)?;
+    Ok(options)
+}
+
+/// DEFAULT, ON_ERROR, REJECT_LIMIT or LOG_VERBOSITY.
+fn loading_option(
+    binder: &Binder<'_>,
+    options: &mut CopyOptions,
+    name: &Ident,
+    value: &OptionValue,
+    from: bool,
+) -> Result<()> {
+    let is_default = matches!(value, OptionValue::Default);
+    let Some(text) = value.text().or(is_default.then_some("default")) else {
+        return Err(PlanError::new("42601", format!("{} requires a parameter", name.name)));
+    };
+    match (name.name.as_str(), text.to_ascii_lowercase().as_str()) {
+        ("default", _) => options.default = Some(text.to_owned()),
+        ("reject_limit", _) => options.reject_limit = Some(reject_limit(text)?),
+        ("on_error", _) if !from => {
+            let message = "COPY ON_ERROR cannot be used with COPY TO";
+            return Err(binder.error("22023", message, name.pos));
+        }
+        ("on_error", "stop") => options.on_error = OnError::Stop,
+        ("on_error", "ignore") => options.on_error = OnError::Ignore,
+        ("log_verbosity", "silent") => options.log_verbosity = LogVerbosity::Silent,
+        ("log_verbosity", "default") => options.log_verbosity = LogVerbosity::Default,
+        ("log_verbosity", "verbose") => options.log_verbosity = LogVerbosity::Verbose,
+        (option, _) => {
+            let message = format!("COPY {} \"{text}\" not recognized", option.to_uppercase());
+            return Err(binder.error("22023", message, name.pos));
+        }
+    }
+    Ok(())
+}
+
+fn copy_char(what: &str, value: &OptionValue) -> Result<u8> {
+    match value.text().map(str::as_bytes) {
+        Some([byte]) => Ok(*byte),
+        _ => {
+            let message = format!("COPY {what} must be a single one-byte character");
+            Err(PlanError::new("0A000", message))
+        }
+    }
+}
+
+fn copy_names(value: &OptionValue, columns: &[String], option: &Ident) -> Result<Vec<usize>> {
+    let names: Vec<String> = match value {
+        OptionValue::List(names) => names.clone(),
+        OptionValue::Star => return Ok((0..columns.len()).collect()),
+        other => other.text().map(str::to_string).into_iter().collect(),
+    };
+    names
+        .iter()
+        .map(|name| {
+            columns.iter().position(|c| c == name).ok_or_else(|| {
+                let word = option.name.to_uppercase();
+                let message = format!("{word} column \"{name}\" not referenced by COPY");
+                PlanError::new("42P10", message)
             })
-            .collect()
-    }
+        })
+        .collect()
 }
 
 fn check_copy_options(

@@ -1,6 +1,7 @@
 //! The statements about backups and jobs: their tags and columns. Names in a backup are looked up by the job.
 
-use super::{Binder, planned};
+use crate::planned::planned;
+use crate::state::Binder;
 use datum::{ColumnType, SqlType};
 use plan::{JobPlan, OutColumn, Plan, Planned, Tag};
 use schema_changes::restore::{Selection, TableName};
@@ -63,33 +64,31 @@ pub(super) fn job(plan: JobPlan) -> Planned {
     Planned { columns, ..planned(Plan::Job(Box::new(plan)), Tag(tag)) }
 }
 
-impl Binder<'_> {
-    pub(super) fn restore(&self, statement: &RestoreStmt) -> Result<Planned> {
-        let own = self.context.catalog.database(self.context.database).map_or("", |own| &own.name);
-        let table_name = |name: &ObjectName| TableName {
-            database: name.database().unwrap_or(own).to_owned(),
-            schema: name.schema().map(str::to_owned),
-            name: name.name().to_owned(),
-        };
-        let selection = match &statement.target {
-            RestoreTarget::Cluster => Selection::Cluster,
-            RestoreTarget::Database(name, new_name) => Selection::Database {
-                name: name.name.clone(),
-                new_name: new_name.as_ref().map(|name| name.name.clone()),
-            },
-            RestoreTarget::Schema(name) => {
-                Selection::Schema { database: own.to_owned(), name: name.name.clone() }
+pub(super) fn bind_restore(binder: &Binder<'_>, statement: &RestoreStmt) -> Result<Planned> {
+    let own = binder.context.catalog.database(binder.context.database).map_or("", |own| &own.name);
+    let table_name = |name: &ObjectName| TableName {
+        database: name.database().unwrap_or(own).to_owned(),
+        schema: name.schema().map(str::to_owned),
+        name: name.name().to_owned(),
+    };
+    let selection = match &statement.target {
+        RestoreTarget::Cluster => Selection::Cluster,
+        RestoreTarget::Database(name, new_name) => Selection::Database {
+            name: name.name.clone(),
+            new_name: new_name.as_ref().map(|name| name.name.clone()),
+        },
+        RestoreTarget::Schema(name) => {
+            Selection::Schema { database: own.to_owned(), name: name.name.clone() }
+        }
+        RestoreTarget::Tables(names, new_name) => {
+            new_name.iter().try_for_each(|name| binder.check_database(name))?;
+            Selection::Tables {
+                names: names.iter().map(table_name).collect(),
+                new_name: new_name.as_ref().map(table_name),
+                cascade: statement.cascade,
             }
-            RestoreTarget::Tables(names, new_name) => {
-                new_name.iter().try_for_each(|name| self.check_database(name))?;
-                Selection::Tables {
-                    names: names.iter().map(table_name).collect(),
-                    new_name: new_name.as_ref().map(table_name),
-                    cascade: statement.cascade,
-                }
-            }
-        };
-        let RestoreStmt { url, as_of, is_detached, .. } = statement.clone();
-        Ok(job(JobPlan::Restore { selection, url, as_of, is_detached }))
-    }
+        }
+    };
+    let RestoreStmt { url, as_of, is_detached, .. } = statement.clone();
+    Ok(job(JobPlan::Restore { selection, url, as_of, is_detached }))
 }

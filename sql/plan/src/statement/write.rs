@@ -297,7 +297,7 @@ pub struct MergeOp {
     /// Where the target's row key is, in key order.
     pub key: Vec<usize>,
     /// For a partitioned target, the column with the partition's OID. `target_row` is then a
-    /// [located row](super::PartitionTree), and `key` is empty.
+    /// [located row](crate::PartitionTree), and `key` is empty.
     pub partition: Option<usize>,
     /// If rows of the target may have no source row: a column that is NULL only then.
     pub source_mark: Option<usize>,
@@ -339,7 +339,7 @@ pub enum TargetSource {
     /// the query is asked again. `target`: the table alone, within `joined`, where a target may be found beside
     /// several rows, and the query answers the same twice.
     ///
-    /// For a partitioned table or a parent, the rows begin with a [located row](super::PartitionTree) in which only row key columns
+    /// For a partitioned table or a parent, the rows begin with a [located row](crate::PartitionTree) in which only row key columns
     /// have values. Its last column, the partition's OID, counts as the first extra column. For a view with INSTEAD OF
     /// triggers they are [old row][extra columns], and `key_width` is zero.
     Rel {

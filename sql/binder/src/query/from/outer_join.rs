@@ -8,11 +8,12 @@
 //! left LEFT JOIN pairs ON left.number = pairs.left FULL JOIN right ON pairs.right = right.number
 //! ```
 
-use super::Binder;
-use super::from::{filter, join, lateral_apply};
-use super::scope::{Placeholder, placeholders};
-use super::subquery::{PendingSubquery, RIGHT_BASE};
+use super::join_clause::plain_join;
+use super::{filter, join, lateral_apply};
+use crate::query::scalar::subquery::{RIGHT_BASE, place_subqueries};
+use crate::scope::{PendingSubquery, Placeholder, placeholders};
 use crate::simplify::literal;
+use crate::state::Binder;
 use datum::SqlType;
 use expr::{CallOptions, Expr, ResolvedCall};
 use plan::keys::key_column;
@@ -31,153 +32,148 @@ enum Side {
     Right,
 }
 
-impl Binder<'_> {
-    /// `condition` is over both sides, and its subqueries are pending at the current level.
-    pub(super) fn outer_join_on(
-        &mut self,
-        kind: JoinType,
-        [left, right]: [Rel; 2],
-        lateral: bool,
-        condition: Expr,
-    ) -> Result<Rel> {
-        let is_full = kind == JoinType::Full;
-        let side = |pending: &mut PendingSubquery| {
-            side_of(pending, left.width()).filter(|_| is_full || cannot_fail(pending))
+/// `condition` is over both sides, and its subqueries are pending at the current level.
+pub(super) fn outer_join_on(
+    binder: &mut Binder<'_>,
+    kind: JoinType,
+    [left, right]: [Rel; 2],
+    lateral: bool,
+    condition: Expr,
+) -> Result<Rel> {
+    let is_full = kind == JoinType::Full;
+    let side = |pending: &mut PendingSubquery| {
+        side_of(pending, left.width()).filter(|_| is_full || cannot_fail(pending))
+    };
+    let sides: Option<Vec<Side>> = binder.level().subqueries.iter_mut().map(side).collect();
+    match sides.filter(|_| is_full || !lateral) {
+        Some(sides) => join_extended_sides(binder, kind, [left, right], &sides, condition),
+        None if is_full => join_by_pairs(binder, [left, right], condition),
+        None => join_laterally(binder, kind, [left, right], lateral, condition),
+    }
+}
+
+fn join_extended_sides(
+    binder: &mut Binder<'_>,
+    kind: JoinType,
+    [mut left, mut right]: [Rel; 2],
+    sides: &[Side],
+    mut condition: Expr,
+) -> Result<Rel> {
+    let (width, fields) = (left.width(), [&left.fields[..], &right.fields].concat());
+    let mut starts = Vec::new();
+    for (number, side) in sides.iter().enumerate() {
+        let (rel, shift) = if *side == Side::Left { (&mut left, 0) } else { (&mut right, width) };
+        starts.push(rel.width());
+        let own = |expr: &Expr| {
+            let mut own = expr.clone();
+            own.map_columns(&|at| if at < RIGHT_BASE { at - shift } else { at });
+            Some(own)
         };
-        let sides: Option<Vec<Side>> = self.level().subqueries.iter_mut().map(side).collect();
-        match sides.filter(|_| is_full || !lateral) {
-            Some(sides) => self.join_extended_sides(kind, [left, right], &sides, condition),
-            None if is_full => self.join_by_pairs([left, right], condition),
-            None => self.join_laterally(kind, [left, right], lateral, condition),
+        let ty = binder.level().subqueries[number].fields[0].ty.clone();
+        let input = std::mem::replace(rel, one_row());
+        *rel = place_subqueries(
+            binder,
+            input,
+            &mut [&mut Placeholder::Subquery(number, 0).expr(ty)],
+            &own,
+        )?;
+    }
+    let wider = left.width();
+    let position = |at: usize| match Placeholder::of(at) {
+        Some(Placeholder::Subquery(number, part)) if sides[number] == Side::Left => {
+            starts[number] + part
         }
-    }
+        Some(Placeholder::Subquery(number, part)) => wider + starts[number] + part,
+        _ if at < width => at,
+        _ => at - width + wider,
+    };
+    condition.map_columns(&position);
+    let joined = plain_join(kind, left, right, condition.into_conjuncts())?;
+    let positions: Vec<usize> = (0..fields.len()).map(position).collect();
+    Ok(picked(joined, positions))
+}
 
-    fn join_extended_sides(
-        &mut self,
-        kind: JoinType,
-        [mut left, mut right]: [Rel; 2],
-        sides: &[Side],
-        mut condition: Expr,
-    ) -> Result<Rel> {
-        let (width, fields) = (left.width(), [&left.fields[..], &right.fields].concat());
-        let mut starts = Vec::new();
-        for (number, side) in sides.iter().enumerate() {
-            let (rel, shift) =
-                if *side == Side::Left { (&mut left, 0) } else { (&mut right, width) };
-            starts.push(rel.width());
-            let own = |expr: &Expr| {
-                let mut own = expr.clone();
-                own.map_columns(&|at| if at < RIGHT_BASE { at - shift } else { at });
-                Some(own)
-            };
-            let ty = self.level().subqueries[number].fields[0].ty.clone();
-            let input = std::mem::replace(rel, one_row());
-            *rel = self.place_subqueries(
-                input,
-                &mut [&mut Placeholder::Subquery(number, 0).expr(ty)],
-                &own,
-            )?;
+fn join_by_pairs(binder: &mut Binder<'_>, sides: [Rel; 2], mut condition: Expr) -> Result<Rel> {
+    let [left_width, right_width] = sides.each_ref().map(Rel::width);
+    let [left, right] = sides;
+    let ctes = [numbered(binder, left)?, numbered(binder, right)?];
+    let read = |cte: &Cte| {
+        Rel::new(RelNode::CteRef { id: cte.id, name: cte.name.clone() }, cte.rel.fields.clone())
+    };
+    // Each side's number follows its columns; the condition expects the columns of both sides first.
+    let columns = |right_start| (0..left_width).chain(right_start..right_start + right_width);
+    let width = left_width + right_width;
+    let all = join(JoinKind::Inner, read(&ctes[0]), read(&ctes[1]));
+    let all = picked(all, columns(left_width + 1).chain([left_width, width + 1]));
+    let tested = place_subqueries(binder, all, &mut [&mut condition], &|e| Some(e.clone()))?;
+    let pairs = picked(filter(tested, condition), [width, width + 1]);
+    let join_on = |kind, left: Rel, right: Rel, [a, b]: [usize; 2]| {
+        let mut joined = join(kind, left, right);
+        if let RelNode::Join { on, .. } = &mut joined.node {
+            on.push((Expr::column(a, SqlType::Int8), Expr::column(b, SqlType::Int8)));
         }
-        let wider = left.width();
-        let position = |at: usize| match Placeholder::of(at) {
-            Some(Placeholder::Subquery(number, part)) if sides[number] == Side::Left => {
-                starts[number] + part
-            }
-            Some(Placeholder::Subquery(number, part)) => wider + starts[number] + part,
-            _ if at < width => at,
-            _ => at - width + wider,
-        };
-        condition.map_columns(&position);
-        let joined = self.plain_join(kind, left, right, condition.into_conjuncts())?;
-        let positions: Vec<usize> = (0..fields.len()).map(position).collect();
-        Ok(picked(joined, positions))
-    }
+        joined
+    };
+    let paired = join_on(JoinKind::Left, read(&ctes[0]), pairs, [left_width, 0]);
+    let joined = join_on(JoinKind::Full, paired, read(&ctes[1]), [left_width + 2, right_width]);
+    let body = Box::new(picked(joined, columns(left_width + 3)));
+    let fields = body.fields.clone();
+    Ok(Rel::new(RelNode::With { ctes: ctes.into(), body }, fields))
+}
 
-    fn join_by_pairs(&mut self, sides: [Rel; 2], mut condition: Expr) -> Result<Rel> {
-        let [left_width, right_width] = sides.each_ref().map(Rel::width);
-        let [left, right] = sides;
-        let ctes = [self.numbered(left)?, self.numbered(right)?];
-        let read = |cte: &Cte| {
-            Rel::new(RelNode::CteRef { id: cte.id, name: cte.name.clone() }, cte.rel.fields.clone())
-        };
-        // Each side's number follows its columns; the condition expects the columns of both sides first.
-        let columns = |right_start| (0..left_width).chain(right_start..right_start + right_width);
-        let width = left_width + right_width;
-        let all = join(JoinKind::Inner, read(&ctes[0]), read(&ctes[1]));
-        let all = picked(all, columns(left_width + 1).chain([left_width, width + 1]));
-        let tested = self.place_subqueries(all, &mut [&mut condition], &|e| Some(e.clone()))?;
-        let pairs = picked(filter(tested, condition), [width, width + 1]);
-        let join_on = |kind, left: Rel, right: Rel, [a, b]: [usize; 2]| {
-            let mut joined = join(kind, left, right);
-            if let RelNode::Join { on, .. } = &mut joined.node {
-                on.push((Expr::column(a, SqlType::Int8), Expr::column(b, SqlType::Int8)));
-            }
-            joined
-        };
-        let paired = join_on(JoinKind::Left, read(&ctes[0]), pairs, [left_width, 0]);
-        let joined = join_on(JoinKind::Full, paired, read(&ctes[1]), [left_width + 2, right_width]);
-        let body = Box::new(picked(joined, columns(left_width + 3)));
-        let fields = body.fields.clone();
-        Ok(Rel::new(RelNode::With { ctes: ctes.into(), body }, fields))
-    }
+/// A WITH query of the rows of `side`, each with its number added.
+fn numbered(binder: &mut Binder<'_>, side: Rel) -> Result<Cte> {
+    let resolved =
+        binder.resolver.resolve_function("row_number", Vec::new(), &CallOptions::default())?;
+    let ResolvedCall::Window(call) = resolved else {
+        unreachable!("the built-in row_number is a window function")
+    };
+    let call = WindowCall {
+        function: WindowFunction::Window { function: call.bound, args: Vec::new() },
+        partition: Vec::new(),
+        order: Vec::new(),
+        frame: Frame {
+            mode: FrameMode::Rows,
+            start: FrameBound::UnboundedPreceding,
+            end: FrameBound::CurrentRow,
+            exclude: FrameExclude::NoOthers,
+        },
+        ty: SqlType::Int8.into(),
+    };
+    let fields = [&side.fields[..], &[Field::new("row_number", call.ty.clone())]].concat();
+    let rel = Rel::new(RelNode::Window { input: Box::new(side), calls: vec![call] }, fields);
+    let (id, name) = (binder.fresh_cte(), "numbered".to_owned());
+    Ok(Cte { id, name, rel, materialized: true, is_read_in_part: false })
+}
 
-    /// A WITH query of the rows of `side`, each with its number added.
-    fn numbered(&mut self, side: Rel) -> Result<Cte> {
-        let resolved =
-            self.resolver.resolve_function("row_number", Vec::new(), &CallOptions::default())?;
-        let ResolvedCall::Window(call) = resolved else {
-            unreachable!("the built-in row_number is a window function")
-        };
-        let call = WindowCall {
-            function: WindowFunction::Window { function: call.bound, args: Vec::new() },
-            partition: Vec::new(),
-            order: Vec::new(),
-            frame: Frame {
-                mode: FrameMode::Rows,
-                start: FrameBound::UnboundedPreceding,
-                end: FrameBound::CurrentRow,
-                exclude: FrameExclude::NoOthers,
-            },
-            ty: SqlType::Int8.into(),
-        };
-        let fields = [&side.fields[..], &[Field::new("row_number", call.ty.clone())]].concat();
-        let rel = Rel::new(RelNode::Window { input: Box::new(side), calls: vec![call] }, fields);
-        let (id, name) = (self.fresh_cte(), "numbered".to_owned());
-        Ok(Cte { id, name, rel, materialized: true, is_read_in_part: false })
-    }
-
-    fn join_laterally(
-        &mut self,
-        kind: JoinType,
-        [left, right]: [Rel; 2],
-        lateral: bool,
-        mut condition: Expr,
-    ) -> Result<Rel> {
-        let (width, fields) = (left.width(), [&left.fields[..], &right.fields].concat());
-        let (kept, mut nullable, own) = match kind {
-            JoinType::Right => (right, left, 0..width),
-            _ => (left, right, width..fields.len()),
-        };
-        // The condition is placed over a stand-in with the columns of both sides.
-        let pairs = Rel::new(RelNode::Values { rows: Vec::new() }, fields.clone());
-        let tested =
-            self.place_subqueries(pairs, &mut [&mut condition], &|expr| Some(expr.clone()))?;
-        let mut partners = filter(tested, condition);
-        partners.shift_outer(1);
-        nullable.shift_outer(isize::from(!lateral));
-        let exprs = pair_exprs(&fields, &own);
-        *leftmost(&mut partners) =
-            Rel::new(RelNode::Project { input: Box::new(nullable), exprs }, fields);
-        let kept_width = kept.width();
-        let joined =
-            lateral_apply(ApplyKind::LateralLeft { on: None }, kept, picked(partners, own));
-        Ok(match kind {
-            JoinType::Right => {
-                picked(joined, (kept_width..kept_width + width).chain(0..kept_width))
-            }
-            _ => joined,
-        })
-    }
+fn join_laterally(
+    binder: &mut Binder<'_>,
+    kind: JoinType,
+    [left, right]: [Rel; 2],
+    lateral: bool,
+    mut condition: Expr,
+) -> Result<Rel> {
+    let (width, fields) = (left.width(), [&left.fields[..], &right.fields].concat());
+    let (kept, mut nullable, own) = match kind {
+        JoinType::Right => (right, left, 0..width),
+        _ => (left, right, width..fields.len()),
+    };
+    // The condition is placed over a stand-in with the columns of both sides.
+    let pairs = Rel::new(RelNode::Values { rows: Vec::new() }, fields.clone());
+    let tested =
+        place_subqueries(binder, pairs, &mut [&mut condition], &|expr| Some(expr.clone()))?;
+    let mut partners = filter(tested, condition);
+    partners.shift_outer(1);
+    nullable.shift_outer(isize::from(!lateral));
+    let exprs = pair_exprs(&fields, &own);
+    *leftmost(&mut partners) =
+        Rel::new(RelNode::Project { input: Box::new(nullable), exprs }, fields);
+    let kept_width = kept.width();
+    let joined = lateral_apply(ApplyKind::LateralLeft { on: None }, kept, picked(partners, own));
+    Ok(match kind {
+        JoinType::Right => picked(joined, (kept_width..kept_width + width).chain(0..kept_width)),
+        _ => joined,
+    })
 }
 
 /// The one side that a subquery reads; the left one if it reads neither.
@@ -252,7 +248,7 @@ fn leftmost(mut rel: &mut Rel) -> &mut Rel {
 }
 
 /// Some columns of `rel`.
-pub(super) fn picked(rel: Rel, positions: impl IntoIterator<Item = usize>) -> Rel {
+pub(crate) fn picked(rel: Rel, positions: impl IntoIterator<Item = usize>) -> Rel {
     let column = |at: usize| (Expr::column(at, rel.fields[at].ty.clone()), rel.fields[at].clone());
     let (exprs, fields) = positions.into_iter().map(column).unzip();
     Rel::new(RelNode::Project { input: Box::new(rel), exprs }, fields)

@@ -3,42 +3,40 @@
 //! The type `record` does not name its fields, and a column reference carries only a type. So the binder wraps the
 //! reference in a call that returns its argument and knows the fields.
 
-use super::Binder;
-use super::from::Source;
-use super::scope::Placeholder;
+use super::Source;
+use crate::scope::Placeholder;
+use crate::state::Binder;
 use datum::{RecordShape, SqlType};
 use expr::Expr;
 use plan::{Rel, RelNode};
 use std::sync::Arc;
 use syntax::Result;
 
-impl Binder<'_> {
-    /// Names the fields of `call`, if it stands for a set-returning function with several columns.
-    pub(super) fn with_fields_of_set(&mut self, call: Expr) -> Result<Expr> {
-        let Expr::Column { index, ty } = &call else { return Ok(call) };
-        let Some(Placeholder::Set(number)) = Placeholder::of(*index) else { return Ok(call) };
-        let columns = &self.level().sets[number].function.columns;
-        if ty.ty != SqlType::Record || columns.len() < 2 {
-            return Ok(call);
-        }
-        let shape = RecordShape {
-            names: Some(columns.iter().map(|(name, _)| name.clone()).collect()),
-            types: columns.iter().map(|(_, ty)| ty.ty.clone()).collect(),
-        };
-        Ok(self.resolver.with_shape(call, Arc::new(shape))?)
+/// Names the fields of `call`, if it stands for a set-returning function with several columns.
+pub(crate) fn with_fields_of_set(binder: &mut Binder<'_>, call: Expr) -> Result<Expr> {
+    let Expr::Column { index, ty } = &call else { return Ok(call) };
+    let Some(Placeholder::Set(number)) = Placeholder::of(*index) else { return Ok(call) };
+    let columns = &binder.level().sets[number].function.columns;
+    if ty.ty != SqlType::Record || columns.len() < 2 {
+        return Ok(call);
     }
+    let shape = RecordShape {
+        names: Some(columns.iter().map(|(name, _)| name.clone()).collect()),
+        types: columns.iter().map(|(_, ty)| ty.ty.clone()).collect(),
+    };
+    Ok(binder.resolver.with_shape(call, Arc::new(shape))?)
+}
 
-    /// Names the fields of the records that a subquery in FROM returns.
-    pub(super) fn name_record_fields(&self, source: &mut Source) -> Result<()> {
-        for (position, column) in source.scope.columns.iter_mut().enumerate() {
-            if *column.expr.sql_type() == SqlType::Record
-                && let Some(shape) = shape_of(&source.rel, position)
-            {
-                column.expr = self.resolver.with_shape(column.expr.clone(), shape.clone())?;
-            }
+/// Names the fields of the records that a subquery in FROM returns.
+pub(super) fn name_record_fields(binder: &Binder<'_>, source: &mut Source) -> Result<()> {
+    for (position, column) in source.scope.columns.iter_mut().enumerate() {
+        if *column.expr.sql_type() == SqlType::Record
+            && let Some(shape) = shape_of(&source.rel, position)
+        {
+            column.expr = binder.resolver.with_shape(column.expr.clone(), shape.clone())?;
         }
-        Ok(())
     }
+    Ok(())
 }
 
 fn shape_of(mut rel: &Rel, mut position: usize) -> Option<&Arc<RecordShape>> {

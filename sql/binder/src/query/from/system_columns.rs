@@ -3,25 +3,24 @@
 //! `ctid` is computed from a row's key, and `xmin` is read from the stored row. Either can change what a scan must give,
 //! and FROM is bound before the expressions that use them. So the first mention is noted, and the statement is bound again.
 
-use super::Binder;
-use super::from::Source;
-use super::scope::{Scope, ScopeColumn, ScopeTable};
+use super::descendants::with_descendants;
+use super::partitions::with_partitions;
+use super::{Source, stored_table};
+use crate::query::scalar::column::read_column;
+use crate::scope::{Scope, ScopeColumn, ScopeTable};
+use crate::state::Binder;
 use catalog::{Oid, Privileges, RowKey, TableDescriptor};
 use core_domain::TxnId;
 use datum::{Datum, SqlType};
 use expr::Expr;
 use plan::{Collation, Field, Rel, RelNode};
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use syntax::ast::{Ident, ObjectName, TableAlias};
 use syntax::{PlanError, Result};
 
-/// The columns that scans are to give, each with its table.
-pub(super) type Mentioned = BTreeSet<(Oid, &'static str)>;
-
 /// What a statement does with the rows of a table.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum ScanUse {
+pub(crate) enum ScanUse {
     Read,
     Lock,
     /// UPDATE and DELETE of the table itself.
@@ -32,7 +31,7 @@ pub(super) enum ScanUse {
 
 impl Scope {
     /// For the first table. Only a name finds it.
-    pub(super) fn add_system_column(&mut self, name: &str, expr: Expr) {
+    pub(crate) fn add_system_column(&mut self, name: &str, expr: Expr) {
         self.tables[0].system.push(self.columns.len());
         self.columns.push(ScopeColumn {
             name: name.to_owned(),
@@ -44,155 +43,152 @@ impl Scope {
     }
 }
 
-impl Binder<'_> {
-    /// As [`Binder::stored`], with system columns. A table that covers others gives located rows.
-    pub(super) fn scanned(
-        &mut self,
-        table: &Arc<TableDescriptor>,
-        name: &ObjectName,
-        alias: Option<&TableAlias>,
-        usage: ScanUse,
-        only: bool,
-    ) -> Result<Source> {
-        if table.is_partitioned() {
-            return self.with_partitions(table, name, alias, only);
-        }
-        if table.has_children() && !(only && usage == ScanUse::Read) {
-            return self.with_descendants(table, name, alias, only);
-        }
-        let has_ctid = self.is_mentioned(table, "ctid");
-        let mut source = self.stored(table, name, alias, has_ctid || usage != ScanUse::Read)?;
-        if table.has_children() {
-            let own = Expr::constant(Datum::Oid(table.oid), SqlType::Oid);
-            source.scope.add_system_column("tableoid", own);
-        }
-        let mut ctid = has_ctid.then(|| self.ctid_of(table)).transpose()?;
-        if self.is_mentioned(table, "xmin") && usage != ScanUse::ChangeWithoutXmin {
-            let width = table.columns.len();
-            let mut xmin = width;
-            add_xmin(&mut source.rel, table);
-            if usage == ScanUse::Change && table.row_key() == RowKey::Hidden {
-                // The writer expects the row id right after the table's own columns.
-                (source.rel, xmin) = (with_last_two_swapped(source.rel), width + 1);
-            } else if let Some(ctid) = &mut ctid {
-                ctid.map_columns(&|at| if at == width { at + 1 } else { at });
-            }
-            source.scope.add_system_column("xmin", Expr::column(xmin, SqlType::Xid));
-        }
-        ctid.into_iter().for_each(|ctid| source.scope.add_system_column("ctid", ctid));
-        Ok(source)
+/// As `stored_table`, with system columns. A table that covers others gives located rows.
+pub(crate) fn scanned(
+    binder: &mut Binder<'_>,
+    table: &Arc<TableDescriptor>,
+    name: &ObjectName,
+    alias: Option<&TableAlias>,
+    usage: ScanUse,
+    only: bool,
+) -> Result<Source> {
+    if table.is_partitioned() {
+        return with_partitions(binder, table, name, alias, only);
     }
-
-    pub(super) fn is_mentioned(&self, table: &TableDescriptor, column: &'static str) -> bool {
-        self.scanned_system_columns.contains(&(table.oid, column))
+    if table.has_children() && !(only && usage == ScanUse::Read) {
+        return with_descendants(binder, table, name, alias, only);
     }
+    let has_ctid = is_mentioned(binder, table, "ctid");
+    let mut source = stored_table(binder, table, name, alias, has_ctid || usage != ScanUse::Read)?;
+    if table.has_children() {
+        let own = Expr::constant(Datum::Oid(table.oid), SqlType::Oid);
+        source.scope.add_system_column("tableoid", own);
+    }
+    let mut ctid = has_ctid.then(|| ctid_of(binder, table)).transpose()?;
+    if is_mentioned(binder, table, "xmin") && usage != ScanUse::ChangeWithoutXmin {
+        let width = table.columns.len();
+        let mut xmin = width;
+        add_xmin(&mut source.rel, table);
+        if usage == ScanUse::Change && table.row_key() == RowKey::Hidden {
+            // The writer expects the row id right after the table's own columns.
+            (source.rel, xmin) = (with_last_two_swapped(source.rel), width + 1);
+        } else if let Some(ctid) = &mut ctid {
+            ctid.map_columns(&|at| if at == width { at + 1 } else { at });
+        }
+        source.scope.add_system_column("xmin", Expr::column(xmin, SqlType::Xid));
+    }
+    ctid.into_iter().for_each(|ctid| source.scope.add_system_column("ctid", ctid));
+    Ok(source)
+}
 
-    /// Over the table's columns and its hidden row id.
-    pub(super) fn ctid_of(&self, table: &TableDescriptor) -> Result<Expr> {
-        let column = |at: usize| Expr::column(at, table.columns[at].ty.clone());
-        let key = match table.row_key() {
-            RowKey::Hidden => vec![Expr::column(table.columns.len(), SqlType::Int8)],
-            RowKey::PrimaryKey(_) => table.row_key_ordinals().into_iter().map(column).collect(),
+fn is_mentioned(binder: &Binder<'_>, table: &TableDescriptor, column: &'static str) -> bool {
+    binder.scanned_system_columns.contains(&(table.oid, column))
+}
+
+/// Over the table's columns and its hidden row id.
+pub(super) fn ctid_of(binder: &Binder<'_>, table: &TableDescriptor) -> Result<Expr> {
+    let column = |at: usize| Expr::column(at, table.columns[at].ty.clone());
+    let key = match table.row_key() {
+        RowKey::Hidden => vec![Expr::column(table.columns.len(), SqlType::Int8)],
+        RowKey::PrimaryKey(_) => table.row_key_ordinals().into_iter().map(column).collect(),
+    };
+    Ok(binder.resolver.resolve_scalar("tid_of_key", key, None)?)
+}
+
+/// Adds those of RETURNING to the `scope` of an INSERT. Returns the extra columns that they read.
+pub(crate) fn inserted_system_columns(
+    binder: &Binder<'_>,
+    table: &TableDescriptor,
+    scope: Option<&mut Scope>,
+) -> Result<[Field; 3]> {
+    // PostgreSQL's type of `xmax` is xid, which compares with integers, too.
+    let extras = [("xmax", SqlType::Oid), ("tableoid", SqlType::Oid), ("xmin", SqlType::Xid)];
+    if let Some(scope) = scope {
+        for (at, (name, ty)) in (table.columns.len()..).zip(&extras) {
+            scope.add_system_column(name, Expr::column(at, ty.clone()));
+        }
+        if is_mentioned(binder, table, "ctid")
+            && !table.is_partitioned()
+            && table.row_key() != RowKey::Hidden
+        {
+            scope.add_system_column("ctid", ctid_of(binder, table)?);
+        }
+    }
+    Ok(extras.map(|(name, ty)| Field::new(name, ty.into())))
+}
+
+/// `None` if `name` is no system column, or if no table is in scope.
+pub(crate) fn system_column(
+    binder: &mut Binder<'_>,
+    qualifier: &[Ident],
+    name: &Ident,
+) -> Result<Option<Expr>> {
+    let known = ["tableoid", "ctid", "xmin", "xmax", "cmin", "cmax"];
+    let Some(column) = known.into_iter().find(|own| *own == name.name) else { return Ok(None) };
+    let Some((level, relation, position)) = find_system_column(binder, qualifier, name)? else {
+        return Ok(None);
+    };
+    let catalog = binder.context.catalog;
+    // These have no ACL of their own.
+    let width = catalog.relation_by_oid(relation).map_or(0, |found| found.columns().len());
+    binder.need_each(Privileges::SELECT, relation, &Vec::from_iter(0..width));
+    if let Some(position) = position {
+        return Ok(Some(read_column(binder, level, position, name.pos)));
+    }
+    let table = catalog.table(relation);
+    let covers_others = table.is_some_and(|own| own.covers_others());
+    let what = match column {
+        "tableoid" if binder.policies.is_off || !covers_others => {
+            return Ok(Some(Expr::constant(Datum::Oid(relation), SqlType::Oid)));
+        }
+        // Any change of a system table's row changes the catalog's version.
+        "xmin"
+            if table.is_none() && catalog::builtin::virtual_tables::by_oid(relation).is_some() =>
+        {
+            let xmin = catalog::xmin::of(TxnId(catalog.version()));
+            return Ok(Some(Expr::constant(Datum::Oid(xmin), SqlType::Xid)));
+        }
+        "ctid" | "xmin" if table.is_some_and(|own| !is_mentioned(binder, own, column)) => {
+            binder.missed_system_columns.insert((relation, column));
+            let ty = if column == "ctid" { SqlType::Tid } else { SqlType::Xid };
+            return Ok(Some(Expr::null(ty)));
+        }
+        "tableoid" | "ctid" | "xmin" if covers_others => {
+            format!("{column} of a table with partitions or children in this place")
+        }
+        "ctid" | "xmin" => format!("system column {column} in this place"),
+        _ => format!("system column {column}"),
+    };
+    Err(PlanError::unsupported(what).at(binder.at(name.pos)))
+}
+
+/// The level and the OID of the table that is meant, and the column's position in that level's scope if it has one.
+fn find_system_column(
+    binder: &Binder<'_>,
+    qualifier: &[Ident],
+    name: &Ident,
+) -> Result<Option<(usize, Oid, Option<usize>)>> {
+    for (at, level) in binder.levels.iter().enumerate().rev().filter(|(_, own)| !own.hidden) {
+        let scope = &level.scope;
+        let is_stored = |own: &&ScopeTable| own.relation.is_some() && own.rowless.is_none();
+        let mut tables = scope.tables.iter().filter(is_stored);
+        let table = match qualifier {
+            [] => tables.next(),
+            qualifier => scope.table_named(qualifier),
         };
-        Ok(self.resolver.resolve_scalar("tid_of_key", key, None)?)
-    }
-
-    /// Adds those of RETURNING to the `scope` of an INSERT. Returns the extra columns that they read.
-    pub(super) fn inserted_system_columns(
-        &self,
-        table: &TableDescriptor,
-        scope: Option<&mut Scope>,
-    ) -> Result<[Field; 3]> {
-        // PostgreSQL's type of `xmax` is xid, which compares with integers, too.
-        let extras = [("xmax", SqlType::Oid), ("tableoid", SqlType::Oid), ("xmin", SqlType::Xid)];
-        if let Some(scope) = scope {
-            for (at, (name, ty)) in (table.columns.len()..).zip(&extras) {
-                scope.add_system_column(name, Expr::column(at, ty.clone()));
-            }
-            if self.is_mentioned(table, "ctid")
-                && !table.is_partitioned()
-                && table.row_key() != RowKey::Hidden
-            {
-                scope.add_system_column("ctid", self.ctid_of(table)?);
-            }
-        }
-        Ok(extras.map(|(name, ty)| Field::new(name, ty.into())))
-    }
-
-    /// `None` if `name` is no system column, or if no table is in scope.
-    pub(super) fn system_column(
-        &mut self,
-        qualifier: &[Ident],
-        name: &Ident,
-    ) -> Result<Option<Expr>> {
-        let known = ["tableoid", "ctid", "xmin", "xmax", "cmin", "cmax"];
-        let Some(column) = known.into_iter().find(|own| *own == name.name) else { return Ok(None) };
-        let Some((level, relation, position)) = self.find_system_column(qualifier, name)? else {
+        let Some(table) = table else { continue };
+        let Some(relation) = table.relation.filter(|_| is_stored(&table)) else {
             return Ok(None);
         };
-        let catalog = self.context.catalog;
-        // These have no ACL of their own.
-        let width = catalog.relation_by_oid(relation).map_or(0, |found| found.columns().len());
-        self.need_each(Privileges::SELECT, relation, &Vec::from_iter(0..width));
-        if let Some(position) = position {
-            return Ok(Some(self.read(level, position, name.pos)));
+        // Programs may rely on `tableoid` meaning the first table.
+        if qualifier.is_empty() && name.name != "tableoid" && tables.next().is_some() {
+            let message = format!("column reference \"{}\" is ambiguous", name.name);
+            return Err(binder.error("42702", message, name.pos));
         }
-        let table = catalog.table(relation);
-        let covers_others = table.is_some_and(|own| own.covers_others());
-        let what = match column {
-            "tableoid" if self.policies.is_off || !covers_others => {
-                return Ok(Some(Expr::constant(Datum::Oid(relation), SqlType::Oid)));
-            }
-            // Any change of a system table's row changes the catalog's version.
-            "xmin"
-                if table.is_none()
-                    && catalog::builtin::virtual_tables::by_oid(relation).is_some() =>
-            {
-                let xmin = catalog::xmin::of(TxnId(catalog.version()));
-                return Ok(Some(Expr::constant(Datum::Oid(xmin), SqlType::Xid)));
-            }
-            "ctid" | "xmin" if table.is_some_and(|own| !self.is_mentioned(own, column)) => {
-                self.missed_system_columns.insert((relation, column));
-                let ty = if column == "ctid" { SqlType::Tid } else { SqlType::Xid };
-                return Ok(Some(Expr::null(ty)));
-            }
-            "tableoid" | "ctid" | "xmin" if covers_others => {
-                format!("{column} of a table with partitions or children in this place")
-            }
-            "ctid" | "xmin" => format!("system column {column} in this place"),
-            _ => format!("system column {column}"),
-        };
-        Err(PlanError::unsupported(what).at(self.at(name.pos)))
+        let mut own = table.system.iter().copied();
+        return Ok(Some((at, relation, own.find(|it| scope.columns[*it].name == name.name))));
     }
-
-    /// The level and the OID of the table that is meant, and the column's position in that level's scope if it has one.
-    fn find_system_column(
-        &self,
-        qualifier: &[Ident],
-        name: &Ident,
-    ) -> Result<Option<(usize, Oid, Option<usize>)>> {
-        for (at, level) in self.levels.iter().enumerate().rev().filter(|(_, own)| !own.hidden) {
-            let scope = &level.scope;
-            let is_stored = |own: &&ScopeTable| own.relation.is_some() && own.rowless.is_none();
-            let mut tables = scope.tables.iter().filter(is_stored);
-            let table = match qualifier {
-                [] => tables.next(),
-                qualifier => scope.table_named(qualifier),
-            };
-            let Some(table) = table else { continue };
-            let Some(relation) = table.relation.filter(|_| is_stored(&table)) else {
-                return Ok(None);
-            };
-            // Programs may rely on `tableoid` meaning the first table.
-            if qualifier.is_empty() && name.name != "tableoid" && tables.next().is_some() {
-                let message = format!("column reference \"{}\" is ambiguous", name.name);
-                return Err(self.error("42702", message, name.pos));
-            }
-            let mut own = table.system.iter().copied();
-            return Ok(Some((at, relation, own.find(|it| scope.columns[*it].name == name.name))));
-        }
-        Ok(None)
-    }
+    Ok(None)
 }
 
 /// Makes a scan of `table` give `xmin` after the table's own columns.

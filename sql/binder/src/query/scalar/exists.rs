@@ -3,8 +3,8 @@
 //! As in PostgreSQL, a plain query's select list, DISTINCT, GROUP BY and ORDER BY are not computed, so
 //! `EXISTS (SELECT f() FROM t ORDER BY g())` calls neither function. The optimizer drops what has no side effects anyway.
 
-use super::cte::is_volatile;
-use super::select::project;
+use crate::query::cte::is_volatile;
+use crate::query::select::project;
 use expr::Expr;
 use plan::{Rel, RelNode};
 use syntax::ast::{Query, SetExpr};

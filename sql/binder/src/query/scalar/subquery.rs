@@ -1,7 +1,13 @@
 //! Subqueries in expressions: bound now, placed as Applies when their level's tree is assembled.
 
-use super::Binder;
-use super::scope::{Placeholder, placeholders};
+use super::collation::{apply_collation, collated, field_collation};
+use super::defined_operators::{refuse_defined_operator, refuse_implied_operators};
+use super::exists::for_exists;
+use super::{bind_expr, row_fields};
+use crate::planned::query_plan;
+use crate::query::bind_query;
+use crate::scope::{PendingSubquery, Placeholder, placeholders};
+use crate::state::Binder;
 use catalog::IndexState;
 use datum::{ColumnType, SqlType};
 use expr::{BoolTest, Comparison, Expr, Position, Resolver};
@@ -10,408 +16,405 @@ use std::collections::HashMap;
 use syntax::ast::{Expr as Ast, ExprKind, Pos, Query};
 use syntax::{PlanError, Result};
 
-/// A subquery whose Apply is still to be placed.
-#[derive(Clone, Debug)]
-pub(crate) struct PendingSubquery {
-    pub kind: ApplyKind,
-    pub right: Rel,
-    /// What the Apply adds to its left input.
-    pub fields: Vec<Field>,
-    pub pos: Pos,
-    pub placed: bool,
-}
-
 /// `ApplyKind::Any`'s test reads the right side's columns from here on, until the width of the left
 /// input is known.
 pub(crate) const RIGHT_BASE: usize = 1 << 30;
 
-impl Binder<'_> {
-    /// `(SELECT ...)` as a value.
-    pub(crate) fn scalar_query(&mut self, query: &Query, pos: Pos) -> Result<Expr> {
-        let right = self.subquery(query)?;
-        if right.width() != 1 {
-            return Err(self.error("42601", "subquery must return only one column", pos));
-        }
-        let field = right.fields[0].clone();
-        self.add_collation(field.collation.implicit());
-        Ok(self.pend(ApplyKind::Scalar, right, vec![Field::new(field.name, field.ty)], pos))
+/// `(SELECT ...)` as a value.
+pub(super) fn scalar_query(binder: &mut Binder<'_>, query: &Query, pos: Pos) -> Result<Expr> {
+    let right = bind_subquery(binder, query)?;
+    if right.width() != 1 {
+        return Err(binder.error("42601", "subquery must return only one column", pos));
     }
+    let field = right.fields[0].clone();
+    binder.add_collation(field.collation.implicit());
+    Ok(pend(binder, ApplyKind::Scalar, right, vec![Field::new(field.name, field.ty)], pos))
+}
 
-    pub(crate) fn exists_query(&mut self, query: &Query, pos: Pos) -> Result<Expr> {
-        let right = super::exists::for_exists(self.subquery(query)?, query);
-        let field = Field::new("exists", ColumnType::plain(SqlType::Bool));
-        Ok(self.pend(ApplyKind::Exists, right, vec![field], pos))
+pub(super) fn exists_query(binder: &mut Binder<'_>, query: &Query, pos: Pos) -> Result<Expr> {
+    let right = for_exists(bind_subquery(binder, query)?, query);
+    let field = Field::new("exists", ColumnType::plain(SqlType::Bool));
+    Ok(pend(binder, ApplyKind::Exists, right, vec![field], pos))
+}
+
+pub(super) fn array_query(binder: &mut Binder<'_>, query: &Query, pos: Pos) -> Result<Expr> {
+    let right = bind_subquery(binder, query)?;
+    if right.width() != 1 {
+        return Err(binder.error("42601", "subquery must return only one column", pos));
     }
+    let element = right.fields[0].ty.clone();
+    binder.add_collation(right.fields[0].collation.implicit());
+    let ty = ColumnType::new(SqlType::array_of(element.ty), element.typmod);
+    Ok(pend(binder, ApplyKind::Array, right, vec![Field::new("array", ty)], pos))
+}
 
-    pub(crate) fn array_query(&mut self, query: &Query, pos: Pos) -> Result<Expr> {
-        let right = self.subquery(query)?;
-        if right.width() != 1 {
-            return Err(self.error("42601", "subquery must return only one column", pos));
-        }
-        let element = right.fields[0].ty.clone();
-        self.add_collation(right.fields[0].collation.implicit());
-        let ty = ColumnType::new(SqlType::array_of(element.ty), element.typmod);
-        Ok(self.pend(ApplyKind::Array, right, vec![Field::new("array", ty)], pos))
-    }
-
-    /// The columns of a one-row subquery, for row comparisons and multiple assignment.
-    pub(crate) fn row_query(&mut self, query: &Query, width: usize, pos: Pos) -> Result<Vec<Expr>> {
-        let right = self.subquery(query)?;
-        if right.width() != width {
-            let message = if right.width() < width {
-                "subquery has too few columns"
-            } else {
-                "subquery has too many columns"
-            };
-            return Err(self.error("42601", message, pos));
-        }
-        self.add_collation(of_row(&right));
-        let fields: Vec<Field> =
-            right.fields.iter().map(|f| Field::new(f.name.clone(), f.ty.clone())).collect();
-        let types: Vec<ColumnType> = fields.iter().map(|f| f.ty.clone()).collect();
-        let number = self.pend_number(ApplyKind::ScalarRow, right, fields, pos);
-        let part = |(i, ty)| Placeholder::Subquery(number, i).expr(ty);
-        Ok(types.into_iter().enumerate().map(part).collect())
-    }
-
-    /// `left op ANY|ALL (SELECT ...)`; IN is `= ANY`, NOT IN is `<> ALL`.
-    pub(crate) fn quantified_query(
-        &mut self,
-        op: &str,
-        left: &Ast,
-        query: &Query,
-        all: bool,
-        pos: Pos,
-    ) -> Result<Expr> {
-        let at = self.at(pos);
-        let left = match &left.kind {
-            ExprKind::Row(fields) => self.row_fields(fields)?,
-            _ => vec![self.expr(left)?],
-        };
-        let right = self.subquery(query)?;
-        // A whole row is compared with one record, or else field by field.
-        let is_record = matches!(&*right.fields, [field] if field.ty.ty.is_record());
-        let left = match &*left {
-            [Expr::Row { fields, .. }] if !is_record => fields.clone(),
-            [row @ Expr::Case { otherwise: Some(inner), .. }]
-                if !is_record && row.shape().is_some() =>
-            {
-                inner.children().into_iter().cloned().collect()
-            }
-            _ => left,
-        };
-        if right.width() != left.len() {
-            let message = if right.width() < left.len() {
-                "subquery has too few columns"
-            } else {
-                "subquery has too many columns"
-            };
-            return Err(self.error("42601", message, pos));
-        }
-        let columns: Vec<Expr> = right
-            .fields
-            .iter()
-            .enumerate()
-            .map(|(i, f)| Expr::column(RIGHT_BASE + i, f.ty.clone()))
-            .collect();
-        let test = if let ([left], [column]) = (left.as_slice(), columns.as_slice()) {
-            self.refuse_defined_operator(
-                op,
-                &[left.sql_type().clone(), column.sql_type().clone()],
-            )?;
-            let (left, column) = (Some(left.clone()), column.clone());
-            let mut test = self.resolver.resolve_operator(op, left, column, Position(at))?;
-            if let Expr::Call { func, .. } = &test {
-                self.note_since(func.def.since);
-            }
-            let of_left = match &self.collation {
-                row @ Collation::Record(_) if !is_record => self.field_collation(row, 0),
-                other => other.clone(),
-            };
-            self.apply_collation(&mut test, &of_left.merge(right.fields[0].collation.implicit()))?;
-            test
+/// The columns of a one-row subquery, for row comparisons and multiple assignment.
+pub(crate) fn row_query(
+    binder: &mut Binder<'_>,
+    query: &Query,
+    width: usize,
+    pos: Pos,
+) -> Result<Vec<Expr>> {
+    let right = bind_subquery(binder, query)?;
+    if right.width() != width {
+        let message = if right.width() < width {
+            "subquery has too few columns"
         } else {
-            let Some(comparison) = Comparison::from_symbol(op) else {
-                return Err(self.error(
-                    "42883",
-                    format!("operator does not exist: record {op} record"),
-                    pos,
-                ));
-            };
-            let (left, columns) =
-                (self.resolver.untyped_row(left), self.resolver.untyped_row(columns));
-            let mut test = self.resolver.compare(comparison, left, columns, at)?;
-            self.refuse_implied_operators(&test)?;
-            self.apply_collation(&mut test, &self.collation.clone().merge(of_row(&right)))?;
-            test
+            "subquery has too many columns"
         };
-        if *test.sql_type() != SqlType::Bool {
-            let message = "op ANY/ALL (array) requires operator to yield boolean";
-            return Err(self.error("42809", message, pos));
-        }
-        let kind = if all { ApplyKind::All { test } } else { ApplyKind::Any { test } };
-        let field = Field::new("?column?", ColumnType::plain(SqlType::Bool));
-        Ok(self.pend(kind, right, vec![field], pos))
+        return Err(binder.error("42601", message, pos));
     }
+    binder.add_collation(of_row(&right));
+    let fields: Vec<Field> =
+        right.fields.iter().map(|f| Field::new(f.name.clone(), f.ty.clone())).collect();
+    let types: Vec<ColumnType> = fields.iter().map(|f| f.ty.clone()).collect();
+    let number = pend_number(binder, ApplyKind::ScalarRow, right, fields, pos);
+    let part = |(i, ty)| Placeholder::Subquery(number, i).expr(ty);
+    Ok(types.into_iter().enumerate().map(part).collect())
+}
 
-    fn subquery(&mut self, query: &Query) -> Result<Rel> {
-        if self.levels.is_empty() {
-            return Err(PlanError::unsupported("a subquery here"));
+/// `left op ANY|ALL (SELECT ...)`; IN is `= ANY`, NOT IN is `<> ALL`.
+pub(super) fn quantified_query(
+    binder: &mut Binder<'_>,
+    op: &str,
+    left: &Ast,
+    query: &Query,
+    all: bool,
+    pos: Pos,
+) -> Result<Expr> {
+    let at = binder.at(pos);
+    let left = match &left.kind {
+        ExprKind::Row(fields) => row_fields(binder, fields)?,
+        _ => vec![bind_expr(binder, left)?],
+    };
+    let right = bind_subquery(binder, query)?;
+    // A whole row is compared with one record, or else field by field.
+    let is_record = matches!(&*right.fields, [field] if field.ty.ty.is_record());
+    let left = match &*left {
+        [Expr::Row { fields, .. }] if !is_record => fields.clone(),
+        [row @ Expr::Case { otherwise: Some(inner), .. }]
+            if !is_record && row.shape().is_some() =>
+        {
+            inner.children().into_iter().cloned().collect()
         }
-        Ok(self.collated(|b| b.deeper(|b| b.query(query)))?.0)
+        _ => left,
+    };
+    if right.width() != left.len() {
+        let message = if right.width() < left.len() {
+            "subquery has too few columns"
+        } else {
+            "subquery has too many columns"
+        };
+        return Err(binder.error("42601", message, pos));
     }
-
-    /// What `predicate`, a WHERE clause, compares the first columns of keys with: subqueries in it that depend on no row
-    /// run first, and are parameters from now on.
-    pub(crate) fn compute_first(&mut self, predicate: &mut Expr) {
-        let is_outermost = self.levels.len() == 1 && self.view_depth == 0;
-        if !is_outermost || self.level().subqueries.is_empty() {
-            return;
+    let columns: Vec<Expr> = right
+        .fields
+        .iter()
+        .enumerate()
+        .map(|(i, f)| Expr::column(RIGHT_BASE + i, f.ty.clone()))
+        .collect();
+    let test = if let ([left], [column]) = (left.as_slice(), columns.as_slice()) {
+        refuse_defined_operator(binder, op, &[left.sql_type().clone(), column.sql_type().clone()])?;
+        let (left, column) = (Some(left.clone()), column.clone());
+        let mut test = binder.resolver.resolve_operator(op, left, column, Position(at))?;
+        if let Expr::Call { func, .. } = &test {
+            binder.found.note_since(func.def.since);
         }
-        let all = placeholders(predicate);
-        let mut conjuncts = std::mem::replace(predicate, Expr::bool(true)).into_conjuncts();
-        for conjunct in &mut conjuncts {
-            let (left, right) = match (&*conjunct, conjunct.as_comparison()) {
-                (Expr::AnyAll { left, array, all: false, .. }, _) => (&**left, &**array),
-                (_, Some((_, left, right))) => (left, right),
-                (_, None) => continue,
-            };
-            let is_key =
-                |e: &Expr| matches!(e, Expr::Column { index, .. } if self.leads_a_key(*index));
-            let value = match (is_key(left), is_key(right)) {
-                (true, false) => right,
-                (false, true) => left,
-                _ => continue,
-            };
-            let (asked, columns) = (placeholders(value), value.columns());
-            let ([wanted @ Placeholder::Subquery(number, 0)], [_]) = (&*asked, &*columns) else {
-                continue;
-            };
-            let (wanted, number) = (*wanted, *number);
-            if all.iter().filter(|found| **found == wanted).count() > 1 {
-                continue;
-            }
-            let Some(param) = self.run_first(number) else { continue };
-            conjunct.transform(&mut |part| {
-                if let Expr::Column { index, .. } = part
-                    && Placeholder::of(*index) == Some(wanted)
-                {
-                    *part = param.clone();
-                }
-            });
-        }
-        *predicate = Expr::conjunction(conjuncts);
+        let of_left = match &binder.collation {
+            row @ Collation::Record(_) if !is_record => field_collation(binder, row, 0),
+            other => other.clone(),
+        };
+        apply_collation(binder, &mut test, &of_left.merge(right.fields[0].collation.implicit()))?;
+        test
+    } else {
+        let Some(comparison) = Comparison::from_symbol(op) else {
+            return Err(binder.error(
+                "42883",
+                format!("operator does not exist: record {op} record"),
+                pos,
+            ));
+        };
+        let (left, columns) =
+            (binder.resolver.untyped_row(left), binder.resolver.untyped_row(columns));
+        let mut test = binder.resolver.compare(comparison, left, columns, at)?;
+        refuse_implied_operators(binder, &test)?;
+        apply_collation(binder, &mut test, &binder.collation.clone().merge(of_row(&right)))?;
+        test
+    };
+    if *test.sql_type() != SqlType::Bool {
+        let message = "op ANY/ALL (array) requires operator to yield boolean";
+        return Err(binder.error("42809", message, pos));
     }
+    let kind = if all { ApplyKind::All { test } } else { ApplyKind::Any { test } };
+    let field = Field::new("?column?", ColumnType::plain(SqlType::Bool));
+    Ok(pend(binder, kind, right, vec![field], pos))
+}
 
-    /// The same for a policy or a sort key, and any column: `owner = (SELECT ...)` becomes a condition that a scan can test.
-    pub(super) fn compute_operands_first(&mut self, policy: &mut Expr) {
-        let mut params = HashMap::new();
-        let mut open = vec![&*policy];
-        while let Some(term) = open.pop() {
-            match term {
-                Expr::And(terms) | Expr::Or(terms) => open.extend(terms),
-                Expr::Call { .. } | Expr::Cast { .. } | Expr::AnyAll { .. } => {
-                    open.extend(term.children())
-                }
-                Expr::Column { index, .. } => {
-                    if let Some(Placeholder::Subquery(number, 0)) = Placeholder::of(*index) {
-                        params.extend(self.run_first(number).map(|param| (*index, param)));
-                    }
-                }
-                _ => {}
-            }
+fn bind_subquery(binder: &mut Binder<'_>, query: &Query) -> Result<Rel> {
+    if binder.levels.is_empty() {
+        return Err(PlanError::unsupported("a subquery here"));
+    }
+    Ok(collated(binder, |b| b.deeper(|b| bind_query(b, query)))?.0)
+}
+
+/// What `predicate`, a WHERE clause, compares the first columns of keys with: subqueries in it that depend on no row
+/// run first, and are parameters from now on.
+pub(crate) fn compute_first(binder: &mut Binder<'_>, predicate: &mut Expr) {
+    let is_outermost = binder.levels.len() == 1 && binder.view_depth == 0;
+    if !is_outermost || binder.level().subqueries.is_empty() {
+        return;
+    }
+    let all = placeholders(predicate);
+    let mut conjuncts = std::mem::replace(predicate, Expr::bool(true)).into_conjuncts();
+    for conjunct in &mut conjuncts {
+        let (left, right) = match (&*conjunct, conjunct.as_comparison()) {
+            (Expr::AnyAll { left, array, all: false, .. }, _) => (&**left, &**array),
+            (_, Some((_, left, right))) => (left, right),
+            (_, None) => continue,
+        };
+        let is_key =
+            |e: &Expr| matches!(e, Expr::Column { index, .. } if leads_a_key(binder, *index));
+        let value = match (is_key(left), is_key(right)) {
+            (true, false) => right,
+            (false, true) => left,
+            _ => continue,
+        };
+        let (asked, columns) = (placeholders(value), value.columns());
+        let ([wanted @ Placeholder::Subquery(number, 0)], [_]) = (&*asked, &*columns) else {
+            continue;
+        };
+        let (wanted, number) = (*wanted, *number);
+        if all.iter().filter(|found| **found == wanted).count() > 1 {
+            continue;
         }
-        policy.transform(&mut |part| {
+        let Some(param) = run_first(binder, number) else { continue };
+        conjunct.transform(&mut |part| {
             if let Expr::Column { index, .. } = part
-                && let Some(param) = params.get(index)
+                && Placeholder::of(*index) == Some(wanted)
             {
                 *part = param.clone();
             }
         });
     }
+    *predicate = Expr::conjunction(conjuncts);
+}
 
-    /// Whether rows may be found by the level's column `index`.
-    fn leads_a_key(&self, index: usize) -> bool {
-        let is_it = |e: &Expr| matches!(e, Expr::Column { index: own, .. } if *own == index);
-        let level = self.levels.last();
-        let mut columns = level.into_iter().flat_map(|level| &level.scope.columns);
-        let origin = columns.find(|column| is_it(&column.expr)).and_then(|column| column.origin);
-        let Some((oid, ordinal)) = origin else { return false };
-        let Some(table) = self.context.catalog.table(oid) else { return false };
-        let leads = |ordinals: Vec<usize>| ordinals.first() == Some(&ordinal);
-        let mut indexes =
-            table.secondary_indexes().filter(|i| i.state == IndexState::Public && i.is_ordered());
-        leads(table.row_key_ordinals())
-            || table
-                .partition_key_parts()
-                .iter()
-                .any(|part| part.columns().contains(&table.columns[ordinal].id))
-            || indexes.any(|i| i.predicate.is_none() && leads(table.index_ordinals(i)))
-    }
-
-    /// The value of a scalar or ARRAY subquery as a parameter; `None` if it depends on the row or on a CTE.
-    fn run_first(&mut self, number: usize) -> Option<Expr> {
-        let free = self.free_param?;
-        let pending = &mut self.level().subqueries[number];
-        let mut depends =
-            !matches!(pending.kind, ApplyKind::Scalar | ApplyKind::Array) || pending.placed;
-        pending.right.walk_outer_mut(&mut |_, _| depends = true);
-        pending.right.walk_mut(0, &mut |node, _| {
-            depends |= matches!(node.node, RelNode::CteRef { .. });
-        });
-        if depends {
-            return None;
+/// The same for a policy or a sort key, and any column: `owner = (SELECT ...)` becomes a condition that a scan can test.
+pub(crate) fn compute_operands_first(binder: &mut Binder<'_>, policy: &mut Expr) {
+    let mut params = HashMap::new();
+    let mut open = vec![&*policy];
+    while let Some(term) = open.pop() {
+        match term {
+            Expr::And(terms) | Expr::Or(terms) => open.extend(terms),
+            Expr::Call { .. } | Expr::Cast { .. } | Expr::AnyAll { .. } => {
+                open.extend(term.children())
+            }
+            Expr::Column { index, .. } => {
+                if let Some(Placeholder::Subquery(number, 0)) = Placeholder::of(*index) {
+                    params.extend(run_first(binder, number).map(|param| (*index, param)));
+                }
+            }
+            _ => {}
         }
-        let (mut right, ty) = (pending.right.clone(), pending.fields[0].ty.clone());
-        if matches!(pending.kind, ApplyKind::Array) {
-            let (left, fields) = (Box::new(plan::one_row()), pending.fields.clone());
-            let array = RelNode::Apply {
-                kind: ApplyKind::Array,
-                left,
-                right: Box::new(right),
-                guard: None,
-            };
-            right = Rel::new(array, fields);
+    }
+    policy.transform(&mut |part| {
+        if let Expr::Column { index, .. } = part
+            && let Some(param) = params.get(index)
+        {
+            *part = param.clone();
         }
-        // Only a cancellation fails here, and the statement meets that again.
-        self.values.push(super::query_plan(right, self.context, self.resolver.ctx).ok()?);
-        self.level().subqueries[number].placed = true;
-        self.free_param = Some(free + 1);
-        Some(Expr::Param { index: free, ty, position: Position(None) })
-    }
+    });
+}
 
-    fn pend(&mut self, kind: ApplyKind, right: Rel, fields: Vec<Field>, pos: Pos) -> Expr {
-        let ty = fields[0].ty.clone();
-        let number = self.pend_number(kind, right, fields, pos);
-        Placeholder::Subquery(number, 0).expr(ty)
-    }
+/// Whether rows may be found by the level's column `index`.
+fn leads_a_key(binder: &Binder<'_>, index: usize) -> bool {
+    let is_it = |e: &Expr| matches!(e, Expr::Column { index: own, .. } if *own == index);
+    let level = binder.levels.last();
+    let mut columns = level.into_iter().flat_map(|level| &level.scope.columns);
+    let origin = columns.find(|column| is_it(&column.expr)).and_then(|column| column.origin);
+    let Some((oid, ordinal)) = origin else { return false };
+    let Some(table) = binder.context.catalog.table(oid) else { return false };
+    let leads = |ordinals: Vec<usize>| ordinals.first() == Some(&ordinal);
+    let mut indexes =
+        table.secondary_indexes().filter(|i| i.state == IndexState::Public && i.is_ordered());
+    leads(table.row_key_ordinals())
+        || table
+            .partition_key_parts()
+            .iter()
+            .any(|part| part.columns().contains(&table.columns[ordinal].id))
+        || indexes.any(|i| i.predicate.is_none() && leads(table.index_ordinals(i)))
+}
 
-    fn pend_number(&mut self, kind: ApplyKind, right: Rel, fields: Vec<Field>, pos: Pos) -> usize {
-        let level = self.level();
-        level.subqueries.push(PendingSubquery { kind, right, fields, pos, placed: false });
-        level.subqueries.len() - 1
+/// The value of a scalar or ARRAY subquery as a parameter; `None` if it depends on the row or on a CTE.
+fn run_first(binder: &mut Binder<'_>, number: usize) -> Option<Expr> {
+    let free = binder.free_param?;
+    let pending = &mut binder.level().subqueries[number];
+    let mut depends =
+        !matches!(pending.kind, ApplyKind::Scalar | ApplyKind::Array) || pending.placed;
+    pending.right.walk_outer_mut(&mut |_, _| depends = true);
+    pending.right.walk_mut(0, &mut |node, _| {
+        depends |= matches!(node.node, RelNode::CteRef { .. });
+    });
+    if depends {
+        return None;
     }
+    let (mut right, ty) = (pending.right.clone(), pending.fields[0].ty.clone());
+    if matches!(pending.kind, ApplyKind::Array) {
+        let (left, fields) = (Box::new(plan::one_row()), pending.fields.clone());
+        let array =
+            RelNode::Apply { kind: ApplyKind::Array, left, right: Box::new(right), guard: None };
+        right = Rel::new(array, fields);
+    }
+    // Only a cancellation fails here, and the statement meets that again.
+    binder.values.push(query_plan(right, binder.context, binder.resolver.ctx).ok()?);
+    binder.level().subqueries[number].placed = true;
+    binder.free_param = Some(free + 1);
+    Some(Expr::Param { index: free, ty, position: Position(None) })
+}
 
-    /// Places the Applies of the subqueries that `exprs` use (and that are not placed yet) on top of
-    /// `rel`, and puts their columns into `exprs`. `map` translates expressions over the level's own
-    /// columns into `rel`'s; it answers `None` if one is gone (ungrouped), and leaves the right side's
-    /// columns (from [`RIGHT_BASE`]) and subquery placeholders as they are.
-    pub(crate) fn place_subqueries(
-        &mut self,
-        mut rel: Rel,
-        exprs: &mut [&mut Expr],
-        map: &dyn Fn(&Expr) -> Option<Expr>,
-    ) -> Result<Rel> {
-        let mut wanted: Vec<usize> = Vec::new();
+fn pend(
+    binder: &mut Binder<'_>,
+    kind: ApplyKind,
+    right: Rel,
+    fields: Vec<Field>,
+    pos: Pos,
+) -> Expr {
+    let ty = fields[0].ty.clone();
+    let number = pend_number(binder, kind, right, fields, pos);
+    Placeholder::Subquery(number, 0).expr(ty)
+}
+
+fn pend_number(
+    binder: &mut Binder<'_>,
+    kind: ApplyKind,
+    right: Rel,
+    fields: Vec<Field>,
+    pos: Pos,
+) -> usize {
+    let level = binder.level();
+    level.subqueries.push(PendingSubquery { kind, right, fields, pos, placed: false });
+    level.subqueries.len() - 1
+}
+
+/// Places the Applies of the subqueries that `exprs` use (and that are not placed yet) on top of
+/// `rel`, and puts their columns into `exprs`. `map` translates expressions over the level's own
+/// columns into `rel`'s; it answers `None` if one is gone (ungrouped), and leaves the right side's
+/// columns (from [`RIGHT_BASE`]) and subquery placeholders as they are.
+pub(crate) fn place_subqueries(
+    binder: &mut Binder<'_>,
+    mut rel: Rel,
+    exprs: &mut [&mut Expr],
+    map: &dyn Fn(&Expr) -> Option<Expr>,
+) -> Result<Rel> {
+    let mut wanted: Vec<usize> = Vec::new();
+    for expr in exprs.iter() {
+        for placeholder in placeholders(expr) {
+            if let Placeholder::Subquery(number, _) = placeholder
+                && !wanted.contains(&number)
+            {
+                wanted.push(number);
+                syntax::limits::check_subqueries(wanted.len())?;
+            }
+        }
+    }
+    // A test may itself hold subqueries, which come first in number.
+    wanted.sort_unstable();
+    let mut guards = HashMap::new();
+    if !wanted.is_empty() {
         for expr in exprs.iter() {
-            for placeholder in placeholders(expr) {
-                if let Placeholder::Subquery(number, _) = placeholder
-                    && !wanted.contains(&number)
-                {
-                    wanted.push(number);
-                    syntax::limits::check_subqueries(wanted.len())?;
-                }
-            }
+            find_guards(expr, &mut Vec::new(), &mut guards, &binder.resolver)?;
         }
-        // A test may itself hold subqueries, which come first in number.
-        wanted.sort_unstable();
-        let mut guards = HashMap::new();
-        if !wanted.is_empty() {
-            for expr in exprs.iter() {
-                find_guards(expr, &mut Vec::new(), &mut guards, &self.resolver)?;
-            }
-        }
-        let mut starts: Vec<(usize, usize)> = Vec::new();
-        for number in wanted {
-            let guard = guards.remove(&number).unwrap_or_default();
-            rel = self.place_subquery(rel, number, &guard, &mut starts, map)?;
-        }
-        for expr in exprs.iter_mut() {
-            replace_subqueries(expr, &starts);
-        }
-        Ok(rel)
     }
+    let mut starts: Vec<(usize, usize)> = Vec::new();
+    for number in wanted {
+        let guard = guards.remove(&number).unwrap_or_default();
+        rel = place_subquery(binder, rel, number, &guard, &mut starts, map)?;
+    }
+    for expr in exprs.iter_mut() {
+        replace_subqueries(expr, &starts);
+    }
+    Ok(rel)
+}
 
-    fn place_subquery(
-        &mut self,
-        mut rel: Rel,
-        number: usize,
-        guard: &[Expr],
-        starts: &mut Vec<(usize, usize)>,
-        map: &dyn Fn(&Expr) -> Option<Expr>,
-    ) -> Result<Rel> {
-        if starts.iter().any(|(n, _)| *n == number) {
-            return Ok(rel);
-        }
-        let PendingSubquery { mut kind, mut right, fields, pos, placed } =
-            self.level().subqueries[number].clone();
-        if placed {
-            return Err(PlanError::unsupported("a subquery used in two places").at(self.at(pos)));
-        }
-        self.level().subqueries[number].placed = true;
-        if let ApplyKind::Any { test } | ApplyKind::All { test } = &mut kind {
-            let mut guards = HashMap::new();
-            find_guards(test, &mut Vec::new(), &mut guards, &self.resolver)?;
-            for inner in placeholders(test) {
-                match inner {
-                    Placeholder::Subquery(inner, _) => {
-                        let own = guards.get(&inner).into_iter().flatten();
-                        let own = own.filter_map(|condition| map(condition));
-                        let guard: Vec<Expr> = guard.iter().cloned().chain(own).collect();
-                        rel = self.place_subquery(rel, inner, &guard, starts, map)?;
-                    }
-                    Placeholder::Window(_) | Placeholder::Set(_) => {
-                        let error = PlanError::unsupported(
-                            "IN (SELECT ...) over a window or set-returning function",
-                        );
-                        return Err(error.at(self.at(pos)));
-                    }
-                    Placeholder::Aggregate(_) | Placeholder::Grouping(_) => {}
-                }
-            }
-            let Some(mapped) = map(test) else { return Err(ungrouped(self, pos)) };
-            *test = mapped;
-            replace_subqueries(test, starts);
-            let width = rel.width();
-            test.map_columns(&|i| {
-                if (RIGHT_BASE..1 << 40).contains(&i) { width + (i - RIGHT_BASE) } else { i }
-            });
-        }
-        let mut missing = false;
-        right.walk_exprs_mut(0, &mut |expr, inside| {
-            expr.transform(&mut |part| {
-                let Expr::OuterColumn { depth, index, ty } = part else { return };
-                if *depth != inside {
-                    return;
-                }
-                match map(&Expr::Column { index: *index, ty: ty.clone() }) {
-                    // An aggregate of this level cannot be had below its Aggregate.
-                    Some(Expr::Column { index: to, .. }) if Placeholder::of(to).is_none() => {
-                        *index = to
-                    }
-                    _ => missing = true,
-                }
-            });
-        });
-        if missing {
-            return Err(ungrouped(self, pos));
-        }
-        let size: usize = guard.iter().map(Expr::size).sum();
-        // As far as it can be asked here, and twice.
-        let conditions = guard.iter().cloned().map(|mut condition| {
-            replace_subqueries(&mut condition, starts);
-            condition
-        });
-        let guard: Vec<Expr> =
-            conditions.filter(|c| !c.is_volatile() && placeholders(c).is_empty()).collect();
-        let guard = (!guard.is_empty()).then(|| Expr::conjunction(guard));
-        starts.push((number, rel.width()));
-        self.resolver.ctx.charge(expr::work::STEP * (rel.width() + size))?;
-        let mut all = rel.fields.clone();
-        all.extend(fields);
-        let node = RelNode::Apply { kind, left: Box::new(rel), right: Box::new(right), guard };
-        Ok(Rel::new(node, all))
+fn place_subquery(
+    binder: &mut Binder<'_>,
+    mut rel: Rel,
+    number: usize,
+    guard: &[Expr],
+    starts: &mut Vec<(usize, usize)>,
+    map: &dyn Fn(&Expr) -> Option<Expr>,
+) -> Result<Rel> {
+    if starts.iter().any(|(n, _)| *n == number) {
+        return Ok(rel);
     }
+    let PendingSubquery { mut kind, mut right, fields, pos, placed } =
+        binder.level().subqueries[number].clone();
+    if placed {
+        return Err(PlanError::unsupported("a subquery used in two places").at(binder.at(pos)));
+    }
+    binder.level().subqueries[number].placed = true;
+    if let ApplyKind::Any { test } | ApplyKind::All { test } = &mut kind {
+        let mut guards = HashMap::new();
+        find_guards(test, &mut Vec::new(), &mut guards, &binder.resolver)?;
+        for inner in placeholders(test) {
+            match inner {
+                Placeholder::Subquery(inner, _) => {
+                    let own = guards.get(&inner).into_iter().flatten();
+                    let own = own.filter_map(|condition| map(condition));
+                    let guard: Vec<Expr> = guard.iter().cloned().chain(own).collect();
+                    rel = place_subquery(binder, rel, inner, &guard, starts, map)?;
+                }
+                Placeholder::Window(_) | Placeholder::Set(_) => {
+                    let error = PlanError::unsupported(
+                        "IN (SELECT ...) over a window or set-returning function",
+                    );
+                    return Err(error.at(binder.at(pos)));
+                }
+                Placeholder::Aggregate(_) | Placeholder::Grouping(_) => {}
+            }
+        }
+        let Some(mapped) = map(test) else { return Err(ungrouped(binder, pos)) };
+        *test = mapped;
+        replace_subqueries(test, starts);
+        let width = rel.width();
+        test.map_columns(&|i| {
+            if (RIGHT_BASE..1 << 40).contains(&i) { width + (i - RIGHT_BASE) } else { i }
+        });
+    }
+    let mut missing = false;
+    right.walk_exprs_mut(0, &mut |expr, inside| {
+        expr.transform(&mut |part| {
+            let Expr::OuterColumn { depth, index, ty } = part else { return };
+            if *depth != inside {
+                return;
+            }
+            match map(&Expr::Column { index: *index, ty: ty.clone() }) {
+                // An aggregate of this level cannot be had below its Aggregate.
+                Some(Expr::Column { index: to, .. }) if Placeholder::of(to).is_none() => {
+                    *index = to
+                }
+                _ => missing = true,
+            }
+        });
+    });
+    if missing {
+        return Err(ungrouped(binder, pos));
+    }
+    let size: usize = guard.iter().map(Expr::size).sum();
+    // As far as it can be asked here, and twice.
+    let conditions = guard.iter().cloned().map(|mut condition| {
+        replace_subqueries(&mut condition, starts);
+        condition
+    });
+    let guard: Vec<Expr> =
+        conditions.filter(|c| !c.is_volatile() && placeholders(c).is_empty()).collect();
+    let guard = (!guard.is_empty()).then(|| Expr::conjunction(guard));
+    starts.push((number, rel.width()));
+    binder.resolver.ctx.charge(expr::work::STEP * (rel.width() + size))?;
+    let mut all = rel.fields.clone();
+    all.extend(fields);
+    let node = RelNode::Apply { kind, left: Box::new(rel), right: Box::new(right), guard };
+    Ok(Rel::new(node, all))
 }
 
 fn of_row(rel: &Rel) -> Collation {

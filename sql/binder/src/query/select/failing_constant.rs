@@ -4,7 +4,7 @@
 //! module looks only where no other constant can cut the expression off. The session raises the error when the
 //! statement is executed, because preparing it succeeds.
 
-use super::Binder;
+use crate::state::Binder;
 use expr::{EvalContext, Expr, ExprError};
 use syntax::ast::{Expr as Ast, SetExpr, Stmt};
 
@@ -14,7 +14,7 @@ const COMPARISONS: [&str; 6] = ["=", "<>", "<", "<=", ">", ">="];
 const DEPTH_MAX: usize = 16;
 
 /// The address of the statement's own WHERE condition, which tells it from those of subqueries and views.
-pub(super) fn own_condition(statement: &Stmt) -> Option<usize> {
+pub(crate) fn own_condition(statement: &Stmt) -> Option<usize> {
     let Stmt::Query(query) = statement else { return None };
     let SetExpr::Select(select) = &query.body else { return None };
     select.filter.as_ref().map(address)
@@ -24,15 +24,13 @@ fn address(ast: &Ast) -> usize {
     std::ptr::from_ref(ast).addr()
 }
 
-impl Binder<'_> {
-    /// `condition` is the bound form of the WHERE condition `ast`.
-    pub(super) fn note_failing_constant(&mut self, ast: &Ast, condition: &Expr) {
-        // Terms that call routines have been moved, and one of them may cut the others off.
-        if self.own_condition == Some(address(ast)) && !self.calls_routines {
-            self.failure = failure(condition, self.resolver.ctx, DEPTH_MAX);
-            // A plan with parameters in place of the literals would not fail.
-            self.depends_on_literals |= self.failure.is_some();
-        }
+/// `condition` is the bound form of the WHERE condition `ast`.
+pub(super) fn note_failing_constant(binder: &mut Binder<'_>, ast: &Ast, condition: &Expr) {
+    // Terms that call routines have been moved, and one of them may cut the others off.
+    if binder.own_condition == Some(address(ast)) && !binder.found.calls_routines {
+        binder.found.failure = failure(condition, binder.resolver.ctx, DEPTH_MAX);
+        // A plan with parameters in place of the literals would not fail.
+        binder.found.depends_on_literals |= binder.found.failure.is_some();
     }
 }
 

@@ -7,48 +7,46 @@
 //! SELECT DISTINCT unnest(tags) FROM post ORDER BY unnest(tags)        Set(0) and Set(1) are one key
 //! ```
 
-use super::Binder;
-use super::cte::is_volatile;
-use super::scope::{Level, Placeholder, placeholders};
+use crate::query::cte::is_volatile;
+use crate::scope::{Level, Placeholder, placeholders};
+use crate::state::Binder;
 use expr::{Expr, Volatility};
 use std::mem::discriminant;
 use syntax::Result;
 
-impl Binder<'_> {
-    /// Binds a key with `bind`. If it repeats one of `known`, it becomes that expression.
-    pub(super) fn key_among<'e>(
-        &mut self,
-        known: impl IntoIterator<Item = &'e Expr>,
-        bind: impl FnOnce(&mut Self) -> Result<Expr>,
-    ) -> Result<Expr> {
-        let level = self.level();
-        let (sets, windows) = (level.sets.len(), level.windows.len());
-        let key = bind(self)?;
-        let level = self.level();
-        let Some(same) = known.into_iter().find(|own| level.is_same(own, &key)) else {
-            return Ok(key);
-        };
-        level.sets.truncate(sets);
-        level.windows.truncate(windows);
-        Ok(same.clone())
-    }
+/// Binds a key with `bind`. If it repeats one of `known`, it becomes that expression.
+pub(super) fn key_among<'a, 'e>(
+    binder: &mut Binder<'a>,
+    known: impl IntoIterator<Item = &'e Expr>,
+    bind: impl FnOnce(&mut Binder<'a>) -> Result<Expr>,
+) -> Result<Expr> {
+    let level = binder.level();
+    let (sets, windows) = (level.sets.len(), level.windows.len());
+    let key = bind(binder)?;
+    let level = binder.level();
+    let Some(same) = known.into_iter().find(|own| level.is_same(own, &key)) else {
+        return Ok(key);
+    };
+    level.sets.truncate(sets);
+    level.windows.truncate(windows);
+    Ok(same.clone())
+}
 
-    /// An expression that is not found to repeat `key` is computed again. That changes the result only if the key may
-    /// have another value the second time.
-    pub(super) fn note_key(&mut self, key: &Expr) {
-        if !self.level().is_repeatable(key) {
-            self.depend_on_literals();
-        }
-    }
-
-    /// Sets [`Planned::depends_on_literals`](crate::plan::Planned::depends_on_literals), unless the text is a view's.
-    pub(super) fn depend_on_literals(&mut self) {
-        self.depends_on_literals |= self.view_depth == 0;
+/// An expression that is not found to repeat `key` is computed again. That changes the result only if the key may
+/// have another value the second time.
+pub(super) fn note_key(binder: &mut Binder<'_>, key: &Expr) {
+    if !binder.level().is_repeatable(key) {
+        depend_on_literals(binder);
     }
 }
 
+/// Sets [`Planned::depends_on_literals`](plan::Planned::depends_on_literals), unless the text is a view's.
+pub(crate) fn depend_on_literals(binder: &mut Binder<'_>) {
+    binder.found.depends_on_literals |= binder.view_depth == 0;
+}
+
 impl Level {
-    pub(super) fn is_same(&mut self, a: &Expr, b: &Expr) -> bool {
+    pub(crate) fn is_same(&mut self, a: &Expr, b: &Expr) -> bool {
         if a == b {
             return true;
         }
@@ -89,7 +87,7 @@ impl Level {
     }
 
     /// The expressions of this level that the value is computed from.
-    pub(super) fn operands(&mut self, value: Placeholder) -> Vec<Expr> {
+    pub(crate) fn operands(&mut self, value: Placeholder) -> Vec<Expr> {
         let operands = match value {
             Placeholder::Aggregate(n) => self.aggregates[n].exprs_mut(),
             Placeholder::Grouping(n) => self.groupings[n].iter_mut().collect(),
@@ -116,7 +114,7 @@ impl Level {
     }
 
     /// Replaces each part of `expr` that repeats one of `keys` by that key, and adds the part to `replaced`.
-    pub(super) fn use_keys(&mut self, expr: &mut Expr, keys: &[Expr], replaced: &mut Vec<Expr>) {
+    pub(crate) fn use_keys(&mut self, expr: &mut Expr, keys: &[Expr], replaced: &mut Vec<Expr>) {
         if keys.contains(expr) {
             return;
         }

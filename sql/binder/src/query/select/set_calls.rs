@@ -11,17 +11,17 @@
 //!     ProjectSet unnest(tags)
 //! ```
 
-use super::scope::{Level, Placeholder, placeholders};
+use crate::scope::{Level, Placeholder, placeholders};
 use expr::Expr;
 use plan::{Field, ProjectItem, Rel, RelNode, SetCall};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// By the numbers of their placeholders. A call has a higher number than those in its arguments.
-pub(super) type SetCalls = BTreeMap<usize, SetCall>;
+pub(crate) type SetCalls = BTreeMap<usize, SetCall>;
 
 impl Level {
     /// The numbers of the set-returning calls in `exprs`, nested ones included.
-    pub(super) fn set_calls_in(&mut self, exprs: &[Expr]) -> BTreeSet<usize> {
+    pub(crate) fn set_calls_in(&mut self, exprs: &[Expr]) -> BTreeSet<usize> {
         let mut found = BTreeSet::new();
         let mut open: Vec<Placeholder> = exprs.iter().flat_map(placeholders).collect();
         while let Some(value) = open.pop() {
@@ -36,7 +36,7 @@ impl Level {
 }
 
 /// All input columns stay, then one column per call; `exprs` read those in place of the placeholders.
-pub(super) fn project_sets(mut rel: Rel, mut calls: SetCalls, exprs: &mut [Expr]) -> Rel {
+pub(crate) fn project_sets(mut rel: Rel, mut calls: SetCalls, exprs: &mut [Expr]) -> Rel {
     let is_innermost = |call: &SetCall| {
         !call.args.iter().flat_map(placeholders).any(|own| matches!(own, Placeholder::Set(_)))
     };

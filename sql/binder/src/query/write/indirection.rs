@@ -4,7 +4,8 @@
 //! `SET c = record_assign_field(c, 0, array_assign_element((c).a, '{1}', 7))`. Several assignments
 //! to parts of one column each work on the result of the one before.
 
-use super::Binder;
+use crate::query::scalar::bind_expr;
+use crate::state::Binder;
 use datum::{ColumnType, SqlType};
 use expr::{CoercionContext, Expr, Subscript};
 use syntax::ast::{Ident, Indirection, Pos, Subscript as AstSubscript};
@@ -15,7 +16,7 @@ const NESTING_MAX: usize = 400;
 
 /// The part of a column that gets a value.
 #[derive(Clone, Copy)]
-pub(super) struct Part<'s> {
+pub(crate) struct Part<'s> {
     /// The column or field that `path` begins at, for errors.
     pub name: &'s str,
     pub path: &'s [Indirection],
@@ -38,120 +39,134 @@ impl Part<'_> {
     }
 }
 
-impl Binder<'_> {
-    /// `whole` with `part` replaced by `value`.
-    pub(super) fn assign_part(&mut self, whole: Expr, part: Part<'_>, value: Expr) -> Result<Expr> {
-        if nesting(&whole) + part.path.len() > NESTING_MAX {
-            let message = format!("too many assignments to parts of column \"{}\"", part.name);
-            return Err(self.error("54000", message, part.pos));
+/// `whole` with `part` replaced by `value`.
+pub(super) fn assign_part(
+    binder: &mut Binder<'_>,
+    whole: Expr,
+    part: Part<'_>,
+    value: Expr,
+) -> Result<Expr> {
+    if nesting(&whole) + part.path.len() > NESTING_MAX {
+        let message = format!("too many assignments to parts of column \"{}\"", part.name);
+        return Err(binder.error("54000", message, part.pos));
+    }
+    let ty = whole.ty().clone();
+    let changed = binder.deeper(|b| match part.path {
+        [Indirection::Field(name), ..] => assign_field(b, whole, part, name, value),
+        _ => assign_subscripted(b, whole, part, value),
+    })?;
+    Ok(binder.resolver.coerce(changed, &ty, CoercionContext::Assignment)?)
+}
+
+/// The error for `part = DEFAULT`.
+pub(super) fn no_default(binder: &Binder<'_>, part: Part<'_>) -> PlanError {
+    let what = match part.path {
+        [Indirection::Field(_), ..] => "a subfield",
+        _ => "an array element",
+    };
+    binder.error("0A000", format!("cannot set {what} to DEFAULT"), part.pos)
+}
+
+fn assign_field(
+    binder: &mut Binder<'_>,
+    whole: Expr,
+    part: Part<'_>,
+    name: &Ident,
+    value: Expr,
+) -> Result<Expr> {
+    let Some((index, ty)) = field_of(whole.ty(), name) else {
+        let (field, column, ty) = (&name.name, part.name, whole.ty().name());
+        let (sqlstate, why) = match whole.sql_type().composite() {
+            Some(_) => ("42703", format!("there is no such column in data type {ty}")),
+            None => ("42804", format!("its type {ty} is not a composite type")),
+        };
+        let message =
+            format!("cannot assign to field \"{field}\" of column \"{column}\" because {why}");
+        return Err(binder.error(sqlstate, message, part.pos));
+    };
+    let inner = Part { name: &name.name, path: &part.path[1..], ..part };
+    let value = if inner.path.is_empty() {
+        let expected = format!("subfield \"{}\" is of", name.name);
+        part_value(binder, value, &ty, &expected, part.pos)?
+    } else {
+        let old = binder.resolver.field(binder.resolver.repeat(&whole)?, &name.name, None)?;
+        assign_part(binder, old, inner, value)?
+    };
+    Ok(binder.resolver.resolve_scalar(
+        "record_assign_field",
+        vec![whole, Expr::int4(index), value],
+        None,
+    )?)
+}
+
+fn assign_subscripted(
+    binder: &mut Binder<'_>,
+    whole: Expr,
+    part: Part<'_>,
+    value: Expr,
+) -> Result<Expr> {
+    let written = leading_subscripts(part.path);
+    let mut subscripts = Vec::with_capacity(written.len());
+    for subscript in &written {
+        subscripts.push(match subscript {
+            AstSubscript::Index(index) => Subscript::Index(bind_expr(binder, index)?),
+            AstSubscript::Slice(lower, upper) => Subscript::Slice {
+                lower: lower.as_deref().map(|e| bind_expr(binder, e)).transpose()?,
+                upper: upper.as_deref().map(|e| bind_expr(binder, e)).transpose()?,
+            },
+        });
+    }
+    let is_index = matches!(subscripts.first(), Some(Subscript::Index(first)) if matches!(first.sql_type(), SqlType::Int2 | SqlType::Int4));
+    let inner = Part { path: &part.path[written.len()..], ..part };
+    // Reading the part checks and converts the subscripts.
+    let stand_in = match inner.path {
+        [] => Expr::column(0, whole.ty().clone()),
+        _ => binder.resolver.repeat(&whole)?,
+    };
+    let old = binder.resolver.subscript(stand_in, subscripts, binder.at(part.pos))?;
+    let (function, mut args) = match &old {
+        Expr::Subscript { subscripts, .. } if whole.sql_type().is_array() => {
+            array_arguments(subscripts)
         }
-        let ty = whole.ty().clone();
-        let changed = self.deeper(|b| match part.path {
-            [Indirection::Field(name), ..] => b.assign_field(whole, part, name, value),
-            _ => b.assign_subscripted(whole, part, value),
-        })?;
-        Ok(self.resolver.coerce(changed, &ty, CoercionContext::Assignment)?)
-    }
-
-    /// The error for `part = DEFAULT`.
-    pub(super) fn no_default(&self, part: Part<'_>) -> PlanError {
-        let what = match part.path {
-            [Indirection::Field(_), ..] => "a subfield",
-            _ => "an array element",
-        };
-        self.error("0A000", format!("cannot set {what} to DEFAULT"), part.pos)
-    }
-
-    fn assign_field(
-        &mut self,
-        whole: Expr,
-        part: Part<'_>,
-        name: &Ident,
-        value: Expr,
-    ) -> Result<Expr> {
-        let Some((index, ty)) = field_of(whole.ty(), name) else {
-            let (field, column, ty) = (&name.name, part.name, whole.ty().name());
-            let (sqlstate, why) = match whole.sql_type().composite() {
-                Some(_) => ("42703", format!("there is no such column in data type {ty}")),
-                None => ("42804", format!("its type {ty} is not a composite type")),
-            };
-            let message =
-                format!("cannot assign to field \"{field}\" of column \"{column}\" because {why}");
-            return Err(self.error(sqlstate, message, part.pos));
-        };
-        let inner = Part { name: &name.name, path: &part.path[1..], ..part };
-        let value = if inner.path.is_empty() {
-            let expected = format!("subfield \"{}\" is of", name.name);
-            self.part_value(value, &ty, &expected, part.pos)?
-        } else {
-            let old = self.resolver.field(self.resolver.repeat(&whole)?, &name.name, None)?;
-            self.assign_part(old, inner, value)?
-        };
-        Ok(self.resolver.resolve_scalar(
-            "record_assign_field",
-            vec![whole, Expr::int4(index), value],
-            None,
-        )?)
-    }
-
-    fn assign_subscripted(&mut self, whole: Expr, part: Part<'_>, value: Expr) -> Result<Expr> {
-        let written = leading_subscripts(part.path);
-        let mut subscripts = Vec::with_capacity(written.len());
-        for subscript in &written {
-            subscripts.push(match subscript {
-                AstSubscript::Index(index) => Subscript::Index(self.expr(index)?),
-                AstSubscript::Slice(lower, upper) => Subscript::Slice {
-                    lower: lower.as_deref().map(|e| self.expr(e)).transpose()?,
-                    upper: upper.as_deref().map(|e| self.expr(e)).transpose()?,
-                },
-            });
+        Expr::Call { args, .. } if *whole.sql_type() == SqlType::Hstore => {
+            ("hstore_assign", vec![args[1].clone()])
         }
-        let is_index = matches!(subscripts.first(), Some(Subscript::Index(first)) if matches!(first.sql_type(), SqlType::Int2 | SqlType::Int4));
-        let inner = Part { path: &part.path[written.len()..], ..part };
-        // Reading the part checks and converts the subscripts.
-        let stand_in = match inner.path {
-            [] => Expr::column(0, whole.ty().clone()),
-            _ => self.resolver.repeat(&whole)?,
-        };
-        let old = self.resolver.subscript(stand_in, subscripts, self.at(part.pos))?;
-        let (function, mut args) = match &old {
-            Expr::Subscript { subscripts, .. } if whole.sql_type().is_array() => {
-                array_arguments(subscripts)
-            }
-            Expr::Call { args, .. } if *whole.sql_type() == SqlType::Hstore => {
-                ("hstore_assign", vec![args[1].clone()])
-            }
-            // The operator `#>`, whose right side is the path.
-            Expr::Call { args, .. } if *whole.sql_type() == SqlType::Jsonb => {
-                ("jsonb_assign", vec![args[1].clone(), Expr::bool(is_index)])
-            }
-            _ => {
-                let what = format!("assignment to a subscript of type {}", whole.sql_type());
-                return Err(PlanError::unsupported(what).at(self.at(part.pos)));
-            }
-        };
-        let value = if inner.path.is_empty() {
-            let expected = format!("subscripted assignment to \"{}\" requires", part.name);
-            let ty = subscripted(whole.ty(), &written).unwrap_or_else(|| old.ty().clone());
-            self.part_value(value, &ty, &expected, part.pos)?
-        } else {
-            self.assign_part(old, inner, value)?
-        };
-        args.insert(0, whole);
-        args.push(value);
-        Ok(self.resolver.resolve_scalar(function, args, None)?)
-    }
-
-    fn part_value(&self, value: Expr, ty: &ColumnType, expected: &str, pos: Pos) -> Result<Expr> {
-        if !self.resolver.can_coerce(value.sql_type(), &ty.ty, CoercionContext::Assignment) {
-            let message =
-                format!("{expected} type {} but expression is of type {}", ty.ty, value.sql_type());
-            return Err(self
-                .error("42804", message, pos)
-                .hint("You will need to rewrite or cast the expression."));
+        // The operator `#>`, whose right side is the path.
+        Expr::Call { args, .. } if *whole.sql_type() == SqlType::Jsonb => {
+            ("jsonb_assign", vec![args[1].clone(), Expr::bool(is_index)])
         }
-        Ok(self.resolver.coerce(value, ty, CoercionContext::Assignment)?)
+        _ => {
+            let what = format!("assignment to a subscript of type {}", whole.sql_type());
+            return Err(PlanError::unsupported(what).at(binder.at(part.pos)));
+        }
+    };
+    let value = if inner.path.is_empty() {
+        let expected = format!("subscripted assignment to \"{}\" requires", part.name);
+        let ty = subscripted(whole.ty(), &written).unwrap_or_else(|| old.ty().clone());
+        part_value(binder, value, &ty, &expected, part.pos)?
+    } else {
+        assign_part(binder, old, inner, value)?
+    };
+    args.insert(0, whole);
+    args.push(value);
+    Ok(binder.resolver.resolve_scalar(function, args, None)?)
+}
+
+fn part_value(
+    binder: &Binder<'_>,
+    value: Expr,
+    ty: &ColumnType,
+    expected: &str,
+    pos: Pos,
+) -> Result<Expr> {
+    if !binder.resolver.can_coerce(value.sql_type(), &ty.ty, CoercionContext::Assignment) {
+        let message =
+            format!("{expected} type {} but expression is of type {}", ty.ty, value.sql_type());
+        return Err(binder
+            .error("42804", message, pos)
+            .hint("You will need to rewrite or cast the expression."));
     }
+    Ok(binder.resolver.coerce(value, ty, CoercionContext::Assignment)?)
 }
 
 /// The function that assigns to these subscripts, and its arguments between the array and the value.

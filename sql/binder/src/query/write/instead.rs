@@ -7,7 +7,7 @@ use catalog::{ColumnDescriptor, ColumnId, TableDescriptor, ViewColumn, ViewDescr
 use core_domain::TableId;
 use syntax::schema::{TriggerEvent, TriggerTiming};
 
-pub(super) fn has_instead_trigger(view: &ViewDescriptor, command: Command) -> bool {
+pub(crate) fn has_instead_trigger(view: &ViewDescriptor, command: Command) -> bool {
     let event = match command {
         Command::Insert => TriggerEvent::Insert,
         Command::Update => TriggerEvent::Update,

@@ -6,15 +6,23 @@
 //!   ─▶ subqueries of the values, each only for the rows of its clause
 //! ```
 
-use super::Binder;
-use super::from::Source;
-use super::insert::NewRow;
-use super::policy::Action;
-use super::scope::{Clause, Presence, Scope, placeholders};
-use super::select::project;
-use super::system_columns::ScanUse;
-use super::updatable::{Command, Target};
-use super::update::placed_scope;
+use super::insert::{NewRow, insert_columns, write_planned, written_row};
+use super::returning::bind_returning;
+use super::updatable::{Command, Target, write_target};
+use super::update::{assigns_key, bind_assignments, placed_scope};
+use super::{bind_checks, bind_generated};
+use crate::query::cte::{close_with, copy_into_clauses, open_with};
+use crate::query::from::join_clause::combine;
+use crate::query::from::partitions::row_key_columns;
+use crate::query::from::system_columns::{ScanUse, scanned};
+use crate::query::from::{Source, bind_from, check_aliases, readable};
+use crate::query::policy::{Action, policy_checks};
+use crate::query::scalar::bind_condition;
+use crate::query::scalar::subquery::place_subqueries;
+use crate::query::select::project;
+use crate::scope::{Clause, Presence, Scope, placeholders};
+use crate::simplify::simplify;
+use crate::state::Binder;
 use catalog::{Privileges, Relation, RowKey};
 use datum::SqlType;
 use expr::{Comparison, Expr};
@@ -41,252 +49,246 @@ struct Joined {
     key: Vec<usize>,
 }
 
-impl Binder<'_> {
-    pub(crate) fn merge_statement(&mut self, merge: &Merge) -> Result<Planned> {
-        let write = self.bind_merge(merge)?;
-        Ok(self.write_planned(write, Tag("MERGE")))
-    }
+pub(crate) fn merge_statement(binder: &mut Binder<'_>, merge: &Merge) -> Result<Planned> {
+    let write = bind_merge(binder, merge)?;
+    Ok(write_planned(binder, write, Tag("MERGE")))
+}
 
-    pub(super) fn bind_merge(&mut self, merge: &Merge) -> Result<WritePlan> {
-        check_clauses(merge)?;
-        let open = merge.with.as_ref().map(|with| self.open_with(with)).transpose()?;
-        let relation = self.relation(&merge.table)?;
-        let kind = match relation {
-            Relation::View(_) => Some("views"),
-            Relation::Table(table) if table.materialized.is_some() => Some("materialized views"),
-            _ => None,
-        };
-        if let Some(kind) = kind {
-            let message = format!("cannot execute MERGE on relation \"{}\"", relation.name());
-            return Err(PlanError::new("0A000", message)
-                .detail(format!("This operation is not supported for {kind}.")));
-        }
-        let target = self.write_target(&merge.table, Command::Update)?;
-        let [source, target_id] = [self.fresh_source(), self.fresh_source()];
-        let joined = self.merge_join(merge, &target, [source, target_id])?;
-        self.push_level(joined.source.scope.clone(), Clause::MergeWhen);
-        let bound = self.merge_clauses(merge, &target, &joined);
-        let scope = joined.source.scope;
-        let placed = bound.and_then(|(choice, mut actions)| {
-            Ok((self.merge_query(joined.source.rel, choice, &mut actions)?, actions))
-        });
-        self.pop_level();
-        let ((rel, choice), mut actions) = placed?;
-        let mut read = joined.key.clone();
-        read.extend(actions.iter_mut().flat_map(values_of).flat_map(|value| value.columns()));
-        let mut rel = without_unread(rel, &joined.target_row, &read);
-        let mut returning =
-            self.merge_returning(merge, &target, scope, &rel, &joined.target_row)?;
-        if let Some(mut open) = open {
-            self.copy_into_clauses(&mut open, returning.as_mut(), None)?;
-            rel = self.close_with(open, rel)?;
-        }
-        let mut checked: Vec<Action> = actions.iter().filter_map(checked_action).collect();
-        if returning.is_some() && checked.contains(&Action::MergeInsert) {
-            // A row that is returned must also pass the policies for SELECT.
-            checked.push(Action::Insert);
-        }
-        let partition = target.table.covers_others().then(|| joined.key[0]);
-        let op = MergeOp {
-            rel: Box::new(crate::simplify::simplify(rel, self.resolver.ctx)?),
-            plans: Plans::default(),
-            source,
-            target: target_id,
-            target_row: joined.target_row,
-            key: if partition.is_some() { Vec::new() } else { joined.key },
-            partition,
-            source_mark: joined.source_mark,
-            choice,
-            actions,
-        };
-        Ok(WritePlan {
-            op: WriteOp::Merge(op),
-            checks: self.checks(&target.table, None)?,
-            view_checks: Vec::new(),
-            policies: self.policy_checks(target.policies.as_ref(), &checked, true)?,
-            instead: false,
-            generated: self.generated(&target.table, None)?,
-            returning,
-            table: target.table,
-        })
+pub(crate) fn bind_merge(binder: &mut Binder<'_>, merge: &Merge) -> Result<WritePlan> {
+    check_clauses(merge)?;
+    let open = merge.with.as_ref().map(|with| open_with(binder, with)).transpose()?;
+    let relation = binder.relation(&merge.table)?;
+    let kind = match relation {
+        Relation::View(_) => Some("views"),
+        Relation::Table(table) if table.materialized.is_some() => Some("materialized views"),
+        _ => None,
+    };
+    if let Some(kind) = kind {
+        let message = format!("cannot execute MERGE on relation \"{}\"", relation.name());
+        return Err(PlanError::new("0A000", message)
+            .detail(format!("This operation is not supported for {kind}.")));
     }
-
-    /// `scope` is over the rows of `rel`, in which the target is the last table.
-    fn merge_returning(
-        &mut self,
-        merge: &Merge,
-        target: &Target,
-        scope: Scope,
-        rel: &Rel,
-        target_row: &Range<usize>,
-    ) -> Result<Option<Returning>> {
-        let (start, width) = (target_row.start, target.table.columns.len());
-        let is_own = |at: usize| (start..start + width).contains(&at);
-        let place = |at: usize| if is_own(at) { at - start } else { width + 1 + at };
-        // A new row has no row id in the query.
-        let reads_row_id = |expr: &Expr| expr.columns().contains(&(start + width));
-        let mut scope = placed_scope(scope, &place, reads_row_id);
-        scope.add_merge_action(width);
-        let extras =
-            [&[Field::new("merge_action", SqlType::Text.into())], &rel.fields[..]].concat();
-        let position = scope.tables.len() - 1;
-        Ok(self.returning(&merge.returning, (scope, position), &target.table, &extras)?.0)
+    let target = write_target(binder, &merge.table, Command::Update)?;
+    let [source, target_id] = [binder.fresh_source(), binder.fresh_source()];
+    let joined = merge_join(binder, merge, &target, [source, target_id])?;
+    binder.push_level(joined.source.scope.clone(), Clause::MergeWhen);
+    let bound = merge_clauses(binder, merge, &target, &joined);
+    let scope = joined.source.scope;
+    let placed = bound.and_then(|(choice, mut actions)| {
+        Ok((merge_query(binder, joined.source.rel, choice, &mut actions)?, actions))
+    });
+    binder.pop_level();
+    let ((rel, choice), mut actions) = placed?;
+    let mut read = joined.key.clone();
+    read.extend(actions.iter_mut().flat_map(values_of).flat_map(|value| value.columns()));
+    let mut rel = without_unread(rel, &joined.target_row, &read);
+    let mut returning = merge_returning(binder, merge, &target, scope, &rel, &joined.target_row)?;
+    if let Some(mut open) = open {
+        copy_into_clauses(binder, &mut open, returning.as_mut(), None)?;
+        rel = close_with(binder, open, rel)?;
     }
+    let mut checked: Vec<Action> = actions.iter().filter_map(checked_action).collect();
+    if returning.is_some() && checked.contains(&Action::MergeInsert) {
+        // A row that is returned must also pass the policies for SELECT.
+        checked.push(Action::Insert);
+    }
+    let partition = target.table.covers_others().then(|| joined.key[0]);
+    let op = MergeOp {
+        rel: Box::new(simplify(rel, binder.resolver.ctx)?),
+        plans: Plans::default(),
+        source,
+        target: target_id,
+        target_row: joined.target_row,
+        key: if partition.is_some() { Vec::new() } else { joined.key },
+        partition,
+        source_mark: joined.source_mark,
+        choice,
+        actions,
+    };
+    Ok(WritePlan {
+        op: WriteOp::Merge(op),
+        checks: bind_checks(binder, &target.table, None)?,
+        view_checks: Vec::new(),
+        policies: policy_checks(binder, target.policies.as_ref(), &checked, true)?,
+        instead: false,
+        generated: bind_generated(binder, &target.table, None)?,
+        returning,
+        table: target.table,
+    })
+}
 
-    fn merge_join(
-        &mut self,
-        merge: &Merge,
-        target: &Target,
-        [source_id, target_id]: [plan::SourceId; 2],
-    ) -> Result<Joined> {
-        let has = |when| merge.clauses.iter().any(|clause| clause.when == when);
-        let Source { rel, mut scope } = self.from(std::slice::from_ref(&merge.source))?;
-        // A node of its own, which keeps its mark when a WITH query is inlined below it.
-        let (mut columns, mut fields) = (columns_of(&rel), rel.fields.clone());
-        let source_mark = has(MergeMatch::NotBySource).then_some(rel.width());
-        if let Some(mark) = source_mark {
-            columns.push(Expr::bool(true));
-            fields.push(Field::new("", SqlType::Bool.into()));
-            for table in scope.tables.iter_mut().filter(|own| own.presence == Presence::Always) {
-                table.presence = Presence::Witness(mark, SqlType::Bool.into());
-            }
+/// `scope` is over the rows of `rel`, in which the target is the last table.
+fn merge_returning(
+    binder: &mut Binder<'_>,
+    merge: &Merge,
+    target: &Target,
+    scope: Scope,
+    rel: &Rel,
+    target_row: &Range<usize>,
+) -> Result<Option<Returning>> {
+    let (start, width) = (target_row.start, target.table.columns.len());
+    let is_own = |at: usize| (start..start + width).contains(&at);
+    let place = |at: usize| if is_own(at) { at - start } else { width + 1 + at };
+    // A new row has no row id in the query.
+    let reads_row_id = |expr: &Expr| expr.columns().contains(&(start + width));
+    let mut scope = placed_scope(scope, &place, reads_row_id);
+    scope.add_merge_action(width);
+    let extras = [&[Field::new("merge_action", SqlType::Text.into())], &rel.fields[..]].concat();
+    let position = scope.tables.len() - 1;
+    Ok(bind_returning(binder, &merge.returning, (scope, position), &target.table, &extras)?.0)
+}
+
+fn merge_join(
+    binder: &mut Binder<'_>,
+    merge: &Merge,
+    target: &Target,
+    [source_id, target_id]: [plan::SourceId; 2],
+) -> Result<Joined> {
+    let has = |when| merge.clauses.iter().any(|clause| clause.when == when);
+    let Source { rel, mut scope } = bind_from(binder, std::slice::from_ref(&merge.source))?;
+    // A node of its own, which keeps its mark when a WITH query is inlined below it.
+    let (mut columns, mut fields) = (columns_of(&rel), rel.fields.clone());
+    let source_mark = has(MergeMatch::NotBySource).then_some(rel.width());
+    if let Some(mark) = source_mark {
+        columns.push(Expr::bool(true));
+        fields.push(Field::new("", SqlType::Bool.into()));
+        for table in scope.tables.iter_mut().filter(|own| own.presence == Presence::Always) {
+            table.presence = Presence::Witness(mark, SqlType::Bool.into());
         }
-        let source = Source {
-            rel: Rel { source: Some(source_id), fields, ..project(rel, columns, &[]) },
-            scope,
-        };
-        let alias = merge.alias.clone().map(|name| TableAlias { name, columns: Vec::new() });
-        let mut stored = self.scanned(
-            &target.table,
-            &merge.table,
-            alias.as_ref(),
-            ScanUse::ChangeWithoutXmin,
-            merge.only,
-        )?;
-        stored.rel.source = Some(target_id);
-        stored.rel = self.readable(stored.rel, &target.table, false)?;
-        let called = &stored.scope.tables[0].alias;
-        if source.scope.tables.iter().any(|table| table.alias == *called) {
-            return Err(PlanError::new(
-                "42712",
-                format!("name \"{called}\" specified more than once"),
-            )
+    }
+    let source = Source {
+        rel: Rel { source: Some(source_id), fields, ..project(rel, columns, &[]) },
+        scope,
+    };
+    let alias = merge.alias.clone().map(|name| TableAlias { name, columns: Vec::new() });
+    let mut stored = scanned(
+        binder,
+        &target.table,
+        &merge.table,
+        alias.as_ref(),
+        ScanUse::ChangeWithoutXmin,
+        merge.only,
+    )?;
+    stored.rel.source = Some(target_id);
+    stored.rel = readable(binder, stored.rel, &target.table, false)?;
+    let called = &stored.scope.tables[0].alias;
+    if source.scope.tables.iter().any(|table| table.alias == *called) {
+        return Err(PlanError::new("42712", format!("name \"{called}\" specified more than once"))
             .detail("The name is used both as MERGE target table and data source."));
+    }
+    check_aliases(&source.scope, &stored.scope)?;
+    let start = source.rel.width();
+    let target_row = start..start + stored.rel.width();
+    let key = match target.table.row_key() {
+        _ if target.table.covers_others() => {
+            let columns =
+                row_key_columns(binder, &target.table).into_iter().map(|ordinal| start + ordinal);
+            [target_row.end - 1, target_row.end - 2].into_iter().chain(columns).collect()
         }
-        self.check_aliases(&source.scope, &stored.scope)?;
-        let start = source.rel.width();
-        let target_row = start..start + stored.rel.width();
-        let key = match target.table.row_key() {
-            _ if target.table.covers_others() => {
-                let columns =
-                    self.row_key_columns(&target.table).into_iter().map(|ordinal| start + ordinal);
-                [target_row.end - 1, target_row.end - 2].into_iter().chain(columns).collect()
-            }
-            RowKey::Hidden => vec![target_row.end - 1],
-            _ => target.table.row_key_ordinals().iter().map(|ordinal| start + ordinal).collect(),
+        RowKey::Hidden => vec![target_row.end - 1],
+        _ => target.table.row_key_ordinals().iter().map(|ordinal| start + ordinal).collect(),
+    };
+    let kind = match (has(MergeMatch::NotByTarget), has(MergeMatch::NotBySource)) {
+        (false, false) => JoinType::Inner,
+        (true, false) => JoinType::Left,
+        (false, true) => JoinType::Right,
+        (true, true) => JoinType::Full,
+    };
+    let mut without_source = Scope::default();
+    without_source.append(stored.scope.clone(), start);
+    let (without_target, on) = (source.scope.clone(), JoinCondition::On(merge.on.clone()));
+    let source = combine(binder, kind, source, stored, false, &on, merge.on.pos)?;
+    Ok(Joined { source, without_target, without_source, source_mark, target_row, key })
+}
+
+/// The number of the clause that applies to a joined row, and the clauses' actions.
+fn merge_clauses(
+    binder: &mut Binder<'_>,
+    merge: &Merge,
+    target: &Target,
+    joined: &Joined,
+) -> Result<(Expr, Vec<MergeAction>)> {
+    let key = Expr::column(joined.key[0], joined.source.rel.fields[joined.key[0]].ty.clone());
+    let (mut branches, mut actions) = (Vec::new(), Vec::new());
+    for (number, clause) in (0..).zip(&merge.clauses) {
+        let scope = match clause.when {
+            MergeMatch::Matched => &joined.source.scope,
+            MergeMatch::NotByTarget => &joined.without_target,
+            MergeMatch::NotBySource => &joined.without_source,
         };
-        let kind = match (has(MergeMatch::NotByTarget), has(MergeMatch::NotBySource)) {
-            (false, false) => JoinType::Inner,
-            (true, false) => JoinType::Left,
-            (false, true) => JoinType::Right,
-            (true, true) => JoinType::Full,
-        };
-        let mut without_source = Scope::default();
-        without_source.append(stored.scope.clone(), start);
-        let (without_target, on) = (source.scope.clone(), JoinCondition::On(merge.on.clone()));
-        let source = self.combine(kind, source, stored, false, &on, merge.on.pos)?;
-        Ok(Joined { source, without_target, without_source, source_mark, target_row, key })
-    }
-
-    /// The number of the clause that applies to a joined row, and the clauses' actions.
-    fn merge_clauses(
-        &mut self,
-        merge: &Merge,
-        target: &Target,
-        joined: &Joined,
-    ) -> Result<(Expr, Vec<MergeAction>)> {
-        let key = Expr::column(joined.key[0], joined.source.rel.fields[joined.key[0]].ty.clone());
-        let (mut branches, mut actions) = (Vec::new(), Vec::new());
-        for (number, clause) in (0..).zip(&merge.clauses) {
-            let scope = match clause.when {
-                MergeMatch::Matched => &joined.source.scope,
-                MergeMatch::NotByTarget => &joined.without_target,
-                MergeMatch::NotBySource => &joined.without_source,
-            };
-            self.level().scope = scope.clone();
-            let has_target = clause.when != MergeMatch::NotByTarget;
-            let mut applies = self.resolver.is_null_value(key.clone(), has_target)?;
-            if let Some(mark) = joined.source_mark {
-                let has_source = clause.when != MergeMatch::NotBySource;
-                let mark = Expr::column(mark, SqlType::Bool);
-                let fits = self.resolver.is_null_value(mark, has_source)?;
-                applies = self.resolver.and(vec![applies, fits])?;
-            }
-            if let Some(condition) = &clause.condition {
-                applies = only_if(&applies, &self.condition(condition, "argument of WHEN")?);
-            }
-            branches.push((applies, Expr::int4(number)));
-            actions.push(self.merge_action(clause, target, joined.target_row.start)?);
+        binder.level().scope = scope.clone();
+        let has_target = clause.when != MergeMatch::NotByTarget;
+        let mut applies = binder.resolver.is_null_value(key.clone(), has_target)?;
+        if let Some(mark) = joined.source_mark {
+            let has_source = clause.when != MergeMatch::NotBySource;
+            let mark = Expr::column(mark, SqlType::Bool);
+            let fits = binder.resolver.is_null_value(mark, has_source)?;
+            applies = binder.resolver.and(vec![applies, fits])?;
         }
-        Ok((Expr::Case { branches, otherwise: None, ty: SqlType::Int4.into() }, actions))
-    }
-
-    /// `start`: where the target's row begins.
-    fn merge_action(
-        &mut self,
-        clause: &MergeClause,
-        target: &Target,
-        start: usize,
-    ) -> Result<MergeAction> {
-        Ok(match &clause.action {
-            AstAction::Nothing => {
-                self.need(Privileges::SELECT, target.oid(), None);
-                MergeAction::Nothing
-            }
-            AstAction::Delete => {
-                self.need(Privileges::DELETE, target.oid(), None);
-                MergeAction::Delete
-            }
-            AstAction::Update(list) => {
-                let set =
-                    self.in_clause(Clause::UpdateSet, |b| b.assignments(list, target, start))?;
-                let assigned: Vec<usize> = set.iter().map(|(ordinal, _)| *ordinal).collect();
-                let changes_key = self.assigns_key(&target.table, &assigned);
-                MergeAction::Update { set, changes_key }
-            }
-            AstAction::Insert { columns, overriding, values } => {
-                let columns = self.insert_columns(columns, target)?;
-                let new = NewRow { target, columns, overriding: *overriding, pos: clause.pos };
-                MergeAction::Insert(
-                    self.in_clause(Clause::InsertValues, |b| b.written_row(&new, values))?,
-                )
-            }
-        })
-    }
-
-    /// `rel` with the subqueries of the clauses and with `choice`, and the position of that.
-    fn merge_query(
-        &mut self,
-        rel: Rel,
-        mut choice: Expr,
-        actions: &mut [MergeAction],
-    ) -> Result<(Rel, usize)> {
-        let same = |expr: &Expr| Some(expr.clone());
-        let rel = self.place_subqueries(rel, &mut [&mut choice], &same)?;
-        let (at, mut columns) = (rel.width(), columns_of(&rel));
-        let chosen = Expr::column(at, choice.ty().clone());
-        columns.push(choice);
-        let mut rel = project(rel, columns, &[]);
-        for (number, action) in (0..).zip(actions) {
-            let is_chosen =
-                self.resolver.compare(Comparison::Eq, chosen.clone(), Expr::int4(number), None)?;
-            let mut values = values_of(action);
-            values.retain(|value| !placeholders(value).is_empty());
-            values.iter_mut().for_each(|value| **value = only_if(&is_chosen, value));
-            rel = self.place_subqueries(rel, &mut values, &same)?;
+        if let Some(condition) = &clause.condition {
+            applies = only_if(&applies, &bind_condition(binder, condition, "argument of WHEN")?);
         }
-        Ok((rel, at))
+        branches.push((applies, Expr::int4(number)));
+        actions.push(merge_action(binder, clause, target, joined.target_row.start)?);
     }
+    Ok((Expr::Case { branches, otherwise: None, ty: SqlType::Int4.into() }, actions))
+}
+
+/// `start`: where the target's row begins.
+fn merge_action(
+    binder: &mut Binder<'_>,
+    clause: &MergeClause,
+    target: &Target,
+    start: usize,
+) -> Result<MergeAction> {
+    Ok(match &clause.action {
+        AstAction::Nothing => {
+            binder.need(Privileges::SELECT, target.oid(), None);
+            MergeAction::Nothing
+        }
+        AstAction::Delete => {
+            binder.need(Privileges::DELETE, target.oid(), None);
+            MergeAction::Delete
+        }
+        AstAction::Update(list) => {
+            let set = binder
+                .in_clause(Clause::UpdateSet, |b| bind_assignments(b, list, target, start))?;
+            let assigned: Vec<usize> = set.iter().map(|(ordinal, _)| *ordinal).collect();
+            let changes_key = assigns_key(binder, &target.table, &assigned);
+            MergeAction::Update { set, changes_key }
+        }
+        AstAction::Insert { columns, overriding, values } => {
+            let columns = insert_columns(binder, columns, target)?;
+            let new = NewRow { target, columns, overriding: *overriding, pos: clause.pos };
+            MergeAction::Insert(
+                binder.in_clause(Clause::InsertValues, |b| written_row(b, &new, values))?,
+            )
+        }
+    })
+}
+
+/// `rel` with the subqueries of the clauses and with `choice`, and the position of that.
+fn merge_query(
+    binder: &mut Binder<'_>,
+    rel: Rel,
+    mut choice: Expr,
+    actions: &mut [MergeAction],
+) -> Result<(Rel, usize)> {
+    let same = |expr: &Expr| Some(expr.clone());
+    let rel = place_subqueries(binder, rel, &mut [&mut choice], &same)?;
+    let (at, mut columns) = (rel.width(), columns_of(&rel));
+    let chosen = Expr::column(at, choice.ty().clone());
+    columns.push(choice);
+    let mut rel = project(rel, columns, &[]);
+    for (number, action) in (0..).zip(actions) {
+        let is_chosen =
+            binder.resolver.compare(Comparison::Eq, chosen.clone(), Expr::int4(number), None)?;
+        let mut values = values_of(action);
+        values.retain(|value| !placeholders(value).is_empty());
+        values.iter_mut().for_each(|value| **value = only_if(&is_chosen, value));
+        rel = place_subqueries(binder, rel, &mut values, &same)?;
+    }
+    Ok((rel, at))
 }
 
 fn check_clauses(merge: &Merge) -> Result<()> {

@@ -5,10 +5,12 @@
 //!                       └ only if the clause reads them; all NULL for a version that does not exist ┘
 //! ```
 
-use super::Binder;
-use super::from::table_fields;
-use super::scope::{Clause, Presence, Scope, ScopeColumn, ScopeTable};
-use super::select::project;
+use crate::query::condition::row_subqueries;
+use crate::query::from::table_fields;
+use crate::query::scalar::column::read_column;
+use crate::query::select::{project, select_list};
+use crate::scope::{Clause, Presence, Scope, ScopeColumn, ScopeTable};
+use crate::state::Binder;
 use catalog::TableDescriptor;
 use datum::SqlType;
 use expr::Expr;
@@ -21,7 +23,7 @@ const MERGE_ACTION: &str = "merge_action";
 
 impl Scope {
     /// `merge_action()` is at `index`.
-    pub(super) fn add_merge_action(&mut self, index: usize) {
+    pub(crate) fn add_merge_action(&mut self, index: usize) {
         self.merge_action = Some(self.columns.len());
         self.columns.push(ScopeColumn {
             name: MERGE_ACTION.to_owned(),
@@ -33,81 +35,77 @@ impl Scope {
     }
 }
 
-impl Binder<'_> {
-    /// `scope` is over a row of `table` and the `extras`, and `target` is a position in its tables. Also returns whether
-    /// the clause reads the table's columns.
-    pub(crate) fn returning(
-        &mut self,
-        clause: &ReturningClause,
-        (mut scope, target): (Scope, usize),
-        table: &TableDescriptor,
-        extras: &[Field],
-    ) -> Result<(Option<Returning>, bool)> {
-        if clause.items.is_empty() {
-            return Ok((None, false));
-        }
-        let own = table_fields(table);
-        let (width, versions_at) = (own.len(), own.len() + extras.len());
-        for (version, name) in self.version_names(clause, &scope)?.into_iter().enumerate() {
-            let start = versions_at + version * (width + 1);
-            name.into_iter().for_each(|name| add_version(&mut scope, target, name, start, width));
-        }
-        self.push_level(scope, Clause::Returning);
-        let outputs = self.select_list(&clause.items);
-        let level = self.pop_level();
-        let (mut names, mut exprs) = (Vec::new(), Vec::new());
-        for output in outputs? {
-            names.push(output.name);
-            exprs.push(self.resolver.default_unknown(output.expr)?);
-        }
-        let has_versions = level.mentions.keys().any(|column| *column >= versions_at);
-        let is_read = level.has_read(width) || has_versions;
-        let mut input = [&own, extras].concat();
-        for _ in 0..if has_versions { 2 } else { 0 } {
-            input.extend(own.iter().cloned().chain([Field::new("", SqlType::Bool.into())]));
-        }
-        let mut all: Vec<&mut Expr> = exprs.iter_mut().collect();
-        let subqueries = self.row_subqueries(input, level.subqueries, &mut all)?;
-        let row = Rel::new(RelNode::Values { rows: Vec::new() }, own);
-        let fields = project(row, exprs.clone(), &names).fields;
-        let versions_at = has_versions.then_some(versions_at);
-        Ok((Some(Returning { exprs, subqueries, fields, versions_at }), is_read))
+/// `scope` is over a row of `table` and the `extras`, and `target` is a position in its tables. Also returns whether
+/// the clause reads the table's columns.
+pub(super) fn bind_returning(
+    binder: &mut Binder<'_>,
+    clause: &ReturningClause,
+    (mut scope, target): (Scope, usize),
+    table: &TableDescriptor,
+    extras: &[Field],
+) -> Result<(Option<Returning>, bool)> {
+    if clause.items.is_empty() {
+        return Ok((None, false));
     }
+    let own = table_fields(table);
+    let (width, versions_at) = (own.len(), own.len() + extras.len());
+    for (version, name) in version_names(binder, clause, &scope)?.into_iter().enumerate() {
+        let start = versions_at + version * (width + 1);
+        name.into_iter().for_each(|name| add_version(&mut scope, target, name, start, width));
+    }
+    binder.push_level(scope, Clause::Returning);
+    let outputs = select_list(binder, &clause.items);
+    let level = binder.pop_level();
+    let (mut names, mut exprs) = (Vec::new(), Vec::new());
+    for output in outputs? {
+        names.push(output.name);
+        exprs.push(binder.resolver.default_unknown(output.expr)?);
+    }
+    let has_versions = level.mentions.keys().any(|column| *column >= versions_at);
+    let is_read = level.has_read(width) || has_versions;
+    let mut input = [&own, extras].concat();
+    for _ in 0..if has_versions { 2 } else { 0 } {
+        input.extend(own.iter().cloned().chain([Field::new("", SqlType::Bool.into())]));
+    }
+    let mut all: Vec<&mut Expr> = exprs.iter_mut().collect();
+    let subqueries = row_subqueries(binder, input, level.subqueries, &mut all)?;
+    let row = Rel::new(RelNode::Values { rows: Vec::new() }, own);
+    let fields = project(row, exprs.clone(), &names).fields;
+    let versions_at = has_versions.then_some(versions_at);
+    Ok((Some(Returning { exprs, subqueries, fields, versions_at }), is_read))
+}
 
-    /// `old` and `new` are hidden by a table or a variable of that name, as a trigger function has.
-    fn version_names(
-        &self,
-        clause: &ReturningClause,
-        scope: &Scope,
-    ) -> Result<[Option<String>; 2]> {
-        let mut taken: Vec<&str> = scope.tables.iter().map(|table| table.alias.as_str()).collect();
-        for Ident { name, pos } in clause.aliases.iter().flatten() {
-            if taken.contains(&name.as_str()) {
-                let message = format!("table name \"{name}\" specified more than once");
-                return Err(self.error("42712", message, *pos));
-            }
-            taken.push(name);
+/// `old` and `new` are hidden by a table or a variable of that name, as a trigger function has.
+fn version_names(
+    binder: &Binder<'_>,
+    clause: &ReturningClause,
+    scope: &Scope,
+) -> Result<[Option<String>; 2]> {
+    let mut taken: Vec<&str> = scope.tables.iter().map(|table| table.alias.as_str()).collect();
+    for Ident { name, pos } in clause.aliases.iter().flatten() {
+        if taken.contains(&name.as_str()) {
+            let message = format!("table name \"{name}\" specified more than once");
+            return Err(binder.error("42712", message, *pos));
         }
-        for variable in self.variables.iter().flat_map(|all| &all.names) {
-            taken.extend(variable.label.as_deref().into_iter().chain([&*variable.name]));
-        }
-        Ok([0, 1].map(|version| match &clause.aliases[version] {
-            Some(alias) => Some(alias.name.clone()),
-            None => {
-                Some(["old", "new"][version]).filter(|own| !taken.contains(own)).map(str::to_owned)
-            }
-        }))
+        taken.push(name);
     }
+    for variable in binder.variables.iter().flat_map(|all| &all.names) {
+        taken.extend(variable.label.as_deref().into_iter().chain([&*variable.name]));
+    }
+    Ok([0, 1].map(|version| match &clause.aliases[version] {
+        Some(alias) => Some(alias.name.clone()),
+        None => Some(["old", "new"][version]).filter(|own| !taken.contains(own)).map(str::to_owned),
+    }))
+}
 
-    /// `merge_action()`, if `call` is that and stands in the RETURNING of a MERGE.
-    pub(super) fn merge_action_call(&mut self, call: &Call, pos: Pos) -> Option<Expr> {
-        if call.name.name() != MERGE_ACTION || call.name.parts.len() > 1 || !call.args.is_empty() {
-            return None;
-        }
-        let mut levels = self.levels.iter().enumerate();
-        let (level, column) = levels.find_map(|(at, own)| Some((at, own.scope.merge_action?)))?;
-        Some(self.read(level, column, pos))
+/// `merge_action()`, if `call` is that and stands in the RETURNING of a MERGE.
+pub(crate) fn merge_action_call(binder: &mut Binder<'_>, call: &Call, pos: Pos) -> Option<Expr> {
+    if call.name.name() != MERGE_ACTION || call.name.parts.len() > 1 || !call.args.is_empty() {
+        return None;
     }
+    let mut levels = binder.levels.iter().enumerate();
+    let (level, column) = levels.find_map(|(at, own)| Some((at, own.scope.merge_action?)))?;
+    Some(read_column(binder, level, column, pos))
 }
 
 /// Adds a copy of the table at position `target`, over a row of `width` columns that begins at `start`.

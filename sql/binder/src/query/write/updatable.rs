@@ -11,14 +11,16 @@
 //! The role needs its privileges on the view, and the view's owner the same on what is below it.
 //! <https://www.postgresql.org/docs/15/sql-createview.html#SQL-CREATEVIEW-UPDATABLE-VIEWS>
 
-use super::Binder;
-use super::condition::Condition;
-use super::from::show_known;
 use super::instead::{has_instead_trigger, view_as_table};
-use super::policy::Policies;
-use super::scope::{Clause, Level, Scope, placeholders};
-use super::select::Output;
-use crate::authorize::Requirement;
+use super::{target_column, target_table};
+use crate::findings::Requirement;
+use crate::query::condition::{Condition, row_check};
+use crate::query::from::{bind_from, named_source, show_known, stored_table};
+use crate::query::policy::{Policies, policies_of};
+use crate::query::scalar::bind_condition;
+use crate::query::select::{Output, select_list};
+use crate::scope::{Clause, Level, Scope, placeholders};
+use crate::state::Binder;
 use catalog::{ColumnId, Oid, Privileges, Relation, TableDescriptor, ViewDescriptor};
 use expr::Expr;
 use plan::{Field, Rel, RelNode, RowCheck};
@@ -36,13 +38,13 @@ type Simple<'q> =
     std::result::Result<(&'q Select, &'q ObjectName, Option<&'q TableAlias>), &'static str>;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Command {
+pub(crate) enum Command {
     Insert,
     Update,
     Delete,
 }
 
-pub(super) struct Target {
+pub(crate) struct Target {
     pub table: Arc<TableDescriptor>,
     command: Command,
     /// From the one that reads the table to the one that the statement names.
@@ -126,254 +128,267 @@ impl Target {
     }
 }
 
-impl Binder<'_> {
-    /// The conditions that new rows must meet WITH CHECK OPTION, named after their views.
-    pub(super) fn view_checks(&mut self, target: &Target) -> Result<Vec<RowCheck>> {
-        let (mut checks, mut is_cascaded) = (Vec::new(), false);
-        for View { descriptor, condition, .. } in target.views.iter().rev() {
-            let option = descriptor.options.check_option;
-            is_cascaded |= option == Some(syntax::schema::CheckOption::Cascaded);
-            if let Some(condition) = condition.as_ref().filter(|_| is_cascaded || option.is_some())
-            {
-                checks
-                    .insert(0, self.row_check(&descriptor.name, condition.clone(), &target.table)?);
+/// The conditions that new rows must meet WITH CHECK OPTION, named after their views.
+pub(super) fn view_checks(binder: &mut Binder<'_>, target: &Target) -> Result<Vec<RowCheck>> {
+    let (mut checks, mut is_cascaded) = (Vec::new(), false);
+    for View { descriptor, condition, .. } in target.views.iter().rev() {
+        let option = descriptor.options.check_option;
+        is_cascaded |= option == Some(syntax::schema::CheckOption::Cascaded);
+        if let Some(condition) = condition.as_ref().filter(|_| is_cascaded || option.is_some()) {
+            checks
+                .insert(0, row_check(binder, &descriptor.name, condition.clone(), &target.table)?);
+        }
+    }
+    Ok(checks)
+}
+
+/// # Errors
+/// 55000 for a view that is not updatable, and those of `target_table`.
+pub(crate) fn write_target(
+    binder: &mut Binder<'_>,
+    name: &ObjectName,
+    command: Command,
+) -> Result<Target> {
+    let Relation::View(view) = binder.relation(name)? else {
+        let table = target_table(binder, name)?;
+        return Ok(Target {
+            policies: policies_of(binder, &table)?,
+            ..Target::of_table(table, command)
+        });
+    };
+    binder.found.note_use(view.oid, None);
+    if has_instead_trigger(view, command) {
+        return Ok(Target {
+            instead: Some(view.clone()),
+            ..Target::of_table(Arc::new(view_as_table(view)), command)
+        });
+    }
+    let statement = syntax::parse_one(&view.definition, catalog::TABLE_OPTIONS)?;
+    let Stmt::Query(query) = &*statement.ast else {
+        return Err(PlanError::new("XX000", format!("view \"{}\" is not a query", view.name)));
+    };
+    let around = binder.view.replace(view.clone());
+    let target =
+        binder.apart(Some(view.search_path.clone()), |b| view_target(b, view, query, command));
+    binder.view = around;
+    target
+}
+
+/// Why a view of this query would not be updatable, in PostgreSQL's words.
+pub(crate) fn why_not_updatable(
+    binder: &mut Binder<'_>,
+    query: &Query,
+) -> Result<Option<&'static str>> {
+    let select = match simple_select(binder, query)? {
+        Ok((select, ..)) => select,
+        Err(why) => return Ok(Some(why)),
+    };
+    let was_off = std::mem::replace(&mut binder.policies.is_off, true);
+    let bound =
+        bind_from(binder, &select.from).and_then(|from| view_columns(binder, select, from.scope));
+    binder.policies.is_off = was_off;
+    let (columns, level) = bound?;
+    let is_plain = |output: &Output| level.scope.columns.iter().any(|c| c.expr == output.expr);
+    Ok(why_not_rows(&level).or((!columns.iter().any(is_plain)).then_some(NO_COLUMNS)))
+}
+
+/// The relation that a DELETE on a view of this query would go to.
+pub(crate) fn base_relation(binder: &mut Binder<'_>, query: &Query) -> Result<Option<Oid>> {
+    match (simple_select(binder, query)?, why_not_updatable(binder, query)?) {
+        (Ok((_, name, _)), None | Some(NO_COLUMNS)) => Ok(Some(binder.relation(name)?.oid())),
+        _ => Ok(None),
+    }
+}
+
+/// The names of the target's columns, over the table's row.
+pub(super) fn target_scope(
+    binder: &mut Binder<'_>,
+    target: &Target,
+    name: &ObjectName,
+    alias: Option<&TableAlias>,
+) -> Result<Scope> {
+    let Some(view) = target.views.last() else {
+        return Ok(stored_table(binder, &target.table, name, alias, false)?.scope);
+    };
+    let field = |c: &Output| Field {
+        collation: c.collation.clone(),
+        ..Field::new(c.name.clone(), c.expr.ty().clone())
+    };
+    let row =
+        Rel::new(RelNode::Values { rows: Vec::new() }, view.columns.iter().map(field).collect());
+    let mut scope = named_source(binder, row, name, alias)?.scope;
+    for (at, (column, own)) in scope.columns.iter_mut().zip(&view.columns).enumerate() {
+        column.expr = binder.resolver.repeat(&own.expr)?;
+        column.origin = Some((view.descriptor.oid, at));
+    }
+    if let Some(around) = &binder.view {
+        let id = |at| ColumnId(u16::try_from(at + 1).unwrap_or(u16::MAX));
+        show_known(around, view.descriptor.oid, &mut scope, id);
+    }
+    Ok(scope)
+}
+
+/// The position of a column that is assigned, in the relation that the statement names.
+pub(super) fn written_column(
+    binder: &mut Binder<'_>,
+    target: &Target,
+    name: &Ident,
+) -> Result<usize> {
+    if !target.is_view() {
+        return target_column(binder, &target.table, name);
+    }
+    (0..target.width()).find(|at| target.column_name(*at) == name.name).ok_or_else(|| {
+        let (column, view) = (&name.name, target.name());
+        let message = format!("column \"{column}\" of relation \"{view}\" does not exist");
+        binder.error("42703", message, name.pos)
+    })
+}
+
+/// Notes a privilege that the statement needs on these columns of the target, and on what they show.
+pub(super) fn need_on_target(
+    binder: &mut Binder<'_>,
+    privilege: Privileges,
+    target: &Target,
+    columns: &[usize],
+) {
+    if !target.is_view() {
+        return binder.need_each(privilege, target.table.oid, columns);
+    }
+    let (around, mut columns) = (binder.view.clone(), columns.to_vec());
+    for view in target.views.iter().rev() {
+        binder.need_each(privilege, view.descriptor.oid, &columns);
+        columns = columns.iter().filter_map(|column| view.sources[*column]).collect();
+        binder.view = Some(view.descriptor.clone());
+    }
+    binder.need_each(privilege, target.table.oid, &columns);
+    binder.view = around;
+}
+
+/// Whether any part of the statement so far needs SELECT on the target.
+pub(super) fn needs_to_read(binder: &Binder<'_>, target: &Target) -> bool {
+    binder
+        .found
+        .needed
+        .iter()
+        .any(|need| (need.relation, need.privilege) == (target.oid(), Privileges::SELECT))
+}
+
+/// After all clauses of the statement are bound.
+///
+/// # Errors
+/// 0A000 if they read a column of a view that has a subquery.
+pub(super) fn close_target(binder: &mut Binder<'_>, target: &Target) -> Result<()> {
+    let is_read = target.is_view() && needs_to_read(binder, target);
+    for view in &target.views {
+        if is_read {
+            binder.found.needed.extend(&view.reads);
+        }
+        let used = binder.found.uses.get(&view.descriptor.oid);
+        if view.unreadable.iter().any(|column| used.is_some_and(|used| used.contains(column))) {
+            let what = "reading a view column that has a subquery while writing through the view";
+            return Err(PlanError::unsupported(what));
+        }
+    }
+    Ok(())
+}
+
+fn view_target(
+    binder: &mut Binder<'_>,
+    view: &Arc<ViewDescriptor>,
+    query: &Query,
+    command: Command,
+) -> Result<Target> {
+    let (select, name, alias) =
+        simple_select(binder, query)?.map_err(|why| command.not_updatable(view, why))?;
+    let mut target = write_target(binder, name, command)?;
+    target.only |=
+        !target.is_view() && matches!(select.from[..], [FromItem::Table { only: true, .. }]);
+    let scope = target_scope(binder, &target, name, alias)?;
+    let needed = std::mem::take(&mut binder.found.needed);
+    binder.note_read(target.oid(), None);
+    let (mut columns, level) = view_columns(binder, select, scope)?;
+    if let Some(why) = why_not_rows(&level) {
+        return Err(command.not_updatable(view, why));
+    }
+    let source = |own: &Output| level.scope.columns.iter().position(|c| c.expr == own.expr);
+    let sources = columns.iter().map(source).collect();
+    let mut unreadable = Vec::new();
+    for (at, (column, named)) in columns.iter_mut().zip(&view.columns).enumerate() {
+        column.name.clone_from(&named.name);
+        if !placeholders(&column.expr).is_empty() {
+            column.expr = Expr::null(column.expr.ty().clone());
+            unreadable.push(at);
+        }
+    }
+    binder.push_level(level.scope, Clause::Where);
+    let condition =
+        select.filter.as_ref().map(|ast| bind_condition(binder, ast, "argument of WHERE"));
+    let subqueries = binder.pop_level().subqueries;
+    let mut reads = std::mem::replace(&mut binder.found.needed, needed);
+    if !subqueries.is_empty() {
+        binder.found.needed.append(&mut reads);
+    }
+    let condition =
+        condition.transpose()?.map(|expr| Condition { expr, subqueries, is_barrier: false });
+    let descriptor = view.clone();
+    target.views.push(View { descriptor, columns, sources, unreadable, condition, reads });
+    Ok(target)
+}
+
+fn view_columns(
+    binder: &mut Binder<'_>,
+    select: &Select,
+    scope: Scope,
+) -> Result<(Vec<Output>, Level)> {
+    binder.push_level(scope, Clause::Select);
+    binder.level().named_windows.clone_from(&select.windows);
+    let columns = select_list(binder, &select.items);
+    let level = binder.pop_level();
+    let typed =
+        |own: Output| Ok(Output { expr: binder.resolver.default_unknown(own.expr)?, ..own });
+    Ok((columns?.into_iter().map(typed).collect::<Result<_>>()?, level))
+}
+
+fn simple_select<'q>(binder: &Binder<'_>, query: &'q Query) -> Result<Simple<'q>> {
+    let mut query = query;
+    let select = loop {
+        match &query.body {
+            _ if query.with.is_some() => {
+                return Ok(Err("Views containing WITH are not automatically updatable."));
             }
-        }
-        Ok(checks)
-    }
-
-    /// # Errors
-    /// 55000 for a view that is not updatable, and those of [`Binder::target`].
-    pub(super) fn write_target(&mut self, name: &ObjectName, command: Command) -> Result<Target> {
-        let Relation::View(view) = self.relation(name)? else {
-            let table = self.target(name)?;
-            return Ok(Target {
-                policies: self.policies_of(&table)?,
-                ..Target::of_table(table, command)
-            });
-        };
-        self.note_use(view.oid, None);
-        if has_instead_trigger(view, command) {
-            return Ok(Target {
-                instead: Some(view.clone()),
-                ..Target::of_table(Arc::new(view_as_table(view)), command)
-            });
-        }
-        let statement = syntax::parse_one(&view.definition, catalog::TABLE_OPTIONS)?;
-        let Stmt::Query(query) = &*statement.ast else {
-            return Err(PlanError::new("XX000", format!("view \"{}\" is not a query", view.name)));
-        };
-        let around = self.view.replace(view.clone());
-        let target =
-            self.apart(Some(view.search_path.clone()), |b| b.view_target(view, query, command));
-        self.view = around;
-        target
-    }
-
-    /// Why a view of this query would not be updatable, in PostgreSQL's words.
-    pub(crate) fn why_not_updatable(&mut self, query: &Query) -> Result<Option<&'static str>> {
-        let select = match self.simple_select(query)? {
-            Ok((select, ..)) => select,
-            Err(why) => return Ok(Some(why)),
-        };
-        let was_off = std::mem::replace(&mut self.policies.is_off, true);
-        let bound = self.from(&select.from).and_then(|from| self.view_columns(select, from.scope));
-        self.policies.is_off = was_off;
-        let (columns, level) = bound?;
-        let is_plain = |output: &Output| level.scope.columns.iter().any(|c| c.expr == output.expr);
-        Ok(why_not_rows(&level).or((!columns.iter().any(is_plain)).then_some(NO_COLUMNS)))
-    }
-
-    /// The relation that a DELETE on a view of this query would go to.
-    pub(super) fn base_relation(&mut self, query: &Query) -> Result<Option<Oid>> {
-        match (self.simple_select(query)?, self.why_not_updatable(query)?) {
-            (Ok((_, name, _)), None | Some(NO_COLUMNS)) => Ok(Some(self.relation(name)?.oid())),
-            _ => Ok(None),
-        }
-    }
-
-    /// The names of the target's columns, over the table's row.
-    pub(super) fn target_scope(
-        &mut self,
-        target: &Target,
-        name: &ObjectName,
-        alias: Option<&TableAlias>,
-    ) -> Result<Scope> {
-        let Some(view) = target.views.last() else {
-            return Ok(self.stored(&target.table, name, alias, false)?.scope);
-        };
-        let field = |c: &Output| Field {
-            collation: c.collation.clone(),
-            ..Field::new(c.name.clone(), c.expr.ty().clone())
-        };
-        let row = Rel::new(
-            RelNode::Values { rows: Vec::new() },
-            view.columns.iter().map(field).collect(),
-        );
-        let mut scope = self.named(row, name, alias)?.scope;
-        for (at, (column, own)) in scope.columns.iter_mut().zip(&view.columns).enumerate() {
-            column.expr = self.resolver.repeat(&own.expr)?;
-            column.origin = Some((view.descriptor.oid, at));
-        }
-        if let Some(around) = &self.view {
-            let id = |at| ColumnId(u16::try_from(at + 1).unwrap_or(u16::MAX));
-            show_known(around, view.descriptor.oid, &mut scope, id);
-        }
-        Ok(scope)
-    }
-
-    /// The position of a column that is assigned, in the relation that the statement names.
-    pub(super) fn written_column(&mut self, target: &Target, name: &Ident) -> Result<usize> {
-        if !target.is_view() {
-            return self.target_column(&target.table, name);
-        }
-        (0..target.width()).find(|at| target.column_name(*at) == name.name).ok_or_else(|| {
-            let (column, view) = (&name.name, target.name());
-            let message = format!("column \"{column}\" of relation \"{view}\" does not exist");
-            self.error("42703", message, name.pos)
-        })
-    }
-
-    /// Notes a privilege that the statement needs on these columns of the target, and on what they show.
-    pub(super) fn need_on_target(
-        &mut self,
-        privilege: Privileges,
-        target: &Target,
-        columns: &[usize],
-    ) {
-        if !target.is_view() {
-            return self.need_each(privilege, target.table.oid, columns);
-        }
-        let (around, mut columns) = (self.view.clone(), columns.to_vec());
-        for view in target.views.iter().rev() {
-            self.need_each(privilege, view.descriptor.oid, &columns);
-            columns = columns.iter().filter_map(|column| view.sources[*column]).collect();
-            self.view = Some(view.descriptor.clone());
-        }
-        self.need_each(privilege, target.table.oid, &columns);
-        self.view = around;
-    }
-
-    /// Whether any part of the statement so far needs SELECT on the target.
-    pub(super) fn needs_to_read(&self, target: &Target) -> bool {
-        self.needed
-            .iter()
-            .any(|need| (need.relation, need.privilege) == (target.oid(), Privileges::SELECT))
-    }
-
-    /// After all clauses of the statement are bound.
-    ///
-    /// # Errors
-    /// 0A000 if they read a column of a view that has a subquery.
-    pub(super) fn close_target(&mut self, target: &Target) -> Result<()> {
-        let is_read = target.is_view() && self.needs_to_read(target);
-        for view in &target.views {
-            if is_read {
-                self.needed.extend(&view.reads);
+            _ if query.limit.is_some() || query.offset.is_some() => {
+                return Ok(Err(
+                    "Views containing LIMIT or OFFSET are not automatically updatable.",
+                ));
             }
-            let used = self.uses.get(&view.descriptor.oid);
-            if view.unreadable.iter().any(|column| used.is_some_and(|used| used.contains(column))) {
-                let what =
-                    "reading a view column that has a subquery while writing through the view";
-                return Err(PlanError::unsupported(what));
+            SetExpr::SetOp { .. } => {
+                return Ok(Err(
+                    "Views containing UNION, INTERSECT, or EXCEPT are not automatically updatable.",
+                ));
             }
+            SetExpr::Values(_) => return Ok(Err(NOT_ONE_RELATION)),
+            SetExpr::Nested(inner) => query = inner,
+            SetExpr::Select(select) => break &**select,
         }
-        Ok(())
-    }
-
-    fn view_target(
-        &mut self,
-        view: &Arc<ViewDescriptor>,
-        query: &Query,
-        command: Command,
-    ) -> Result<Target> {
-        let (select, name, alias) =
-            self.simple_select(query)?.map_err(|why| command.not_updatable(view, why))?;
-        let mut target = self.write_target(name, command)?;
-        target.only |=
-            !target.is_view() && matches!(select.from[..], [FromItem::Table { only: true, .. }]);
-        let scope = self.target_scope(&target, name, alias)?;
-        let needed = std::mem::take(&mut self.needed);
-        self.note_read(target.oid(), None);
-        let (mut columns, level) = self.view_columns(select, scope)?;
-        if let Some(why) = why_not_rows(&level) {
-            return Err(command.not_updatable(view, why));
+    };
+    Ok(match select.from.as_slice() {
+        _ if select.distinct.is_some() => {
+            Err("Views containing DISTINCT are not automatically updatable.")
         }
-        let source = |own: &Output| level.scope.columns.iter().position(|c| c.expr == own.expr);
-        let sources = columns.iter().map(source).collect();
-        let mut unreadable = Vec::new();
-        for (at, (column, named)) in columns.iter_mut().zip(&view.columns).enumerate() {
-            column.name.clone_from(&named.name);
-            if !placeholders(&column.expr).is_empty() {
-                column.expr = Expr::null(column.expr.ty().clone());
-                unreadable.push(at);
-            }
+        _ if !select.group.is_empty() => {
+            Err("Views containing GROUP BY are not automatically updatable.")
         }
-        self.push_level(level.scope, Clause::Where);
-        let condition = select.filter.as_ref().map(|ast| self.condition(ast, "argument of WHERE"));
-        let subqueries = self.pop_level().subqueries;
-        let mut reads = std::mem::replace(&mut self.needed, needed);
-        if !subqueries.is_empty() {
-            self.needed.append(&mut reads);
+        _ if select.having.is_some() => {
+            Err("Views containing HAVING are not automatically updatable.")
         }
-        let condition =
-            condition.transpose()?.map(|expr| Condition { expr, subqueries, is_barrier: false });
-        let descriptor = view.clone();
-        target.views.push(View { descriptor, columns, sources, unreadable, condition, reads });
-        Ok(target)
-    }
-
-    fn view_columns(&mut self, select: &Select, scope: Scope) -> Result<(Vec<Output>, Level)> {
-        self.push_level(scope, Clause::Select);
-        self.level().named_windows.clone_from(&select.windows);
-        let columns = self.select_list(&select.items);
-        let level = self.pop_level();
-        let typed =
-            |own: Output| Ok(Output { expr: self.resolver.default_unknown(own.expr)?, ..own });
-        Ok((columns?.into_iter().map(typed).collect::<Result<_>>()?, level))
-    }
-
-    fn simple_select<'q>(&self, query: &'q Query) -> Result<Simple<'q>> {
-        let mut query = query;
-        let select = loop {
-            match &query.body {
-                _ if query.with.is_some() => {
-                    return Ok(Err("Views containing WITH are not automatically updatable."));
-                }
-                _ if query.limit.is_some() || query.offset.is_some() => {
-                    return Ok(Err(
-                        "Views containing LIMIT or OFFSET are not automatically updatable.",
-                    ));
-                }
-                SetExpr::SetOp { .. } => {
-                    return Ok(Err(
-                        "Views containing UNION, INTERSECT, or EXCEPT are not automatically updatable.",
-                    ));
-                }
-                SetExpr::Values(_) => return Ok(Err(NOT_ONE_RELATION)),
-                SetExpr::Nested(inner) => query = inner,
-                SetExpr::Select(select) => break &**select,
-            }
-        };
-        Ok(match select.from.as_slice() {
-            _ if select.distinct.is_some() => {
-                Err("Views containing DISTINCT are not automatically updatable.")
-            }
-            _ if !select.group.is_empty() => {
-                Err("Views containing GROUP BY are not automatically updatable.")
-            }
-            _ if select.having.is_some() => {
-                Err("Views containing HAVING are not automatically updatable.")
-            }
-            [FromItem::Table { sample: Some(_), .. }] => {
-                Err("Views containing TABLESAMPLE are not automatically updatable.")
-            }
-            [FromItem::Table { name, alias, .. }] if can_be_written(&self.relation(name)?) => {
-                Ok((select, name, alias.as_ref()))
-            }
-            _ => Err(NOT_ONE_RELATION),
-        })
-    }
+        [FromItem::Table { sample: Some(_), .. }] => {
+            Err("Views containing TABLESAMPLE are not automatically updatable.")
+        }
+        [FromItem::Table { name, alias, .. }] if can_be_written(&binder.relation(name)?) => {
+            Ok((select, name, alias.as_ref()))
+        }
+        _ => Err(NOT_ONE_RELATION),
+    })
 }
 
 impl Command {
