@@ -61,13 +61,10 @@ mod subscriptions;
 pub use backup::Bucket;
 pub use backups::schedule::BackupStatus;
 pub use encryption::Keys;
-pub use executor::columns::COLUMN_BYTES_DEFAULT;
-pub use executor::outcome::{
-    ColumnDesc, CopyFormat, CopyIn, CopyOut, Outcome, Row, RowSource, RowStream,
-};
-pub use executor::relational::QUERY_BYTES_DEFAULT;
-pub use executor::spill::{DiskGuard, FilePurpose, SpillSpace};
+pub use executor::copy::{CopyFormat, CopyIn, CopyOut};
+pub use executor::statement::Outcome;
 pub use executor::stored_row::{Field, StoredRow};
+pub use executor::stream::{ColumnDesc, RowSource, RowStream};
 pub use feeds::stream::ChangeStream;
 pub use feeds::upkeep::FeedStatus;
 pub use monitor::{Metrics, Totals, TraceSink};
@@ -82,6 +79,10 @@ pub use server::{
 pub use session::prepared::{Prepared, Statement};
 pub use session::replication::Reply;
 pub use session::{Answer, Measurement, Session, Start, TransactionStatus};
+pub use sql_base::Row;
 pub use sql_base::cpu::{release_worker, supervised};
+pub use sql_base::memory::QUERY_BYTES_DEFAULT;
+pub use sql_base::spill::{DiskGuard, FilePurpose, SpillSpace};
 pub use sql_base::{Notice, Severity, SqlError, SqlResult};
 pub use system_tables::KeyUsage;
+pub use vectorized::column_cache::COLUMN_BYTES_DEFAULT;

@@ -2,40 +2,25 @@
 //! windows, WITH queries, cursors, the input of writes and what they return. Beyond it a statement
 //! ends with 53200; sorts, aggregates, windows and large hash joins spill to temporary files before that.
 
-use super::fault::into_sql;
-use crate::outcome::Row;
-use crate::spill;
-use datafusion_common::{DataFusionError, human_readable_size};
-use datafusion_execution::TaskContext;
-use datafusion_execution::config::SessionConfig;
-use datafusion_execution::disk_manager::DiskManagerBuilder;
-use datafusion_execution::memory_pool::{
-    MemoryConsumer, MemoryLimit, MemoryPool, MemoryReservation,
-};
-use datafusion_execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
+use crate::error::{SqlError, SqlResult};
 use datum::Datum;
-use sql_base::SqlResult;
-use std::collections::HashMap;
 use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, LazyLock, OnceLock};
+
+/// One row, in the order of the statement's columns.
+pub type Row = Vec<Datum>;
 
 /// The default of `query_memory` on a machine with ample memory.
 pub const QUERY_BYTES_DEFAULT: usize = 1 << 30;
 
-/// Spill files that one sort or aggregate has open while it merges; more runs are merged in several passes.
-pub(super) const SPILL_FILES_OPEN_MAX: usize = 16;
-
 /// A sort or aggregate fills the budget before it spills, and the operators that feed it cannot spill. So these always
 /// have one part in so many of the budget, beyond it if need be.
-const GUARANTEED_SHARE: usize = 8;
+pub const GUARANTEED_SHARE: usize = 8;
 
-/// How the names begin under which DataFusion's sorts reserve memory for their rows.
-pub(super) const SORT_CONSUMER: &str = "ExternalSorter[";
-
-/// A sort that holds one part in so many of the budget has enough rows to spill.
-const LARGE_SORT_SHARE: usize = 16;
-
+/// What all [`Kept`] and the vectorized operators have reserved.
+pub static QUERY_POOL: Pool = Pool(AtomicUsize::new(0));
+/// What all [`Computed`] have reserved.
+static COMPUTED_POOL: Pool = Pool(AtomicUsize::new(0));
 /// What all [`Kept`] have reserved.
 static KEPT_BYTES: AtomicUsize = AtomicUsize::new(0);
 static BYTES_MAX: AtomicUsize = AtomicUsize::new(QUERY_BYTES_DEFAULT);
@@ -46,110 +31,70 @@ pub fn set_budget(bytes_max: usize) {
 }
 
 /// Bytes that the statements of this process may keep together.
+#[inline]
 pub fn budget() -> usize {
     BYTES_MAX.load(Ordering::Relaxed)
 }
 
 /// An operator ends its batch when the rows take this many bytes. Several batches are in flight in each statement.
+#[inline]
 pub fn batch_bytes_max() -> usize {
     (budget() / 64).clamp(64 << 10, 4 << 20)
 }
 
-/// As DataFusion's `GreedyMemoryPool`, whose size cannot change.
-#[derive(Debug, Default)]
-struct Pool {
-    used: AtomicUsize,
-}
-
-impl MemoryPool for Pool {
-    fn name(&self) -> &str {
-        "query_memory"
-    }
-
-    fn grow(&self, _: &MemoryReservation, additional: usize) {
-        self.used.fetch_add(additional, Ordering::Relaxed);
-    }
-
-    fn shrink(&self, _: &MemoryReservation, shrink: usize) {
-        self.used.fetch_sub(shrink, Ordering::Relaxed);
-    }
-
-    fn try_grow(
-        &self,
-        reservation: &MemoryReservation,
-        additional: usize,
-    ) -> Result<(), DataFusionError> {
-        let budget = budget();
-        // A large sort spills early. A GROUP BY below it needs the rest to merge its own spill files.
-        let is_large_sort = reservation.size() > budget / LARGE_SORT_SHARE
-            && reservation.consumer().name().starts_with(SORT_CONSUMER);
-        let used_max = if is_large_sort { budget - budget / GUARANTEED_SHARE } else { budget };
-        let grow = |used: usize| used.checked_add(additional).filter(|sum| *sum <= used_max);
-        self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, grow).map(drop).map_err(|used| {
-            let [additional, used, budget] = [additional, used, budget].map(human_readable_size);
-            DataFusionError::ResourcesExhausted(format!(
-                "The statement needs {additional} more, and the statements on this node hold {used} of query_memory ({budget})."
-            ))
-        })
-    }
-
-    fn reserved(&self) -> usize {
-        self.used.load(Ordering::Relaxed)
-    }
-
-    fn memory_limit(&self) -> MemoryLimit {
-        MemoryLimit::Finite(budget())
-    }
-}
-
-impl fmt::Display for Pool {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
-}
-
-/// What every query of this process runs in.
-pub fn runtime() -> Arc<RuntimeEnv> {
-    static RUNTIME: LazyLock<Arc<RuntimeEnv>> = LazyLock::new(|| {
-        let disk = DiskManagerBuilder::default().with_mode(spill::disk_mode());
-        RuntimeEnvBuilder::new()
-            .with_memory_pool(Arc::new(Pool::default()))
-            .with_disk_manager_builder(disk.with_max_spill_merge_fan_in(SPILL_FILES_OPEN_MAX))
-            .build_arc()
-            .expect("a runtime without directories, object stores and caches needs nothing")
-    });
-    RUNTIME.clone()
-}
-
-/// What an operator of DataFusion runs in. It has no functions by name, which our plans do not look up.
-pub(super) fn task_context(config: SessionConfig) -> Arc<TaskContext> {
-    task_context_in(runtime(), config)
-}
-
-/// The same for an operator whose memory its caller has reserved.
-pub(super) fn uncounted_task_context(config: SessionConfig) -> Arc<TaskContext> {
-    static UNBOUNDED: LazyLock<Arc<RuntimeEnv>> = LazyLock::new(Arc::default);
-    task_context_in(UNBOUNDED.clone(), config)
-}
-
-fn task_context_in(runtime: Arc<RuntimeEnv>, config: SessionConfig) -> Arc<TaskContext> {
-    let (scalar, higher_order, aggregate, window) =
-        (HashMap::new(), HashMap::new(), HashMap::new(), HashMap::new());
-    Arc::new(TaskContext::new(
-        None,
-        String::new(),
-        config,
-        scalar,
-        higher_order,
-        aggregate,
-        window,
-        runtime,
-    ))
-}
-
 /// Bytes of rows that are kept now.
 pub fn kept_bytes() -> usize {
-    runtime().memory_pool.reserved()
+    QUERY_POOL.0.load(Ordering::Relaxed)
+}
+
+/// A count of reserved bytes. Each holder must give back what it has reserved.
+pub struct Pool(AtomicUsize);
+
+impl Pool {
+    /// Reserves `bytes`, even beyond the budget.
+    pub fn grow(&self, bytes: usize) {
+        self.0.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    /// Reserves `bytes` unless the pool would then hold more than `used_max`.
+    pub fn try_grow(&self, bytes: usize, used_max: usize) -> Result<(), Exhausted> {
+        let grow = |used: usize| used.checked_add(bytes).filter(|sum| *sum <= used_max);
+        let grown = self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, grow);
+        grown.map(drop).map_err(|used| Exhausted { wanted: bytes, used })
+    }
+
+    pub fn shrink(&self, bytes: usize) {
+        self.0.fetch_sub(bytes, Ordering::Relaxed);
+    }
+}
+
+/// A reservation that a [`Pool`] has refused.
+pub struct Exhausted {
+    wanted: usize,
+    used: usize,
+}
+
+impl fmt::Display for Exhausted {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [wanted, used, budget] = [self.wanted, self.used, budget()].map(size_text);
+        write!(
+            f,
+            "The statement needs {wanted} more, and the statements on this node hold {used} of query_memory ({budget})."
+        )
+    }
+}
+
+impl From<Exhausted> for SqlError {
+    fn from(refusal: Exhausted) -> Self {
+        Self::new("53200", "out of memory").with_detail(refusal.to_string())
+    }
+}
+
+/// In the largest unit of which there are at least two: "1024.0 MB", "2.0 GB".
+pub(crate) fn size_text(bytes: usize) -> String {
+    const UNITS: [&str; 5] = ["B", "KB", "MB", "GB", "TB"];
+    let power = (bytes / 2).max(1).ilog(1024).min(4);
+    format!("{:.1} {}", bytes as f64 / 1024_u64.pow(power) as f64, UNITS[power as usize])
 }
 
 /// So much is not worth the others' notice.
@@ -159,10 +104,12 @@ const UNCOUNTED_BYTES: usize = 4 << 10;
 #[derive(Default)]
 pub struct Kept {
     bytes: AtomicUsize,
-    reserved: OnceLock<MemoryReservation>,
+    /// Its part of [`QUERY_POOL`].
+    reserved: AtomicUsize,
 }
 
 impl Kept {
+    #[inline]
     pub fn new() -> Self {
         Self::default()
     }
@@ -175,6 +122,7 @@ impl Kept {
 
     /// # Errors
     /// As [`Kept::rows_once`].
+    #[inline]
     pub fn bytes(&self, bytes: usize) -> SqlResult<()> {
         let before = self.bytes.fetch_add(bytes, Ordering::Relaxed);
         if before + bytes <= UNCOUNTED_BYTES {
@@ -190,44 +138,49 @@ impl Kept {
     /// As [`Kept::rows_once`]. The count is then unchanged.
     pub fn resize(&mut self, bytes: usize) -> SqlResult<()> {
         let wanted = if bytes <= UNCOUNTED_BYTES { 0 } else { bytes };
-        match self.reserved.get() {
-            None if wanted == 0 => {}
-            Some(reserved) if wanted <= reserved.size() => {
-                let less = reserved.size() - wanted;
-                reserved.shrink(less);
-                KEPT_BYTES.fetch_sub(less, Ordering::Relaxed);
-            }
-            reserved => self.reserve(wanted - reserved.map_or(0, MemoryReservation::size))?,
+        let reserved = *self.reserved.get_mut();
+        if wanted > reserved {
+            self.reserve(wanted - reserved)?;
+        } else if wanted < reserved {
+            *self.reserved.get_mut() = wanted;
+            Self::release(reserved - wanted);
         }
         *self.bytes.get_mut() = bytes;
         Ok(())
     }
 
     fn reserve(&self, more: usize) -> SqlResult<()> {
-        let register = || MemoryConsumer::new("rows").register(&runtime().memory_pool);
-        let reserved = self.reserved.get_or_init(register);
         match KEPT_BYTES.load(Ordering::Relaxed) + more <= budget() / GUARANTEED_SHARE {
-            true => reserved.grow(more),
-            false => reserved.try_grow(more).map_err(into_sql)?,
+            true => QUERY_POOL.grow(more),
+            false => QUERY_POOL.try_grow(more, budget())?,
         }
+        self.reserved.fetch_add(more, Ordering::Relaxed);
         KEPT_BYTES.fetch_add(more, Ordering::Relaxed);
         Ok(())
     }
 
+    fn release(bytes: usize) {
+        QUERY_POOL.shrink(bytes);
+        KEPT_BYTES.fetch_sub(bytes, Ordering::Relaxed);
+    }
+
+    #[inline]
     pub fn counted(&self) -> usize {
         self.bytes.load(Ordering::Relaxed)
     }
 
     /// What was counted so far is kept no more.
+    #[inline]
     pub fn give_back(&self) {
         self.bytes.store(0, Ordering::Relaxed);
-        if let Some(reserved) = self.reserved.get() {
-            KEPT_BYTES.fetch_sub(reserved.free(), Ordering::Relaxed);
+        if self.reserved.load(Ordering::Relaxed) > 0 {
+            Self::release(self.reserved.swap(0, Ordering::Relaxed));
         }
     }
 }
 
 impl Drop for Kept {
+    #[inline]
     fn drop(&mut self) {
         self.give_back();
     }
@@ -238,7 +191,7 @@ impl Drop for Kept {
 #[derive(Default)]
 pub struct Computed {
     unreserved: usize,
-    reserved: Option<MemoryReservation>,
+    reserved: usize,
 }
 
 impl Computed {
@@ -247,18 +200,29 @@ impl Computed {
 
     /// # Errors
     /// 53200 if the statements of this node are computing too much at once.
+    #[inline]
     pub fn bytes(&mut self, bytes: usize) -> SqlResult<()> {
-        static POOL: LazyLock<Arc<dyn MemoryPool>> = LazyLock::new(|| Arc::new(Pool::default()));
         self.unreserved += bytes;
         if self.unreserved < Self::STEP_BYTES {
             return Ok(());
         }
-        let register = || MemoryConsumer::new("computed values").register(&POOL);
-        let reserved = self.reserved.get_or_insert_with(register);
-        reserved.try_grow(std::mem::take(&mut self.unreserved)).map_err(into_sql)
+        let more = std::mem::take(&mut self.unreserved);
+        COMPUTED_POOL.try_grow(more, budget())?;
+        self.reserved += more;
+        Ok(())
     }
 }
 
+impl Drop for Computed {
+    #[inline]
+    fn drop(&mut self) {
+        if self.reserved > 0 {
+            COMPUTED_POOL.shrink(self.reserved);
+        }
+    }
+}
+
+#[inline]
 pub fn row_bytes(row: &[Datum]) -> usize {
     size_of::<Row>() + row.iter().map(Datum::size_bytes).sum::<usize>()
 }
@@ -268,6 +232,12 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_size_has_at_least_two_of_its_unit() {
+        let texts = [0, 2047, 2048, 1 << 30, 5 << 29, 1 << 52].map(size_text);
+        assert_eq!(texts, ["0.0 B", "2047.0 B", "2.0 KB", "1024.0 MB", "2.5 GB", "4096.0 TB"]);
+    }
+
+    #[test]
     fn rows_are_counted_until_they_are_let_go() {
         let row = vec![Datum::bytea(vec![0; 1 << 20])];
         let rows = vec![row; QUERY_BYTES_DEFAULT >> 20];
@@ -275,7 +245,7 @@ mod tests {
         assert_eq!(error.sqlstate, "53200");
         let kept = Kept::new();
         kept.rows_once(&rows[..10]).unwrap();
-        let counted = kept.reserved.get().map_or(0, MemoryReservation::size);
+        let counted = kept.reserved.load(Ordering::Relaxed);
         assert!(counted > 10 << 20, "{counted} bytes");
         drop(kept);
         Kept::new().rows_once(&rows[..rows.len() / 2]).unwrap();

@@ -3,7 +3,7 @@
 //! Copies of a large value share one allocation. A function that passes its argument down through a thousand calls uses
 //! that memory once, so only the holder that has the value first counts it.
 
-use crate::outcome::Row;
+use crate::memory::Row;
 use datum::Datum;
 use std::sync::Arc;
 

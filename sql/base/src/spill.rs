@@ -2,40 +2,24 @@
 //!
 //! With encryption, each file has a random key that exists only in memory.
 
-use bytes::Bytes;
-use datafusion_common::Result;
-use datafusion_execution::disk_manager::{DiskManager, DiskManagerMode};
-use datafusion_execution::{SpillFile, SpillWriter, TempFileFactory};
+use crate::error::SqlError;
+use crate::memory::size_text;
 use encryption::Keystream;
-use futures::stream::BoxStream;
-use futures::{StreamExt, TryStreamExt};
-use std::fs::File;
+use parking_lot::Mutex;
 use std::io::{self, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock, OnceLock};
+use tempfile::{NamedTempFile, TempDir};
 
 /// Larger writes are encrypted in parts, which bounds the copy.
 const ENCRYPTED_BYTES_MAX: usize = 256 << 10;
+/// The limit of all files together in a process without a [`SpillSpace`].
+const BYTES_MAX_DEFAULT: u64 = 100 << 30;
 
 static SPACE: OnceLock<SpillSpace> = OnceLock::new();
-
-/// Creates and deletes the files, and enforces their common limit.
-static DISK: LazyLock<Arc<DiskManager>> = LazyLock::new(|| {
-    let mut disk = DiskManager::builder();
-    if let Some(SpillSpace { directory, bytes_max, .. }) = SPACE.get() {
-        disk.set_mode(DiskManagerMode::Directories(vec![directory.clone()]));
-        disk.set_max_temp_directory_size(*bytes_max);
-    }
-    let disk = disk.build().or_else(|error| {
-        tracing::warn!(
-            target: "sql::exec::spill",
-            %error, "cannot use the spill directory; large queries will fail"
-        );
-        DiskManager::builder().with_mode(DiskManagerMode::Disabled).build()
-    });
-    Arc::new(disk.expect("a disabled manager needs no disk"))
-});
+static DISK: LazyLock<Disk> = LazyLock::new(Disk::open);
 
 /// Where sorts and aggregates write what does not fit in memory.
 #[derive(Clone, Debug)]
@@ -72,7 +56,7 @@ pub fn spill_to(space: &SpillSpace) {
 
 /// Whether a statement that could do without may spill `bytes` more. It leaves half of the limit to those that cannot.
 pub fn may_spill_by_choice(bytes: u64) -> bool {
-    DISK.used_disk_space() + bytes <= DISK.max_temp_directory_size() / 2
+    DISK.used_bytes.load(Ordering::Relaxed) + bytes <= DISK.bytes_max / 2
         && has_room(FilePurpose::OptionalSpill, bytes)
 }
 
@@ -81,134 +65,188 @@ fn has_room(purpose: FilePurpose, bytes: u64) -> bool {
     guard.has_room(directory, purpose, bytes)
 }
 
-/// How DataFusion's operators get their files.
-pub fn disk_mode() -> DiskManagerMode {
-    if DISK.tmp_files_enabled() {
-        DiskManagerMode::Custom(Arc::new(Factory))
-    } else {
-        DiskManagerMode::Disabled
+/// False if the spill directory cannot be used.
+pub fn is_available() -> bool {
+    DISK.is_available
+}
+
+/// The error of a statement that could not use a spill file. A failed write has the kind `Other`.
+pub fn spill_failed(error: &io::Error) -> SqlError {
+    match error.kind() {
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::Other => {
+            SqlError::new("53100", "no room for the query's temporary files")
+        }
+        _ => SqlError::new("58030", "could not access a temporary file"),
     }
+    .with_detail(error.to_string())
 }
 
 /// A spill file that can be read at any offset while it grows. It is deleted when it is dropped.
 pub struct SeekableSpill {
-    spill: Spill,
-    reader: File,
+    file: NamedTempFile,
+    bytes: AtomicU64,
+    keystream: Option<Keystream>,
+}
+
+/// Why a spill file could not be created.
+#[derive(Debug)]
+pub enum CreateError {
+    /// The spill directory cannot be used. The text says what needed the file.
+    Unavailable(String),
+    Io(io::Error),
 }
 
 impl SeekableSpill {
-    pub fn create(purpose: &str) -> Result<Self> {
-        let spill = Spill::create(purpose)?;
-        let reader =
-            File::open(spill.file.path().ok_or(io::Error::from(io::ErrorKind::Unsupported))?)?;
-        Ok(Self { spill, reader })
+    pub fn create(purpose: &str) -> Result<Self, CreateError> {
+        if !is_available() {
+            let text = format!("Memory Exhausted while {purpose} (DiskManager is disabled)");
+            return Err(CreateError::Unavailable(text));
+        }
+        let is_encrypted = SPACE.get().is_some_and(|space| space.is_encrypted);
+        Ok(Self {
+            file: DISK.create_file().map_err(CreateError::Io)?,
+            bytes: AtomicU64::new(0),
+            keystream: is_encrypted.then(Keystream::ephemeral),
+        })
     }
 
-    /// Appends. Only one writer may be in use at a time, and none after a failed write.
-    pub fn open_writer(&self) -> Result<Box<dyn SpillWriter>> {
-        self.spill.open_writer()
+    /// How many bytes have been written.
+    pub fn size(&self) -> u64 {
+        self.bytes.load(Ordering::Relaxed)
     }
 
     pub fn read_exact_at(&self, bytes: &mut [u8], offset: u64) -> io::Result<()> {
-        self.reader.read_exact_at(bytes, offset)?;
-        if let Some(keystream) = &self.spill.keystream {
+        self.file.as_file().read_exact_at(bytes, offset)?;
+        self.decrypt(bytes, offset);
+        Ok(())
+    }
+
+    /// For a reader that must not block. It passes what it reads to [`decrypt`](Self::decrypt).
+    pub fn path(&self) -> &Path {
+        self.file.path()
+    }
+
+    /// Turns the bytes that are stored at `offset` into those that were written.
+    pub fn decrypt(&self, bytes: &mut [u8], offset: u64) {
+        if let Some(keystream) = &self.keystream {
             keystream.apply(offset, bytes);
         }
+    }
+
+    fn append(&self, stored: &[u8]) -> io::Result<usize> {
+        let bytes = stored.len() as u64;
+        DISK.reserve(bytes)?;
+        self.bytes.fetch_add(bytes, Ordering::Relaxed);
+        self.file.as_file().write_all(stored).map_err(write_failed)?;
+        Ok(stored.len())
+    }
+}
+
+/// Appends. Only one writer may be at work at a time, and none after a failed write.
+impl Write for &SeekableSpill {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let Some(keystream) = &self.keystream else { return self.append(bytes) };
+        let mut part = bytes[..bytes.len().min(ENCRYPTED_BYTES_MAX)].to_vec();
+        keystream.apply(self.size(), &mut part);
+        self.append(&part)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
 }
 
-struct Factory;
-
-impl TempFileFactory for Factory {
-    fn create_temp_file(&self, purpose: &str) -> Result<Arc<dyn SpillFile>> {
-        Ok(Arc::new(Spill::create(purpose)?))
+impl Drop for SeekableSpill {
+    fn drop(&mut self) {
+        DISK.used_bytes.fetch_sub(self.size(), Ordering::Relaxed);
     }
 }
 
-struct Spill {
-    file: Arc<dyn SpillFile>,
-    keystream: Option<Arc<Keystream>>,
-}
-
-impl Spill {
-    fn create(purpose: &str) -> Result<Self> {
-        let is_encrypted = SPACE.get().is_some_and(|space| space.is_encrypted);
-        Ok(Self {
-            file: DISK.create_tmp_file(purpose)?,
-            keystream: is_encrypted.then(|| Arc::new(Keystream::ephemeral())),
-        })
+impl From<CreateError> for io::Error {
+    fn from(error: CreateError) -> Self {
+        match error {
+            CreateError::Unavailable(text) => Self::other(format!("Resources exhausted: {text}")),
+            CreateError::Io(error) => write_failed(error),
+        }
     }
 }
 
-impl SpillFile for Spill {
-    fn size(&self) -> Option<u64> {
-        self.file.size()
-    }
+fn write_failed(error: io::Error) -> io::Error {
+    io::Error::other(format!("IO error: {error}"))
+}
 
-    fn read_stream(&self) -> Result<BoxStream<'static, Result<Bytes>>> {
-        let (stored, mut offset) = (self.file.read_stream()?, 0);
-        let Some(keystream) = self.keystream.clone() else { return Ok(stored) };
-        let decrypt = move |chunk: Bytes| {
-            let mut chunk = Vec::from(chunk);
-            keystream.apply(offset, &mut chunk);
-            offset += chunk.len() as u64;
-            Bytes::from(chunk)
+/// The folder of this process's files, and their common limit.
+struct Disk {
+    /// Without a [`SpillSpace`], the first file creates it.
+    folder: Mutex<Option<TempDir>>,
+    is_available: bool,
+    used_bytes: AtomicU64,
+    bytes_max: u64,
+}
+
+impl Disk {
+    fn open() -> Self {
+        let space = SPACE.get();
+        let create = |space: &SpillSpace| {
+            if !space.directory.exists() {
+                std::fs::create_dir(&space.directory)?;
+            }
+            TempDir::with_prefix_in("statements-", &space.directory)
         };
-        Ok(stored.map_ok(decrypt).boxed())
+        let folder = space.map(create).transpose().inspect_err(|error| {
+            tracing::warn!(
+                target: "sql::exec::spill",
+                %error, "cannot use the spill directory; large queries will fail"
+            );
+        });
+        Self {
+            is_available: folder.is_ok(),
+            folder: Mutex::new(folder.unwrap_or_default()),
+            used_bytes: AtomicU64::new(0),
+            bytes_max: space.map_or(BYTES_MAX_DEFAULT, |space| space.bytes_max),
+        }
     }
 
-    fn open_writer(&self) -> Result<Box<dyn SpillWriter>> {
-        let file: Box<dyn SpillWriter> = Box::new(GuardedWriter(self.file.open_writer()?));
-        let Some(keystream) = self.keystream.clone() else { return Ok(file) };
-        let offset = self.size().ok_or(io::Error::from(io::ErrorKind::Unsupported))?;
-        Ok(Box::new(EncryptingWriter { file, keystream, offset }))
+    fn create_file(&self) -> io::Result<NamedTempFile> {
+        match &mut *self.folder.lock() {
+            Some(folder) => NamedTempFile::new_in(folder),
+            empty => NamedTempFile::new_in(empty.insert(TempDir::new()?)),
+        }
     }
-}
 
-struct GuardedWriter(Box<dyn SpillWriter>);
-
-impl Write for GuardedWriter {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if !has_room(FilePurpose::Spill, bytes.len() as u64) {
+    fn reserve(&self, bytes: u64) -> io::Result<()> {
+        if !has_room(FilePurpose::Spill, bytes) {
             return Err(io::ErrorKind::StorageFull.into());
         }
-        self.0.write(bytes)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.0.flush()
-    }
-}
-
-impl SpillWriter for GuardedWriter {
-    fn finish(&mut self) -> Result<()> {
-        self.0.finish()
+        let grow = |used: u64| used.checked_add(bytes).filter(|sum| *sum <= self.bytes_max);
+        match self.used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, grow) {
+            Ok(_) => Ok(()),
+            Err(_) => Err(io::Error::other(format!(
+                "The used disk space during the spilling process has exceeded the allowable limit of {}. \
+                 Please try increasing the config: `datafusion.runtime.max_temp_directory_size`.",
+                size_text(self.bytes_max as usize)
+            ))),
+        }
     }
 }
 
-struct EncryptingWriter {
-    file: Box<dyn SpillWriter>,
-    keystream: Arc<Keystream>,
-    offset: u64,
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-impl Write for EncryptingWriter {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let mut part = bytes[..bytes.len().min(ENCRYPTED_BYTES_MAX)].to_vec();
-        self.keystream.apply(self.offset, &mut part);
-        self.file.write_all(&part)?;
-        self.offset += part.len() as u64;
-        Ok(part.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.file.flush()
-    }
-}
-
-impl SpillWriter for EncryptingWriter {
-    fn finish(&mut self) -> Result<()> {
-        self.file.finish()
+    #[test]
+    fn an_encrypted_file_is_read_back_at_any_offset_and_deleted() {
+        let mut spill = SeekableSpill::create("testing").unwrap();
+        spill.keystream = Some(Keystream::ephemeral());
+        let plain = Vec::from_iter((0..=250).cycle().take(2 * ENCRYPTED_BYTES_MAX));
+        for part in [&plain[..7], &plain[7..]] {
+            (&spill).write_all(part).unwrap();
+        }
+        let mut read = vec![0; plain.len() - 3];
+        spill.read_exact_at(&mut read, 3).unwrap();
+        let path = spill.path().to_owned();
+        assert!(read == plain[3..] && std::fs::read(&path).unwrap() != plain);
+        drop(spill);
+        assert!(!path.exists());
     }
 }

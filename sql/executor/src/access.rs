@@ -5,24 +5,23 @@
 
 mod search;
 
-use crate::context::ExecContext;
 use crate::displaced::{self, Shown};
+use crate::execution::ExecContext;
 use crate::hits::{Hit, Hits};
 use crate::inverted::{Merge, Recheck};
-use crate::nearest;
-use crate::outcome::Row;
 use crate::prefetch::Prefetched;
-use crate::relational::Kept;
-use crate::rows::profile::ReadCounts;
+use crate::profile::ReadCounts;
 use crate::stored_filter::StoredFilter;
 use crate::table_code::TableCode;
+use crate::vector_index;
 use catalog::table::ROWS_INDEX;
 use core_domain::{Key, KvResult, PackedRows, Pushdown, ReadAt, ScanOptions, Span, Value};
 use datum::Datum;
 use expr::{EvalContext, Expr};
 use plan::access::spans::{self, KeyValues};
 use plan::{Access, KeyRange};
-use sql_base::{SqlError, SqlResult};
+use sql_base::memory::Kept;
+use sql_base::{Row, SqlError, SqlResult};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -107,7 +106,7 @@ enum Source {
     },
     /// The posting lists of a search, and the indexes that they are in.
     Postings(Box<Merge>, Vec<catalog::IndexId>),
-    Nearest(Box<nearest::Scan>),
+    Nearest(Box<vector_index::Scan>),
 }
 
 impl Cursor {
@@ -157,7 +156,9 @@ impl Cursor {
                 return Ok(Self { covering: *covering, uncounted_scans, ..cursor });
             }
             Access::Inverted(scan) => return Self::of_search(scan, code, rows, eval, read_at),
-            Access::Nearest(scan) => Source::Nearest(Box::new(nearest::Scan::new(scan, eval)?)),
+            Access::Nearest(scan) => {
+                Source::Nearest(Box::new(vector_index::Scan::new(scan, eval)?))
+            }
             Access::Union(ranges) => {
                 let branch = |range| Self::of_range(range, code, rows.clone(), eval, read_at);
                 Source::Branches(ranges.iter().map(branch).collect::<SqlResult<_>>()?)

@@ -4,17 +4,15 @@
 //! others to `Expr::eval`. It keeps those nodes in a list instead of recursing: each level of a recursive function holds
 //! on to its own, and the list is small and counted against the memory budget.
 
-use crate::context::ExecContext;
-use crate::nested::TriggerCall;
-use crate::oltp;
-use crate::outcome::Row;
-use crate::relational::Kept;
-use crate::relational::sharing::own_bytes;
+use crate::execution::{ExecContext, TriggerCall};
+use crate::projection;
 use datum::Datum;
 use expr::{BoundFunction, BoundRoutine, EvalContext, Expr};
 use futures::future::BoxFuture;
 use plan::stack::{Deep, check_stack};
-use sql_base::SqlResult;
+use sql_base::memory::Kept;
+use sql_base::sharing::own_bytes;
+use sql_base::{Row, SqlResult};
 use std::sync::Arc;
 
 /// Where an expression is evaluated: in a statement, or in the body of a routine.
@@ -74,7 +72,7 @@ pub async fn project(
     ctx: &ExecContext,
 ) -> SqlResult<Row> {
     if !ctx.calls_routines || !exprs.iter().any(Expr::calls_routine) {
-        return oltp::project(exprs, row, eval);
+        return projection::project(exprs, row, eval);
     }
     evaluate_all_in(exprs, &mut InStatement { row, eval, ctx }).await
 }

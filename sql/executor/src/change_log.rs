@@ -3,7 +3,7 @@
 //! An entry is a sequence of records, in the order of the statements. Each is its length as a little-endian `u32`, and then a
 //! [`Record`] in postcard. New kinds of records go at the end of the enum.
 
-use crate::context::ExecContext;
+use crate::execution::ExecContext;
 use bytes::{Buf, Bytes, BytesMut};
 use catalog::publication::Action;
 use catalog::rows::RowEncoder;

@@ -13,7 +13,6 @@
 //! Such a row has changed since the snapshot: locking it is 40001, and so is seeing both under SERIALIZABLE. A join tells
 //! it from the transaction's own row by its values: if these are the same, it finds both.
 
-use crate::relational::Kept;
 use crate::table_code::TableCode;
 use core_domain::write_buffer::covered_span;
 use core_domain::{
@@ -22,6 +21,7 @@ use core_domain::{
 use datum::Datum;
 use parking_lot::Mutex;
 use sql_base::SqlResult;
+use sql_base::memory::Kept;
 use std::collections::BTreeMap;
 
 /// Those of one transaction. They outlast ROLLBACK TO: it stays true that the snapshot shows them.

@@ -7,15 +7,15 @@
 //! A nested statement is an ordinary statement of the caller's transaction. The session applies what the routine's
 //! definition says before the body starts: its role, its settings, and whether it may write.
 
-use crate::outcome::{ColumnDesc, Row};
-use crate::relational::Kept;
+use crate::stream::ColumnDesc;
 use crate::suspended::Suspended;
-use catalog::{Catalog, Oid};
+use catalog::Catalog;
 use datum::{ColumnType, Datum};
 use expr::EvalContext;
 use futures::future::BoxFuture;
 use plan::{FetchPlan, Planned};
-use sql_base::{Notice, SqlResult};
+use sql_base::memory::Kept;
+use sql_base::{Notice, Row, SqlResult};
 use std::any::Any;
 use std::sync::Arc;
 use syntax::Variables;
@@ -147,26 +147,4 @@ pub trait Nested: Send {
 
     /// The CONTEXT lines of the running routines, outermost first. Each body maintains its own.
     fn call_stack(&mut self) -> &mut Vec<Arc<dyn std::fmt::Display + Send + Sync>>;
-}
-
-/// One firing of a trigger.
-#[derive(Clone)]
-pub struct TriggerCall {
-    pub function: Oid,
-    pub name: Arc<str>,
-    pub arguments: Arc<[String]>,
-    /// The table or view. Its row type has the same OID.
-    pub relation: Oid,
-    /// `BEFORE`, `AFTER` or `INSTEAD OF`.
-    pub timing: &'static str,
-    /// `INSERT`, `UPDATE`, `DELETE` or `TRUNCATE`.
-    pub operation: &'static str,
-    pub is_for_row: bool,
-    /// The catalog by which its rows were made.
-    pub made_by: Arc<Catalog>,
-    /// The relation's columns, by ordinal.
-    pub old: Option<Row>,
-    pub new: Option<Row>,
-    /// By the names that REFERENCING gives them.
-    pub transition_tables: Vec<(String, Arc<Vec<Row>>)>,
 }

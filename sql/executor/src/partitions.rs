@@ -1,14 +1,12 @@
 //! From a row of a partitioned table to the row that its partition stores, and rows that move between partitions.
 
-use crate::context::ExecContext;
-use crate::outcome::Row;
-use crate::table_code::TableCode;
-use crate::write::targets::row_key;
+use crate::execution::ExecContext;
+use crate::table_code::{TableCode, row_key};
 use catalog::{RowKey, TableDescriptor};
 use core_domain::key::TABLE_KEY_HEADER;
 use core_domain::{Key, LockMode, LockedValue};
 use datum::{Datum, SqlType, tid};
-use sql_base::{SqlError, SqlResult};
+use sql_base::{Row, SqlError, SqlResult};
 use std::sync::Arc;
 
 /// An index number that no index has.

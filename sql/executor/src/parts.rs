@@ -6,17 +6,16 @@
 //!
 //! A query that locks nothing but calls volatile functions is [suspended](crate::suspended) after its first part.
 
-use crate::context::ExecContext;
 use crate::dispatch::{Produced, run_rows, with_values};
+use crate::execution::ExecContext;
 use crate::oltp::ToFetch;
-use crate::outcome::{Row, RowSource, RowStream};
-use crate::relational::Kept;
-use crate::rows::ToLock;
+use crate::rows::{Stepwise, ToLock};
+use crate::stream::{RowSource, RowStream, locks_rows};
 use crate::suspended::Query;
 use async_trait::async_trait;
-use catalog::{Catalog, TableDescriptor};
-use plan::{Plan, RelationUse, Tag};
-use sql_base::{SqlError, SqlResult};
+use plan::{Plan, Tag};
+use sql_base::memory::Kept;
+use sql_base::{Row, SqlResult};
 use std::sync::Arc;
 
 /// Rows that are locked and handed on at once, however many are asked for.
@@ -31,41 +30,6 @@ pub struct FirstPart {
     pub rows: usize,
     /// The transaction ends after it, and the portal with that.
     pub is_last: bool,
-}
-
-/// The tables of a cursor or a portal that locks rows, as they were when it began.
-#[derive(Default)]
-pub struct Tables(Vec<Arc<TableDescriptor>>);
-
-impl Tables {
-    /// None if `query` locks nothing: its snapshot stays what it is.
-    pub fn of(query: &Plan, uses: &[RelationUse], catalog: &Catalog) -> Self {
-        let uses = uses.iter().filter(|_| locks_rows(query));
-        Self(uses.filter_map(|used| catalog.table(used.relation).cloned()).collect())
-    }
-
-    /// `changed`: the catalog, if the transaction has changed it. PostgreSQL would have refused the change.
-    ///
-    /// # Errors
-    /// 55006.
-    pub fn refuse_changed(&self, cursor: &str, changed: Option<&Catalog>) -> SqlResult<()> {
-        match changed {
-            Some(catalog) if self.0.iter().any(|table| catalog.table(table.oid) != Some(table)) => {
-                let message = format!("a table of cursor \"{cursor}\" has been changed since");
-                Err(SqlError::new("55006", message))
-            }
-            _ => Ok(()),
-        }
-    }
-}
-
-/// Whether `plan` is a query that locks the rows that are fetched.
-pub fn locks_rows(plan: &Plan) -> bool {
-    match plan {
-        Plan::WithValues { body, .. } => locks_rows(body),
-        Plan::Oltp(_) | Plan::Query(_) => plan.writes(),
-        _ => false,
-    }
 }
 
 /// As [`run_rows`], locking and computing no more than `first`.
@@ -103,6 +67,22 @@ pub async fn run(
     Ok(Produced::Stream(RowStream::pull(Box::new(Parts { locked: rows.into_iter(), rest, left }))))
 }
 
+/// Makes no row yet. `None`: `plan` gives no more than the `first_part` of its rows anyway, or cannot stop.
+///
+/// # Errors
+/// Those of planning, and of the keys that it reads.
+pub fn open_query(
+    plan: &Plan,
+    first_part: usize,
+    ctx: &Arc<ExecContext>,
+) -> SqlResult<Option<Query>> {
+    Ok(match plan {
+        Plan::Oltp(oltp) => ToFetch::open(oltp, ctx, first_part)?.map(|rows| Query::new(rows, ctx)),
+        Plan::Query(query) => Some(Query::new(Stepwise::open(query, ctx)?, ctx)),
+        _ => None,
+    })
+}
+
 async fn run_volatile(
     plan: &Plan,
     tag: Tag,
@@ -112,7 +92,7 @@ async fn run_volatile(
     let wanted = if first.is_last { first.rows } else { first.rows.min(PART_ROWS_MAX) };
     // A larger part is not held in memory for the sake of a few calls.
     let query = match wanted <= PART_ROWS_MAX || ctx.calls_routines {
-        true => Query::open(plan, wanted, ctx)?,
+        true => open_query(plan, wanted, ctx)?,
         false => None,
     };
     let Some(mut query) = query else { return run_rows(plan, tag, ctx).await };

@@ -3,10 +3,10 @@
 //! A correlated subquery runs once per row, which costs a call each time if its table is on another node. So the reads of
 //! a batch of rows are first made together and recorded here, and each execution then finds its keys without a call.
 
-use crate::relational::Kept;
 use core_domain::{Key, PageBuilder, ScanOptions, Span, SpansPage, Value};
 use parking_lot::Mutex;
 use sql_base::SqlResult;
+use sql_base::memory::Kept;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 

@@ -11,7 +11,7 @@
 //! B  SELECT … WHERE id = 1 FOR KEY SHARE, by an older snapshot       40001, or the new version
 //! ```
 
-use crate::context::ExecContext;
+use crate::execution::ExecContext;
 use crate::partitions::refuse_moved;
 use crate::table_code::TableCode;
 use catalog::TableDescriptor;

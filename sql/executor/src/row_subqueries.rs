@@ -1,12 +1,11 @@
 //! Subqueries that the writer evaluates for each row: those of policies, of views WITH CHECK OPTION, of RETURNING and
 //! of ON CONFLICT. Like every query of a statement, they do not see that statement's writes.
 
-use crate::context::ExecContext;
-use crate::outcome::Row;
+use crate::execution::ExecContext;
 use crate::rows;
 use datum::Datum;
 use plan::{RowCheck, Subqueries, WritePlan};
-use sql_base::{SqlError, SqlResult};
+use sql_base::{Row, SqlError, SqlResult};
 use std::sync::Arc;
 
 #[derive(Clone, Copy)]

@@ -3,10 +3,11 @@
 //! They compare a column with a constant, a list, a LIKE pattern or another column, and may be joined by AND and OR. They
 //! cannot fail, and they are plain data, so a scan can take them to a range on another node as its [`Pushdown`].
 
-mod columns;
+mod like;
+
+pub use like::Like;
 
 use crate::table_code::TableCode;
-use crate::vector::{Like, unpadded};
 use bytes::Bytes;
 use catalog::rows::{RowView, Slot};
 use core_domain::Pushdown;
@@ -30,7 +31,7 @@ pub struct StoredFilter {
 
 /// Holds exactly where its condition is true. A slot is a column's place in the stored row.
 #[derive(Serialize, Deserialize)]
-enum Test {
+pub enum Test {
     All(Vec<Test>),
     Any(Vec<Test>),
     Null {
@@ -70,7 +71,7 @@ enum Test {
 
 /// How the payloads of a type compare.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-enum Order {
+pub enum Order {
     Integer,
     Bytes,
     /// Trailing spaces do not count.
@@ -80,7 +81,7 @@ enum Order {
 
 /// Whether less, equal and greater pass.
 #[derive(Clone, Copy, Serialize, Deserialize)]
-struct Accepts([bool; 3]);
+pub struct Accepts(pub [bool; 3]);
 
 impl StoredFilter {
     /// Splits `filter`, which is over the table's row, into what can be tested on stored bytes and the rest.
@@ -123,6 +124,11 @@ impl StoredFilter {
     /// As [`core_domain::PushdownDecoder`].
     pub fn decode(bytes: &[u8]) -> Option<Box<dyn Pushdown>> {
         Some(Box::new(postcard::from_bytes::<Self>(bytes).ok()?))
+    }
+
+    /// A row passes if all of them hold.
+    pub fn tests(&self) -> &[Test] {
+        &self.tests
     }
 
     pub fn is_empty(&self) -> bool {
@@ -196,7 +202,7 @@ impl Test {
 
     /// For a test of one value, which is not NULL.
     #[inline]
-    fn holds_for(&self, own: &[u8]) -> Option<bool> {
+    pub fn holds_for(&self, own: &[u8]) -> Option<bool> {
         match self {
             Self::Between { low, high, .. } => {
                 Some((*low..=*high).contains(&codec::read_int(own)?))
@@ -235,7 +241,8 @@ impl Order {
         }
     }
 
-    fn compare(self, a: &[u8], b: &[u8]) -> Option<Ordering> {
+    #[inline]
+    pub fn compare(self, a: &[u8], b: &[u8]) -> Option<Ordering> {
         Some(match self {
             Self::Integer => codec::read_int(a)?.cmp(&codec::read_int(b)?),
             Self::Bytes => a.cmp(b),
@@ -250,7 +257,13 @@ impl Accepts {
         Self([Ordering::Less, Ordering::Equal, Ordering::Greater].map(|order| op.holds(order)))
     }
 
-    fn has(self, order: Ordering) -> bool {
+    pub fn comparison(self) -> Option<Comparison> {
+        use Comparison::{Eq, Ge, Gt, Le, Lt, Ne};
+        [Eq, Ne, Lt, Le, Gt, Ge].into_iter().find(|op| Self::of(*op).0 == self.0)
+    }
+
+    #[inline]
+    pub fn has(self, order: Ordering) -> bool {
         self.0[(order as i8 + 1) as usize]
     }
 }
@@ -392,4 +405,10 @@ fn payload_of(value: &Datum) -> Vec<u8> {
     let mut payload = Vec::new();
     codec::write_datum(value, &mut payload);
     payload
+}
+
+/// Without the trailing spaces, which do not count in `char(n)`.
+#[inline]
+pub fn unpadded(text: &[u8]) -> &[u8] {
+    &text[..text.iter().rposition(|byte| *byte != b' ').map_or(0, |at| at + 1)]
 }

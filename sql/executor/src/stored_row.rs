@@ -10,11 +10,10 @@
 //!
 //! Whoever wants rows of values gets them: [`StoredRow::decode`].
 
-use crate::outcome::Row;
 use crate::table_code::TableCode;
 use core_domain::Value;
 use datum::{Datum, SqlType};
-use sql_base::SqlResult;
+use sql_base::{Row, SqlResult};
 use std::sync::Arc;
 
 /// The columns that a statement picks of a table's rows, by ordinal.

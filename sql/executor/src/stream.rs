@@ -1,17 +1,15 @@
-//! What a statement answers: rows as a stream, a tag, or the start of a COPY.
+//! The rows that a statement answers, as a stream.
 
-use crate::parts::Tables;
-use crate::relational::Kept;
 use crate::stored_row::StoredRow;
 use crate::suspended::Suspended;
 use async_trait::async_trait;
-use datum::{ColumnType, Datum};
-use sql_base::{SqlError, SqlResult};
+use catalog::{Catalog, TableDescriptor};
+use datum::ColumnType;
+use plan::{Plan, RelationUse};
+use sql_base::memory::Kept;
+use sql_base::{Row, SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-
-/// One row, in the order of the statement's columns.
-pub type Row = Vec<Datum>;
 
 /// One column of a result, as RowDescription tells it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,19 +21,6 @@ pub struct ColumnDesc {
     pub attnum: i16,
     /// `None` for the default one.
     pub collation: Option<u32>,
-}
-
-pub enum Outcome {
-    /// Rows follow; the tag comes from the stream once it has ended.
-    Rows { columns: Arc<[ColumnDesc]>, rows: RowStream },
-    /// Done; the CommandComplete tag.
-    Complete { tag: String },
-    /// Send CopyInResponse, then hand the data to `Session::copy_write` and `copy_finish`.
-    CopyIn(Box<CopyIn>),
-    /// Send CopyOutResponse, then `next` until `None`, then its tag.
-    CopyOut(Box<CopyOut>),
-    /// The text held no statement.
-    Empty,
 }
 
 /// Produces rows; implemented by the executors.
@@ -300,101 +285,37 @@ impl RowStream {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CopyFormat {
-    Text,
-    Csv,
-    Binary,
-}
-
-impl CopyFormat {
-    /// The format code of CopyInResponse and CopyOutResponse, for the whole and for each column.
-    pub fn is_binary(self) -> bool {
-        self == CopyFormat::Binary
-    }
-}
-
-/// A COPY FROM STDIN under way.
-pub struct CopyIn {
-    pub format: CopyFormat,
-    pub columns: usize,
-    pub state: crate::copy::CopyInState,
-}
-
-/// A COPY TO STDOUT under way.
-pub struct CopyOut {
-    pub format: CopyFormat,
-    pub columns: usize,
-    pub rows: RowStream,
-    pub encoder: crate::copy::Encoder,
-    pub copied: u64,
-    pub stage: CopyOutStage,
-}
-
-/// Payloads of CopyData, one for each row: clients count on that.
+/// The tables of a cursor or a portal that locks rows, as they were when it began.
 #[derive(Default)]
-pub struct CopyChunk {
-    bytes: Vec<u8>,
-    ends: Vec<usize>,
-}
+pub struct Tables(Vec<Arc<TableDescriptor>>);
 
-impl CopyChunk {
-    pub fn messages(&self) -> impl Iterator<Item = &[u8]> {
-        let starts = std::iter::once(&0).chain(&self.ends);
-        starts.zip(&self.ends).map(|(start, end)| &self.bytes[*start..*end])
+impl Tables {
+    /// None if `query` locks nothing: its snapshot stays what it is.
+    pub fn of(query: &Plan, uses: &[RelationUse], catalog: &Catalog) -> Self {
+        let uses = uses.iter().filter(|_| locks_rows(query));
+        Self(uses.filter_map(|used| catalog.table(used.relation).cloned()).collect())
     }
-}
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CopyOutStage {
-    Header,
-    Rows,
-    Done,
-}
-
-impl CopyOut {
-    /// Rows encoded into one chunk at most.
-    const ROWS_PER_CHUNK: usize = 500;
-
-    /// What comes next; `None` at the end.
+    /// `changed`: the catalog, if the transaction has changed it. PostgreSQL would have refused the change.
     ///
     /// # Errors
-    /// As [`RowStream::next`].
-    pub async fn next(&mut self) -> SqlResult<Option<CopyChunk>> {
-        let mut chunk = CopyChunk::default();
-        while chunk.ends.is_empty() && self.stage != CopyOutStage::Done {
-            match self.stage {
-                CopyOutStage::Header => {
-                    self.encoder.header(&mut chunk.bytes)?;
-                    // The one of the binary format is in the same message as the first row.
-                    if !self.format.is_binary() && !chunk.bytes.is_empty() {
-                        chunk.ends.push(chunk.bytes.len());
-                    }
-                    self.stage = CopyOutStage::Rows;
-                }
-                CopyOutStage::Rows => match self.rows.next(Self::ROWS_PER_CHUNK).await? {
-                    Some(rows) => {
-                        for row in &rows {
-                            self.encoder.row(row, &mut chunk.bytes)?;
-                            chunk.ends.push(chunk.bytes.len());
-                        }
-                        self.copied += rows.len() as u64;
-                    }
-                    None => {
-                        self.encoder.trailer(&mut chunk.bytes);
-                        if !chunk.bytes.is_empty() {
-                            chunk.ends.push(chunk.bytes.len());
-                        }
-                        self.stage = CopyOutStage::Done;
-                    }
-                },
-                CopyOutStage::Done => {}
+    /// 55006.
+    pub fn refuse_changed(&self, cursor: &str, changed: Option<&Catalog>) -> SqlResult<()> {
+        match changed {
+            Some(catalog) if self.0.iter().any(|table| catalog.table(table.oid) != Some(table)) => {
+                let message = format!("a table of cursor \"{cursor}\" has been changed since");
+                Err(SqlError::new("55006", message))
             }
+            _ => Ok(()),
         }
-        Ok((!chunk.ends.is_empty()).then_some(chunk))
     }
+}
 
-    pub fn tag(&self) -> String {
-        format!("COPY {}", self.copied)
+/// Whether `plan` is a query that locks the rows that are fetched.
+pub fn locks_rows(plan: &Plan) -> bool {
+    match plan {
+        Plan::WithValues { body, .. } => locks_rows(body),
+        Plan::Oltp(_) | Plan::Query(_) => plan.writes(),
+        _ => false,
     }
 }

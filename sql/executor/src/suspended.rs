@@ -14,27 +14,16 @@
 //! Writes that a large transaction has sent to disk cannot be hidden. So before a statement that may write many rows of
 //! its tables, the query reads the rest of its input into memory. If it cannot do that without calls, it runs to its end.
 
-use crate::context::ExecContext;
-use crate::limits::Limits;
-use crate::oltp::ToFetch;
-use crate::outcome::Row;
-use crate::relational::{Kept, memory};
-use crate::rows::Stepwise;
+use crate::execution::ExecContext;
+use async_trait::async_trait;
 use catalog::Oid;
 use core_domain::{KvTransaction, SavepointId, StatementState};
-use plan::Plan;
-use sql_base::{SqlError, SqlResult};
+use sql_base::limits::Limits;
+use sql_base::memory::Kept;
+use sql_base::{Row, SqlError, SqlResult};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use tokio::sync::Mutex;
-
-/// A query reads no more of its input ahead than this share of the node's memory for queries.
-const READ_AHEAD_SHARE: usize = 8;
-
-/// Whether a query may read more of its input ahead than `kept` has counted.
-pub(super) fn has_room(kept: &Kept) -> bool {
-    kept.counted() < memory::budget() / READ_AHEAD_SHARE
-}
 
 /// The rows that are still to come. Clones share them.
 #[derive(Clone)]
@@ -57,39 +46,38 @@ enum State {
 
 /// A query that makes no more rows than are asked for.
 pub struct Query {
-    source: Source,
+    source: Box<dyn Resumable>,
     ctx: Arc<ExecContext>,
     /// Counts the input that operators have read ahead.
     read_ahead: Kept,
 }
 
-enum Source {
-    Keys(Box<ToFetch>),
-    Operators(Stepwise),
+/// Makes the rows of a [`Query`]: a read by keys, or a plan's operators.
+#[async_trait]
+pub(crate) trait Resumable: Send + Sync {
+    /// The next `wanted` rows, counted in `kept`; fewer at the end.
+    async fn fetch(
+        &mut self,
+        ctx: &Arc<ExecContext>,
+        wanted: usize,
+        kept: &Kept,
+    ) -> SqlResult<Vec<Row>>;
+
+    /// Reads the input of its remaining rows, without calls. False if it cannot.
+    async fn read_input(&mut self, ctx: &Arc<ExecContext>, kept: &Kept) -> SqlResult<bool>;
+
+    /// A later statement goes on with the query, in `ctx`.
+    fn resume(&mut self, _ctx: &Arc<ExecContext>) {}
 }
 
 impl Query {
-    /// Makes no row yet. `None`: `plan` gives no more than the `first_part` of its rows anyway, or cannot stop.
-    ///
-    /// # Errors
-    /// Those of planning, and of the keys that it reads.
-    pub fn open(plan: &Plan, first_part: usize, ctx: &Arc<ExecContext>) -> SqlResult<Option<Self>> {
-        let source = match plan {
-            Plan::Oltp(oltp) => {
-                ToFetch::open(oltp, ctx, first_part)?.map(Box::new).map(Source::Keys)
-            }
-            Plan::Query(query) => Some(Source::Operators(Stepwise::open(query, ctx)?)),
-            _ => None,
-        };
-        Ok(source.map(|source| Self { source, ctx: ctx.clone(), read_ahead: Kept::new() }))
+    pub(crate) fn new(source: impl Resumable + 'static, ctx: &Arc<ExecContext>) -> Self {
+        Self { source: Box::new(source), ctx: ctx.clone(), read_ahead: Kept::new() }
     }
 
     /// The next `wanted` rows, counted in `kept`; fewer at the end.
     pub async fn next(&mut self, wanted: usize, kept: &Kept) -> SqlResult<Vec<Row>> {
-        match &mut self.source {
-            Source::Keys(rows) => rows.next(wanted, kept).await,
-            Source::Operators(rows) => rows.next(&self.ctx, wanted, kept).await,
-        }
+        self.source.fetch(&self.ctx, wanted, kept).await
     }
 
     /// Call it while the query's statement is still the running one of its transaction.
@@ -102,10 +90,7 @@ impl Query {
     }
 
     async fn read_rest(&mut self) -> SqlResult<bool> {
-        match &mut self.source {
-            Source::Keys(rows) => rows.read_rest().await,
-            Source::Operators(rows) => rows.read_rest(&self.ctx, &self.read_ahead).await,
-        }
+        self.source.read_input(&self.ctx, &self.read_ahead).await
     }
 
     /// Makes the query's `statement` the running one again, until the result is dropped.
@@ -113,9 +98,7 @@ impl Query {
         // Operators may have kept an older context.
         self.ctx.deadline.renew(limits.statement);
         self.ctx = Arc::new(self.ctx.with_deadline(limits, self.ctx.deadline.clone()));
-        if let Source::Keys(rows) = &mut self.source {
-            rows.go_on_with(self.ctx.clone());
-        }
+        self.source.resume(&self.ctx);
         let txn = &self.ctx.txn;
         let interrupted = Interrupted { statement: txn.statement(), txn: txn.clone() };
         txn.resume_statement(statement.clone());

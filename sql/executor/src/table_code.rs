@@ -5,9 +5,13 @@
 //! the table, `INSERT INTO t DEFAULT VALUES` and `SELECT (predicate) FROM t`: the planner is the
 //! only binder there is.
 
-use crate::nearest::VectorCode;
+mod bindings;
+mod vector;
+
+pub use vector::VectorCode;
+
 use crate::usage::{Counters, Usage};
-use crate::write::Bindings;
+use bindings::Bindings;
 use catalog::keys::{IndexEntry, IndexKeys, RowKeys};
 use catalog::rows::{RowEncoder, RowView, Slot, decode_missing};
 use catalog::snapshot::routines::Routines;
@@ -456,5 +460,15 @@ impl TableCodes {
         let code = Arc::new(code);
         codes.write().insert(table.oid, code.clone());
         Ok(code)
+    }
+}
+
+pub fn row_key(code: &TableCode, key: &[Datum]) -> SqlResult<Key> {
+    if !code.row_keys.is_hidden() {
+        return Ok(code.row_keys.of_values(key)?);
+    }
+    match key {
+        [Datum::Int8(id)] => Ok(code.row_keys.hidden(*id)),
+        _ => Err(SqlError::internal("a hidden row id is not an int8")),
     }
 }

@@ -3,7 +3,6 @@
 //! The statement is pinned, so its reads at the snapshot see the transaction as it was at the start. Locks and reads of
 //! the newest versions see everything. Foreign keys and AFTER triggers wait until all its writes are done.
 
-use super::Effects;
 use async_trait::async_trait;
 use core_domain::kv::insert_by_locks;
 use core_domain::prepared::Verdict;
@@ -21,34 +20,19 @@ use std::sync::Arc;
 /// A transaction as one statement with writing WITH queries sees it.
 pub struct Unseen {
     inner: Arc<dyn KvTransaction>,
-    state: Mutex<State>,
-}
-
-#[derive(Default)]
-struct State {
     /// What its own parts have written, but not its routines.
-    keys: HashSet<Key>,
-    effects: Effects,
+    keys: Mutex<HashSet<Key>>,
 }
 
 impl Unseen {
     pub fn new(inner: Arc<dyn KvTransaction>) -> Self {
         inner.pin_statement();
-        Self { inner, state: Mutex::default() }
+        Self { inner, keys: Mutex::default() }
     }
 
     /// Whether the statement has written this key already.
     pub fn wrote(&self, key: &Key) -> bool {
-        self.state.lock().keys.contains(key)
-    }
-
-    /// Keeps the effects of the writes so far, for the next write or the end of the statement.
-    pub fn defer(&self, effects: Effects) {
-        self.state.lock().effects = effects;
-    }
-
-    pub fn take_effects(&self) -> Effects {
-        std::mem::take(&mut self.state.lock().effects)
+        self.keys.lock().contains(key)
     }
 }
 
@@ -199,12 +183,12 @@ impl KvLocks for Unseen {
 #[async_trait]
 impl KvWrites for Unseen {
     fn put(&self, key: Key, value: Value) -> KvResult<()> {
-        self.state.lock().keys.insert(key.clone());
+        self.keys.lock().insert(key.clone());
         self.inner.put(key, value)
     }
 
     fn delete(&self, key: Key) -> KvResult<()> {
-        self.state.lock().keys.insert(key.clone());
+        self.keys.lock().insert(key.clone());
         self.inner.delete(key)
     }
 
@@ -317,8 +301,8 @@ impl KvNoWait for Unseen {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use crate::in_process_cluster::Cluster;
+    use crate::write::unseen::*;
     use core_domain::KvStore;
 
     fn key(name: &str) -> Key {

@@ -1,7 +1,6 @@
 //! The syntax tree of a function body. Variables are numbered, and embedded SQL is parsed but not yet bound.
 
 use crate::conditions::Condition;
-use crate::names::Scope;
 use datum::ColumnType;
 use sql_base::{Severity, SqlError, SqlResult};
 use std::sync::Arc;
@@ -299,3 +298,7 @@ impl Action {
         }
     }
 }
+
+/// A position among the function's [names](crate::names).
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Scope(pub Option<usize>);

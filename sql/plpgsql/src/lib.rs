@@ -1,11 +1,17 @@
 //! PL/pgSQL: parses the body of a routine and interprets it.
 //!
 //! ```text
-//! body ── parse/ ──▶ Program ── run/ ──▶ exec::nested::Nested ──▶ the session's statements
+//! body ── parse/ ──▶ Program ── run/ ──▶ executor::nested::Nested ──▶ the session's statements
 //!
-//! signature.rs   parameters and result        ast.rs         the syntax tree
-//! names.rs       scopes and labels            conditions.rs  names of errors
-//! trigger.rs     NEW, OLD and TG_*            checks.rs      the plpgsql.* settings
+//! run/           the interpreter
+//! parse/         the parser
+//! program.rs     a parsed body and its plans
+//! trigger.rs     NEW, OLD and TG_*
+//! signature.rs   parameters and result
+//! names.rs       scopes and labels
+//! ast.rs         the syntax tree
+//! conditions.rs  names of errors
+//! checks.rs      the plpgsql.* settings
 //! ```
 //!
 //! The parser resolves the types of variables and checks the syntax of embedded SQL. Each piece of SQL is planned when
@@ -19,34 +25,22 @@ mod checks;
 mod conditions;
 mod names;
 mod parse;
+mod program;
 mod run;
 mod signature;
 mod trigger;
 
-use ast::{Block, Variable, VariableId};
+pub use program::Program;
+
 use catalog::Oid;
 use catalog::routine::RoutineDescriptor;
 use datum::Datum;
-use executor::nested::{Nested, TriggerCall};
-use executor::outcome::Row;
-use plan::stack::with_stack;
+use executor::execution::TriggerCall;
+use executor::nested::Nested;
 use run::Frame;
 use signature::{Kind, Signature};
-use sql_base::{SqlError, SqlResult};
+use sql_base::{Row, SqlError, SqlResult};
 use std::sync::Arc;
-
-/// A routine's body, parsed for one session and one set of argument types. Recursive calls share it.
-pub struct Program {
-    signature: Signature,
-    /// The parameters come first.
-    variables: Vec<Variable>,
-    found: VariableId,
-    trigger_variables: Vec<(VariableId, trigger::Initializer)>,
-    names: names::Names,
-    options: parse::Options,
-    body: Block,
-    plans: run::PlanCache,
-}
 
 pub fn compile(
     routine: &RoutineDescriptor,

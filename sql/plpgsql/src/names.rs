@@ -4,7 +4,7 @@
 //! A [`Scope`] is one entry, and sees everything on the way to the root. Embedded SQL keeps its scope, because it is
 //! bound only when it first runs.
 
-use crate::ast::{Variable, VariableId};
+use crate::ast::{Scope, Variable, VariableId};
 use std::sync::Arc;
 use syntax::VariableName;
 
@@ -12,9 +12,6 @@ use syntax::VariableName;
 pub(super) struct Names {
     entries: Vec<(Entry, Scope)>,
 }
-
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Scope(Option<usize>);
 
 pub(super) enum Entry {
     /// Begins a block or a loop.

@@ -2,8 +2,8 @@
 
 use catalog::Catalog;
 use datum::{ArrayValue, ColumnType, Datum, SqlType};
-use executor::nested::TriggerCall;
-use executor::outcome::Row;
+use executor::execution::TriggerCall;
+use sql_base::Row;
 use std::sync::Arc;
 
 /// Computes a variable's value from the call and the relation's row type.

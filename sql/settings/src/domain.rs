@@ -306,7 +306,7 @@ pub(super) fn identifiers(text: &str, separator: char) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Settings;
+    use crate::session::Settings;
 
     #[test]
     fn search_paths_are_split_as_postgresql_does() {

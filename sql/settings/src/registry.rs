@@ -9,6 +9,7 @@ mod spec;
 
 pub use spec::{Domain, Scope, Spec, Unit};
 use spec::{NO_EFFECT, fixed, ignored, node, reported, unused, user};
+use sql_base::SqlError;
 
 const ONE_LOCALE: &str = "messages and formats are those of the C locale";
 const ONE_LOG: &str = "log_filter and log_min_duration_statement say what is logged";
@@ -26,6 +27,8 @@ const LEVELS: Domain = Domain::Enum(&[
 ]);
 const ISOLATION: Domain =
     Domain::Enum(&["serializable", "repeatable read", "read committed", "read uncommitted"]);
+
+pub(crate) const VERSION_SETTING: &str = "postgresql_version";
 
 /// The version that clients see where `postgresql_version` is 15: they parse the leading number.
 pub const SERVER_VERSION: &str = "15.8 (Shanghai 0.4.0)";
@@ -885,6 +888,21 @@ pub fn position(name: &str) -> Option<usize> {
         n => n,
     };
     SPECS.iter().position(|s| s.name.eq_ignore_ascii_case(name))
+}
+
+pub fn unrecognized(name: &str) -> SqlError {
+    SqlError::new("42704", format!("unrecognized configuration parameter \"{name}\""))
+}
+
+pub(crate) fn not_changeable(name: &str) -> SqlError {
+    let error = SqlError::new("55P02", format!("parameter \"{name}\" cannot be changed"));
+    match position(name).map(|at| SPECS[at].scope) {
+        Some(Scope::Node) => error.with_hint("It holds for whole nodes: use ALTER SYSTEM SET."),
+        _ if name == VERSION_SETTING => error.with_hint(
+            "A session keeps its version. Set it for the cluster, a database, a role or a connection.",
+        ),
+        _ => error,
+    }
 }
 
 #[cfg(test)]

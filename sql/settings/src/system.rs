@@ -6,8 +6,8 @@
 //!
 //! The first of these that has a value wins. Values are text in the form that `domain::normalise` gives.
 
-use crate::registry::{SPECS, Scope, at, position};
-use crate::{domain, not_changeable, unrecognized};
+use crate::domain;
+use crate::registry::{SPECS, Scope, at, not_changeable, position, unrecognized};
 use core_domain::Key;
 use datum::TypeContext;
 use serde::{Deserialize, Serialize};

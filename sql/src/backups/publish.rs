@@ -14,7 +14,7 @@ use crate::session::Session;
 use catalog::keys::sequence_key;
 use catalog::{Catalog, Oid};
 use core_domain::{Key, KvTransaction, ReadAt, WaitPolicy};
-use executor::context::ExecContext;
+use executor::execution::ExecContext;
 use executor::{ddl, number_blocks};
 use schema_changes::private::SchemaLocks;
 use schema_changes::restore::{self, Reservation, Restored, Source, constraints};

@@ -9,7 +9,7 @@ use catalog::keys::{SequenceState, sequence_key};
 use catalog::{Oid, RowKey, SequenceDescriptor};
 use core_domain::{ReadAt, ScanOptions};
 use datum::{Datum, SqlType};
-use executor::context::ExecContext;
+use executor::execution::ExecContext;
 use executor::sequence::resets::{LockedSequence, Reset};
 use schema_changes::restore::{NumberedColumn, Restored};
 use sql_base::{SqlError, SqlResult};

@@ -9,9 +9,8 @@ use catalog::deparse::qualified;
 use catalog::{BoundSql, Catalog, Oid, TableDescriptor};
 use datum::keywords::quote_identifier;
 use datum::{ColumnType, Datum};
-use executor::outcome::Row;
 use executor::table_code::{IndexCode, TableCode};
-use sql_base::{About, SqlError, SqlResult};
+use sql_base::{About, Row, SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Instant;
 

@@ -8,10 +8,9 @@ use catalog::{Catalog, TableDescriptor};
 use core_domain::Value;
 use datum::{Datum, SqlType, TypeContext};
 use executor::change_log::LoggedRoute;
-use executor::outcome::Row;
 use expr::{EvalContext, Expr, NoSession};
 use pgstream::pgoutput::{Column, Field, Message, OldRow, Relation, Tuple};
-use sql_base::{SqlError, SqlResult};
+use sql_base::{Row, SqlError, SqlResult};
 use std::sync::Arc;
 use syntax::schema::ReplicaIdentity;
 

@@ -33,14 +33,13 @@ use core_domain::{
     DomainEvent, HandOff, Hint, HintChange, Key, KvLocks, KvReads, KvTransaction, LockMode,
     LockedValue, NodeId, ReadAt, Timeline, Timestamp, Value, WaitPolicy,
 };
-use executor::context::ExecContext;
-use executor::limits::Limits;
-use executor::outcome::Row;
+use executor::execution::ExecContext;
 use executor::table_code::TableCode;
 use executor::write::provisional::refuse_unmergeable;
 use executor::write::{Effects, Rules, Writer};
 use expr::{Expr, Volatility};
-use sql_base::{SqlError, SqlResult};
+use sql_base::limits::Limits;
+use sql_base::{Row, SqlError, SqlResult};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::{Arc, Weak};

@@ -8,10 +8,9 @@ use super::{decode, encode};
 use core_domain::token::Dot;
 use core_domain::{Hint, HintChange, Key, KvReads, KvWrites, ReadAt, ScanOptions, Span, Value};
 use datum::{Datum, TypeContext};
-use executor::outcome::Row;
 use executor::table_code::TableCode;
 use serde::{Deserialize, Serialize};
-use sql_base::{SqlError, SqlResult};
+use sql_base::{Row, SqlError, SqlResult};
 use system_tables::ConflictInfo;
 
 const TEXT_CHARS_MAX: usize = 10_000;

@@ -14,7 +14,7 @@ use super::table_deadlocks::Finding;
 use super::table_queue::{TableWait, Waiter, front_rank};
 use crate::server::Server;
 use crate::session::{SessionCore, now_micros};
-use executor::limits::Limits;
+use sql_base::limits::Limits;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;

@@ -13,7 +13,7 @@ use core_domain::limits::Limit;
 use core_domain::{
     Key, KvError, KvTransaction, LockMode, LockedValue, ScanOptions, Span, Value, WaitPolicy,
 };
-use executor::nearest::QueueState;
+use executor::vector_queue::QueueState;
 use executor::write::violation;
 use serde::{Deserialize, Serialize};
 use sql_base::SqlResult;

@@ -8,9 +8,8 @@ use core_domain::{
     DomainEvent, EventBus, Key, KvStore, KvTransaction, LockMode, LockedValue, ReadAt, SeenEvent,
     StatementMode, TxnOptions, Value, WaitPolicy, record,
 };
-use executor::relational::memory;
 use settings::system::{ClusterSettings, NodeSettings, REQUIRE_ENCRYPTION, SystemSettings};
-use sql_base::{SqlError, SqlResult};
+use sql_base::{SqlError, SqlResult, memory};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -2,12 +2,12 @@
 
 use core_domain::KvStore;
 use core_domain::services::Tracker;
-use executor::columns::{ColumnCache, Upkeep};
 use settings::system::SystemSettings;
 use sql_base::cpu::supervised;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
+use vectorized::column_cache::{ColumnCache, Upkeep};
 
 const EXPIRY_INTERVAL: Duration = Duration::from_mins(1);
 

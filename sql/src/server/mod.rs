@@ -78,15 +78,13 @@ use core_domain::{
     ClusterId, EventBus, KvStore, KvTransaction, LocalEvents, NodeId, RangeId, SystemClock,
     Timestamp, TokenKey,
 };
-use executor::host::Shared;
-use executor::relational::distributed::Runs;
-use executor::relational::memory;
+use executor::execution::Shared;
 use executor::sequence::Sequences;
-use executor::spill::{self, SpillSpace};
 use futures::FutureExt;
 use parking_lot::Mutex;
 use settings::system::{NodeSettings, SystemSettings};
-use sql_base::SqlResult;
+use sql_base::spill::{self, SpillSpace};
+use sql_base::{SqlResult, memory};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering};
@@ -95,6 +93,7 @@ use std::time::Duration;
 use system_tables::{NodeInfo, ProvisionalInfo, RangeCheckInfo, RangeInfo};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use vectorized::distributed::Runs;
 
 /// The default of `transaction_memory` on a machine with ample memory.
 pub const TRANSACTION_BYTES_DEFAULT: usize = 256 << 20;
@@ -346,16 +345,23 @@ impl Server {
             Runs::new(config.node, kv.clone(), ask, monitor.metrics.distributed_runs.clone());
         let (catalog, shared) = (
             Arc::new(CatalogCache::new(kv.clone())),
-            Shared::new(kv.clone(), runs, &optimizer::CostBased),
+            Shared::new(kv.clone(), Box::new(vectorized::Engine::new(runs)), &optimizer::CostBased),
         );
         let (events, cache) = (config.events.clone(), shared.statistics.clone());
         let statistics = StatisticsService::new(kv.clone(), catalog.clone(), events, cache);
         let mut tasks = statistics.start();
-        column_upkeep::obey(&shared.columns, &settings.current());
+        column_upkeep::obey(&vectorized::Engine::of(&shared).columns, &settings.current());
         if tokio::runtime::Handle::try_current().is_ok() {
-            tasks.spawn(column_upkeep::follow(shared.columns.clone(), settings.subscribe()));
+            tasks.spawn(column_upkeep::follow(
+                vectorized::Engine::of(&shared).columns.clone(),
+                settings.subscribe(),
+            ));
             tasks.spawn(Service::ColumnCache.task(|tracker| {
-                column_upkeep::refresh(shared.columns.clone(), kv.clone(), tracker)
+                column_upkeep::refresh(
+                    vectorized::Engine::of(&shared).columns.clone(),
+                    kv.clone(),
+                    tracker,
+                )
             }));
             tasks.spawn(Service::ClusterMetadata.task(|tracker| settings.clone().follow(tracker)));
         }
@@ -542,7 +548,7 @@ impl Server {
     }
 
     pub fn column_cache_bytes(&self) -> usize {
-        self.shared.columns.bytes()
+        vectorized::Engine::of(&self.shared).columns.bytes()
     }
 
     /// Refuses new sessions and ends the others with 57P01 at their next statement.

@@ -57,7 +57,7 @@ impl Server {
 
     /// After a recovery, the caches may have rows that are lost.
     pub fn clear_caches(&self) {
-        self.shared.columns.clear();
+        vectorized::Engine::of(&self.shared).columns.clear();
         self.shared.vector_cache.clear();
     }
 

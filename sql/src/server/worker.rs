@@ -3,10 +3,10 @@
 use super::Server;
 use crate::session::worker::stand_in;
 use bytes::Bytes;
-use executor::relational::distributed::messages::{self, Answer, Request, Start};
 use futures::future::BoxFuture;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
+use vectorized::distributed::messages::{self, Answer, Request, Start};
 
 impl Server {
     /// Answers what [`ClusterView::ask_worker`](super::ClusterView::ask_worker) has sent.
@@ -18,7 +18,7 @@ impl Server {
         message: &'a [u8],
     ) -> BoxFuture<'a, Result<Bytes, String>> {
         Box::pin(async move {
-            let runs = &self.shared.runs;
+            let runs = &vectorized::Engine::of(&self.shared).runs;
             let answer: Answer = match messages::decode(message)? {
                 Request::Start(start) => {
                     let run = start.run;
@@ -49,7 +49,9 @@ impl Server {
             plan = start.plan.decode(&catalog);
         }
         let (plan, (context, core)) = (plan?, stand_in(self, &start, catalog)?);
-        self.shared.runs.start(start, &plan, &context, move || core.cancel());
+        vectorized::Engine::of(&self.shared)
+            .runs
+            .start(start, &plan, &context, move || core.cancel());
         Ok(())
     }
 }

@@ -6,9 +6,8 @@ use crate::server::Server;
 use crate::server::connect::{InternalRole, InternalSession};
 use catalog::Oid;
 use datum::Datum;
-use executor::outcome::Row;
 use futures::future::BoxFuture;
-use sql_base::{SqlError, SqlResult};
+use sql_base::{Row, SqlError, SqlResult};
 use std::sync::Arc;
 
 /// Whatever the role and the database were given.

@@ -25,12 +25,12 @@ use core_domain::{
     ReplicationMode, Span, StatementMode, Timestamp, TxnId, TxnSettings,
 };
 use datum::{Datum, TypeContext};
-use executor::context::ExecContext;
-use executor::limits::{Deadline, Limits};
+use executor::execution::ExecContext;
 use executor::write::provisional::resolves;
 use plan::{Access, Plan};
 use schema_changes::temporary;
 use snapshot_schema::concurrent_schema_change;
+use sql_base::limits::{Deadline, Limits};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -23,7 +23,7 @@ use catalog::Catalog;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::probes::CodeProbe;
 use core_domain::{CommitCheck, ConsistencyLevel, IsolationLevel, KvTransaction, Timestamp};
-use executor::context::ExecContext;
+use executor::execution::ExecContext;
 use plan::Plan;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;

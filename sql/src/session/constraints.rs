@@ -3,7 +3,7 @@
 use super::Session;
 use super::transaction::Block;
 use catalog::{Catalog, TableDescriptor};
-use executor::context::ExecContext;
+use executor::execution::ExecContext;
 use executor::write::{deferred, deferred_unique, exclusion, fire_deferred};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;

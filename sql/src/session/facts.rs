@@ -16,7 +16,6 @@ use catalog::keys::SequenceState;
 use catalog::{Catalog, CommentKey, Privileges, Relation, Securable, deparse};
 use core_domain::{ConsistencyLevel, KvTransaction, TxnId, TxnStatus, WaitPolicy};
 use datum::{Datum, TypeContext};
-use executor::limits::{Deadline, Limits};
 use executor::sequence;
 use expr::session_facts::{
     Administration, AdvisoryKey, AdvisoryLocking, ConnectionInfo, DefinitionOf, NotifyChannels,
@@ -25,6 +24,7 @@ use expr::session_facts::{
 };
 use expr::{ExprError, SessionFacts};
 use settings::registry::{at, position};
+use sql_base::limits::{Deadline, Limits};
 use sql_base::{About, SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;

@@ -16,18 +16,17 @@ use catalog::Oid;
 use core_domain::{
     ConsistencyLevel, Guarantee, IsolationLevel, Key, StatementMode, Timestamp, TxnOptions,
 };
-use executor::context::ExecContext;
 use executor::dispatch::{Produced, run_rows, with_values};
-use executor::limits::{Deadline, Limits};
+use executor::execution::ExecContext;
 use executor::oltp::ToFetch;
-use executor::outcome::{Row, RowStream};
-use executor::parts;
-use executor::relational::Kept;
 use executor::rows::ToLock;
-use executor::suspended::{Query, Suspended};
+use executor::stream::RowStream;
+use executor::suspended::Suspended;
 use parking_lot::Mutex;
 use plan::{CursorPlan, FetchPlan, Plan};
-use sql_base::{SqlError, SqlResult};
+use sql_base::limits::{Deadline, Limits};
+use sql_base::memory::Kept;
+use sql_base::{Row, SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
 use syntax::options::FetchDirection;
@@ -87,7 +86,7 @@ impl Found {
             plan => (plan, ctx.clone()),
         };
         let locks_as_fetched =
-            parts::locks_rows(plan) && cursor.scroll != Some(true) && !cursor.hold;
+            executor::stream::locks_rows(plan) && cursor.scroll != Some(true) && !cursor.hold;
         if let Plan::Query(query) = plan
             && locks_as_fetched
             && let Some(found) = ToLock::find(query, 0, &ctx).await?
@@ -109,7 +108,7 @@ impl Found {
         let scroll = cursor.scroll != Some(false);
         if cursor.is_volatile
             && !plan.writes()
-            && let Some(query) = Query::open(plan, 0, &ctx)?
+            && let Some(query) = executor::parts::open_query(plan, 0, &ctx)?
         {
             let (rows, kept, rest) = (Vec::new(), Kept::new(), Some(query.suspend()));
             return Ok((

@@ -7,19 +7,19 @@ use async_trait::async_trait;
 use catalog::{Catalog, Rights, TableDescriptor, VirtualTable};
 use core_domain::{Feature, KvTransaction, NodeId};
 use datum::Datum;
-use executor::context::ExecContext;
 use executor::current_rows::CurrentRows;
-use executor::host::{Host, Shared};
-use executor::limits::{Deadline, Limits};
-use executor::nested::TriggerCall;
-use executor::outcome::Row;
+use executor::deferred::Deferred;
+use executor::execution::{
+    AuthorityHost, ClusterHost, ExecContext, Host, RoutineHost, Shared, TransactionHost,
+    TriggerCall,
+};
 use executor::statistics::uncommitted::Uncommitted;
-use executor::write::deferred::Deferred;
 use expr::BoundRoutine;
 use parking_lot::Mutex;
 use settings::registry::position;
 use settings::{Delegate, Restriction, Settings};
-use sql_base::{Notice, SqlResult};
+use sql_base::limits::{Deadline, Limits};
+use sql_base::{Notice, Row, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use system_tables::{RangeInfo, Sought, VirtualContext};
@@ -30,17 +30,63 @@ impl Host for Facts {
         &self.server.shared
     }
 
-    fn rights(&self) -> &Rights {
-        &self.authority.rights
+    fn settings(&self) -> &Mutex<Settings> {
+        &self.core.settings
     }
 
-    fn is_delegated(&self) -> bool {
-        self.authority.delegate.is_some()
+    fn notice(&self, notice: Notice) {
+        self.core.notice(notice);
+    }
+
+    fn warn_once(&self, message: &str) {
+        self.core.warn_once(message);
+    }
+
+    async fn virtual_context(
+        &self,
+        ctx: &ExecContext,
+        table: &VirtualTable,
+        sought: Option<Sought>,
+    ) -> SqlResult<VirtualContext> {
+        self.gather_virtual_context(ctx, table, sought).await
+    }
+
+    fn with_txn(&self, txn: Arc<dyn KvTransaction>) -> Arc<dyn Host> {
+        Arc::new(Self { txn, ..self.clone() })
+    }
+
+    fn acting_for(&self, delegate: Delegate) -> Arc<dyn Host> {
+        Arc::new(Self { authority: Arc::new(self.authority_of(delegate)), ..self.clone() })
+    }
+
+    fn keeping_role(&self) -> Arc<dyn Host> {
+        let authority = Authority { keeps_role: true, ..Authority::clone(&self.authority) };
+        Arc::new(Self { authority: Arc::new(authority), ..self.clone() })
+    }
+
+    fn with_limits(&self, limits: Limits, deadline: Arc<Deadline>) -> Arc<dyn Host> {
+        Arc::new(Self { limits, deadline, ..self.clone() })
+    }
+
+    fn with_catalog(&self, catalog: Arc<Catalog>, new_sequences: &[u32]) -> Arc<dyn Host> {
+        let mut facts = Self { catalog, ..self.clone() };
+        facts.changed_sequences.extend(new_sequences);
+        Arc::new(facts)
+    }
+}
+
+impl AuthorityHost for Facts {
+    fn rights(&self) -> &Rights {
+        &self.authority.rights
     }
 
     fn restriction(&self) -> Restriction {
         let of_routines = self.core.effective().identity.restriction;
         self.delegate().map_or(of_routines, |own| own.restriction.max(of_routines))
+    }
+
+    fn is_delegated(&self) -> bool {
+        self.authority.delegate.is_some()
     }
 
     fn authorize_stored_setting(&self, name: &str) -> SqlResult<()> {
@@ -49,13 +95,11 @@ impl Host for Facts {
         }
         position(name).map_or(Ok(()), |setting| authorize_setting(setting, self.rights()))
     }
+}
 
+impl TransactionHost for Facts {
     fn in_block(&self) -> bool {
         self.in_block
-    }
-
-    fn settings(&self) -> &Mutex<Settings> {
-        &self.core.settings
     }
 
     fn deferred(&self) -> &Mutex<Deferred> {
@@ -70,14 +114,13 @@ impl Host for Facts {
         &self.core.current_rows
     }
 
-    fn notice(&self, notice: Notice) {
-        self.core.notice(notice);
+    fn is_committed(&self, table: &Arc<TableDescriptor>) -> bool {
+        self.server.catalog.peek().is_some_and(|catalog| catalog.table(table.oid) == Some(table))
     }
+}
 
-    fn warn_once(&self, message: &str) {
-        self.core.warn_once(message);
-    }
-
+#[async_trait]
+impl ClusterHost for Facts {
     fn sessions_in(&self, database: &str) -> usize {
         self.server.sessions().iter().filter(|session| session.database == database).count()
     }
@@ -110,10 +153,6 @@ impl Host for Facts {
         self.server.config.cluster_view.cluster_version().allows(feature)
     }
 
-    fn is_committed(&self, table: &Arc<TableDescriptor>) -> bool {
-        self.server.catalog.peek().is_some_and(|catalog| catalog.table(table.oid) == Some(table))
-    }
-
     fn local_ranges(&self) -> Vec<RangeInfo> {
         self.server.config.cluster_view.ranges()
     }
@@ -121,16 +160,10 @@ impl Host for Facts {
     async fn all_ranges(&self) -> Vec<RangeInfo> {
         self.server.ranges_of_all().await
     }
+}
 
-    async fn virtual_context(
-        &self,
-        ctx: &ExecContext,
-        table: &VirtualTable,
-        sought: Option<Sought>,
-    ) -> SqlResult<VirtualContext> {
-        self.gather_virtual_context(ctx, table, sought).await
-    }
-
+#[async_trait]
+impl RoutineHost for Facts {
     async fn call_function(
         &self,
         routine: &Arc<BoundRoutine>,
@@ -145,28 +178,5 @@ impl Host for Facts {
 
     fn nested_writes(&self) -> u64 {
         self.core.nested_writes.load(Ordering::Relaxed)
-    }
-
-    fn with_txn(&self, txn: Arc<dyn KvTransaction>) -> Arc<dyn Host> {
-        Arc::new(Self { txn, ..self.clone() })
-    }
-
-    fn acting_for(&self, delegate: Delegate) -> Arc<dyn Host> {
-        Arc::new(Self { authority: Arc::new(self.authority_of(delegate)), ..self.clone() })
-    }
-
-    fn keeping_role(&self) -> Arc<dyn Host> {
-        let authority = Authority { keeps_role: true, ..Authority::clone(&self.authority) };
-        Arc::new(Self { authority: Arc::new(authority), ..self.clone() })
-    }
-
-    fn with_limits(&self, limits: Limits, deadline: Arc<Deadline>) -> Arc<dyn Host> {
-        Arc::new(Self { limits, deadline, ..self.clone() })
-    }
-
-    fn with_catalog(&self, catalog: Arc<Catalog>, new_sequences: &[u32]) -> Arc<dyn Host> {
-        let mut facts = Self { catalog, ..self.clone() };
-        facts.changed_sequences.extend(new_sequences);
-        Arc::new(facts)
     }
 }

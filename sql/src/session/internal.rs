@@ -5,7 +5,7 @@
 use super::prepared::{Statement, VersionedPlan};
 use super::{Session, now_micros};
 use core_domain::{KvTransaction, StatementMode};
-use executor::context::ExecContext;
+use executor::execution::ExecContext;
 use executor::table_code::TableCode;
 use futures::future::BoxFuture;
 use settings::Effective;

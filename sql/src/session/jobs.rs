@@ -9,10 +9,11 @@ use backup::{BackupError, Chain, Checker, Finding, Unpaced, format_time};
 use catalog::builtin::BOOTSTRAP_ROLE;
 use core_domain::{AuditKind, Timestamp};
 use datum::Datum;
-use executor::outcome::{ColumnDesc, Outcome, Row, RowStream};
+use executor::statement::Outcome;
+use executor::stream::{ColumnDesc, RowStream};
 use plan::{JobPlan, Tag};
 use schema_changes::restore::Selection;
-use sql_base::{SqlError, SqlResult};
+use sql_base::{Row, SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

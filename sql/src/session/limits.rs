@@ -6,8 +6,8 @@
 use super::{Session, SessionCore};
 use admission::wait_limit::Interrupt;
 use core_domain::WaitLimit;
-use executor::limits::Limits;
 use sql_base::SqlError;
+use sql_base::limits::Limits;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};

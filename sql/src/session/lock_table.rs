@@ -15,8 +15,8 @@ use core_domain::{
     ConsistencyLevel, Key, KvTransaction, ReadSpan, ReplicationMode, Span, StatementState,
     Timestamp,
 };
-use executor::context::ExecContext;
-use executor::outcome::Outcome;
+use executor::execution::ExecContext;
+use executor::statement::Outcome;
 use plan::{Plan, UtilityPlan};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;

@@ -14,7 +14,7 @@ use catalog::table::ROWS_INDEX;
 use catalog::{Catalog, TableDescriptor};
 use core_domain::{IsolationLevel, Key, TxnId};
 use datum::{Datum, TypeContext};
-use executor::limits::Limits;
+use sql_base::limits::Limits;
 use sql_base::{About, Loss, LostRace, READ_WRITE_DEPENDENCIES, SqlError};
 use std::sync::Arc;
 

@@ -2,8 +2,8 @@
 
 use super::{Session, now_micros};
 use crate::session::prepared::Prepared;
-use executor::context::Named;
-use executor::outcome::Outcome;
+use executor::execution::Named;
+use executor::statement::Outcome;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use system_tables::PreparedInfo;

@@ -16,7 +16,7 @@ use crate::notify::pending::Pending;
 use crate::server::Server;
 use core_domain::services::Service;
 use core_domain::{DomainEvent, KvTransaction, ReplicationMode, SeenEvent, TxnOptions};
-use executor::outcome::Outcome;
+use executor::statement::Outcome;
 use plan::Plan;
 use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeSet;

@@ -15,7 +15,7 @@ use catalog::deparse::Names;
 use core_domain::ConsistencyLevel;
 use datum::keywords::quote_identifier;
 use datum::{Datum, SqlType};
-use executor::outcome::ColumnDesc;
+use executor::stream::ColumnDesc;
 use plan::{Plan, Planned};
 use sql_base::{SqlError, SqlResult};
 use std::borrow::Cow;

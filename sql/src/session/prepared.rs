@@ -10,7 +10,7 @@ use crate::session::{PointPlan, PointWrite, RecentPlan};
 use catalog::Catalog;
 use core_domain::Timestamp;
 use datum::SqlType;
-use executor::outcome::ColumnDesc;
+use executor::stream::ColumnDesc;
 use parking_lot::RwLock;
 use plan::{Plan, Planned, Tag};
 use settings::{Actor, Effective};

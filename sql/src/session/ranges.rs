@@ -3,7 +3,7 @@
 use super::Session;
 use super::transaction::Block;
 use core_domain::RangeAdmin;
-use executor::outcome::Outcome;
+use executor::statement::Outcome;
 use plan::{RangesPlan, Tag};
 use sql_base::{SqlError, SqlResult};
 

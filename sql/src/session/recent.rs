@@ -14,9 +14,9 @@ use catalog::{Catalog, FIRST_NORMAL_OID, IndexKind};
 use core_domain::{
     ConsistencyLevel, KvError, KvTransaction, RecentStatement, RecentUse, RoundTrips, Timestamp,
 };
-use executor::context::ExecContext;
-use executor::outcome::Outcome;
+use executor::execution::ExecContext;
 use executor::point::{is_self_contained, is_self_contained_or_generated};
+use executor::statement::Outcome;
 use plan::{
     Access, DeleteOp, InsertOp, InsertSource, Plan, Planned, TargetSource, UpdateOp, WriteOp,
     WritePlan,

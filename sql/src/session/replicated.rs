@@ -10,7 +10,7 @@ use catalog::feeds::Subscription;
 use catalog::{Catalog, Oid, Privileges, Rights, Securable, TableDescriptor};
 use core_domain::KvTransaction;
 use executor::change_log::{Record, log_of};
-use executor::context::ExecContext;
+use executor::execution::ExecContext;
 use expr::Expr;
 use futures::future::BoxFuture;
 use plan::{CopyDirection, CopyPlan, Plan};

@@ -10,10 +10,10 @@ use crate::feeds::{creation, position};
 use catalog::{Catalog, Rights};
 use core_domain::TxnOptions;
 use datum::{Datum, SqlType};
-use executor::outcome::{ColumnDesc, Row};
+use executor::stream::ColumnDesc;
 use futures::future::BoxFuture;
 use pgstream::{Command, Snapshot};
-use sql_base::{SqlError, SqlResult};
+use sql_base::{Row, SqlError, SqlResult};
 use std::time::Duration;
 
 pub enum Reply {

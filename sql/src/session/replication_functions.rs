@@ -12,10 +12,9 @@ use catalog::publishing;
 use core_domain::Timestamp;
 use datum::{Datum, Lsn};
 use executor::change_log::{Record, log_of};
-use executor::outcome::Row;
-use executor::relational::memory::Kept;
 use expr::{ReplicationCall, SessionFacts};
-use sql_base::{SqlError, SqlResult};
+use sql_base::memory::Kept;
+use sql_base::{Row, SqlError, SqlResult};
 use std::sync::atomic::Ordering;
 use system_tables::column_numbers;
 

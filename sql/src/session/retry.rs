@@ -10,8 +10,7 @@ use super::recent::Bets;
 use super::transaction::Block;
 use crate::locks::advisory::{SessionLocks, are_waited_for};
 use datum::Datum;
-use executor::outcome::Outcome;
-use executor::write::deferred;
+use executor::statement::Outcome;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +21,7 @@ const ATTEMPTS_MAX: u32 = 20;
 struct BlockStart {
     notifications: usize,
     settings: usize,
-    constraints: deferred::Mark,
+    constraints: executor::deferred::Mark,
     cursors: usize,
     analyses: usize,
 }

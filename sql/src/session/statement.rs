@@ -24,15 +24,15 @@ use async_trait::async_trait;
 use catalog::Catalog;
 use core_domain::{ConsistencyLevel, Guarantee, KvTransaction, RoundTrips};
 use datum::{Datum, TypeContext};
-use executor::context::ExecContext;
-use executor::dispatch::run_plan;
-use executor::limits::Deadline;
-use executor::outcome::{Outcome, Row, RowSource, RowStream};
-use executor::parts::{self, FirstPart, Tables};
+use executor::execution::ExecContext;
+use executor::parts::FirstPart;
+use executor::statement::{Outcome, run_plan};
+use executor::stream::{RowSource, RowStream, Tables};
 use futures::future::BoxFuture;
 use plan::{CopyDirection, Plan, UtilityPlan};
 use settings::Effective;
-use sql_base::{SqlError, SqlResult};
+use sql_base::limits::Deadline;
+use sql_base::{Row, SqlError, SqlResult};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -73,7 +73,7 @@ impl Session {
 
     pub(super) fn fetch_at_first(&mut self, prepared: &Prepared, rows: usize) {
         let planned = &prepared.plan().planned;
-        let matters = parts::locks_rows(&planned.plan) || planned.is_volatile_query;
+        let matters = executor::stream::locks_rows(&planned.plan) || planned.is_volatile_query;
         self.first_part = matters.then_some(rows);
     }
 
@@ -312,7 +312,7 @@ impl Session {
             Box::pin(self.run_procedural(&plan.planned, columns, &ctx)).await
         } else if plan.calls_routines && !self.is_nested() {
             // Routines can run only while the session is lent, so the client gets no row before the last of its part is made.
-            let first = first.filter(|_| !parts::locks_rows(&plan.planned.plan));
+            let first = first.filter(|_| !executor::stream::locks_rows(&plan.planned.plan));
             let whole = Box::pin(self.lending(async {
                 let mut outcome = run_plan(&plan.planned, &columns, &ctx, first).await?;
                 if let Some(rows) = rows_to_come(&mut outcome) {

@@ -3,11 +3,11 @@
 use super::Session;
 use super::prepared::VersionedPlan;
 use core_domain::SavepointKind;
-use executor::outcome::{Row, RowStream};
 use executor::parts::PART_ROWS_MAX;
-use executor::relational::Kept;
+use executor::stream::RowStream;
 use executor::suspended::Suspended;
-use sql_base::SqlResult;
+use sql_base::memory::Kept;
+use sql_base::{Row, SqlResult};
 use syntax::locks::TableLockMode;
 use tokio::task::coop::unconstrained;
 

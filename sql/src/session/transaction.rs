@@ -25,7 +25,6 @@ use datum::TypeContext;
 use executor::ddl::AtCommit;
 use executor::displaced::Displaced;
 use executor::suspended::SuspendedQueries;
-use executor::write::deferred;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -111,7 +110,7 @@ pub(crate) struct Savepoint {
     pub portals_mark: u64,
     pub analyses_mark: usize,
     pub read_only: bool,
-    pub constraints: deferred::Mark,
+    pub constraints: executor::deferred::Mark,
     pub catalog: Option<Arc<OwnCatalog>>,
     pub temporary: Option<Option<Arc<TemporaryObjects>>>,
     pub at_commit: AtCommit,

@@ -15,7 +15,7 @@ use core_domain::{
     IsolationLevel, Key, KvStore, KvTransaction, LockMode, LockedValue, ReplicationMode, Span,
     TxnOptions, WaitPolicy,
 };
-use executor::context::ExecContext;
+use executor::execution::ExecContext;
 use plan::DdlPlan;
 use sql_base::{SqlError, SqlResult};
 use std::sync::atomic::Ordering;

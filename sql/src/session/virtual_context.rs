@@ -12,7 +12,7 @@ use catalog::VirtualTable;
 use catalog::feeds::SubscriptionInfo;
 use catalog::keys::SequenceState;
 use catalog::statistics::Analysis;
-use executor::context::ExecContext;
+use executor::execution::ExecContext;
 use sql_base::SqlResult;
 use std::collections::HashMap;
 use std::sync::Arc;

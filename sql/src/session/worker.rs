@@ -8,13 +8,13 @@ use super::facts::Facts;
 use crate::server::{ConnectParams, Server};
 use catalog::Catalog;
 use core_domain::ReadAt;
-use executor::context::ExecContext;
-use executor::limits::{Deadline, Limits};
-use executor::relational::distributed::messages::Start;
+use executor::execution::ExecContext;
 use settings::Settings;
+use sql_base::limits::{Deadline, Limits};
 use sql_base::{SqlError, SqlResult};
 use std::collections::HashMap;
 use std::sync::Arc;
+use vectorized::distributed::messages::Start;
 
 /// The context of a worker's part, and the core through which that is cancelled.
 pub(crate) fn stand_in(

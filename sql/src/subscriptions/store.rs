@@ -9,7 +9,7 @@ use crate::jobs::store;
 use catalog::Oid;
 use catalog::feeds::{SubscribedTable, Subscription};
 use core_domain::{Key, KvStore, KvTransaction, Span};
-use executor::context::ExecContext;
+use executor::execution::ExecContext;
 use plan::DdlPlan;
 use sql_base::{SqlError, SqlResult};
 

@@ -2,8 +2,8 @@
 
 use arrow::error::ArrowError;
 use datafusion_common::DataFusionError;
+use sql_base::spill::spill_failed;
 use sql_base::{SqlError, SqlResult};
-use std::io;
 
 /// Ours, on its way through DataFusion.
 pub fn into_datafusion(error: impl Into<SqlError>) -> DataFusionError {
@@ -31,15 +31,4 @@ pub fn into_sql(error: DataFusionError) -> SqlError {
         }
         other => SqlError::internal(format!("relational engine: {other}")),
     }
-}
-
-/// The only files that DataFusion touches are spill files. It reports their limit as an error of kind `Other`.
-pub fn spill_failed(error: &io::Error) -> SqlError {
-    match error.kind() {
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::Other => {
-            SqlError::new("53100", "no room for the query's temporary files")
-        }
-        _ => SqlError::new("58030", "could not access a temporary file"),
-    }
-    .with_detail(error.to_string())
 }

@@ -1,13 +1,13 @@
 //! Tests that a hash join or a top-N sort gives to the scans below it while the query runs.
 //!
 //! A runtime filter drops only rows that its operator would drop later, so a scan may apply it or not. It tests one column whose
-//! values are 64-bit integers in the sense of `vector::Exact`.
+//! values are 64-bit integers in the sense of `kernels::Exact`.
 
-use crate::relational::Kept;
-use crate::vector::{Exact, bits};
+use crate::kernels::{Exact, bits};
 use arrow::array::ArrayRef;
 use arrow::buffer::{BooleanBuffer, NullBuffer};
 use parking_lot::Mutex;
+use sql_base::memory::Kept;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
 

@@ -58,8 +58,8 @@ fn fenced_libraries_stay_in_their_crates() {
     let fences = [
         ("pgwire", vec!["wire"]),
         ("sqlparser", vec!["syntax"]),
-        ("arrow", vec!["executor"]),
-        ("datafusion-common", vec!["executor"]),
+        ("arrow", vec!["vectorized"]),
+        ("datafusion-common", vec!["vectorized"]),
         ("openraft", vec!["replication"]),
         ("rocksdb", vec!["storage"]),
     ];

@@ -1,7 +1,7 @@
 //! A cursor over the rows that a search of inverted indexes or of a vector index finds. If terms cannot narrow them, it rechecks every row.
 
 use super::{Cursor, PAGE_ROWS, Source};
-use crate::context::ExecContext;
+use crate::execution::ExecContext;
 use crate::hits::Hits;
 use crate::inverted::{self, Merge};
 use crate::table_code::TableCode;

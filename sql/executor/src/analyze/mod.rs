@@ -1,15 +1,16 @@
 //! ANALYZE. It reads the newest committed rows and the transaction's own. It takes no locks, and a
 //! SERIALIZABLE transaction does not validate these reads. COMMIT stores the results.
 
-use super::sample::{Request, Sample};
-use crate::context::ExecContext;
-use crate::relational::memory::Kept;
-use crate::rows::{cut_span, readers_max};
+pub(crate) mod rewritten;
+
+use crate::execution::{ExecContext, cut_span, readers_max};
+use crate::statistics::sample::{Request, Sample};
 use catalog::keys::RowKeys;
 use catalog::{ColumnId, Oid, Securable, TableDescriptor};
 use core_domain::{KvTransaction, ReadAt, ScanOptions, TxnOptions};
 use plan::MaintainedTable;
 use sql_base::cpu::supervised;
+use sql_base::memory::Kept;
 use sql_base::{Severity, SqlError, SqlResult};
 use std::sync::Arc;
 use tokio::task::JoinSet;

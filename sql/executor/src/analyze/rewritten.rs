@@ -3,9 +3,9 @@
 //! Statistics belong to a table's storage, which a rewrite replaces. Without new ones, queries on a large table would be planned
 //! blindly until a background analysis has read all of it.
 
-use super::activity::Changes;
-use super::sample::{Request, Sample};
-use crate::context::ExecContext;
+use crate::execution::ExecContext;
+use crate::statistics::activity::Changes;
+use crate::statistics::sample::{Request, Sample};
 use crate::table_code::TableCode;
 use core_domain::TableId;
 use sql_base::SqlResult;

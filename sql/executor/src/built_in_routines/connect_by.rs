@@ -9,10 +9,9 @@
 
 use super::{invalid_columns, query, row_from_texts, text_of};
 use crate::nested::Nested;
-use crate::outcome::Row;
-use crate::relational::{Kept, row_bytes};
 use datum::{ColumnType, Datum, SqlType};
-use sql_base::{SqlError, SqlResult};
+use sql_base::memory::{Kept, row_bytes};
+use sql_base::{Row, SqlError, SqlResult};
 
 /// A row of the table that has not been visited yet.
 struct Node {

@@ -1,11 +1,10 @@
 //! `pg_input_is_valid`, `pg_input_error_info`, `to_regtypemod` and `pg_basetype`.
 
 use crate::nested::Nested;
-use crate::outcome::Row;
 use catalog::Catalog;
 use datum::{ColumnType, Datum, SqlType};
 use expr::ExprError;
-use sql_base::SqlResult;
+use sql_base::{Row, SqlResult};
 
 /// Why `text` is not a value of the type, if it is not.
 ///

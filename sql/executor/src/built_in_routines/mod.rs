@@ -8,12 +8,11 @@ mod crosstab;
 mod input;
 
 use crate::nested::{Executed, Nested};
-use crate::outcome::Row;
 use catalog::Oid;
 use catalog::routine::{Language, RoutineDescriptor, RoutineKind, RoutineType};
 use datum::{ColumnType, Datum, SqlType};
 use expr::BoundRoutine;
-use sql_base::{SqlError, SqlResult};
+use sql_base::{Row, SqlError, SqlResult};
 use std::sync::Arc;
 use syntax::Variables;
 use syntax::schema::{Parallel, Volatility};

@@ -4,11 +4,10 @@
 //! constraints of domains. A malformed line, a wrong encoding and a violated table constraint still end the COPY.
 
 use super::CopyInState;
-use crate::outcome::Row;
 use copy_format::{CopyOptions, LogVerbosity, OnError, excerpt};
 use datum::Datum;
 use plan::CopyField;
-use sql_base::{SqlError, SqlResult};
+use sql_base::{Row, SqlError, SqlResult};
 
 /// The rows that ON_ERROR has skipped, and the options that concern them.
 pub(super) struct Skipped {

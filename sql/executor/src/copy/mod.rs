@@ -12,14 +12,14 @@
 //! What it does not do: files and programs on the server (0A000).
 
 mod fields;
+mod transfer;
 
 pub use copy_format::Encoder;
+pub use transfer::{CopyChunk, CopyFormat, CopyIn, CopyOut};
 
-use crate::context::ExecContext;
 use crate::dispatch::{Produced, run_rows};
-use crate::oltp::{passes, project};
-use crate::outcome::{CopyFormat, CopyIn, CopyOut, CopyOutStage, Outcome, Row};
-use crate::relational::row_bytes;
+use crate::execution::ExecContext;
+use crate::projection::{passes, project};
 use crate::table_code::TableCode;
 use crate::write::lines::{self, KeyLines};
 use crate::write::{Effects, Modifier, Rules, Writer, volatile};
@@ -30,10 +30,12 @@ use expr::Expr;
 use fields::Skipped;
 use futures::FutureExt;
 use plan::{CopyDirection, CopyFrom, CopyPlan};
-use sql_base::{SqlError, SqlResult};
+use sql_base::memory::row_bytes;
+use sql_base::{Row, SqlError, SqlResult};
 use std::sync::Arc;
 use syntax::options::CopyTarget;
 use syntax::schema::TriggerEvent;
+use transfer::CopyOutStage;
 
 /// Bytes of rows that are written with one round of locks.
 const BATCH_BYTES: usize = 16 << 20;
@@ -309,7 +311,7 @@ fn rules(from: &CopyFrom) -> Rules<'_> {
     Rules { checks: &from.checks, generated: &from.generated }
 }
 
-pub async fn begin_out(plan: &CopyPlan, ctx: &Arc<ExecContext>) -> SqlResult<Outcome> {
+pub async fn begin_out(plan: &CopyPlan, ctx: &Arc<ExecContext>) -> SqlResult<Box<CopyOut>> {
     client_only(&plan.target)?;
     let CopyDirection::To { query } = &plan.direction else {
         return Err(SqlError::internal("COPY FROM does not write"));
@@ -327,14 +329,14 @@ pub async fn begin_out(plan: &CopyPlan, ctx: &Arc<ExecContext>) -> SqlResult<Out
         let ctx = ctx.clone();
         encoder.name_objects(move |ty, oid| expr::copy_names::write(ty, oid, &ctx.eval()));
     }
-    Ok(Outcome::CopyOut(Box::new(CopyOut {
+    Ok(Box::new(CopyOut {
         format: format_of(plan.options.format),
         columns: columns.len(),
         rows,
         encoder,
         copied: 0,
         stage: CopyOutStage::Header,
-    })))
+    }))
 }
 
 fn format_of(format: copy_format::CopyFormat) -> CopyFormat {

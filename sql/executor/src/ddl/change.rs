@@ -1,7 +1,7 @@
 //! A DDL plan in the words of `schema_changes`.
 
 use super::{programs, role};
-use crate::context::ExecContext;
+use crate::execution::ExecContext;
 use catalog::database::TRUSTED_OWNER;
 use catalog::keys::SequenceState;
 use catalog::shadowing::trust_mark;
@@ -308,7 +308,7 @@ fn invalidate_constraints(
     for table in ctx.catalog.tables_of(ctx.database) {
         for constraint in &table.constraints {
             let row = constraint_row(pg_constraint, &ctx.catalog, table, constraint);
-            if crate::oltp::passes(filter, &row, &eval)? {
+            if crate::projection::passes(filter, &row, &eval)? {
                 constraint::invalidate_constraint(change, table.oid, constraint.oid)?;
                 count += 1;
             }

@@ -3,7 +3,7 @@
 use super::data::insert;
 use super::{code_of, index_build};
 use crate::access::Cursor;
-use crate::context::ExecContext;
+use crate::execution::ExecContext;
 use crate::table_code::TableCode;
 use catalog::TableDescriptor;
 use core_domain::{Key, ReadAt};

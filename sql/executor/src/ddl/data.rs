@@ -4,7 +4,7 @@
 
 use super::code_of;
 use crate::access::Cursor;
-use crate::context::ExecContext;
+use crate::execution::ExecContext;
 use crate::table_code::TableCode;
 use crate::write::{check_old_rows, check_partition_rows, violation};
 use catalog::ConstraintKind;

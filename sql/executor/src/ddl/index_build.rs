@@ -1,12 +1,10 @@
 //! Fills a new index. Each core reads pieces of the table and sorts their entries, and one merge writes all of them in key order.
 
-use super::code_of;
 use super::loader::Loader;
 use super::sorter::{Run, Sorter};
+use super::{code_of, vector_build};
 use crate::access::Cursor;
-use crate::context::ExecContext;
-use crate::nearest;
-use crate::rows::{cut_span, readers_max};
+use crate::execution::{ExecContext, cut_span, readers_max};
 use crate::table_code::TableCode;
 use crate::write::exclusion;
 use catalog::IndexId;
@@ -48,7 +46,7 @@ pub(super) async fn fill_index(
     // The same statement may have dropped it again.
     let Ok(own) = code.index(index) else { return Ok(()) };
     if own.vector.is_some() {
-        return Box::pin(nearest::build(&code, index, ctx)).await;
+        return Box::pin(vector_build::build(&code, index, ctx)).await;
     }
     // Routines run one at a time, in the statement's own task.
     let readers = if own.calls_routine() { 1 } else { readers_max(ctx) };

@@ -5,7 +5,7 @@
 
 use super::data::insert;
 use super::sorter::{Merge, Run};
-use crate::context::ExecContext;
+use crate::execution::ExecContext;
 use crate::table_code::TableCode;
 use core_domain::PackedRows;
 use sql_base::SqlResult;

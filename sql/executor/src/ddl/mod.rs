@@ -3,7 +3,7 @@
 //! ```text
 //! locks.rs      the table locks of a change; the session takes them, and its key locks (session/schema_locks.rs)
 //! change.rs     plan ─▶ CatalogChange ─▶ new catalog, work to do
-//! index_build.rs  fills new indexes
+//! index_build.rs  fills new indexes; vector_build.rs builds the trees of vector indexes
 //! rewrite.rs    copies rewritten tables; pages.rs reads them ahead
 //! sorter.rs     sorts the keys of both, with spill files; loader.rs writes them
 //! data.rs       check constraints: in the same transaction
@@ -30,15 +30,16 @@ mod rewrite;
 pub mod role;
 mod sorter;
 mod template;
+mod vector_build;
 
 pub use converted::convert_rows;
 pub use data::validate;
 pub use locks::{sources_of, tables_of, tables_reached};
 
-use crate::context::ExecContext;
 use crate::dispatch::{Produced, run_rows};
-use crate::outcome::RowStream;
+use crate::execution::ExecContext;
 use crate::sequence::resets::{LockedSequence, Reset};
+use crate::stream::RowStream;
 use crate::table_code::{IndexCode, TableCode};
 use crate::write::{CHUNK_ROWS, Effects, Rules, Writer};
 use catalog::keys::{SequenceState, sequence_key};

@@ -1,9 +1,8 @@
 //! All rows of a table in key order, read by another task while the caller works on the page before.
 
 use crate::access::Cursor;
-use crate::context::ExecContext;
+use crate::execution::{ExecContext, readers_max};
 use crate::hits::Hits;
-use crate::rows::readers_max;
 use crate::table_code::TableCode;
 use core_domain::ReadAt;
 use sql_base::cpu::supervised;

@@ -1,7 +1,7 @@
 //! Changes of routines, triggers and policies in the words of `schema_changes`.
 
 use super::change::{behavior, stored_value};
-use crate::context::ExecContext;
+use crate::execution::ExecContext;
 use catalog::Oid;
 use catalog::routine::RoutineDescriptor;
 use plan::{AlterRoutine, PolicyChange, RoutineChange, TriggerChange};

@@ -2,7 +2,7 @@
 
 mod saslprep;
 
-use crate::context::ExecContext;
+use crate::execution::ExecContext;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use catalog::RoleDescriptor;

@@ -10,11 +10,11 @@
 //! It never fails for lack of room. If it cannot spill, or has as many runs as one merge can hold, it reports that it is full. The
 //! caller then merges what there is, and begins again with a new sorter.
 
-use crate::relational::{Kept, memory};
-use crate::spill::{SeekableSpill, may_spill_by_choice};
 use core_domain::PackedRows;
 use core_domain::key::TABLE_KEY_HEADER;
 use sql_base::cpu::release_worker;
+use sql_base::memory::{self, Kept};
+use sql_base::spill::{SeekableSpill, may_spill_by_choice};
 use sql_base::{SqlError, SqlResult};
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
@@ -109,10 +109,10 @@ impl Sorter {
             return Err(io::ErrorKind::StorageFull.into());
         }
         let file = match &self.file {
-            Some(file) => file,
-            None => self.file.insert(Arc::new(SeekableSpill::create("a sorted load")?)),
+            Some(file) => file.clone(),
+            None => self.file.insert(Arc::new(SeekableSpill::create("a sorted load")?)).clone(),
         };
-        let mut out = BufWriter::with_capacity(4 * STEP_BYTES, file.open_writer()?);
+        let mut out = BufWriter::with_capacity(4 * STEP_BYTES, file.as_ref());
         self.write_sorted(&mut out)?;
         out.flush()?;
         let start = self.spilled.last().map_or(0, |last| last.end);

@@ -5,7 +5,7 @@
 use super::code_of;
 use super::converted::convert_rows;
 use super::data::insert;
-use crate::context::ExecContext;
+use crate::execution::ExecContext;
 use crate::table_code::TableCode;
 use catalog::keys::{SequenceState, sequence_key};
 use catalog::table::ROWS_INDEX;

@@ -1,14 +1,12 @@
 //! What one execution of a statement works with.
 
+use super::{Host, VectorizedEngine};
 use crate::current_rows::CurrentRow;
 use crate::displaced::{self, Displaced};
-use crate::host::Host;
-use crate::limits::{Deadline, Limits};
-use crate::outcome::Row;
-use crate::rows::profile::Profile;
+use crate::profile::Profile;
 use crate::statistics::activity::Changes;
 use crate::table_code::TableCode;
-use crate::write::Unseen;
+use crate::unseen::Unseen;
 use catalog::{Catalog, TableDescriptor};
 use core_domain::{
     Key, KvResult, KvTransaction, ReadAt, SavepointKind, Span, Timestamp, WaitPolicy,
@@ -17,7 +15,8 @@ use datum::{Datum, TypeContext};
 use expr::{EvalContext, OwnedContext};
 use plan::CteId;
 use settings::Delegate;
-use sql_base::{Notice, SqlResult};
+use sql_base::limits::{Deadline, Limits};
+use sql_base::{Notice, Row, SqlResult};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
@@ -63,7 +62,7 @@ pub struct ExecContext {
     /// RETURNING rows of writing CTEs and transition tables, for `RelNode::CteRef`.
     pub cte_rows: HashMap<CteId, Arc<Vec<Row>>>,
     /// WITH queries that run as far as the statement's parts read them.
-    pub shared_queries: Option<Arc<crate::rows::Frame>>,
+    pub shared_queries: Option<Arc<super::Frame>>,
     /// The one that WHERE CURRENT OF means.
     pub current_row: Option<Arc<CurrentRow>>,
     /// If system relations are read.
@@ -86,6 +85,10 @@ impl ExecContext {
     /// The codecs and constraints of `table`.
     pub fn code(&self, table: &Arc<TableDescriptor>) -> SqlResult<Arc<TableCode>> {
         self.host.shared().codes.get(table, &self.catalog)
+    }
+
+    pub(crate) fn vectorized(&self) -> &dyn VectorizedEngine {
+        &*self.host.shared().vectorized
     }
 
     /// For the rows that the statement writes.
@@ -138,7 +141,7 @@ impl ExecContext {
     }
 
     /// A copy that can also read this WITH query.
-    pub fn with_shared_query(&self, query: Arc<crate::rows::Frame>) -> Self {
+    pub fn with_shared_query(&self, query: Arc<super::Frame>) -> Self {
         Self { shared_queries: Some(query), ..self.shallow_clone() }
     }
 

@@ -1,21 +1,13 @@
 //! The interface of an operator, and the handle through which its reader pulls from it.
 
-use super::context::QueryContext;
-use super::{
-    Stepwise, aggregate, apply, functions, join, lock, lookup, read, sets, sort, streaming,
-    window_stream, with,
-};
-use crate::context::ExecContext;
-use crate::outcome::Row;
-use crate::relational::{self, Kept, memory, row_bytes};
-use crate::suspended::has_room;
+use super::QueryContext;
 use async_trait::async_trait;
 use expr::Expr;
 use expr::work::STEP;
-use plan::optimize::Executor;
-use plan::physical::{JoinMethod, Node, Op};
+use plan::physical::{Node, Op};
 use plan::stack::{Deep, with_stack};
-use sql_base::SqlResult;
+use sql_base::memory::{self, Kept};
+use sql_base::{Row, SqlResult};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Instant;
@@ -24,13 +16,7 @@ use std::time::Instant;
 pub const ALL: usize = usize::MAX;
 
 /// Rows that an operator makes in one call, if it could make any number.
-pub(super) const BATCH_ROWS: usize = 1024;
-
-/// A sort or aggregate hands an input beyond this size over to DataFusion.
-const IN_MEMORY_ROWS_MAX: usize = 100_000;
-const IN_MEMORY_BYTES_MAX: usize = 32 << 20;
-/// Or beyond this share of the node's memory for queries.
-const IN_MEMORY_SHARE: usize = 16;
+pub(crate) const BATCH_ROWS: usize = 1024;
 
 /// Some rows, or `None` at the end.
 pub type Batch = SqlResult<Option<Vec<Row>>>;
@@ -85,12 +71,10 @@ pub struct Input {
 }
 
 impl Input {
-    /// Does no work yet.
-    pub fn open(node: &Arc<Node>, demand: Demand) -> Self {
-        let operator = Deep::new(with_stack(|| operator(node, demand)));
+    pub(crate) fn new(node: &Arc<Node>, operator: Box<dyn Operator>) -> Self {
         Self {
             node: node.clone(),
-            operator: Some(operator),
+            operator: Some(Deep::new(operator)),
             ahead: VecDeque::new(),
             has_begun: false,
         }
@@ -218,13 +202,6 @@ impl Input {
     }
 }
 
-impl Stepwise {
-    /// As [`Operator::read_rest`], for all its rows.
-    pub async fn read_rest(&mut self, ctx: &Arc<ExecContext>, kept: &Kept) -> SqlResult<bool> {
-        self.0.read_rest(&QueryContext::new(ctx.clone()), ALL, kept).await
-    }
-}
-
 /// It errs on the side of yes.
 fn may_be_volatile(node: &Node) -> bool {
     let is_own = match &node.op {
@@ -249,93 +226,10 @@ fn may_be_volatile(node: &Node) -> bool {
     is_own || with_stack(|| node.inputs().into_iter().any(|input| may_be_volatile(input)))
 }
 
-/// The rows that a sort or aggregate holds before it knows whether they are few.
-#[derive(Default)]
-pub(super) struct Held {
-    pub rows: Vec<Row>,
-    bytes: usize,
-    /// So many of those have been counted in `kept`.
-    counted: usize,
-    kept: Kept,
-}
+/// A query reads no more of its input ahead than this share of the node's memory for queries.
+const READ_AHEAD_SHARE: usize = 8;
 
-impl Held {
-    pub fn push(&mut self, row: Row) {
-        self.bytes += row_bytes(&row);
-        self.rows.push(row);
-    }
-
-    pub fn bytes(&self) -> usize {
-        self.bytes
-    }
-
-    /// After rows have been removed.
-    pub fn recount(&mut self) {
-        self.kept.give_back();
-        self.counted = 0;
-        self.bytes = self.rows.iter().map(|row| row_bytes(row)).sum();
-    }
-
-    /// Counts the rows against the budget. True if DataFusion should take them over.
-    ///
-    /// # Errors
-    /// 53200 if they do not fit, and the session allows only the row executor.
-    pub fn is_too_large(&mut self, context: &QueryContext) -> SqlResult<bool> {
-        let counted =
-            self.kept.bytes(self.bytes - std::mem::replace(&mut self.counted, self.bytes));
-        let bytes_max = IN_MEMORY_BYTES_MAX.min(memory::budget() / IN_MEMORY_SHARE);
-        let is_large = self.rows.len() > IN_MEMORY_ROWS_MAX || self.bytes > bytes_max;
-        if (is_large || counted.is_err())
-            && context.exec.host.effective().planner.executor != Executor::Row
-        {
-            return Ok(true);
-        }
-        counted.map(|()| false)
-    }
-}
-
-fn operator(node: &Arc<Node>, demand: Demand) -> Box<dyn Operator> {
-    let whole = |input| Input::open(input, Demand::All);
-    let passed = |input| Input::open(input, demand);
-    match &node.op {
-        Op::Join(_) | Op::Aggregate(_) if relational::distributed::needs_vectorized(node) => {
-            Box::new(relational::Vectorized::new(node))
-        }
-        Op::Exchange(_) => Box::new(relational::Vectorized::new(node)),
-        Op::Read(plan) => Box::new(read::Reader::new(node, plan)),
-        Op::Sample { input, sample } => Box::new(streaming::Sample::new(whole(input), sample)),
-        Op::Virtual { .. } => Box::new(super::system::SystemRead::new(node)),
-        Op::Values(rows) => Box::new(functions::Values::new(rows)),
-        Op::Functions { functions, ordinality } => {
-            Box::new(functions::Functions::new(functions, *ordinality))
-        }
-        Op::Filter { input, predicate } => {
-            Box::new(streaming::Filter::new(passed(input), predicate))
-        }
-        Op::Gate { input, condition } => Box::new(streaming::Gate::new(passed(input), condition)),
-        Op::Project { input, exprs } => Box::new(streaming::Project::new(passed(input), exprs)),
-        Op::ProjectSet { input, items } => {
-            Box::new(functions::ProjectSet::new(whole(input), items))
-        }
-        Op::Join(plan) if plan.method == JoinMethod::Lookup => {
-            Box::new(lookup::LookupJoin::new(plan))
-        }
-        Op::Join(plan) => Box::new(join::HashJoin::new(plan)),
-        Op::Apply(plan) => Box::new(apply::Apply::new(plan)),
-        Op::Aggregate(plan) => Box::new(aggregate::Aggregate::new(node, plan)),
-        Op::Window { input, calls } => Box::new(window_stream::Window::new(whole(input), calls)),
-        Op::Sort(plan) => Box::new(sort::Sort::new(node, plan)),
-        Op::Limit(plan) => Box::new(streaming::Limit::new(plan, demand)),
-        Op::DistinctOn { input, keys } => Box::new(sets::DistinctOn::new(whole(input), keys)),
-        Op::Append(arms) => Box::new(streaming::Append::new(arms, demand)),
-        Op::SetOp { intersect, all, left, right } => {
-            Box::new(sets::SetOp::new(*intersect, *all, whole(left), whole(right)))
-        }
-        Op::With { queries, body } => Box::new(with::With::new(queries, passed(body))),
-        Op::WithRef { id, keys, .. } if keys.is_empty() => Box::new(with::WithRef::new(*id)),
-        Op::WithRef { id, keys, .. } => Box::new(with::KeyedRef::new(*id, keys)),
-        Op::Recursion(plan) => Box::new(with::Recursion::new(plan)),
-        Op::Lock(plan) => Box::new(lock::Lock::new(plan, demand)),
-        Op::Vectorized(input) => Box::new(relational::Vectorized::new(input)),
-    }
+/// Whether a query may read more of its input ahead than `kept` has counted.
+pub(crate) fn has_room(kept: &Kept) -> bool {
+    kept.counted() < memory::budget() / READ_AHEAD_SHARE
 }

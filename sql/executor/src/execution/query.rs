@@ -1,11 +1,7 @@
 //! What an operator runs with. It is passed to every call, since a cursor outlives the statement that began it.
 
-use super::shared_scan::SharedScan;
-use super::to_lock::Unfetched;
-use super::with::Frame;
-use crate::context::ExecContext;
+use super::{ExecContext, Fragment, Frame, SharedScan, Unfetched};
 use crate::prefetch::Prefetched;
-use crate::relational::distributed::Participant;
 use datum::Datum;
 use expr::OwnedContext;
 use std::sync::Arc;
@@ -19,15 +15,15 @@ pub struct QueryContext {
     /// Its `subqueries` are the correlation variables of the nearest Apply.
     pub eval: OwnedContext,
     /// The innermost of the WITH queries that can be read.
-    pub(super) with: Option<Arc<Frame>>,
+    pub(crate) with: Option<Arc<Frame>>,
     /// In a cursor FOR UPDATE.
-    pub(super) cursor: Option<Arc<Unfetched>>,
+    pub(crate) cursor: Option<Arc<Unfetched>>,
     /// In one of several copies of a subplan: the scan that they share.
-    pub(super) shared_scan: Option<Arc<SharedScan>>,
+    pub(crate) shared_scan: Option<Arc<SharedScan>>,
     /// In a subquery: what was read ahead for it.
-    pub(super) prefetched: Option<Arc<Prefetched>>,
+    pub(crate) prefetched: Option<Arc<Prefetched>>,
     /// In the part of a distributed plan that workers run.
-    pub fragment: Option<Arc<Participant>>,
+    pub fragment: Option<Arc<dyn Fragment>>,
 }
 
 datum::thread_safe!(QueryContext);
@@ -46,14 +42,14 @@ impl QueryContext {
     }
 
     /// How many rows to read at once, if `wanted` would do for a statement that calls no other node.
-    pub(super) fn read_size(&self, wanted: usize) -> usize {
+    pub(crate) fn read_size(&self, wanted: usize) -> usize {
         match wanted < REMOTE_ROWS_MIN && self.has_called_other_nodes() {
             true => REMOTE_ROWS_MIN,
             false => wanted,
         }
     }
 
-    pub(super) fn has_called_other_nodes(&self) -> bool {
+    pub(crate) fn has_called_other_nodes(&self) -> bool {
         self.exec.txn.summary().remote_calls > 0
     }
 
@@ -61,18 +57,18 @@ impl QueryContext {
         Self { shared_scan: Some(scan), ..self.clone() }
     }
 
-    pub fn in_fragment(self, participant: Arc<Participant>) -> Self {
-        Self { fragment: Some(participant), ..self }
+    pub fn in_fragment(self, fragment: Arc<dyn Fragment>) -> Self {
+        Self { fragment: Some(fragment), ..self }
     }
 
     /// For a subquery with these correlation variables.
-    pub(super) fn bound(&self, values: Arc<[Datum]>) -> Self {
+    pub(crate) fn bound(&self, values: Arc<[Datum]>) -> Self {
         let mut own = self.clone();
         own.eval.subqueries = values;
         own
     }
 
-    pub(super) fn within(&self, with: Option<Arc<Frame>>) -> Self {
+    pub(crate) fn within(&self, with: Option<Arc<Frame>>) -> Self {
         Self { with, ..self.clone() }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! docs/design/security.md lists all such places.
 
-use crate::context::ExecContext;
+use super::ExecContext;
 use catalog::trigger::TriggerDescriptor;
 use catalog::{Oid, Rights, TableDescriptor, privileges};
 use settings::{Delegate, Restriction, restricted};

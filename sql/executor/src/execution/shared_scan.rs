@@ -4,8 +4,7 @@
 //! ranges are therefore read in parallel, as are those within one range. While short transactions need some of the cores, as many
 //! readers pause between two pieces.
 
-use crate::access::Cursor;
-use crate::context::ExecContext;
+use super::ExecContext;
 use core_domain::{Key, KvReads, ReadAt, ScanOptions, Span};
 use plan::physical::Node;
 use sql_base::SqlResult;
@@ -37,18 +36,21 @@ impl SharedScan {
         Self { node: node.clone(), readers, paused: AtomicUsize::new(0), pieces: Mutex::default() }
     }
 
-    pub(super) fn is_of(&self, node: &Arc<Node>) -> bool {
+    pub(crate) fn is_of(&self, node: &Arc<Node>) -> bool {
         Arc::ptr_eq(&self.node, node)
     }
 
-    /// Leaves a freshly opened cursor nothing to read, except if it is the first and its access has no spans to share.
-    pub(super) async fn join(&self, cursor: &mut Cursor, ctx: &ExecContext) -> SqlResult<()> {
+    /// Returns whether this reader is the first, whose spans it takes and cuts into pieces.
+    pub(crate) async fn join(
+        &self,
+        take_spans: impl FnOnce() -> Vec<Span>,
+        ctx: &ExecContext,
+    ) -> SqlResult<bool> {
         let mut pieces = self.pieces.lock().await;
         if pieces.is_some() {
-            cursor.read_instead(Vec::new());
-            return Ok(());
+            return Ok(false);
         }
-        let (spans, count) = (cursor.take_spans(), self.readers * PIECES_PER_READER);
+        let (spans, count) = (take_spans(), self.readers * PIECES_PER_READER);
         let mut all = VecDeque::new();
         if spans.len() >= self.readers {
             all.extend(spans.chunks(spans.len().div_ceil(count)).map(<[Span]>::to_vec));
@@ -63,14 +65,13 @@ impl SharedScan {
             }
         }
         *pieces = Some(all);
-        Ok(())
+        Ok(true)
     }
 
-    /// Gives a cursor that is at its end the next piece. False if none is left.
-    pub(super) async fn refill(&self, cursor: &mut Cursor) -> bool {
+    /// For a reader that has finished its piece.
+    pub(crate) async fn next_piece(&self) -> Option<Vec<Span>> {
         self.give_way().await;
-        let piece = self.pieces.lock().await.as_mut().and_then(VecDeque::pop_front);
-        piece.map(|spans| cursor.read_instead(spans)).is_some()
+        self.pieces.lock().await.as_mut().and_then(VecDeque::pop_front)
     }
 
     /// Pauses while there are pieces left, and more readers run than there are spare cores.
@@ -138,7 +139,7 @@ pub fn between(first: &[u8], last: &[u8], count: usize) -> Vec<Key> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use crate::rows::shared_scan::*;
 
     #[test]
     fn cuts_ascend_strictly_between_the_two_keys() {

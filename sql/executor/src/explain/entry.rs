@@ -1,7 +1,7 @@
 //! One node of EXPLAIN's output, before it is formatted. Names of node types and properties are
 //! PostgreSQL's, so that tools that read its plans can read ours.
 
-use crate::rows::profile::Actual;
+use crate::profile::Actual;
 use plan::physical::Estimate;
 use std::sync::Arc;
 

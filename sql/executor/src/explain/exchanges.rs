@@ -3,9 +3,8 @@
 use super::entry::{Entry, Relationship};
 use super::operators::{Described, Describer};
 use super::statement::Part;
-use crate::context::ExecContext;
-use crate::relational::distributed;
-use crate::rows::QueryContext;
+use crate::distribution;
+use crate::execution::{ExecContext, QueryContext};
 use plan::physical::{Exchange, Node, Op, Routing};
 use sql_base::SqlResult;
 use std::collections::HashMap;
@@ -19,8 +18,8 @@ pub(super) async fn placed(part: &Part<'_>, ctx: &Arc<ExecContext>) -> HashMap<u
     while let Some(part) = parts.pop() {
         match part {
             Part::Query(node) => nodes.push((node.clone(), true)),
-            Part::Oltp(plan, _) if distributed::may_place_scan(plan, ctx) => {
-                let placed = distributed::place_scan(plan, ctx).await;
+            Part::Oltp(plan, _) if distribution::may_place_scan(plan, ctx) => {
+                let placed = ctx.vectorized().place_scan(plan, ctx).await;
                 all.extend(placed.map(|node| (std::ptr::from_ref(*plan).addr(), node)));
             }
             Part::Write(_, source) => parts.push(source),
@@ -29,8 +28,8 @@ pub(super) async fn placed(part: &Part<'_>, ctx: &Arc<ExecContext>) -> HashMap<u
         }
     }
     while let Some((mut node, is_placed)) = nodes.pop() {
-        if is_placed && distributed::may_place(&node, &context) {
-            let placed = distributed::place(&node, &context).await;
+        if is_placed && distribution::may_place(&node, &context) {
+            let placed = ctx.vectorized().place(&node, &context).await;
             if !Arc::ptr_eq(&placed, &node) {
                 all.insert(Arc::as_ptr(&node).addr(), placed.clone());
                 node = placed;

@@ -26,9 +26,9 @@ mod scans;
 mod searches;
 mod statement;
 
-use crate::context::ExecContext;
 use crate::dispatch::{Produced, run_rows, with_values};
-use crate::rows::profile::{Actual, Profile};
+use crate::execution::ExecContext;
+use crate::profile::{Actual, Profile};
 use crate::write::provisional::takes_hints;
 use core_domain::{ConsistencyLevel, Guarantee, Key, NodeId, RoundTrips, Span};
 use operators::Describer;

@@ -5,8 +5,8 @@
 
 use super::calls;
 use super::entry::{Columns, Entry, Relationship, Run, with_stack};
-use crate::context::ExecContext;
-use crate::rows::profile::Profile;
+use crate::execution::ExecContext;
+use crate::profile::Profile;
 use expr::Expr;
 use expr::print::Printer;
 use plan::physical::{Aggregate, Node, Op, Recursion, Sort, Step, WithQuery};

@@ -1,7 +1,7 @@
 //! The TEXT and JSON formats, laid out as PostgreSQL's.
 
 use super::entry::{Child, Entry, Run, Value, conjunction, with_stack};
-use crate::rows::profile::Actual;
+use crate::profile::Actual;
 use core_domain::Guarantee;
 use plan::ExplainOptions;
 use std::time::Duration;

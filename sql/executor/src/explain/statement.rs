@@ -4,7 +4,7 @@
 use super::entry::{Columns, Entry, Relationship};
 use super::operators::{Described, Describer, reference, shared, width};
 use super::scans::{index_name, table_columns};
-use crate::context::ExecContext;
+use crate::execution::ExecContext;
 use crate::rows;
 use crate::write::targets::access_of;
 use datum::keywords::quote_identifier;

@@ -4,12 +4,12 @@
 //! most of a page, the next request *probes*: it asks only for the rows that a rarer list has. An ordinary page follows each
 //! probe, since the terms may be spread differently further on.
 
-use crate::context::ExecContext;
-use crate::relational::Kept;
-use crate::rows::profile::ReadCounts;
+use crate::execution::ExecContext;
+use crate::profile::ReadCounts;
 use core_domain::{Key, PackedRows, ReadAt, ScanOptions, Span};
 use plan::access::inverted::row_suffix;
 use plan::access::spans;
+use sql_base::memory::Kept;
 use sql_base::{SqlError, SqlResult};
 
 const FIRST_PAGE_ENTRIES: usize = 32;

@@ -9,14 +9,14 @@
 //! ```
 
 use super::list::List;
-use crate::context::ExecContext;
-use crate::relational::Kept;
-use crate::rows::profile::ReadCounts;
+use crate::execution::ExecContext;
+use crate::profile::ReadCounts;
 use crate::table_code::TableCode;
 use core_domain::{Key, PackedRows, ReadAt};
 use expr::work::STEP;
 use plan::access::inverted::Postings;
 use sql_base::SqlResult;
+use sql_base::memory::Kept;
 
 pub struct Merge {
     lists: Vec<List>,

@@ -14,11 +14,11 @@ mod to_fetch;
 pub use to_fetch::ToFetch;
 
 use crate::access::{Cursor, Found};
-use crate::context::ExecContext;
-use crate::outcome::{Row, RowSource, RowStream};
-use crate::relational::{Computed, Kept, batch_bytes_max, row_bytes};
+use crate::execution::ExecContext;
+use crate::projection::passes;
 use crate::rows::compare_keys;
 use crate::stored_row::{Picked, StoredRow};
+use crate::stream::{RowSource, RowStream};
 use crate::table_code::TableCode;
 use crate::{calls, row_locks};
 use async_trait::async_trait;
@@ -26,11 +26,9 @@ use core_domain::{LockMode, LockedValue};
 use datum::Datum;
 use expr::{EvalContext, Expr};
 use plan::{Access, OltpPlan, SortKey};
-use sql_base::{SqlError, SqlResult};
+use sql_base::memory::{Computed, Kept, batch_bytes_max, row_bytes};
+use sql_base::{Row, SqlError, SqlResult};
 use std::sync::Arc;
-
-/// Bytes that one row's computed values may take; they are in memory at once.
-const ROW_BYTES_MAX: usize = 1 << 30;
 
 const FIRST_PAGE_ROWS_MAX: usize = 1000;
 
@@ -319,33 +317,6 @@ async fn project_all<T>(
         out.push(row);
     }
     Ok(out)
-}
-
-pub fn project(exprs: &[Expr], row: &[Datum], eval: &EvalContext<'_>) -> SqlResult<Row> {
-    let mut out = Vec::with_capacity(exprs.len());
-    let mut bytes = 0;
-    for expr in exprs {
-        out.push(match expr {
-            Expr::Column { index, .. } => row[*index].clone(),
-            other => {
-                let value = other.eval(row, eval)?;
-                bytes += value.size_bytes();
-                if bytes > ROW_BYTES_MAX {
-                    return Err(SqlError::new("54000", "row is too big"));
-                }
-                value
-            }
-        });
-    }
-    Ok(out)
-}
-
-/// NULL does not pass.
-pub fn passes(filter: Option<&Expr>, row: &[Datum], eval: &EvalContext<'_>) -> SqlResult<bool> {
-    match filter {
-        None => Ok(true),
-        Some(filter) => Ok(matches!(filter.eval(row, eval)?, Datum::Bool(true))),
-    }
 }
 
 /// As [`passes`], but it holds no thread while a routine waits.

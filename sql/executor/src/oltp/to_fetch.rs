@@ -11,19 +11,20 @@
 //!
 //! A [suspended](crate::suspended) query, which locks nothing, is read in the same way.
 
-use super::{Window, holds, lock, passes};
+use super::{Window, holds, lock};
 use crate::access::{Cursor, Found};
 use crate::calls;
-use crate::context::ExecContext;
-use crate::limits::Limits;
-use crate::outcome::Row;
-use crate::relational::{Kept, row_bytes};
-use crate::suspended::has_room;
+use crate::execution::{ExecContext, has_room};
+use crate::projection::passes;
+use crate::suspended::Resumable;
 use crate::table_code::TableCode;
+use async_trait::async_trait;
 use catalog::Oid;
 use core_domain::Key;
 use plan::OltpPlan;
-use sql_base::SqlResult;
+use sql_base::limits::Limits;
+use sql_base::memory::{Kept, row_bytes};
+use sql_base::{Row, SqlResult};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -197,5 +198,25 @@ impl ToFetch {
         let missing = self.window.wanted().saturating_sub(self.found.len());
         let hint = if self.plan.filter.is_some() { usize::MAX } else { missing };
         self.cursor.next(&self.ctx, &self.plan.columns, hint).await
+    }
+}
+
+#[async_trait]
+impl Resumable for ToFetch {
+    async fn fetch(
+        &mut self,
+        _: &Arc<ExecContext>,
+        wanted: usize,
+        kept: &Kept,
+    ) -> SqlResult<Vec<Row>> {
+        self.next(wanted, kept).await
+    }
+
+    async fn read_input(&mut self, _: &Arc<ExecContext>, _: &Kept) -> SqlResult<bool> {
+        self.read_rest().await
+    }
+
+    fn resume(&mut self, ctx: &Arc<ExecContext>) {
+        self.go_on_with(ctx.clone());
     }
 }

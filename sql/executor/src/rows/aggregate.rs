@@ -3,16 +3,16 @@
 //! The table cannot spill. So a grouped aggregate holds its input back until it knows that it is small, and hands a large
 //! one over to DataFusion.
 
-use super::context::QueryContext;
+use super::hand_over::{Held, Vectorized};
 use super::keys::{self, ENTRY_BYTES, KeyMap, values};
-use super::operator::{ALL, Batch, Demand, Held, Input, Operator};
-use crate::outcome::Row;
-use crate::relational::{CallShape, GroupState, Kept, Vectorized, row_bytes, shape_of};
+use super::{CallShape, GroupState, shape_of};
+use crate::execution::{ALL, Batch, Demand, Input, Operator, QueryContext};
 use async_trait::async_trait;
 use datum::Datum;
 use plan::optimize::Executor;
 use plan::physical::{self, Node};
-use sql_base::SqlResult;
+use sql_base::memory::{Kept, row_bytes};
+use sql_base::{Row, SqlResult};
 use std::sync::Arc;
 
 pub(super) struct Aggregate {

@@ -1,16 +1,14 @@
 //! The rows of one run of a subquery, and what they mean for a row of the query around it.
 
-use super::context::QueryContext;
 use super::keys::{self, KeySet};
-use super::operator::{ALL, Demand, Input};
-use crate::outcome::Row;
-use crate::relational::{Kept, row_bytes};
+use crate::execution::{ALL, Demand, Input, QueryContext};
 use datum::{ColumnType, Datum};
 use expr::work::STEP;
 use expr::{EvalContext, Expr};
 use plan::ApplyKind;
 use plan::physical::Apply;
-use sql_base::{SqlError, SqlResult};
+use sql_base::memory::{Kept, row_bytes};
+use sql_base::{Row, SqlError, SqlResult};
 
 /// ANY and ALL over fewer rows compare them one by one.
 const HASHED_ROWS_MIN: usize = 8;

@@ -3,18 +3,16 @@
 //! The rows of a subquery are remembered by those values, so one that reads none runs once.
 
 use super::answer::Answer;
-use super::context::QueryContext;
 use super::keys::{ENTRY_BYTES, KeyMap, values};
-use super::operator::{BATCH_ROWS, Batch, Demand, Input, Operator};
 use super::read_ahead::{keyed_reads, read_ahead};
-use crate::outcome::Row;
+use crate::execution::{BATCH_ROWS, Batch, Demand, Input, Operator, QueryContext};
 use crate::prefetch::Prefetched;
-use crate::relational::{Kept, memory, row_bytes};
 use async_trait::async_trait;
 use datum::{Datum, codec};
 use plan::ApplyKind;
 use plan::physical::{self, Read};
-use sql_base::SqlResult;
+use sql_base::memory::{self, Kept, row_bytes};
+use sql_base::{Row, SqlResult};
 use std::sync::Arc;
 
 /// Remembered results are forgotten when they take more than this, or than this share of the node's memory for queries.

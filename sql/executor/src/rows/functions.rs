@@ -1,16 +1,14 @@
 //! Rows that come from no table: VALUES, system relations, and set-returning functions in the select list and in FROM.
 
-use super::context::QueryContext;
-use super::operator::{BATCH_ROWS, Batch, Input, Operator};
 use crate::calls;
-use crate::outcome::Row;
-use crate::relational::sharing::set_bytes;
-use crate::relational::{Kept, batch_bytes_max, row_bytes};
+use crate::execution::{BATCH_ROWS, Batch, Input, Operator, QueryContext};
 use async_trait::async_trait;
 use datum::{Datum, SqlType};
 use expr::{Expr, Integers};
 use plan::{ProjectItem, SetCall, TableFunctionCall, TableFunctionSource};
-use sql_base::SqlResult;
+use sql_base::memory::{Kept, batch_bytes_max, row_bytes};
+use sql_base::sharing::set_bytes;
+use sql_base::{Row, SqlResult};
 use std::sync::Arc;
 
 pub(super) struct Values {

@@ -3,6 +3,7 @@
 
 use datum::{Datum, SqlType};
 use expr::{BoundFunction, EvalContext};
+use plan::AggregateCall;
 use std::cmp::Ordering;
 use std::sync::Arc;
 
@@ -144,4 +145,19 @@ fn by_arguments(types: &[SqlType], a: &[Datum], b: &[Datum]) -> Ordering {
             (a, b) => a.cmp(&b),
         })
         .fold(Ordering::Equal, Ordering::then)
+}
+
+/// How a call collects its rows.
+pub fn shape_of(call: &AggregateCall) -> Arc<CallShape> {
+    Arc::new(CallShape {
+        function: call.function.clone(),
+        result: call.ty.ty.clone(),
+        arguments: call.args.iter().map(|arg| arg.sql_type().clone()).collect(),
+        distinct: call.distinct,
+        order: call
+            .order
+            .iter()
+            .map(|key| (key.expr.sql_type().clone(), key.descending, key.nulls_first))
+            .collect(),
+    })
 }

@@ -2,17 +2,15 @@
 //!
 //! Without equalities all rows share one key, which makes it a nested loop.
 
-use super::context::QueryContext;
 use super::keys::{self, ENTRY_BYTES, KeyMap};
-use super::operator::{ALL, BATCH_ROWS, Batch, Demand, Input, Operator};
-use crate::outcome::Row;
-use crate::relational::{Kept, row_bytes};
+use crate::execution::{ALL, BATCH_ROWS, Batch, Demand, Input, Operator, QueryContext};
 use async_trait::async_trait;
 use datum::Datum;
 use expr::work::STEP;
 use expr::{EvalContext, Expr};
 use plan::physical::{Join, JoinMethod, JoinType};
-use sql_base::SqlResult;
+use sql_base::memory::{Kept, row_bytes};
+use sql_base::{Row, SqlResult};
 use std::collections::VecDeque;
 use std::sync::Arc;
 

@@ -1,10 +1,9 @@
 //! Values as keys of hash tables, and their order.
 
-use crate::relational::sort_key;
-use datum::{Datum, SqlType};
+use datum::{Datum, SqlType, memcmp};
 use expr::{EvalContext, Expr};
 use plan::SortKey;
-use sql_base::SqlResult;
+use sql_base::{SqlError, SqlResult};
 use std::cmp::Ordering;
 
 pub(super) type KeyMap<V> = core_domain::hash::HashMap<Vec<u8>, V>;
@@ -83,9 +82,45 @@ pub fn compare_keys(keys: &[SortKey], a: &[Datum], b: &[Datum]) -> Ordering {
 pub(super) fn values<'e>(
     exprs: impl IntoIterator<Item = &'e Expr>,
     row: &[Datum],
-    context: &super::QueryContext,
+    context: &crate::execution::QueryContext,
 ) -> SqlResult<Vec<Datum>> {
     let eval = context.eval.borrow();
     eval.charge(expr::work::STEP)?;
     exprs.into_iter().map(|expr| Ok(expr.eval(row, &eval)?)).collect()
+}
+
+/// Bytes that order and compare as the value does: NULLs excepted, which stay NULL.
+///
+/// # Errors
+/// 42883: the type has no order (json).
+pub fn sort_key(datum: &Datum, ty: &SqlType, out: &mut Vec<u8>) -> SqlResult<()> {
+    match (ty, datum) {
+        (_, Datum::Record(record)) => {
+            out.push(1);
+            record
+                .fields
+                .iter()
+                .zip(&*record.types)
+                .try_for_each(|(field, ty)| sort_key(field, ty, out))
+        }
+        (_, Datum::Array(array)) if array.element == SqlType::Record => {
+            out.push(1);
+            array.items.iter().try_for_each(|item| sort_key(item, &array.element, out))?;
+            // Below the first byte of any element. Arrays with equal elements differ by their bounds.
+            out.push(0);
+            let lengths = array.dims.iter().map(|dim| dim.length);
+            let bounds = lengths.chain(array.dims.iter().map(|dim| dim.lower));
+            out.extend(array.dims.len().to_be_bytes());
+            out.extend(bounds.flat_map(|bound| (bound ^ i32::MIN).to_be_bytes()));
+            Ok(())
+        }
+        _ => memcmp::encode(datum, ty, false, false, out).map_err(|_| no_order(ty)),
+    }
+}
+
+fn no_order(ty: &SqlType) -> SqlError {
+    SqlError::new(
+        "42883",
+        format!("could not identify an ordering operator for type {}", ty.name()),
+    )
 }

@@ -14,13 +14,9 @@
 //!
 //! No more rows are locked than are wanted (`Demand`).
 
-use super::context::QueryContext;
-use super::operator::{ALL, Batch, Demand, Input, Operator};
-use super::to_lock::{Pending, SelectList};
-use crate::context::ExecContext;
-use crate::outcome::Row;
+use super::to_lock::SelectList;
+use crate::execution::{ALL, Batch, Demand, ExecContext, Input, Operator, Pending, QueryContext};
 use crate::partitions::{locate, reordered};
-use crate::relational::Kept;
 use crate::table_code::TableCode;
 use crate::{displaced, row_locks};
 use async_trait::async_trait;
@@ -30,7 +26,8 @@ use datum::Datum;
 use expr::Expr;
 use parking_lot::Mutex;
 use plan::{Rel, RelNode, RowLock, RowSource, SourceId, SourceRows, physical};
-use sql_base::{SqlError, SqlResult};
+use sql_base::memory::Kept;
+use sql_base::{Row, SqlError, SqlResult};
 use std::collections::HashMap;
 use std::sync::Arc;
 

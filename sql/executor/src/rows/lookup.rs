@@ -3,17 +3,15 @@
 //! The keys of a batch of left rows are read together, and the rows found are joined to that batch by hashing. If a batch
 //! turns out to have very many partners, the join goes on one left row at a time, and streams each one's partners.
 
-use super::context::QueryContext;
 use super::join::{Probes, Table};
-use super::operator::{ALL, BATCH_ROWS, Batch, Demand, Input, Operator};
 use super::read::Reader;
 use super::read_sizes::ReadSizes;
-use crate::outcome::Row;
-use crate::relational::row_bytes;
+use crate::execution::{ALL, BATCH_ROWS, Batch, Demand, Input, Operator, QueryContext};
 use async_trait::async_trait;
 use plan::Access;
 use plan::physical::{Join, JoinType, Op};
-use sql_base::{SqlError, SqlResult};
+use sql_base::memory::row_bytes;
+use sql_base::{Row, SqlError, SqlResult};
 use std::collections::VecDeque;
 use std::sync::Arc;
 

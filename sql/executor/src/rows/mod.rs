@@ -1,8 +1,8 @@
 //! The row executor: runs a physical plan by pulling batches of rows from its root.
 //!
 //! ```text
-//! operator.rs   the operators' interface, and the operator for each node
-//! context.rs    QueryContext: correlation variables and WITH queries     planning.rs  the optimizer's environment
+//! build.rs      the operator for each node      planning.rs   the optimizer's environment
+//! hand_over.rs  subplans for DataFusion         group_state.rs  one aggregate over one group
 //! read.rs       tables                          functions.rs  VALUES, functions, system relations
 //! streaming.rs  filter, project, limit, append  keys.rs       rows as keys of hash tables
 //! join.rs       hash joins                      lookup.rs     joins through an index
@@ -15,32 +15,30 @@
 //! range_frame.rs  the edges of RANGE frames     read_sizes.rs  how many rows to read next
 //! read_ahead.rs batched reads for subqueries    sets.rs       INTERSECT, EXCEPT, DISTINCT ON
 //! lock.rs       FOR UPDATE                      to_lock.rs    the same for cursors
-//! profile.rs    counters for EXPLAIN ANALYZE    shared_scan.rs  one scan read by several threads
 //! ```
 //!
 //! A reader says how many rows it wants, so LIMIT and EXISTS stop the work below them. Large sorts and aggregates run on
-//! DataFusion (`relational`), which spills: either the plan says so, or the operator hands its input over when that turns
+//! DataFusion (`vectorized`), which spills: either the plan says so, or the operator hands its input over when that turns
 //! out larger than estimated. Each executor can read from the other.
 
 mod aggregate;
 mod answer;
 mod apply;
-mod context;
+mod build;
 mod functions;
+mod group_state;
+mod hand_over;
 mod join;
 mod keys;
 mod lock;
 mod lookup;
-mod operator;
 mod paged_rows;
 mod planning;
-pub mod profile;
 mod range_frame;
 mod read;
 mod read_ahead;
 mod read_sizes;
 mod sets;
-mod shared_scan;
 mod sliding;
 mod sort;
 mod streaming;
@@ -53,24 +51,23 @@ mod window_stream;
 mod with;
 
 pub use answer::Answer;
-pub use context::QueryContext;
-pub use keys::compare_keys;
-pub use operator::{Batch, Demand, Input, Operator};
+pub use group_state::{CallShape, GroupState, shape_of};
+pub use keys::{compare_keys, sort_key};
 pub use planning::{choose_access, plan, plan_once, table_plan};
 pub use read::{Reader, Use};
-pub use shared_scan::{SharedScan, between, cut_at, cut_span, readers_max};
 pub use streaming::counts;
 pub use to_lock::ToLock;
-pub use with::Frame;
+pub(crate) use with::shared_query;
 
-use crate::context::ExecContext;
-use crate::outcome::{Row, RowSource, RowStream};
-use crate::relational::{Kept, distributed, row_bytes};
+use crate::distribution;
+use crate::execution::{ALL, Demand, ExecContext, Input, QueryContext};
+use crate::stream::{RowSource, RowStream};
+use crate::suspended::Resumable;
 use async_trait::async_trait;
-use operator::ALL;
 use plan::physical::Node;
 use plan::{QueryPlan, Rel};
-use sql_base::SqlResult;
+use sql_base::memory::{Kept, row_bytes};
+use sql_base::{Row, SqlResult};
 use std::sync::Arc;
 
 /// A result that ends within so many rows and bytes is answered whole.
@@ -98,8 +95,8 @@ pub async fn execute(query: &QueryPlan, ctx: &Arc<ExecContext>) -> SqlResult<Row
 /// As [`execute`].
 pub async fn stream(node: &Arc<Node>, ctx: &Arc<ExecContext>) -> SqlResult<RowStream> {
     let context = QueryContext::new(ctx.clone());
-    let mut input = match distributed::may_place(node, &context) {
-        true => Input::open(&Box::pin(distributed::place(node, &context)).await, Demand::All),
+    let mut input = match distribution::may_place(node, &context) {
+        true => Input::open(&ctx.vectorized().place(node, &context).await, Demand::All),
         false => Input::open(node, Demand::All),
     };
     let (mut first, mut bytes) = (Vec::new(), 0);
@@ -131,15 +128,21 @@ impl Stepwise {
         let node = planning::plan_for_rows(&query.rel, &query.plans, ctx)?;
         Ok(Self(Input::open(&node, Demand::Part)))
     }
+}
 
-    /// The next `wanted` rows, counted in `kept`; fewer at the end.
-    pub async fn next(
+#[async_trait]
+impl Resumable for Stepwise {
+    async fn fetch(
         &mut self,
         ctx: &Arc<ExecContext>,
         wanted: usize,
         kept: &Kept,
     ) -> SqlResult<Vec<Row>> {
         self.0.first(&QueryContext::new(ctx.clone()), wanted, kept).await
+    }
+
+    async fn read_input(&mut self, ctx: &Arc<ExecContext>, kept: &Kept) -> SqlResult<bool> {
+        self.0.read_rest(&QueryContext::new(ctx.clone()), ALL, kept).await
     }
 }
 

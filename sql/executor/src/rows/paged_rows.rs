@@ -12,12 +12,11 @@
 //! Until the list spills, the tail holds every row. Afterwards a reader that moves steadily, forward or backward, reads each
 //! page once. Only the process that wrote a file reads it, so the format has no version.
 
-use crate::outcome::Row;
-use crate::relational::{Kept, memory, row_bytes};
-use crate::spill::{SeekableSpill, may_spill_by_choice};
 use datum::{Datum, SqlType, codec};
 use expr::EvalContext;
-use sql_base::{SqlError, SqlResult};
+use sql_base::memory::{self, Kept, row_bytes};
+use sql_base::spill::{SeekableSpill, may_spill_by_choice};
+use sql_base::{Row, SqlError, SqlResult};
 use std::io::{self, Write};
 
 /// A list grows in memory while the statements of the node hold less than this share of `query_memory`. The rest is left
@@ -177,7 +176,7 @@ impl PageFile {
 
     /// `end_row`: the index after that of the page's last row.
     fn append(&mut self, page: &[u8], end_row: usize) -> io::Result<()> {
-        self.spill.open_writer()?.write_all(page)?;
+        (&self.spill).write_all(page)?;
         let start = self.bounds.last().map_or(0, |bound| bound.offset);
         self.bounds.push(PageBound { row: end_row, offset: start + page.len() as u64 });
         self.count_memory();
@@ -265,5 +264,5 @@ fn read_number(page: &mut &[u8]) -> Option<usize> {
 }
 
 fn file_error(error: io::Error) -> SqlError {
-    crate::relational::spill_failed(&error)
+    sql_base::spill::spill_failed(&error)
 }

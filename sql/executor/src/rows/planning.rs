@@ -1,8 +1,7 @@
 //! The optimizer's view of a running statement: statistics, parameter values and settings.
 
-use crate::context::ExecContext;
-use crate::nearest;
-use crate::relational::memory;
+use crate::execution::ExecContext;
+use crate::vector_index;
 use catalog::statistics::TableStatistics;
 use catalog::{IndexId, TableDescriptor};
 use expr::Expr;
@@ -12,7 +11,7 @@ use plan::optimize::{
 use plan::physical::{Division, Node, Op, Read};
 use plan::{Access, Field, Rel};
 use settings::ColumnCacheMode;
-use sql_base::SqlResult;
+use sql_base::{SqlResult, memory};
 use std::sync::Arc;
 
 /// The transient indexes of a plan may take this share of the memory for queries.
@@ -59,12 +58,12 @@ fn in_environment<T>(
         // Routines run one at a time, and no other task may read meanwhile.
         (options.executor, options.parallel_cost) = (Executor::Row, None);
     }
-    if !nearest::is_searchable(ctx) {
+    if !vector_index::is_searchable(ctx) {
         options.vector_indexes = VectorIndexes::Unusable;
     }
     options.transient_bytes = memory::budget() / TRANSIENT_SHARE;
     if !matches!(ctx.host.effective().column_cache, ColumnCacheMode::Off) {
-        options.column_cache_bytes = ctx.host.shared().columns.capacity();
+        options.column_cache_bytes = ctx.vectorized().column_cache_capacity();
     }
     work(ctx.host.shared().optimizer, Environment { tables: ctx, eval: &ctx.eval(), options })
 }

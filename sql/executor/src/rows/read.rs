@@ -4,15 +4,11 @@ mod cached;
 
 pub use cached::Use;
 
-use super::context::QueryContext;
-use super::operator::{Batch, Operator};
 use super::read_sizes::ReadSizes;
 use crate::access::Cursor;
 use crate::calls;
-use crate::columns::{ColumnScan, Columns};
+use crate::execution::{Batch, ColumnScan, Operator, QueryContext, SharedScan};
 use crate::hits::{Hit, Hits};
-use crate::outcome::Row;
-use crate::relational::batch_bytes_max;
 use crate::stored_filter::StoredFilter;
 use crate::table_code::TableCode;
 use async_trait::async_trait;
@@ -20,7 +16,8 @@ use datum::Datum;
 use expr::Expr;
 use expr::work::STEP;
 use plan::physical::{Division, Node, Read};
-use sql_base::{SqlError, SqlResult};
+use sql_base::memory::batch_bytes_max;
+use sql_base::{Row, SqlError, SqlResult};
 use std::sync::Arc;
 
 /// The first page has as many rows as are wanted; each further one at most this many times more.
@@ -35,9 +32,7 @@ pub struct Reader {
     cursor: Option<Cursor>,
     filter: Option<Filter>,
     /// If it reads through the column cache. The cursor then gets only the spans that this cannot serve.
-    columns: Option<Box<ColumnScan>>,
-    /// What that has given beyond one batch of rows.
-    undecoded: Option<Columns>,
+    columns: Option<Box<dyn ColumnScan>>,
     hits: Hits,
     page_sizes: ReadSizes,
     /// The current row by ordinal, then its hidden id.
@@ -66,7 +61,6 @@ impl Reader {
             cursor: None,
             filter: None,
             columns: None,
-            undecoded: None,
             hits: Hits::default(),
             page_sizes: ReadSizes::default(),
             scratch: vec![Datum::Null; plan.table.columns.len() + 1],
@@ -118,10 +112,14 @@ impl Reader {
             let outside = || SqlError::internal("a divided read is outside its run");
             cursor.read_instead(context.fragment.as_ref().ok_or_else(outside)?.share(&self.node));
         }
-        match (context.shared_scan.as_ref().filter(|own| own.is_of(&self.node)), &mut self.cursor) {
-            (Some(shared), Some(cursor)) => Box::pin(shared.join(cursor, &context.exec)).await,
-            _ => Ok(()),
+        // Of an access without spans to share, the first reader reads everything.
+        if let Some(shared) = context.shared_scan.as_ref().filter(|own| own.is_of(&self.node))
+            && let Some(cursor) = &mut self.cursor
+            && !Box::pin(shared.join(|| cursor.take_spans(), &context.exec)).await?
+        {
+            cursor.read_instead(Vec::new());
         }
+        Ok(())
     }
 
     /// Makes sure that `hits` has been read. False if there was nothing left to read.
@@ -134,7 +132,7 @@ impl Reader {
         };
         if let Some(shared) = context.shared_scan.as_ref().filter(|own| own.is_of(&self.node))
             && cursor.is_at_end()
-            && !Box::pin(shared.refill(cursor)).await
+            && !Box::pin(refill(cursor, shared)).await
         {
             return Ok(false);
         }
@@ -221,7 +219,7 @@ impl Reader {
         }
     }
 
-    /// For EXPLAIN ANALYZE, where the reader has no [`Input`](super::Input) around it.
+    /// For EXPLAIN ANALYZE, where the reader has no [`Input`](crate::execution::Input) around it.
     pub fn count(&self, context: &QueryContext, loops: usize, rows: usize) {
         if let Some(profile) = &context.exec.profile {
             profile.record(&self.node, |actual| {
@@ -266,4 +264,9 @@ impl Operator for Reader {
         let cursor = self.cursor.as_mut().filter(|cursor| cursor.fetches_rows());
         Ok(cursor.map(|cursor| cursor.skip(rows)).is_some())
     }
+}
+
+/// Gives a cursor that is at its end the next piece. False if none is left.
+async fn refill(cursor: &mut Cursor, shared: &SharedScan) -> bool {
+    shared.next_piece().await.map(|spans| cursor.read_instead(spans)).is_some()
 }

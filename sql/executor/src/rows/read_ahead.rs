@@ -1,7 +1,7 @@
-//! Reads ahead for a batch of executions of a subquery: see `exec::prefetch`.
+//! Reads ahead for a batch of executions of a subquery: see [`crate::prefetch`].
 
-use super::context::QueryContext;
 use crate::access::Cursor;
+use crate::execution::QueryContext;
 use crate::prefetch::Prefetched;
 use datum::Datum;
 use expr::Expr;

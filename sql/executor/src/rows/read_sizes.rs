@@ -3,7 +3,7 @@
 //! Reads grow by a factor, which saves calls to other nodes. On one node a read costs less than a few rows read in vain. There
 //! the next read takes what the rows so far suggest is still needed.
 
-use super::context::QueryContext;
+use crate::execution::QueryContext;
 
 /// A read takes one part in so many more than the forecast, and at least such a part of all rows so far. The number of reads
 /// thus stays logarithmic.

@@ -1,11 +1,10 @@
 //! Operators that compare rows with each other: INTERSECT, EXCEPT and DISTINCT ON.
 
-use super::context::QueryContext;
 use super::keys::{self, ENTRY_BYTES, KeyMap};
-use super::operator::{ALL, Batch, Input, Operator};
-use crate::relational::Kept;
+use crate::execution::{ALL, Batch, Input, Operator, QueryContext};
 use async_trait::async_trait;
 use expr::Expr;
+use sql_base::memory::Kept;
 use std::sync::Arc;
 
 /// Counts the right rows, and streams the left ones. With ALL, a row is kept min(m, n) or m - n times.

@@ -10,7 +10,7 @@
 //! The front has a state for each row of the frame, so it may spill. It is then read backward, page by page.
 
 use super::paged_rows::PagedRows;
-use crate::relational::{CallShape, GroupState};
+use super::{CallShape, GroupState};
 use datum::Datum;
 use expr::work::STEP;
 use expr::{EvalContext, Frame};

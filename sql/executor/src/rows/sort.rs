@@ -5,18 +5,17 @@
 //!
 //! If the input is only roughly sorted, no more rows are read than the LIMIT needs.
 
-use super::context::QueryContext;
+use super::hand_over::{Held, Vectorized};
 use super::keys::compare;
-use super::operator::{ALL, BATCH_ROWS, Batch, Demand, Held, Input, Operator};
 use super::streaming::counts;
-use crate::outcome::Row;
-use crate::relational::{Vectorized, batch_bytes_max};
+use crate::execution::{ALL, BATCH_ROWS, Batch, Demand, Input, Operator, QueryContext};
 use async_trait::async_trait;
 use datum::Datum;
 use expr::Expr;
 use plan::SortKey;
 use plan::physical::{self, Node};
-use sql_base::SqlResult;
+use sql_base::memory::batch_bytes_max;
+use sql_base::{Row, SqlResult};
 use std::cmp::Ordering;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;

@@ -1,16 +1,14 @@
 //! Operators that pass rows on one by one.
 
-use super::context::QueryContext;
 use super::keys::{compare_keys, values};
-use super::operator::{ALL, Batch, Demand, Input, Operator};
 use crate::calls;
-use crate::oltp::project;
-use crate::outcome::Row;
-use crate::relational::{Computed, Kept, batch_bytes_max, row_bytes};
+use crate::execution::{ALL, Batch, Demand, Input, Operator, QueryContext};
+use crate::projection::project;
 use async_trait::async_trait;
 use expr::Expr;
 use plan::physical::{self, Node};
-use sql_base::{SqlError, SqlResult};
+use sql_base::memory::{Computed, Kept, batch_bytes_max, row_bytes};
+use sql_base::{Row, SqlError, SqlResult};
 use std::sync::Arc;
 
 pub(super) struct Filter {

@@ -1,13 +1,11 @@
 //! Reads of system relations.
 
-use super::context::QueryContext;
-use super::operator::{Batch, Operator};
-use crate::outcome::Row;
+use crate::execution::{Batch, Operator, QueryContext};
 use async_trait::async_trait;
 use datum::Datum;
 use plan::VirtualTableRef;
 use plan::physical::{Node, Op, SystemKey};
-use sql_base::{SqlError, SqlResult};
+use sql_base::{Row, SqlError, SqlResult};
 use std::sync::Arc;
 use system_tables::Sought;
 

@@ -8,42 +8,20 @@
 //!
 //! That goes through whatever passes rows on one by one, WITH queries among them. A join is given all.
 
-use super::context::QueryContext;
 use super::lock::{key_of, watch};
-use super::operator::{ALL, Demand, Input};
 use super::streaming::counts;
 use crate::calls;
-use crate::context::ExecContext;
-use crate::limits::Limits;
-use crate::outcome::Row;
-use crate::relational::{Kept, row_bytes};
+use crate::execution::{ALL, Demand, ExecContext, Input, QueryContext, Unfetched};
 use catalog::Oid;
 use core_domain::Key;
 use datum::Datum;
 use expr::Expr;
-use parking_lot::Mutex;
 use plan::QueryPlan;
 use plan::physical::{Lock, Node, Op, WithQuery};
-use sql_base::SqlResult;
-use std::sync::{Arc, Weak};
-
-/// The rows that one operator has found and not locked yet.
-pub(super) struct Pending {
-    plan: Arc<Lock>,
-    rest: std::vec::IntoIter<Row>,
-    /// The last one that it has locked.
-    pub last: Option<Row>,
-}
-
-impl Pending {
-    pub fn new(plan: &Arc<Lock>, found: Vec<Row>) -> Self {
-        Self { plan: plan.clone(), rest: found.into_iter(), last: None }
-    }
-
-    pub fn take(&mut self, wanted: usize) -> Vec<Row> {
-        self.rest.by_ref().take(wanted).collect()
-    }
-}
+use sql_base::limits::Limits;
+use sql_base::memory::{Kept, row_bytes};
+use sql_base::{Row, SqlResult};
+use std::sync::Arc;
 
 /// The projections below a lock, if they call volatile functions.
 ///
@@ -101,22 +79,6 @@ async fn project(
         row = calls::project(exprs, &row, &context.eval.borrow(), &context.exec).await?;
     }
     Ok(row)
-}
-
-/// Those of all running operators of one cursor.
-#[derive(Default)]
-pub(super) struct Unfetched(Mutex<Vec<Weak<Mutex<Pending>>>>);
-
-impl Unfetched {
-    pub fn add(&self, pending: &Arc<Mutex<Pending>>) {
-        let mut all = self.0.lock();
-        all.retain(|known| known.strong_count() > 0);
-        all.push(Arc::downgrade(pending));
-    }
-
-    fn all(&self) -> Vec<Arc<Mutex<Pending>>> {
-        self.0.lock().iter().filter_map(Weak::upgrade).collect()
-    }
 }
 
 /// The operator that locks the rows of `node`, if they come from it one by one; and whether they pass a WITH query.

@@ -3,11 +3,11 @@
 //! The call's arguments are evaluated first, once for each row, into a list of their own. A function that looks at other rows
 //! reads that list, so the partition's rows can be given out as their results become known.
 
-use super::context::QueryContext;
 use super::keys::values;
 use super::paged_rows::PagedRows;
 use super::window_aggregate::FrameAggregate;
 use super::window_frames::{Framing, PeerGroups};
+use crate::execution::QueryContext;
 use datum::Datum;
 use expr::{
     EvalContext, Expr, Frame, FunctionKind, WindowFunction as Builtin, WindowInput, WindowValue,

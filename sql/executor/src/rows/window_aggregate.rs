@@ -2,15 +2,16 @@
 //!
 //! Equal and growing frames are not computed anew, nor are moving ones if the order of rows cannot change the result.
 
-use super::context::QueryContext;
 use super::keys::values;
 use super::paged_rows::PagedRows;
 use super::sliding::Sliding;
-use crate::relational::{CallShape, GroupState, Kept, shape_of};
+use super::{CallShape, GroupState, shape_of};
+use crate::execution::QueryContext;
 use datum::Datum;
 use expr::{EvalContext, Frame as Rows, FunctionKind, WindowInput};
 use plan::AggregateCall;
 use sql_base::SqlResult;
+use sql_base::memory::Kept;
 use std::sync::Arc;
 use syntax::options::FrameExclude;
 

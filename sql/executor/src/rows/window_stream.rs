@@ -4,20 +4,19 @@
 //! current one, as `row_number`, the ranks and running aggregates do, it holds at most the current row's peers. Either
 //! way, rows that do not fit in memory go to a temporary file.
 
-use super::context::QueryContext;
 use super::keys::{self, compare_keys, values};
-use super::operator::{BATCH_ROWS, Batch, Input, Operator};
 use super::paged_rows::PagedRows;
+use super::shape_of;
 use super::window::{Evaluator, builtin};
 use super::window_aggregate::CountedState;
 use super::window_frames::PeerGroups;
-use crate::outcome::Row;
-use crate::relational::{Computed, batch_bytes_max, row_bytes, shape_of};
+use crate::execution::{BATCH_ROWS, Batch, Input, Operator, QueryContext};
 use async_trait::async_trait;
 use datum::Datum;
 use expr::WindowFunction as Builtin;
 use plan::{AggregateCall, FrameBound, WindowCall, WindowFunction};
-use sql_base::SqlResult;
+use sql_base::memory::{Computed, batch_bytes_max, row_bytes};
+use sql_base::{Row, SqlResult};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use syntax::options::{FrameExclude, FrameMode};

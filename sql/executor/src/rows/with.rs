@@ -1,84 +1,26 @@
 //! WITH queries and recursion. A WITH query runs only as far as one of its references reads, and keeps its rows for the
 //! others.
 
-use super::context::QueryContext;
-use super::keys::{self, ENTRY_BYTES, KeyMap, KeySet};
-use super::operator::{ALL, BATCH_ROWS, Batch, Demand, Input, Operator};
-use crate::context::ExecContext;
-use crate::outcome::Row;
-use crate::relational::Kept;
+use super::keys::{self, ENTRY_BYTES, KeySet};
+use crate::execution::{
+    ALL, BATCH_ROWS, Batch, Demand, ExecContext, Frame, FrameState, Input, Operator, QueryContext,
+};
 use async_trait::async_trait;
-use datum::Datum;
 use expr::Expr;
 use plan::physical::{self, WithQuery};
 use plan::{CteId, QueryPlan};
-use sql_base::{SqlError, SqlResult};
+use sql_base::memory::Kept;
+use sql_base::{Row, SqlError, SqlResult};
 use std::sync::Arc;
-use tokio::sync::Mutex;
 
-/// One WITH query, and through `outer` those that were defined before it.
-pub struct Frame {
+/// A query for the later parts of the statement. It does no work until one of them reads it.
+pub(crate) fn shared_query(
     id: CteId,
-    outer: Option<Arc<Frame>>,
-    /// The correlation variables where it is defined.
-    bound: Arc<[Datum]>,
-    /// Of a query that several parts of a statement read: the context that it runs in. A reader's context holds this
-    /// frame, so the query's operators must not keep that one.
-    shared: Option<QueryContext>,
-    state: Mutex<State>,
-}
-
-#[derive(Default)]
-struct State {
-    rows: Vec<Row>,
-    /// `None` for the working table of a recursion.
-    rest: Option<Input>,
-    /// The positions of `rows` by the keys of a [`KeyedRef`], which is then its only reference.
-    index: KeyMap<Vec<usize>>,
-    kept: Kept,
-}
-
-impl Frame {
-    fn new(
-        id: CteId,
-        outer: Option<Arc<Frame>>,
-        context: &QueryContext,
-        state: State,
-    ) -> Option<Arc<Self>> {
-        Some(Arc::new(Self {
-            id,
-            outer,
-            bound: context.eval.subqueries.clone(),
-            shared: None,
-            state: Mutex::new(state),
-        }))
-    }
-
-    /// A query for the later parts of the statement. It does no work until one of them reads it.
-    pub fn shared(id: CteId, query: &QueryPlan, ctx: &Arc<ExecContext>) -> SqlResult<Arc<Self>> {
-        let rest = Input::open(&super::plan(&query.rel, &query.plans, ctx)?, Demand::Part);
-        let context = QueryContext::new(ctx.clone());
-        Ok(Arc::new(Self {
-            id,
-            outer: context.with.clone(),
-            bound: context.eval.subqueries.clone(),
-            shared: Some(context),
-            state: Mutex::new(State { rest: Some(rest), ..State::default() }),
-        }))
-    }
-
-    fn find(context: &QueryContext, id: CteId) -> Option<&Frame> {
-        let mut frames =
-            std::iter::successors(context.with.as_deref(), |frame| frame.outer.as_deref());
-        frames.find(|frame| frame.id == id)
-    }
-
-    /// What its query runs with, whichever reference asks.
-    fn own_context(&self, context: &QueryContext) -> QueryContext {
-        let mut own = self.shared.as_ref().unwrap_or(context).bound(self.bound.clone());
-        own.with.clone_from(&self.outer);
-        own
-    }
+    query: &QueryPlan,
+    ctx: &Arc<ExecContext>,
+) -> SqlResult<Arc<Frame>> {
+    let rest = Input::open(&super::plan(&query.rel, &query.plans, ctx)?, Demand::Part);
+    Ok(Frame::shared(id, rest, QueryContext::new(ctx.clone())))
 }
 
 pub(super) struct With {
@@ -98,8 +40,10 @@ impl With {
             self.frame.clone_from(&context.with);
             for query in self.queries.drain(..) {
                 let demand = if query.is_read_in_part { Demand::Part } else { Demand::All };
-                let state =
-                    State { rest: Some(Input::open(&query.node, demand)), ..State::default() };
+                let state = FrameState {
+                    rest: Some(Input::open(&query.node, demand)),
+                    ..FrameState::default()
+                };
                 self.frame = Frame::new(query.id, self.frame.take(), context, state);
             }
         }
@@ -158,7 +102,7 @@ impl Operator for WithRef {
                 .ok_or_else(|| SqlError::internal("a WITH query is read before it is defined"))?;
             return Ok(self.take(written, wanted));
         };
-        let State { rows, rest, kept, .. } = &mut *frame.state.lock().await;
+        let FrameState { rows, rest, kept, .. } = &mut *frame.state.lock().await;
         if self.read == rows.len()
             && let Some(input) = rest
             && let Some(mut more) = input.next(&frame.own_context(context), wanted).await?
@@ -198,7 +142,7 @@ impl Operator for KeyedRef {
         let frame = Frame::find(context, self.id);
         let frame =
             frame.ok_or_else(|| SqlError::internal("a WITH query is read before it is defined"))?;
-        let State { rows, rest, index, kept } = &mut *frame.state.lock().await;
+        let FrameState { rows, rest, index, kept } = &mut *frame.state.lock().await;
         let (eval, mut key) = (context.eval.borrow(), Vec::new());
         while let Some(input) = rest {
             let Some(more) = input.next(&frame.own_context(context), ALL).await? else {
@@ -276,7 +220,7 @@ impl Operator for Recursion {
                 self.plan.id,
                 context.with.clone(),
                 context,
-                State { rows, kept, ..State::default() },
+                FrameState { rows, kept, ..FrameState::default() },
             );
             self.current = Input::open(&self.plan.step, Demand::All);
             return Ok(Some(Vec::new()));

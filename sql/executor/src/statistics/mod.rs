@@ -4,8 +4,6 @@
 //! sample.rs       a uniform sample of a table's rows, in bounded memory
 //! summary.rs      a column's statistics from its sampled values; pure
 //! combinations.rs the same for a group of columns
-//! command.rs      ANALYZE
-//! rewritten.rs    the analysis that a table rewrite makes on its way
 //! uncommitted.rs  the rows that a transaction has changed and the tables that it has analyzed
 //! cache.rs        the statistics that the planner asks for
 //! activity.rs     committed changes per table, and which table is due for an automatic analysis
@@ -21,8 +19,6 @@
 pub mod activity;
 mod cache;
 mod combinations;
-pub mod command;
-pub mod rewritten;
 pub mod sample;
 mod summary;
 pub mod uncommitted;

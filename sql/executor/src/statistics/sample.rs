@@ -7,7 +7,6 @@
 
 use super::combinations::GroupSample;
 use super::summary::{Column, ColumnSample, summarize};
-use crate::relational::memory;
 use catalog::rows::{RowEncoder, RowView, Slot, decode_missing};
 use catalog::statistics::{Analysis, ColumnStatistics, GroupStatistics, TableStatistics};
 use catalog::{ColumnId, IndexDescriptor, IndexState, TableDescriptor};
@@ -15,7 +14,7 @@ use core_domain::{Span, SpansPage, Timestamp};
 use datum::{Datum, codec, hash_as};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
-use sql_base::SqlResult;
+use sql_base::{SqlResult, memory};
 use std::hash::{DefaultHasher, Hasher};
 use std::sync::Arc;
 

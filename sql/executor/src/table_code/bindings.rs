@@ -21,13 +21,13 @@ pub struct Bindings {
 type Cached<T> = Mutex<Option<(Weak<Catalog>, Arc<T>)>>;
 
 impl TableCode {
-    pub(super) fn partition_tree(&self, catalog: &Arc<Catalog>) -> SqlResult<Arc<PartitionTree>> {
+    pub(crate) fn partition_tree(&self, catalog: &Arc<Catalog>) -> SqlResult<Arc<PartitionTree>> {
         self.cached(&self.bindings.tree, catalog, |context| {
             Ok(binder::partition_tree(&self.table, context)?)
         })
     }
 
-    pub(super) fn partition_constraint(
+    pub(crate) fn partition_constraint(
         &self,
         catalog: &Arc<Catalog>,
     ) -> SqlResult<Arc<PartitionConstraint>> {
@@ -37,7 +37,7 @@ impl TableCode {
     }
 
     /// WHEN of each trigger, over the old row followed by the new one.
-    pub(super) fn trigger_conditions(
+    pub(crate) fn trigger_conditions(
         &self,
         catalog: &Arc<Catalog>,
     ) -> SqlResult<Arc<[Option<Expr>]>> {

@@ -1,6 +1,6 @@
 //! What is worked out once for a vector index: its keys, and how values become points.
 
-use super::queue::Queue;
+use crate::vector_queue::Queue;
 use catalog::index_method::Metric;
 use catalog::{IndexDescriptor, IndexKind, TableDescriptor};
 use core_domain::Key;
@@ -9,7 +9,7 @@ use vector_tree::{Measure, Position, Space, records};
 
 pub struct VectorCode {
     pub queue: Queue,
-    pub(super) space: Space,
+    pub(crate) space: Space,
     metric: Metric,
     prefix: Key,
 }
@@ -28,16 +28,16 @@ impl VectorCode {
         self.key(&[records::HEAD])
     }
 
-    pub(super) fn key(&self, record: &[u8]) -> Key {
+    pub(crate) fn key(&self, record: &[u8]) -> Key {
         [self.prefix.as_slice(), record].concat().into()
     }
 
     /// Unique in the cluster.
-    pub(super) fn tree_id(&self) -> u128 {
+    pub(crate) fn tree_id(&self) -> u128 {
         self.prefix.as_slice().iter().fold(0, |id, byte| id << 8 | u128::from(*byte))
     }
 
-    pub(super) fn position(&self, value: &Datum) -> Position {
+    pub(crate) fn position(&self, value: &Datum) -> Position {
         match value {
             Datum::Vector(vector) => {
                 let scale = if self.metric == Metric::Cosine { vector.norm().recip() } else { 1.0 };
@@ -61,7 +61,7 @@ impl VectorCode {
         }
     }
 
-    pub(super) fn measure(&self) -> Measure {
+    pub(crate) fn measure(&self) -> Measure {
         if self.metric == Metric::InnerProduct {
             Measure::InnerProduct
         } else {
@@ -70,7 +70,7 @@ impl VectorCode {
     }
 
     /// What the operator's result is in that measure. `None` if the two only tend to agree.
-    pub(super) fn measured(&self, distance: f64) -> Option<f32> {
+    pub(crate) fn measured(&self, distance: f64) -> Option<f32> {
         let measured = match self.metric {
             Metric::Euclidean => distance * distance,
             Metric::InnerProduct | Metric::Hamming => distance,

@@ -14,10 +14,9 @@
 mod ranking;
 
 use super::Snapshot;
-use crate::context::ExecContext;
+use crate::execution::ExecContext;
 use crate::hits::Hits;
-use crate::relational::{Kept, memory};
-use crate::rows::profile::ReadCounts;
+use crate::profile::ReadCounts;
 use crate::table_code::TableCode;
 use catalog::{IndexDescriptor, IndexId};
 use core_domain::hash::HashMap;
@@ -29,6 +28,7 @@ use plan::access::nearest::NearestScan;
 use ranking::{Rank, Ranking};
 use settings::Effective;
 use sql_base::SqlResult;
+use sql_base::memory::{self, Kept};
 use std::sync::atomic::Ordering::Relaxed;
 use vector_tree::{Damaged, Position, Search, records};
 

@@ -1,11 +1,9 @@
 //! A vector index and its table, as one transaction reads them.
 
-use super::VectorCode;
-use super::queue::QueueReader;
-use crate::context::ExecContext;
-use crate::host::Shared;
-use crate::rows::profile::ReadCounts;
-use crate::table_code::{IndexCode, TableCode};
+use crate::execution::{ExecContext, Shared};
+use crate::profile::ReadCounts;
+use crate::table_code::{IndexCode, TableCode, VectorCode};
+use crate::vector_queue::QueueReader;
 use async_trait::async_trait;
 use catalog::IndexId;
 use core_domain::{Key, KvTransaction, ReadAt, Timestamp, Value};
@@ -24,14 +22,14 @@ pub struct Snapshot<'a> {
     pub(super) shared: &'a Shared,
     pub(super) txn: &'a dyn KvTransaction,
     /// How the rows are read, and how the index is.
-    pub(super) read_at: ReadAt,
+    pub(crate) read_at: ReadAt,
     pub(super) index_at: ReadAt,
     pub(super) code: &'a TableCode,
     pub(super) index: &'a IndexCode,
     pub vector: &'a VectorCode,
     pub(super) counts: Mutex<ReadCounts>,
     /// The ordinals that the index depends on.
-    pub(super) columns: Vec<usize>,
+    pub(crate) columns: Vec<usize>,
     at: Timestamp,
     /// `None` in the background.
     ctx: Option<&'a ExecContext>,
@@ -72,7 +70,7 @@ impl<'a> Snapshot<'a> {
         })
     }
 
-    pub(super) fn of_statement(
+    pub(crate) fn of_statement(
         code: &'a TableCode,
         index: IndexId,
         read_at: ReadAt,
@@ -134,7 +132,7 @@ impl<'a> Snapshot<'a> {
     }
 
     /// `None` if the index leaves the row out.
-    pub(super) fn indexed_value(&self, row: &[Datum]) -> SqlResult<Option<Datum>> {
+    pub(crate) fn indexed_value(&self, row: &[Datum]) -> SqlResult<Option<Datum>> {
         match self.index.key_values(row, &self.eval()) {
             Err(error) if self.index.may_lack_entries(&error) => Ok(None),
             values => Ok(values?.and_then(|mut values| values.pop())),

@@ -3,7 +3,6 @@
 //! A write is noted before its commit, so an empty queue is polled again, with growing pauses. Only speed depends on any of this: if
 //! no node drains a queue, the next search or write notes it.
 
-use crate::context::ExecContext;
 use catalog::Oid;
 use core_domain::services::{Service, Subject, Tracker};
 use parking_lot::Mutex;
@@ -69,14 +68,19 @@ impl Backlog {
     }
 
     /// Delays a statement that has added `rows` to a long queue, so that the queue, which every search reads, stops growing.
-    pub async fn throttle(&self, index: Oid, rows: u32, ctx: &ExecContext) -> SqlResult<()> {
+    pub async fn throttle(
+        &self,
+        index: Oid,
+        rows: u32,
+        check_cancel: impl Fn() -> SqlResult<()>,
+    ) -> SqlResult<()> {
         let end = self.indexes.lock().get_mut(&index).map_or_else(Instant::now, |poll| {
             poll.throttled_until = poll.throttled_until.max(Instant::now()) + DELAY_PER_ROW * rows;
             poll.throttled_until
         });
         while Instant::now() < end && self.note(index) {
             tokio::time::sleep(INTERVAL.min(end.saturating_duration_since(Instant::now()))).await;
-            ctx.check_cancel()?;
+            check_cancel()?;
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! The rows that have changed since the tree took note of them.
+//! The rows that have changed since the tree of a vector index took note of them.
 //!
 //! ```text
 //! /table/<id>/<index>/00 <the writer's transaction id: 8 bytes, big-endian> <row key>      value: empty
@@ -8,6 +8,10 @@
 //!
 //! Removed entries leave tombstones at the start of the queue, until garbage collection. So a node remembers where the first entry
 //! was at some timestamp, and asks the ranges only what has been written since.
+
+mod backlog;
+
+pub use backlog::{Backlog, QueueState};
 
 use catalog::keys::RowKeys;
 use core_domain::planted::{PlantedBug, is_planted};
@@ -39,7 +43,7 @@ struct Mark {
     ranges: Vec<RangeVersion>,
 }
 
-pub(super) struct QueueReader<'a> {
+pub(crate) struct QueueReader<'a> {
     queue: &'a Queue,
     txn: &'a dyn KvTransaction,
     read_at: ReadAt,
@@ -52,7 +56,7 @@ pub(super) struct QueueReader<'a> {
 ///
 /// # Errors
 /// 54000 if it is too long.
-pub(super) fn member_of(row: &Key) -> SqlResult<&[u8]> {
+pub(crate) fn member_of(row: &Key) -> SqlResult<&[u8]> {
     match RowKeys::suffix(row) {
         member if member.len() <= MEMBER_BYTES_MAX => Ok(member),
         member => Err(SqlError::new(
@@ -66,7 +70,7 @@ pub(super) fn member_of(row: &Key) -> SqlResult<&[u8]> {
 }
 
 impl Queue {
-    pub(super) fn new(index_prefix: &Key) -> Self {
+    pub(crate) fn new(index_prefix: &Key) -> Self {
         Self {
             span: Span::prefix([index_prefix.as_slice(), &[0]].concat().into()),
             marks: Mutex::default(),
@@ -86,7 +90,7 @@ impl Queue {
     }
 
     /// `snapshot` is the timestamp of `read_at`.
-    pub(super) async fn read<'a>(
+    pub(crate) async fn read<'a>(
         &'a self,
         txn: &'a dyn KvTransaction,
         read_at: ReadAt,

@@ -3,11 +3,11 @@
 //! A change of children runs their table's triggers, checks, defaults and index expressions, as the table's owner.
 
 use super::children::Children;
-use super::deferred::Reference;
 use super::referential::{Changed, assigned, counterpart, keeps_key, parent_key, same};
 use super::{Change, Effects, Modifier, Rules, routing, violation};
 use crate::access::Found;
-use crate::context::ExecContext;
+use crate::deferred::Reference;
+use crate::execution::ExecContext;
 use sql_base::SqlResult;
 
 use crate::table_code::TableCode;

@@ -3,13 +3,13 @@
 use super::referential::row_with;
 use super::{CHUNK_ROWS, exclusion, lock_refused};
 use crate::access::{Cursor, Found};
-use crate::context::ExecContext;
-use crate::relational::{Kept, row_bytes};
+use crate::execution::ExecContext;
 use crate::table_code::{IndexCode, TableCode};
 use catalog::rows::Lineage;
 use core_domain::{Key, LockMode, LockedValue, ReadAt};
 use datum::{Datum, RangeSet, eq_as};
 use sql_base::SqlResult;
+use sql_base::memory::{Kept, row_bytes};
 use std::collections::HashSet;
 use std::sync::Arc;
 

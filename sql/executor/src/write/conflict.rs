@@ -3,13 +3,11 @@
 use super::modifier::{Group, Modifier, Stored};
 use super::routing::convert;
 use super::row::Placed;
-use super::triggers::Event;
 use super::unique::{Occupied, exclusive_keys};
 use super::writer::{Change, ReadMark, Writer};
 use super::{assign, holds, lock_refused};
-use crate::oltp::passes;
-use crate::outcome::Row;
-use crate::relational::Kept;
+use crate::deferred::Event;
+use crate::projection::passes;
 use crate::row_subqueries::RowEvaluator;
 use catalog::rows::Lineage;
 use catalog::table::{IndexId, ROWS_INDEX};
@@ -17,7 +15,8 @@ use core_domain::{
     Key, KvError, LockMode, LockedValue, ReadAt, SavepointKind, Unlock, Value, WaitPolicy,
 };
 use plan::{ConflictAction, OnConflict, WritePlan};
-use sql_base::{SqlError, SqlResult};
+use sql_base::memory::Kept;
+use sql_base::{Row, SqlError, SqlResult};
 use std::collections::{HashMap, HashSet};
 
 /// How often others may come first before a place counts as taken.

@@ -15,7 +15,7 @@ use super::CHUNK_ROWS;
 use super::postponed::Postponed;
 use super::row::Placed;
 use super::writer::Writer;
-use crate::context::ExecContext;
+use crate::execution::ExecContext;
 use crate::table_code::IndexCode;
 use catalog::keys::IndexEntry;
 use core_domain::{Key, ReadAt, Value};

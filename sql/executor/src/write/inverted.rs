@@ -66,7 +66,8 @@ impl Writer<'_> {
     /// Waits a little if the rows since the last call went into a long queue of a vector index.
     pub(super) async fn throttle(&self) -> SqlResult<()> {
         let Some((index, rows)) = self.in_long_queue.lock().take() else { return Ok(()) };
-        Box::pin(self.ctx.host.shared().vector_backlog.throttle(index, rows, self.ctx)).await
+        let backlog = &self.ctx.host.shared().vector_backlog;
+        Box::pin(backlog.throttle(index, rows, || self.ctx.check_cancel())).await
     }
 
     /// The new row's expressions are evaluated here, so that their errors fail its writer and not the background transaction.

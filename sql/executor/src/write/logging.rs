@@ -4,13 +4,12 @@ use super::referential::same;
 use super::row::Placed;
 use super::writer::Writer;
 use crate::change_log::TableLog;
-use crate::outcome::Row;
 use catalog::publication::Action;
 use catalog::publishing;
 use core_domain::Key;
 use core_domain::planted::{PlantedBug, is_planted};
 use datum::Datum;
-use sql_base::SqlResult;
+use sql_base::{Row, SqlResult};
 use std::collections::HashMap;
 use std::sync::OnceLock;
 

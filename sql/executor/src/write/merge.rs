@@ -6,17 +6,17 @@
 //! WHEN clause, also one for rows that are not matched (PostgreSQL's manual, 13.2.1).
 
 use super::modifier::{Modifier, Stored};
-use super::targets::{self, Target, row_key};
+use super::targets::{self, Target};
 use super::{CHUNK_ROWS, Change, Written, assign, project};
-use crate::outcome::Row;
+use crate::execution::QueryContext;
 use crate::partitions::locate;
-use crate::relational::{Kept, row_bytes};
-use crate::rows::{self, QueryContext};
-use crate::table_code::TableCode;
+use crate::rows;
+use crate::table_code::{TableCode, row_key};
 use core_domain::{Key, LockMode, Unlock};
 use datum::Datum;
 use plan::{MergeAction, MergeOp, SourceRows, WritePlan};
-use sql_base::{SqlError, SqlResult};
+use sql_base::memory::{Kept, row_bytes};
+use sql_base::{Row, SqlError, SqlResult};
 use std::collections::HashMap;
 use std::sync::Arc;
 

@@ -12,7 +12,7 @@
 //! afterwards (referential.rs) parents exist (parents.rs); children of changed parents follow
 //!                            or at COMMIT, if their constraints say so (deferred.rs)
 //! one row (single_row.rs)    row.rs without futures, if that is the whole write (footprint.rs) and no lock is contended
-//! in WITH (unseen.rs)        what one part writes is hidden from the reads of the others
+//! in WITH (crate::unseen)    what one part writes is hidden from the reads of the others
 //! what is refused (violation.rs) in PostgreSQL's words, with COPY's line (lines.rs)
 //! ```
 //!
@@ -23,7 +23,6 @@
 //! it changes is known by their keys, before its first write. That counts as memory of the relational engine's (53200).
 
 mod actions;
-mod bindings;
 mod children;
 mod conflict;
 pub mod deferred;
@@ -49,16 +48,14 @@ pub mod single_row;
 pub mod targets;
 mod triggers;
 mod unique;
-mod unseen;
 pub mod violation;
 pub mod volatile;
 mod writer;
 
-use crate::context::ExecContext;
-use crate::outcome::Row;
-use crate::relational::{Kept, row_bytes};
+use crate::deferred::Event;
+use crate::execution::ExecContext;
 use crate::row_subqueries::RowEvaluator;
-use crate::{calls, oltp, rows};
+use crate::{calls, projection, rows};
 use datum::Datum;
 use expr::Expr;
 use futures::future::{BoxFuture, TryFutureExt};
@@ -67,20 +64,18 @@ use new_rows::NewRows;
 use plan::{
     ConflictAction, InsertOp, MergeAction, OnConflict, TargetSource, UpdateOp, WriteOp, WritePlan,
 };
-use sql_base::{SqlError, SqlResult};
+use sql_base::memory::{Kept, row_bytes};
+use sql_base::{Row, SqlError, SqlResult};
 use std::borrow::Cow;
 use std::sync::Arc;
 use syntax::schema::TriggerEvent;
-use triggers::Event;
 
-pub use bindings::Bindings;
 pub use modifier::Modifier;
 pub use referential::{Effects, check_old_rows};
 pub use routing::check_partition_rows;
 pub use row::Rules;
 pub use triggers::deferred::fire_deferred;
 pub use triggers::fire_truncate;
-pub use unseen::Unseen;
 pub use writer::{Change, Writer};
 
 /// Rows handled between two rounds of locks.
@@ -141,12 +136,16 @@ impl Written {
     }
 }
 
+/// A part of a statement with writing WITH queries adds its effects to `postponed`, which the caller finishes.
+///
 /// The future's type is erased, because it is too deep for the compiler's check of `Send` in callers.
 pub fn execute<'a>(
     plan: &'a WritePlan,
     ctx: &'a Arc<ExecContext>,
+    postponed: Option<&'a mut Effects>,
 ) -> BoxFuture<'a, SqlResult<Written>> {
-    Box::pin(run(plan, ctx).map_err(|mut error| {
+    debug_assert_eq!(postponed.is_some(), ctx.unseen.is_some());
+    Box::pin(run(plan, ctx, postponed).map_err(|mut error| {
         if plan.policies.is_active && error.shown_columns.is_some() {
             error.detail = None;
         }
@@ -154,9 +153,12 @@ pub fn execute<'a>(
     }))
 }
 
-async fn run(plan: &WritePlan, ctx: &Arc<ExecContext>) -> SqlResult<Written> {
-    let mut effects =
-        ctx.unseen.as_ref().map(|statement| statement.take_effects()).unwrap_or_default();
+async fn run(
+    plan: &WritePlan,
+    ctx: &Arc<ExecContext>,
+    mut postponed: Option<&mut Effects>,
+) -> SqlResult<Written> {
+    let mut effects = postponed.as_deref_mut().map(std::mem::take).unwrap_or_default();
     let mut written = Written { count: 0, rows: Vec::new(), kept: Kept::new() };
     let operations = operations(plan);
     let mut modifier = Modifier::of_plan(plan, ctx, &operations, &mut effects)?;
@@ -176,8 +178,8 @@ async fn run(plan: &WritePlan, ctx: &Arc<ExecContext>) -> SqlResult<Written> {
         }
     }
     modifier.end().await?;
-    match &ctx.unseen {
-        Some(statement) => statement.defer(effects),
+    match postponed {
+        Some(postponed) => *postponed = effects,
         None => effects.finish(ctx).await?,
     }
     Ok(written)
@@ -380,7 +382,7 @@ async fn assign(
 async fn project(exprs: &[Expr], row: &[Datum], ctx: &ExecContext) -> SqlResult<Row> {
     match ctx.calls_routines {
         true => Box::pin(calls::project(exprs, row, &ctx.eval(), ctx)).await,
-        false => oltp::project(exprs, row, &ctx.eval()),
+        false => projection::project(exprs, row, &ctx.eval()),
     }
 }
 
@@ -389,7 +391,7 @@ async fn holds(condition: Option<&Expr>, row: &[Datum], ctx: &ExecContext) -> Sq
         Some(condition) if ctx.calls_routines => {
             Box::pin(calls::holds(condition, row, &ctx.eval(), ctx)).await
         }
-        _ => oltp::passes(condition, row, &ctx.eval()),
+        _ => projection::passes(condition, row, &ctx.eval()),
     }
 }
 

@@ -4,14 +4,13 @@
 //! those rows, since it reads the same table, is read to its end first (53200).
 
 use super::{CHUNK_ROWS, project, volatile};
-use crate::context::ExecContext;
-use crate::outcome::Row;
-use crate::relational::{Kept, row_bytes};
-use crate::rows::{self, Demand, Input, QueryContext};
+use crate::execution::{Demand, ExecContext, Input, QueryContext};
+use crate::rows;
 use catalog::TableDescriptor;
 use expr::Expr;
 use plan::{InsertSource, Rel};
-use sql_base::SqlResult;
+use sql_base::memory::{Kept, row_bytes};
+use sql_base::{Row, SqlResult};
 use std::sync::Arc;
 
 pub(super) struct NewRows<'p> {

@@ -7,7 +7,7 @@
 //! ```
 
 use super::{lock_refused, routing};
-use crate::context::ExecContext;
+use crate::execution::ExecContext;
 use crate::row_locks::{refuse_changed_keys, refuse_without_a_wait};
 use crate::table_code::TableCode;
 use catalog::rows::Lineage;

@@ -11,17 +11,16 @@
 //! transaction, since a statement may split a parent. The only action is NO ACTION.
 
 use super::children::Children;
-use super::deferred::Reference;
 use super::referential::{counterpart, needs_parent, parent_of};
 use super::{Effects, violation};
 use crate::access::Found;
-use crate::context::ExecContext;
-use crate::outcome::Row;
+use crate::deferred::Reference;
+use crate::execution::ExecContext;
 use crate::table_code::TableCode;
 use catalog::{ConstraintDescriptor, ForeignKey, TableDescriptor};
 use core_domain::LockMode;
 use datum::{Datum, RangeSet, memcmp};
-use sql_base::{SqlError, SqlResult};
+use sql_base::{Row, SqlError, SqlResult};
 use std::sync::Arc;
 
 impl Effects {

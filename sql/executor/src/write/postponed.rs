@@ -11,10 +11,10 @@
 
 use super::CHUNK_ROWS;
 use super::writer::Writer;
-use crate::relational::Kept;
 use catalog::keys::IndexEntry;
 use core_domain::{Key, Unlock};
 use sql_base::SqlResult;
+use sql_base::memory::Kept;
 use std::collections::HashSet;
 
 /// Index entries of rows that are written already.

@@ -14,17 +14,15 @@
 //! its values are routed to find the parent.
 
 use super::children::Children;
-use super::deferred::{self, Deferred, Reference};
 use super::parents::{self, Parent};
 use super::periods::Coverage;
 use super::triggers::queue::{Command, Firing};
 use super::writer::Writer;
-use super::{exclusion, violation};
+use super::{deferred, exclusion, violation};
 use crate::access::Cursor;
-use crate::context::ExecContext;
-use crate::outcome::Row;
+use crate::deferred::{Deferred, Reference, Unchecked};
+use crate::execution::ExecContext;
 use crate::partitions::reordered;
-use crate::relational::{Kept, row_bytes};
 use crate::table_code::TableCode;
 use catalog::table::ROWS_INDEX;
 use catalog::{ConstraintDescriptor, ForeignKey, TableDescriptor};
@@ -34,7 +32,8 @@ use expr::{BoundCast, CoercionContext};
 use futures::FutureExt;
 use plan::Route;
 use settings::Delegate;
-use sql_base::{SqlError, SqlResult};
+use sql_base::memory::{Kept, row_bytes};
+use sql_base::{Row, SqlError, SqlResult};
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
@@ -52,7 +51,7 @@ pub struct Effects {
     /// How many steps of `queue` are changed parents.
     changed: usize,
     pub(super) commands: Vec<Command>,
-    pub(super) exclusions: exclusion::Unchecked,
+    pub(super) exclusions: Unchecked,
     /// What foreign keys with PERIOD check at the end of the statement.
     pub(super) periods: Option<Box<Deferred>>,
     /// Children refuse what would change them, whatever their constraints say.
@@ -362,7 +361,7 @@ impl Effects {
                 }
             }
         }
-        self.exclusions.finish(ctx).await?;
+        exclusion::finish(&self.exclusions, ctx).await?;
         for (of, references) in self.periods.take().map(|own| own.of(None)).unwrap_or_default() {
             Box::pin(deferred::check(ctx, of, references)).await?;
         }

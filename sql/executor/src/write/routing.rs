@@ -2,15 +2,14 @@
 
 use super::violation;
 use crate::access::Cursor;
-use crate::context::ExecContext;
-use crate::outcome::Row;
+use crate::execution::ExecContext;
 use crate::partitions::reordered;
 use crate::table_code::TableCode;
 use catalog::TableDescriptor;
 use core_domain::Key;
 use datum::Datum;
 use plan::Route;
-use sql_base::{SqlError, SqlResult};
+use sql_base::{Row, SqlError, SqlResult};
 use std::sync::Arc;
 
 /// Whether all rows of `table`, or of its partitions, satisfy their partition constraints.

@@ -4,7 +4,6 @@
 //! `single_row.rs` applies them to one row and gives up instead of waiting.
 
 use super::violation;
-use crate::outcome::Row;
 use crate::table_code::{IndexCode, TableCode};
 use catalog::keys::IndexEntry;
 use catalog::rows::Lineage;
@@ -12,7 +11,7 @@ use core_domain::{Key, KvTransaction};
 use datum::Datum;
 use expr::{EvalContext, Expr};
 use plan::Check;
-use sql_base::SqlResult;
+use sql_base::{Row, SqlResult};
 
 /// What new rows must satisfy besides NOT NULL and keys.
 #[derive(Clone, Copy)]

@@ -8,9 +8,8 @@
 use super::footprint;
 use super::row::{self, EntryChange, Placed, Rules};
 use crate::change_log::TableLog;
-use crate::oltp::project;
-use crate::outcome::Row;
 use crate::point::{PointKey, is_self_contained_or_generated};
+use crate::projection::project;
 use crate::statistics::activity::Changes;
 use crate::table_code::TableCode;
 use catalog::rows::Lineage;
@@ -18,6 +17,7 @@ use catalog::{Catalog, TableDescriptor, publication};
 use core_domain::{Key, KvTransaction, LockMode, Timestamp, Value};
 use expr::{EvalContext, Expr};
 use plan::{Access, InsertOp, InsertSource, OltpPlan, Plan, TargetSource, WriteOp, WritePlan};
+use sql_base::Row;
 use std::sync::Arc;
 use syntax::locks::RowLockWait;
 

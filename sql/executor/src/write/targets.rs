@@ -17,14 +17,12 @@ use super::key_changes::KeyChanges;
 use super::modifier::{Modifier, Stored};
 use super::{CHUNK_ROWS, holds, lock_refused, routing, triggers};
 use crate::access::{Cursor, pinned_key};
-use crate::context::ExecContext;
-use crate::oltp::passes;
-use crate::outcome::Row;
+use crate::execution::{ExecContext, QueryContext};
 use crate::partitions::locate;
-use crate::relational::{Kept, row_bytes};
+use crate::projection::passes;
 use crate::row_locks::{let_go, refused};
-use crate::rows::{self, QueryContext};
-use crate::table_code::TableCode;
+use crate::rows;
+use crate::table_code::{TableCode, row_key};
 use catalog::TableDescriptor;
 use catalog::rows::Lineage;
 use core_domain::{Key, KvError, KvResult, LockMode, LockedValue, ReadAt, Unlock};
@@ -32,7 +30,8 @@ use datum::Datum;
 use expr::Expr;
 use plan::optimize::Plans;
 use plan::{Access, MergeAction, Rel, SourceId, SourceRows, TargetSource, WriteOp, WritePlan};
-use sql_base::{SqlError, SqlResult};
+use sql_base::memory::{Kept, row_bytes};
+use sql_base::{Row, SqlError, SqlResult};
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -273,16 +272,6 @@ impl<'p> Scan<'p> {
             }
         }
         Ok(Some(keys))
-    }
-}
-
-pub fn row_key(code: &TableCode, key: &[Datum]) -> SqlResult<Key> {
-    if !code.row_keys.is_hidden() {
-        return Ok(code.row_keys.of_values(key)?);
-    }
-    match key {
-        [Datum::Int8(id)] => Ok(code.row_keys.hidden(*id)),
-        _ => Err(SqlError::internal("a hidden row id is not an int8")),
     }
 }
 

@@ -1,6 +1,5 @@
 //! Broken constraints in PostgreSQL's words, with the fields that drivers read.
 
-use crate::outcome::Row;
 use crate::table_code::{IndexCode, TableCode};
 use catalog::keys::IndexKeys;
 use catalog::partition::KeySource;
@@ -8,7 +7,7 @@ use catalog::{ForeignKey, TableDescriptor};
 use core_domain::Key;
 use datum::{Datum, TypeContext};
 use expr::EvalContext;
-use sql_base::{SqlError, SqlResult};
+use sql_base::{Row, SqlError, SqlResult};
 use std::borrow::Cow;
 
 /// Characters of one value that "Failing row contains" shows.

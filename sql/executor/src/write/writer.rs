@@ -6,9 +6,9 @@ use super::postponed::Postponed;
 use super::referential::Effects;
 use super::row::{self, EntryChange, Placed, Rules};
 use super::unique::Occupied;
-use super::{exclusion, routing, violation};
-use crate::context::ExecContext;
-use crate::outcome::Row;
+use super::{routing, violation};
+use crate::deferred::Unchecked;
+use crate::execution::ExecContext;
 use crate::statistics::activity::Changes;
 use crate::table_code::{IndexCode, TableCode};
 use catalog::keys::IndexEntry;
@@ -16,7 +16,7 @@ use catalog::rows::Lineage;
 use core_domain::{Key, PackedRows, ReadAt, SavepointKind, Value};
 use datum::Datum;
 use parking_lot::Mutex;
-use sql_base::{SqlError, SqlResult};
+use sql_base::{Row, SqlError, SqlResult};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ pub struct Writer<'a> {
     pub root: Option<Arc<TableCode>>,
     /// If routines may run: the moment before the old rows were read.
     pub read_at_mark: Option<ReadMark>,
-    pub unchecked: exclusion::Unchecked,
+    pub unchecked: Unchecked,
     /// A vector index that is behind, and the rows for which the statement has yet to wait.
     pub in_long_queue: Mutex<Option<(catalog::Oid, u32)>>,
     pub logs: Logs,
@@ -71,7 +71,7 @@ impl<'a> Writer<'a> {
             lines: &[],
             root: None,
             read_at_mark: None,
-            unchecked: exclusion::Unchecked::default(),
+            unchecked: Unchecked::default(),
             in_long_queue: Mutex::default(),
             logs: Logs::default(),
         }

@@ -13,12 +13,12 @@ mod tokens;
 
 pub(super) use cursors::declare_cursor;
 
-use crate::ast::{Block, Variable, VariableId};
+use crate::ast::{Block, Scope, Variable, VariableId};
 use crate::checks::{ExtraCheck, setting, switch};
-use crate::names::{Entry, Names, Scope};
-use crate::run::PlanCache;
+use crate::names::{Entry, Names};
+use crate::program::{Options, PlanCache, Program};
 use crate::signature::{Kind, Signature};
-use crate::{Program, trigger};
+use crate::trigger;
 use datum::{ColumnType, SqlType};
 use executor::nested::Nested;
 use sql_base::{SqlError, SqlResult};
@@ -29,12 +29,6 @@ const CONFLICT_RULES: [(&str, VariableConflict); 3] = [
     ("use_variable", VariableConflict::UseVariable),
     ("use_column", VariableConflict::UseColumn),
 ];
-
-/// What the `#` lines at the top of a body choose, or else the settings of the same names.
-pub(super) struct Options {
-    pub variable_conflict: VariableConflict,
-    pub print_strict_params: bool,
-}
 
 /// `is_new` says that the routine is being created, which is when shadowed variables are reported.
 pub(super) fn parse(

@@ -5,8 +5,8 @@ use super::tokens::{spelling, syntax};
 use crate::ast::{Action, Diagnostic, ErrorField, Raise, SqlKind, Statement};
 use crate::conditions::sqlstates_named;
 use crate::signature::Kind;
-use crate::with_stack;
 use datum::SqlType;
+use plan::stack::with_stack;
 use sql_base::{Severity, SqlError, SqlResult};
 use syntax::Tok;
 

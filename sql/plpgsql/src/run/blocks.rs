@@ -7,7 +7,7 @@ use super::{Flow, Frame};
 use crate::ast::{Block, Declaration, Exceptions};
 use crate::checks::setting;
 use datum::{Datum, SqlType};
-use executor::relational::Kept;
+use sql_base::memory::Kept;
 use sql_base::{Severity, SqlError, SqlResult};
 
 impl<'a> Frame<'a> {

@@ -4,8 +4,8 @@ use super::{Flow, Frame};
 use crate::ast::{IntegerRange, Loop, LoopKind, Sql, Targets, VariableId};
 use datum::{ArrayValue, ColumnType, Datum, SqlType};
 use executor::nested::Executed;
-use executor::relational::Kept;
-use executor::relational::sharing::own_bytes;
+use sql_base::memory::Kept;
+use sql_base::sharing::own_bytes;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 

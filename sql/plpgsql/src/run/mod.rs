@@ -22,19 +22,16 @@ mod results;
 mod values;
 mod variables;
 
-pub(super) use plans::PlanCache;
-
-use crate::Program;
-use crate::ast::{Action, Branches, Statement, VariableId};
+use crate::ast::{Action, Branches, Scope, Statement, VariableId};
 use crate::checks::ExtraCheck;
-use crate::names::Scope;
+use crate::program::Program;
 use catalog::Catalog;
 use context::{Location, StackEntry};
 use datum::{ColumnType, Datum};
 use executor::nested::Nested;
-use executor::relational::Kept;
 use futures::future::BoxFuture;
 use plan::stack::Deep;
+use sql_base::memory::Kept;
 use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -6,27 +6,12 @@
 use super::context::within;
 use super::{Frame, Typed};
 use crate::ast::{Sql, SqlKind, VariableId};
+use crate::program::PlanEntry;
 use datum::{Datum, RecordShape, SqlType};
 use executor::nested::{Executed, NestedPlan};
-use parking_lot::Mutex;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use syntax::{VariableType, Variables};
-
-/// By [`Sql::id`].
-pub(crate) struct PlanCache(Vec<Mutex<Option<Entry>>>);
-
-struct Entry {
-    plan: NestedPlan,
-    /// The types that it assumes for the variables whose types can change.
-    assumed: Vec<(VariableId, VariableType)>,
-}
-
-impl PlanCache {
-    pub fn new(count: usize) -> Self {
-        Self((0..count).map(|_| Mutex::default()).collect())
-    }
-}
 
 impl Frame<'_> {
     pub(super) async fn evaluate(&mut self, sql: &Sql) -> SqlResult<Typed> {
@@ -87,7 +72,7 @@ impl Frame<'_> {
 
     pub(super) fn cached_plan(&self, sql: &Sql) -> Option<NestedPlan> {
         let entry = self.program.plans.0[sql.id].lock();
-        let Entry { plan, assumed } = entry.as_ref()?;
+        let PlanEntry { plan, assumed } = entry.as_ref()?;
         let holds = |(variable, assumed): &(VariableId, VariableType)| {
             let actual = self.current_type(*variable);
             actual.ty == assumed.ty
@@ -122,7 +107,7 @@ impl Frame<'_> {
             })
             .map(|id| (id, self.current_type(id)))
             .collect();
-        *program.plans.0[sql.id].lock() = Some(Entry { plan: plan.clone(), assumed });
+        *program.plans.0[sql.id].lock() = Some(PlanEntry { plan: plan.clone(), assumed });
         Ok(plan)
     }
 

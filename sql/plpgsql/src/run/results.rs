@@ -6,8 +6,7 @@ use super::{Frame, Typed};
 use crate::ast::{Query, Sql, VariableId};
 use crate::signature::Kind;
 use datum::{Datum, SqlType};
-use executor::outcome::Row;
-use sql_base::{SqlError, SqlResult};
+use sql_base::{Row, SqlError, SqlResult};
 use std::sync::Arc;
 
 impl Frame<'_> {

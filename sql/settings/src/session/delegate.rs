@@ -4,8 +4,9 @@
 //! The two roles need not trust each other. A [`Restriction`] protects the session from the code, and
 //! [`Settings::guarded_path`] protects the code from the session.
 
+use super::Settings;
+use crate::domain;
 use crate::registry::{at, position};
-use crate::{Settings, domain};
 use catalog::snapshot::search_guard::SearchGuard;
 use catalog::temporary::is_temporary;
 use catalog::{Catalog, Oid, Privileges, Rights, Securable};

@@ -3,8 +3,8 @@
 //! The settings hold names, so that transactions undo them like any other. Each name is tied to the OID that it had when
 //! the session took it. So a session follows a renamed role, and gains nothing from a new role with its name.
 
+use super::{Name, Restriction, Settings, UNPRIVILEGED};
 use crate::registry::{at, position};
-use crate::{Name, Restriction, Settings, UNPRIVILEGED};
 use catalog::{Catalog, Oid, Rights, RoleDescriptor};
 use std::sync::Arc;
 
@@ -52,7 +52,7 @@ pub struct Identity {
     pub session_actor: Actor,
     pub restriction: Restriction,
     /// `None` in a client's session.
-    pub internal: Option<crate::internal::Internal>,
+    pub internal: Option<super::internal::Internal>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]

@@ -3,7 +3,7 @@
 //! A client decides when it runs a statement, and on which tables. A job runs unattended, so another role could leave code
 //! for it to find.
 
-use crate::{Delegate, Identity, Restriction, Settings};
+use super::{Delegate, Identity, Restriction, Settings};
 use catalog::routine::RoutineDescriptor;
 use catalog::shadowing::NameScope;
 use catalog::snapshot::search_guard::SearchGuard;

@@ -13,17 +13,13 @@
 //! savepoint, walks it backwards. The values that execution reads on each statement are kept
 //! parsed in [`Effective`].
 //!
-//! What it does not do: decide who may set what for whom (roles), or persist anything. Of the rest of this
-//! crate it imports only `error`.
+//! What it does not do: decide who may set what for whom (roles), or persist anything.
 
 mod delegate;
-mod domain;
 mod identity;
 mod internal;
-pub mod registry;
+mod pinning;
 mod routine;
-pub mod system;
-pub mod version;
 mod view;
 
 pub use delegate::Restriction;
@@ -31,16 +27,17 @@ pub use delegate::{Delegate, UNPRIVILEGED, restricted};
 pub use identity::{Actor, Identity};
 pub use routine::RoutineSettings;
 
+use crate::registry::{Domain, SPECS, Scope, Spec, at, not_changeable, position, unrecognized};
+use crate::system::SystemSettings;
+use crate::{domain, version};
 use core_domain::{ConsistencyLevel, IsolationLevel};
 use datum::keywords::quote_identifier;
 use datum::{ByteaOutput, Encoding, IntervalStyle, PgVersion, TypeContext};
 use plan::optimize::{Executor, Options, VectorIndexes};
-use registry::{Domain, SPECS, Scope, Spec, at, position};
-use sql_base::{SqlError, SqlResult};
+use sql_base::SqlResult;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
-use system::SystemSettings;
 
 /// Which scans of whole tables use the column cache.
 #[derive(Clone, Copy)]
@@ -642,21 +639,6 @@ pub fn identifiers(text: &str, separator: char) -> Vec<String> {
 /// What `SET TRANSACTION ISOLATION LEVEL` and its settings spell.
 pub fn isolation_level(text: &str) -> IsolationLevel {
     domain::isolation(text)
-}
-
-pub fn unrecognized(name: &str) -> SqlError {
-    SqlError::new("42704", format!("unrecognized configuration parameter \"{name}\""))
-}
-
-fn not_changeable(name: &str) -> SqlError {
-    let error = SqlError::new("55P02", format!("parameter \"{name}\" cannot be changed"));
-    match position(name).map(|at| SPECS[at].scope) {
-        Some(Scope::Node) => error.with_hint("It holds for whole nodes: use ALTER SYSTEM SET."),
-        _ if name == version::NAME => error.with_hint(
-            "A session keeps its version. Set it for the cluster, a database, a role or a connection.",
-        ),
-        _ => error,
-    }
 }
 
 /// Whether the setting is one of ours that its domain alone cannot check.

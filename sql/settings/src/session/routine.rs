@@ -1,6 +1,6 @@
 //! The role and the settings of a routine, which last until it returns.
 
-use crate::{Actor, Name, Restriction, Settings};
+use super::{Actor, Name, Restriction, Settings};
 use catalog::Catalog;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
@@ -77,7 +77,7 @@ impl Settings {
                 format!("cannot set parameter \"{name}\" within security-definer function"),
             )),
             None if self.effective.identity.is_confined() => {
-                crate::restricted(&format!("set parameter \"{name}\""))
+                super::restricted(&format!("set parameter \"{name}\""))
             }
             None => Ok(()),
         }

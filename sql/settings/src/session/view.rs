@@ -1,6 +1,6 @@
 //! The rows of `pg_settings`.
 
-use crate::Settings;
+use super::Settings;
 use crate::registry::{Domain, SPECS, Scope, Unit, is_for_superusers};
 use system_tables::SettingInfo;
 

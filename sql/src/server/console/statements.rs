@@ -9,7 +9,7 @@ use crate::server::connect::{InternalRole, InternalSession};
 use crate::server::peers::Question;
 use catalog::{Catalog, Oid};
 use datum::{ColumnType, Datum, TypeContext};
-use executor::outcome::Outcome;
+use executor::statement::Outcome;
 use futures::future::BoxFuture;
 use serde::Serialize;
 use sql_base::{SqlError, SqlResult};

@@ -14,12 +14,11 @@ use super::frame::Origin;
 use crate::session::facts::{Facts, block_on};
 use crate::session::{Session, SessionCore};
 use datum::Datum;
-use executor::nested::TriggerCall;
-use executor::outcome::Row;
+use executor::execution::TriggerCall;
 use expr::{BoundRoutine, ExprError};
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use sql_base::{SqlError, SqlResult};
+use sql_base::{Row, SqlError, SqlResult};
 use std::sync::Arc;
 use tokio::task::coop::unconstrained;
 

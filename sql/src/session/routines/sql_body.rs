@@ -5,9 +5,9 @@ use crate::session::planning::describe;
 use catalog::routine::RoutineDescriptor;
 use datum::{ColumnType, Datum, SqlType};
 use executor::nested::{Executed, Nested, NestedPlan};
-use executor::outcome::{ColumnDesc, Row};
+use executor::stream::ColumnDesc;
 use expr::{BoundCast, BoundRoutine, CoercionContext};
-use sql_base::{SqlError, SqlResult};
+use sql_base::{Row, SqlError, SqlResult};
 use std::sync::{Arc, OnceLock};
 
 pub(super) struct SqlBody {

@@ -8,7 +8,7 @@ use catalog::Catalog;
 use datum::{ColumnType, Datum, SqlType};
 use executor::calls::{Caller, evaluate_all_in};
 use executor::nested::{CachedPlan, Executed, Nested, NestedPlan};
-use executor::outcome::Outcome;
+use executor::statement::Outcome;
 use executor::suspended::Suspended;
 use expr::{BoundRoutine, EvalContext, Expr, SessionFacts};
 use futures::future::BoxFuture;

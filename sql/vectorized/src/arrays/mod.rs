@@ -7,16 +7,15 @@
 //! text, varchar, name                               Utf8               yes, by bytes
 //! bytea / uuid                                      Binary / FixedSizeBinary(16)   yes
 //! float4, float8                                    Float32, Float64   order only: -0 = 0 in PostgreSQL
-//! numeric                                           BinaryView: `vector::decimals`   no
+//! numeric                                           BinaryView: `decimals`         no
 //! everything else (interval, jsonb, ...)            Binary: datum::codec           no: `sort_key` first
 //! ```
 //!
-//! A type that does not compare natively goes through [`sort_key`]: bytes whose order and equality
+//! A type that does not compare natively goes through [`executor::rows::sort_key`]: bytes whose order and equality
 //! are the SQL type's.
 
-use crate::outcome::Row;
-use crate::table_code::TableCode;
-use crate::vector::decimals;
+pub mod decimals;
+
 use arrow::array::{
     Array, ArrayRef, AsArray, BinaryBuilder, BinaryViewBuilder, BooleanBuilder,
     FixedSizeBinaryBuilder, Float32Builder, Float64Builder, Int16Builder, Int32Builder,
@@ -26,8 +25,9 @@ use arrow::datatypes::{
     DataType, Float32Type, Float64Type, Int16Type, Int32Type, Int64Type, UInt32Type,
 };
 use catalog::rows::{RowView, Slot};
-use datum::{Datum, SqlType, codec, memcmp};
-use sql_base::{SqlError, SqlResult};
+use datum::{Datum, SqlType, codec};
+use executor::table_code::TableCode;
+use sql_base::{Row, SqlError, SqlResult};
 use std::sync::Arc;
 
 /// The Arrow type that carries a SQL type.
@@ -336,42 +336,6 @@ pub fn rows<'t>(
         }
     }
     Ok(rows)
-}
-
-/// Bytes that order and compare as the value does: NULLs excepted, which stay NULL.
-///
-/// # Errors
-/// 42883: the type has no order (json).
-pub fn sort_key(datum: &Datum, ty: &SqlType, out: &mut Vec<u8>) -> SqlResult<()> {
-    match (ty, datum) {
-        (_, Datum::Record(record)) => {
-            out.push(1);
-            record
-                .fields
-                .iter()
-                .zip(&*record.types)
-                .try_for_each(|(field, ty)| sort_key(field, ty, out))
-        }
-        (_, Datum::Array(array)) if array.element == SqlType::Record => {
-            out.push(1);
-            array.items.iter().try_for_each(|item| sort_key(item, &array.element, out))?;
-            // Below the first byte of any element. Arrays with equal elements differ by their bounds.
-            out.push(0);
-            let lengths = array.dims.iter().map(|dim| dim.length);
-            let bounds = lengths.chain(array.dims.iter().map(|dim| dim.lower));
-            out.extend(array.dims.len().to_be_bytes());
-            out.extend(bounds.flat_map(|bound| (bound ^ i32::MIN).to_be_bytes()));
-            Ok(())
-        }
-        _ => memcmp::encode(datum, ty, false, false, out).map_err(|_| no_order(ty)),
-    }
-}
-
-fn no_order(ty: &SqlType) -> SqlError {
-    SqlError::new(
-        "42883",
-        format!("could not identify an ordering operator for type {}", ty.name()),
-    )
 }
 
 #[cfg(test)]

@@ -4,8 +4,8 @@
 //! displacing it.
 
 use super::segment::Segment;
-use crate::table_code::TableCode;
 use core_domain::{Key, Span, TableId, Timestamp};
+use executor::table_code::TableCode;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -1,8 +1,9 @@
 //! One column of a segment: compressed, tested in that form, and decoded only for the rows that pass.
 
 use super::integers::Integers;
-use crate::vector::bits::{narrowed, passing};
-use crate::vector::{Exact, Payloads, decimals};
+use crate::arrays::decimals;
+use crate::kernels::bits::{narrowed, passing};
+use crate::kernels::{Exact, Payloads};
 use arrow::array::{
     Array, ArrayRef, AsArray, BooleanArray, PrimitiveArray, UInt8Array, UInt32Array,
 };

@@ -11,11 +11,11 @@
 //! A scan that needs none of the columns that an update has changed reads the row from the columns, as if there were no delta.
 
 use super::segment::{Segment, arrow_error, segment_rows};
-use crate::relational::ColumnBuilder;
-use crate::table_code::TableCode;
+use crate::arrays::ColumnBuilder;
 use arrow::array::{Array, ArrayRef, MutableArrayData, make_array};
 use catalog::rows::RowView;
 use core_domain::{PackedRows, Span};
+use executor::table_code::TableCode;
 use sql_base::SqlResult;
 
 /// A delta is due for folding once it has one in so many rows of a full segment, or so many bytes.

@@ -12,14 +12,14 @@ use super::column::Column;
 use super::delta::{Change, Delta, Slots, spliced};
 use super::keys::Keys;
 use super::segment::{Segment, arrow_error, segment_rows};
-use crate::relational::batch_bytes_max;
-use crate::table_code::TableCode;
 use arrow::array::{ArrayRef, AsArray, UInt32Array};
 use arrow::compute::take;
 use catalog::rows::RowView;
 use core_domain::probes::CodeProbe;
 use core_domain::{Key, PackedRows, Span};
+use executor::table_code::TableCode;
 use sql_base::SqlResult;
+use sql_base::memory::batch_bytes_max;
 use std::sync::Arc;
 
 /// A segment may exceed its size by one part in so many before it is split.

@@ -1,7 +1,7 @@
 //! A column of integers, each stored as its distance from the minimum, in the narrowest width that fits.
 
-use crate::vector::Exact;
-use crate::vector::bits::passing;
+use crate::kernels::Exact;
+use crate::kernels::bits::passing;
 use arrow::buffer::BooleanBuffer;
 
 pub struct Integers {

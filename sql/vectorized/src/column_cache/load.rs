@@ -1,12 +1,12 @@
 //! Reads from the row store what segments need: their changed rows, or all their rows.
 
 use super::segment::{Segment, SegmentBuilder, segment_rows};
-use crate::context::ExecContext;
-use crate::relational::batch_bytes_max;
-use crate::rows::profile::ReadCounts;
-use crate::table_code::TableCode;
 use core_domain::probes::CodeProbe;
 use core_domain::{KvCommitted, PackedRows, RangeVersion, ScanOptions, Span, Timestamp};
+use executor::execution::ExecContext;
+use executor::profile::ReadCounts;
+use executor::table_code::TableCode;
+use sql_base::memory::batch_bytes_max;
 use sql_base::{SqlResult, cpu};
 use std::sync::Arc;
 use std::time::Instant;

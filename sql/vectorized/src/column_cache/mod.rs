@@ -9,6 +9,7 @@
 //! segment.rs   some thousand neighboring rows as columns
 //! delta.rs     the rows of a segment that have changed since
 //! select.rs    the rows of a segment that pass a filter, as Arrow arrays in key order
+//! filter.rs    the tests of a stored filter, a column at a time
 //! column.rs    one column of a segment
 //! integers.rs  a column of integers, as narrow offsets from their minimum
 //! keys.rs      the keys of a segment
@@ -20,6 +21,7 @@
 mod cache;
 mod column;
 mod delta;
+mod filter;
 mod fold;
 mod integers;
 mod keys;
@@ -29,10 +31,7 @@ mod segment;
 mod select;
 mod upkeep;
 
-pub use cache::COLUMN_BYTES_DEFAULT;
-pub use cache::ColumnCache;
-pub use column::Column;
-pub use integers::Integers;
-pub use scan::{ColumnScan, Step};
-pub use select::{Columns, Query};
+pub use cache::{COLUMN_BYTES_DEFAULT, ColumnCache};
+pub(crate) use scan::CachedScan;
+pub(crate) use select::Columns;
 pub use upkeep::Upkeep;

@@ -17,13 +17,14 @@ use super::fold::fold;
 use super::load::{Loader, Outdated};
 use super::segment::{Segment, segment_rows};
 use super::select::{Columns, Query};
-use crate::context::ExecContext;
-use crate::relational::batch_bytes_max;
-use crate::rows::QueryContext;
-use crate::rows::profile::ReadCounts;
+use crate::runtime_filter::RuntimeFilter;
+use async_trait::async_trait;
 use core_domain::probes::CodeProbe;
 use core_domain::{ChangeList, Changes, Key, KvCommitted, RangeVersion, Span, TableId, Timestamp};
+use executor::execution::{Batch, ColumnRead, ColumnScan, ExecContext, QueryContext, ScanStep};
+use executor::profile::ReadCounts;
 use expr::work::STEP;
+use sql_base::memory::batch_bytes_max;
 use sql_base::{SqlError, SqlResult};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -38,15 +39,11 @@ const FOLDS_MAX: usize = 2;
 const SPARE_COLUMNS_MAX: usize = 24;
 const SPARE_BYTES_MAX: usize = 32;
 
-pub enum Step {
-    Columns(Columns),
-    /// The caller must read this span as rows.
-    Rows(Span),
-    End,
-}
-
-pub struct ColumnScan {
-    pub query: Query,
+pub struct CachedScan {
+    cache: Arc<ColumnCache>,
+    query: Query,
+    /// The rows of the last step that have not been taken; never empty.
+    selected: Option<Columns>,
     /// The ordinals that the query reads.
     needed: Vec<usize>,
     needed_slots: Slots,
@@ -58,7 +55,7 @@ pub struct ColumnScan {
     /// The cache counts the scan as running while this lives.
     running: Arc<()>,
     /// Since the caller last took them.
-    pub counts: ReadCounts,
+    counts: ReadCounts,
 }
 
 /// A part of one range whose changes are known.
@@ -90,49 +87,87 @@ enum Part {
     Undecided,
 }
 
-impl ColumnScan {
-    /// `needed` has the ordinals of the query's output and of its whole filter.
-    pub fn new(query: Query, needed: Vec<usize>) -> Self {
-        let needed_slots = Slots::of(needed.iter().map(|at| query.code.slot(*at)));
-        let (unread, checked, is_full, folds, running, counts) = Default::default();
-        Self { query, needed, needed_slots, unread, checked, is_full, folds, running, counts }
-    }
-
-    /// Adds ascending spans of the table's rows.
-    pub fn add(&mut self, spans: Vec<Span>) {
+#[async_trait]
+impl ColumnScan for CachedScan {
+    fn add(&mut self, spans: Vec<Span>) {
         self.unread.extend(spans);
         // They may begin within a segment that has been used up.
         self.checked = None;
     }
 
-    /// # Errors
-    /// Those of a scan of rows.
-    pub async fn next(&mut self, context: &QueryContext) -> SqlResult<Step> {
+    async fn next(&mut self, context: &QueryContext) -> SqlResult<ScanStep> {
+        debug_assert!(self.selected.is_none(), "the rows of the last step would be lost");
         let ctx = &*context.exec;
         let store = ctx.txn.committed().ok_or_else(|| SqlError::internal("no committed rows"))?;
-        let (cache, table) = (&*ctx.host.shared().columns, self.query.code.table.id);
+        let (cache, table) = (&*self.cache.clone(), self.query.code.table.id);
         let access = Access { ctx, store, cache, table };
         while let Some(span) = self.unread.front().cloned() {
             ctx.check_cancel()?;
             let (segment, is_cached) = match self.find(access, &span).await? {
                 Part::Segment { segment, is_cached } => (segment, is_cached),
-                Part::RowsUntil(end) => return Ok(Step::Rows(self.take_until(&end))),
+                Part::RowsUntil(end) => return Ok(ScanStep::Rows(self.take_until(&end))),
                 Part::Undecided => continue,
             };
             let (part, eval) = (self.take_until(&segment.span.end), context.eval.borrow());
             let Some((columns, examined)) =
                 self.query.select(&segment, &part, self.needed_slots, &eval)?
             else {
-                return Ok(Step::Rows(part));
+                return Ok(ScanStep::Rows(part));
             };
             eval.charge(STEP + examined.rows)?;
             self.counts.removed += (examined.rows - examined.screened - columns.rows) as u64;
             self.counts.screened += examined.screened as u64;
             self.counts.cached += if is_cached { examined.rows as u64 } else { 0 };
-            return Ok(Step::Columns(columns));
+            let rows = columns.rows;
+            self.selected = (rows > 0).then_some(columns);
+            return Ok(ScanStep::Selected(rows));
         }
         self.running = Arc::new(());
-        Ok(Step::End)
+        Ok(ScanStep::End)
+    }
+
+    fn take_rows(&mut self, rows_max: usize) -> Batch {
+        let Some(mut columns) = self.selected.take() else { return Ok(None) };
+        self.selected = columns.split_off(rows_max);
+        self.query.rows_of(&columns).map(Some)
+    }
+
+    fn take_counts(&mut self) -> ReadCounts {
+        std::mem::take(&mut self.counts)
+    }
+}
+
+impl CachedScan {
+    /// It may apply `filters`, each of which has the position of its column in the output.
+    pub fn new(
+        cache: Arc<ColumnCache>,
+        read: ColumnRead<'_>,
+        filters: &[(usize, Arc<RuntimeFilter>)],
+        context: &QueryContext,
+    ) -> Self {
+        let ColumnRead { code, spans, output, needed, stored, rest } = read;
+        debug_assert!(output.iter().all(|at| needed.contains(at)), "{output:?} of {needed:?}");
+        let query = Query::new(code, output, (stored, rest), filters, &context.eval.borrow());
+        let needed_slots = Slots::of(needed.iter().map(|at| query.code.slot(*at)));
+        let (selected, checked, is_full, folds, running, counts) = Default::default();
+        Self {
+            cache,
+            query,
+            selected,
+            needed,
+            needed_slots,
+            unread: spans.into(),
+            checked,
+            is_full,
+            folds,
+            running,
+            counts,
+        }
+    }
+
+    /// The rows that the last step has selected.
+    pub fn take_columns(&mut self) -> Option<Columns> {
+        self.selected.take()
     }
 
     /// Keeps its columns from being evicted. Returns the ordinals that a new segment gets: also those that other scans use.

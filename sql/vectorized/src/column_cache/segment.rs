@@ -5,13 +5,14 @@
 use super::column::Column;
 use super::delta::Delta;
 use super::keys::Keys;
-use crate::relational::{ColumnBuilder, arrow_type, batch_bytes_max};
-use crate::table_code::TableCode;
+use crate::arrays::{ColumnBuilder, arrow_type};
 use arrow::datatypes::DataType;
 use arrow::error::ArrowError;
 use catalog::rows::{RowView, Slot};
 use core_domain::limits::Limit;
 use core_domain::{PackedRows, RangeVersion, Span, Timestamp};
+use executor::table_code::TableCode;
+use sql_base::memory::batch_bytes_max;
 use sql_base::{SqlError, SqlResult};
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;

@@ -1,20 +1,20 @@
 //! The rows of a segment that pass a filter, as Arrow arrays in key order.
 
 use super::delta::{Change, Slots, spliced};
+use super::filter::all_matching;
 use super::segment::{Segment, arrow_error};
-use crate::outcome::Row;
-use crate::relational::read_rows;
+use crate::arrays::rows as read_rows;
+use crate::kernels::Program;
 use crate::runtime_filter::RuntimeFilter;
-use crate::stored_filter::StoredFilter;
-use crate::table_code::TableCode;
-use crate::vector::Program;
 use arrow::array::{Array, ArrayRef, BooleanArray, BooleanBufferBuilder, UInt32Array};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::filter;
 use catalog::rows::{RowView, Slot};
 use core_domain::Span;
+use executor::stored_filter::StoredFilter;
+use executor::table_code::TableCode;
 use expr::{EvalContext, Expr};
-use sql_base::{SqlError, SqlResult};
+use sql_base::{Row, SqlError, SqlResult};
 use std::sync::Arc;
 
 /// A runtime filter that has dropped less than a quarter of a segment's rows is left out for so many segments.
@@ -179,7 +179,7 @@ impl Query {
         let built = match self.screens.iter().any(|screen| screen.excludes(segment)) {
             true => BooleanBuffer::new_unset(len),
             false => {
-                let built = self.stored.matching(&|slot| segment.column(slot), built)?;
+                let built = all_matching(self.stored.tests(), &|slot| segment.column(slot), built)?;
                 screened = built.count_set_bits();
                 self.screens.iter_mut().fold(built, |among, screen| screen.passing(segment, among))
             }

@@ -17,14 +17,14 @@ use super::cache::{ActiveTable, ColumnCache};
 use super::fold::fold;
 use super::load::{Loader, Outdated};
 use super::segment::Segment;
-use crate::rows::profile::ReadCounts;
-use crate::table_code::TableCode;
 use admission::Priority;
 use core_domain::probes::CodeProbe;
 use core_domain::services::Tracker;
 use core_domain::{
     ChangeList, Changes, Key, KvStore, ReadAt, Span, StatementMode, TableId, Timestamp, TxnOptions,
 };
+use executor::profile::ReadCounts;
+use executor::table_code::TableCode;
 use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! The result of CASE and COALESCE, from those of their branches.
 
-use super::decimals;
 use super::exact::Exact;
 use super::value::{Value, single};
+use crate::arrays::decimals;
 use arrow::array::Array;
 use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::compute::interleave;

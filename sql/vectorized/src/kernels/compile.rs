@@ -1,13 +1,13 @@
 //! Chooses a kernel for each part of an expression.
 
 use super::exact::Arithmetic;
-use super::like::Like;
 use super::program::ByRows;
 use super::texts::Edit;
 use super::times::Period;
-use crate::relational::arrow_type;
+use crate::arrays::arrow_type;
 use datum::datetime::MICROS_PER_DAY;
 use datum::{Datum, SqlType};
+use executor::stored_filter::Like;
 use expr::{BoolTest, BoundFunction, Comparison, Ctype, EvalContext, Expr};
 use std::sync::OnceLock;
 

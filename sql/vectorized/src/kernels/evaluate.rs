@@ -8,12 +8,12 @@ use super::choose::chosen;
 use super::compile::{Domain, Kernel};
 use super::value::{Truth, Value};
 use super::{floats, texts};
-use crate::relational::Computed;
 use arrow::array::ArrayRef;
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::take;
 use datum::{Datum, SqlType};
 use expr::{BoolTest, Comparison, EvalContext};
+use sql_base::memory::Computed;
 use std::sync::Arc;
 
 pub(super) struct Evaluator<'a> {

@@ -1,8 +1,8 @@
 //! Kernels for integers, numerics and times, all of which are held as 64-bit integers.
 
 use super::bits::passing_pairs;
-use super::decimals;
 use super::value::Truth;
+use crate::arrays::decimals;
 use arrow::array::{Array, ArrayRef, AsArray, Int64Array, PrimitiveArray};
 use arrow::buffer::{BooleanBuffer, NullBuffer, ScalarBuffer};
 use arrow::datatypes::{ArrowPrimitiveType, DataType, Int16Type, Int32Type, Int64Type};

@@ -4,9 +4,8 @@
 //! program.rs    an expression, ready to run on batches      compile.rs    chooses a kernel for each of its parts
 //! evaluate.rs   runs those kernels                          value.rs      what they pass to each other
 //! exact.rs      integers, numerics and times                floats.rs     double precision
-//! texts.rs      strings                                     like.rs       LIKE patterns
-//! times.rs      functions of a day, an hour or a minute     choose.rs     CASE and COALESCE
-//! decimals.rs   numerics in Arrow arrays                    payloads.rs   byte strings in Arrow arrays
+//! texts.rs      strings                                     choose.rs     CASE and COALESCE
+//! times.rs      functions of a day, an hour or a minute     payloads.rs   byte strings in Arrow arrays
 //! bits.rs       masks of rows
 //! ```
 //!
@@ -16,11 +15,9 @@
 pub mod bits;
 mod choose;
 mod compile;
-pub mod decimals;
 mod evaluate;
 mod exact;
 mod floats;
-mod like;
 mod payloads;
 mod program;
 mod texts;
@@ -29,6 +26,5 @@ mod value;
 
 pub use exact::Exact;
 pub use floats::ordered_bits;
-pub use like::Like;
-pub use payloads::{Payloads, unpadded};
+pub use payloads::Payloads;
 pub use program::Program;

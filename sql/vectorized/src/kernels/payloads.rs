@@ -49,9 +49,3 @@ impl<'a> Payloads<'a> {
         }
     }
 }
-
-/// Without the trailing spaces, which do not count in `char(n)`.
-#[inline]
-pub fn unpadded(text: &[u8]) -> &[u8] {
-    &text[..text.iter().rposition(|byte| *byte != b' ').map_or(0, |at| at + 1)]
-}

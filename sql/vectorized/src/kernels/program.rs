@@ -2,13 +2,14 @@
 
 use super::compile::Kernel;
 use super::evaluate::Evaluator;
-use crate::relational::{ColumnBuilder, Computed, read_value};
+use crate::arrays::{ColumnBuilder, read as read_value};
 use arrow::array::{ArrayRef, AsArray, BooleanArray};
 use arrow::compute::concat;
 use arrow::error::ArrowError;
 use datum::{Datum, SqlType};
 use expr::{EvalContext, Expr};
 use parking_lot::Mutex;
+use sql_base::memory::Computed;
 use sql_base::{SqlError, SqlResult};
 use std::sync::atomic::{AtomicUsize, Ordering};
 

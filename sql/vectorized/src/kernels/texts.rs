@@ -2,11 +2,11 @@
 
 use super::bits::narrowed;
 use super::exact::Exact;
-use super::like::Like;
-use super::payloads::{Payloads, unpadded};
+use super::payloads::Payloads;
 use super::value::{Truth, Value};
 use arrow::array::{Array, ArrayRef, AsArray, StringArray};
 use arrow::buffer::{BooleanBuffer, NullBuffer, OffsetBuffer};
+use executor::stored_filter::{Like, unpadded};
 use expr::Comparison;
 use std::sync::Arc;
 

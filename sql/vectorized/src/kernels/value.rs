@@ -3,7 +3,7 @@
 use super::bits::filled;
 use super::exact::Exact;
 use super::payloads::Payloads;
-use crate::relational::{ColumnBuilder, arrow_type};
+use crate::arrays::{ColumnBuilder, arrow_type};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Float64Array, UInt32Array};
 use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::compute::take;

@@ -1,12 +1,11 @@
 //! PostgreSQL's aggregates as functions of DataFusion.
 
-use super::batch::arrow_type;
-use super::group_state::CallShape;
 use super::lower::BATCH_ROWS;
 use super::packed_states::PackedStates;
 use super::picks::Picks;
 use super::row_groups::Groups;
 use super::sums::{ExactSum, FloatSum, Sums};
+use crate::arrays::arrow_type;
 use arrow::array::{Array, ArrayRef, BooleanArray, new_empty_array};
 use arrow::buffer::NullBuffer;
 use arrow::datatypes::{DataType, Field, FieldRef};
@@ -16,6 +15,7 @@ use datafusion_expr::{
     Accumulator, AggregateUDFImpl, EmitTo, GroupsAccumulator, Signature, Volatility,
 };
 use datum::SqlType;
+use executor::rows::CallShape;
 use expr::OwnedContext;
 use parking_lot::Mutex;
 use plan::physical::Step;

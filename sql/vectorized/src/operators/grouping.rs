@@ -6,13 +6,12 @@
 //! ```
 
 use super::aggregate::{AggregateFunction, Method};
-use super::batch::compares_natively;
 use super::exchange::{gathered, hashed};
-use super::group_state::CallShape;
 use super::keys::KeyForm;
 use super::lower::{Lowered, Lowering, Slot, forget_targets, may_widen, reading};
 use super::stage::{Plan, checked, partitions};
-use super::{memory, source, widths};
+use super::{source, widths};
+use crate::arrays::compares_natively;
 use crate::runtime_filter::RuntimeFilters;
 use datafusion_common::Result;
 use datafusion_expr::AggregateUDF;
@@ -23,9 +22,11 @@ use datafusion_physical_expr::aggregate::{AggregateExprBuilder, AggregateFunctio
 use datafusion_physical_expr::expressions::lit;
 use datafusion_physical_plan::aggregates::{AggregateExec, AggregateMode, PhysicalGroupBy};
 use datum::SqlType;
+use executor::rows::shape_of;
 use expr::Expr;
 use plan::AggregateCall;
 use plan::physical::{Aggregate, Step};
+use sql_base::memory;
 use std::cmp::Ordering;
 use std::sync::Arc;
 
@@ -347,19 +348,4 @@ fn counted_distinctly<'c>(groups: &[Expr], calls: &'c [Call]) -> Option<&'c Expr
     };
     let is_key = !counted.is_volatile() && datum::memcmp::is_indexable(counted.sql_type());
     (is_key && calls.iter().all(fits)).then_some(counted)
-}
-
-/// How a call collects its rows.
-pub fn shape_of(call: &AggregateCall) -> Arc<CallShape> {
-    Arc::new(CallShape {
-        function: call.function.clone(),
-        result: call.ty.ty.clone(),
-        arguments: call.args.iter().map(|arg| arg.sql_type().clone()).collect(),
-        distinct: call.distinct,
-        order: call
-            .order
-            .iter()
-            .map(|key| (key.expr.sql_type().clone(), key.descending, key.nulls_first))
-            .collect(),
-    })
 }

@@ -4,15 +4,15 @@
 //! size decides whether the join spills (`spilled_join.rs`).
 
 use super::exchange::gathered;
-use super::fault::from_sql;
 use super::kernel::Kernel;
-use super::memory::{self, Kept};
 use super::partitioner::Partitioner;
 use super::spilled_join::SpilledJoin;
 use super::stage::{Batches, Plan, from_states, partitions, replayed, stage};
 use super::widths::{batch_bytes, is_unbounded, may_be_wide, row_widths, unbounded_bytes};
+use crate::fault::from_sql;
+use crate::kernels::Exact;
+use crate::runtime;
 use crate::runtime_filter::{KeySet, RuntimeFilter};
-use crate::vector::Exact;
 use arrow::datatypes::SchemaRef;
 use arrow::record_batch::RecordBatch;
 use datafusion_common::{DataFusionError, JoinType, Result, resources_err};
@@ -24,6 +24,7 @@ use datafusion_physical_plan::joins::{HashJoinExecBuilder, PartitionMode};
 use expr::SessionFacts;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
+use sql_base::memory::{self, Kept};
 use std::sync::Arc;
 use tokio::sync::OnceCell;
 
@@ -102,7 +103,7 @@ impl HashJoin {
             Ok(probing.execute(at, context.clone())?.boxed())
         });
         let (join, kept) = (self.over([hashed, probing])?, Arc::new(table.kept));
-        let context = memory::uncounted_task_context(config.with_batch_size(rows));
+        let context = runtime::uncounted_task_context(config.with_batch_size(rows));
         Ok(stage(join.schema(), partitions(&join), move |at, _| {
             let kept = kept.clone();
             let batches = join.execute(at, context.clone())?;

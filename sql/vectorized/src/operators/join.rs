@@ -1,14 +1,15 @@
 //! Lowers hash joins: their keys, columns and runtime filters.
 
-use super::batch::arrow_type;
+use super::distributed::Participant;
 use super::exchange::gathered;
 use super::hash_join::HashJoin;
 use super::kernel::Kernel;
 use super::keys::KeyForm;
 use super::lower::{Lowered, Lowering, Needed, Slot, compacted, forget_targets, reading};
-use super::memory;
 use super::stage::{checked, schema_of};
+use crate::arrays::arrow_type;
 use crate::runtime_filter::RuntimeFilter;
+use sql_base::memory;
 
 use arrow::datatypes::DataType;
 
@@ -86,7 +87,7 @@ impl Lowering {
         let kind = if hashes_left { kind } else { kind.swap() };
         let inputs = [gathered(build.plan.clone()), probe.plan.clone()];
         let (slots, projection) = compacted(joined_slots(join, left, right), needed);
-        let fragment = self.context.fragment.as_ref();
+        let fragment = Participant::of(&self.context);
         let [hashed, _] = join.hashed_and_probing();
         let join = HashJoin {
             on,
@@ -95,7 +96,7 @@ impl Lowering {
             projection,
             filters,
             are_filters_shared: !matches!(join.hashed_routing(), None | Some(Routing::ToOwner(_)))
-                && fragment.is_some_and(|own| own.workers.len() > 1),
+                && fragment.as_ref().is_some_and(|own| own.workers.len() > 1),
             own_part: fragment.and_then(|own| own.kept_part(hashed, eval)),
             facts: eval.facts.clone(),
         };

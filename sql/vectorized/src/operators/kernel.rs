@@ -1,9 +1,9 @@
 //! Our expressions inside DataFusion's operators.
 
-use super::batch::arrow_type;
-use super::fault::from_sql;
 use super::keys::KeyForm;
-use crate::vector::Program;
+use crate::arrays::arrow_type;
+use crate::fault::from_sql;
+use crate::kernels::Program;
 use arrow::array::ArrayRef;
 use arrow::datatypes::{DataType, Schema};
 use arrow::record_batch::RecordBatch;

@@ -1,10 +1,12 @@
 //! Values as keys of DataFusion's sorts and hash tables, which know only Arrow's order and equality.
 
-use super::batch::{ColumnBuilder, compares_natively, read, sort_key};
-use crate::vector::{Exact, Payloads, ordered_bits, unpadded};
+use crate::arrays::{ColumnBuilder, compares_natively, read};
+use crate::kernels::{Exact, Payloads, ordered_bits};
 use arrow::array::{Array, ArrayRef, AsArray, BinaryBuilder, Int64Array};
 use arrow::datatypes::{DataType, Float32Type, Float64Type, Int64Type};
 use datum::{ColumnType, Datum, SqlType};
+use executor::rows::sort_key;
+use executor::stored_filter::unpadded;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 

@@ -1,14 +1,15 @@
 //! Builds DataFusion's physical plan from ours, node by node.
 
-use super::batch::arrow_type;
+use super::distributed::Participant;
 use super::exchange::{gathered, merged};
-use super::fault::from_sql;
 use super::kernel::Kernel;
 use super::keys::KeyForm;
 use super::source::{self, Feed, shared_scan};
 use super::stage::{Plan, batch_of, checked, filtered, mapped, partitions, schema_of, stage};
-use super::{join, memory, sorting, subquery, top, widths};
-use crate::rows::{Input, QueryContext, SharedScan, counts};
+use super::{join, sorting, subquery, top, widths};
+use crate::arrays::arrow_type;
+use crate::fault::from_sql;
+use crate::runtime;
 use crate::runtime_filter::{RuntimeFilter, RuntimeFilters};
 use arrow::array::AsArray;
 use arrow::compute::SortOptions;
@@ -19,11 +20,14 @@ use datafusion_physical_expr::expressions::Column;
 use datafusion_physical_expr::{LexOrdering, PhysicalExpr, PhysicalSortExpr};
 use datafusion_physical_plan::sorts::sort::SortExec;
 use datum::SqlType;
+use executor::execution::{Input, QueryContext, SharedScan};
+use executor::rows::counts;
 use expr::{Expr, OwnedContext};
 use futures::{StreamExt, TryStreamExt, stream};
 use plan::SortKey;
 use plan::physical::{Aggregate, Node, Op, Sort};
 use plan::stack::with_stack;
+use sql_base::memory;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -92,7 +96,7 @@ impl Lowering {
 
     /// The batches have the fields of `root`.
     pub fn start(mut self, root: &Arc<Node>) -> Result<SendableRecordBatchStream> {
-        let (fields, fragment) = (0..root.fields.len(), self.context.fragment.clone());
+        let (fields, fragment) = (0..root.fields.len(), Participant::of(&self.context));
         let _turn = fragment.as_ref().map(|own| own.lowering.lock());
         let plan = self.lower(root, &fields.clone().collect())?.only(fields)?.plan;
         execute(plan, self.row_bytes)
@@ -357,7 +361,7 @@ pub(super) fn execute(plan: Plan, row_bytes: usize) -> Result<SendableRecordBatc
     let mut config = SessionConfig::new().with_batch_size(batch_rows);
     config.options_mut().execution.skip_partial_aggregation_probe_rows_threshold = usize::MAX;
     join::configure(config.options_mut());
-    gathered(plan).execute(0, memory::task_context(config))
+    gathered(plan).execute(0, runtime::task_context(config))
 }
 
 /// The fields that `exprs` read.

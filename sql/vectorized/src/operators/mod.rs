@@ -8,7 +8,7 @@
 //!
 //! ```text
 //! lower.rs       the operator for each node         source.rs       tables and the row executor as inputs
-//! stage.rs       operators of our own               batch.rs        datums in Arrow arrays
+//! stage.rs       operators of our own               widths.rs       small batches for wide rows
 //! kernel.rs      expressions inside DataFusion      keys.rs         values as keys of sorts and hash tables
 //! join.rs        the keys and columns of joins      hash_join.rs    runs them
 //! subquery.rs    uncorrelated subqueries            spilled_join.rs those that do not fit in memory
@@ -16,33 +16,26 @@
 //! distributed/   plans on several nodes             packed_states.rs  the states of aggregates between nodes
 //! grouping.rs    GROUP BY and DISTINCT              aggregate.rs    our aggregates as DataFusion's functions
 //! sums.rs        sum and avg, a column at a time    picks.rs        min and max, likewise
-//! row_groups.rs  any aggregate, row by row          group_state.rs  one aggregate over one group
+//! row_groups.rs  any aggregate, row by row
 //! exchange.rs    parallel plans                     top.rs          the threshold of a top-N
 //! sorting.rs     sorts of rows of any width         wide_runs.rs    their merge sort
-//! widths.rs      small batches for wide rows        memory.rs       how much queries may keep
-//! sharing.rs     which holder counts a value        fault.rs        errors across the border
 //! ```
 //!
 //! DataFusion's optimizer and expressions are not used, because their semantics differ from PostgreSQL's. Nothing here writes.
 
 mod aggregate;
-mod batch;
 pub mod distributed;
 mod exchange;
-mod fault;
-mod group_state;
 mod grouping;
 mod hash_join;
 mod join;
 mod kernel;
 mod keys;
 mod lower;
-pub mod memory;
 mod packed_states;
 mod partitioner;
 mod picks;
 mod row_groups;
-pub mod sharing;
 mod sorting;
 mod source;
 mod spilled_join;
@@ -54,25 +47,75 @@ mod top;
 mod wide_runs;
 mod widths;
 
-pub use batch::{ColumnBuilder, arrow_type, read as read_value, rows as read_rows, sort_key};
-pub use fault::spill_failed;
-pub use group_state::{CallShape, GroupState};
-pub use grouping::shape_of;
-pub use memory::QUERY_BYTES_DEFAULT;
-pub use memory::{Computed, Kept, batch_bytes_max, row_bytes};
-
-use crate::rows::{Batch, Input, Operator, QueryContext};
+use crate::column_cache::{CachedScan, ColumnCache};
+use crate::{arrays, fault};
 use async_trait::async_trait;
 use datafusion_execution::SendableRecordBatchStream;
+use distributed::Runs;
+use executor::execution::{
+    Batch, ColumnRead, ColumnScan, ExecContext, Input, Operator, QueryContext, Shared,
+    VectorizedEngine,
+};
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use lower::Lowering;
 use parking_lot::Mutex;
+use plan::OltpPlan;
 use plan::physical::Node;
 use plan::stack::Deep;
+use std::any::Any;
 use std::sync::Arc;
 
+/// A node's vectorized executor.
+pub struct Engine {
+    pub columns: Arc<ColumnCache>,
+    pub runs: Arc<Runs>,
+}
+
+impl Engine {
+    pub fn new(runs: Runs) -> Self {
+        Self { columns: Arc::default(), runs: Arc::new(runs) }
+    }
+
+    /// The one that `shared` was made with.
+    pub fn of(shared: &Shared) -> &Self {
+        let engine: &dyn Any = &*shared.vectorized;
+        engine.downcast_ref().expect("no other type implements VectorizedEngine")
+    }
+}
+
+impl VectorizedEngine for Engine {
+    fn operator(&self, node: &Arc<Node>, resumed: Option<Input>) -> Box<dyn Operator> {
+        Box::new(Subplan { node: node.clone(), resumed, stream: None })
+    }
+
+    fn place<'a>(
+        &self,
+        node: &'a Arc<Node>,
+        context: &'a QueryContext,
+    ) -> BoxFuture<'a, Arc<Node>> {
+        Box::pin(distributed::place(node, context))
+    }
+
+    fn place_scan<'a>(
+        &self,
+        plan: &'a OltpPlan,
+        ctx: &'a Arc<ExecContext>,
+    ) -> BoxFuture<'a, Option<Arc<Node>>> {
+        Box::pin(distributed::place_scan(plan, ctx))
+    }
+
+    fn column_cache_capacity(&self) -> usize {
+        self.columns.capacity()
+    }
+
+    fn scan_columns(&self, read: ColumnRead<'_>, context: &QueryContext) -> Box<dyn ColumnScan> {
+        Box::new(CachedScan::new(self.columns.clone(), read, &[], context))
+    }
+}
+
 /// A subplan on DataFusion, as an operator of the row executor.
-pub struct Vectorized {
+struct Subplan {
     node: Arc<Node>,
     /// The rest of the input of `node`, if that has begun to run.
     resumed: Option<Input>,
@@ -80,16 +123,7 @@ pub struct Vectorized {
     stream: Option<Mutex<SendableRecordBatchStream>>,
 }
 
-impl Vectorized {
-    pub fn new(node: &Arc<Node>) -> Self {
-        Self { node: node.clone(), resumed: None, stream: None }
-    }
-
-    /// The sort or aggregate `node` over the rows that `input` has left.
-    pub fn resuming(node: &Arc<Node>, input: Input) -> Self {
-        Self { resumed: Some(input), ..Self::new(node) }
-    }
-
+impl Subplan {
     async fn next_batch(&mut self, context: &QueryContext, wanted: usize) -> Batch {
         let stream = match &mut self.stream {
             Some(stream) => stream,
@@ -105,7 +139,7 @@ impl Vectorized {
         };
         let Some(batch) = stream.get_mut().next().await else { return Ok(None) };
         let batch = batch.map_err(fault::into_sql)?;
-        batch::rows(
+        arrays::rows(
             batch.columns(),
             batch.num_rows(),
             self.node.fields.iter().map(|own| &own.ty.ty),
@@ -115,7 +149,7 @@ impl Vectorized {
 }
 
 #[async_trait]
-impl Operator for Vectorized {
+impl Operator for Subplan {
     async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
         Deep::new(Box::pin(self.next_batch(context, wanted))).await
     }

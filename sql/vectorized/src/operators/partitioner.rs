@@ -3,7 +3,7 @@
 //! The hash is our own because all nodes must agree on it, whatever processor they run on.
 
 use super::stage::batch_of;
-use crate::vector::Exact;
+use crate::kernels::Exact;
 use arrow::array::{ArrayRef, UInt32Array};
 use arrow::compute::take_arrays;
 use arrow::record_batch::RecordBatch;

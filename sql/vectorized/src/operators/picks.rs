@@ -2,9 +2,9 @@
 //! shows a group's key.
 
 use super::aggregate::for_counted_rows;
-use super::batch::{ColumnBuilder, read};
-use super::fault::from_sql;
-use crate::vector::{decimals, ordered_bits};
+use crate::arrays::{ColumnBuilder, decimals, read};
+use crate::fault::from_sql;
+use crate::kernels::ordered_bits;
 use arrow::array::{ArrayRef, AsArray, BooleanArray};
 use arrow::datatypes::Float64Type;
 use datafusion_common::{Result, internal_err};

@@ -10,17 +10,16 @@
 //! datum           0u8 for NULL; or 1u8, type oid u32, length u32, payload of `datum::codec`
 //! ```
 
-use super::batch::{ColumnBuilder, read};
-use super::fault::from_sql;
-use super::group_state::{CallShape, GroupState};
-use super::memory;
+use crate::arrays::{ColumnBuilder, read};
+use crate::fault::from_sql;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, LargeBinaryBuilder};
 use bytes::{Buf, BufMut};
 use datafusion_common::{Result, internal_err};
 use datafusion_expr::{EmitTo, GroupsAccumulator};
 use datum::{Datum, codec};
+use executor::rows::{CallShape, GroupState};
 use expr::OwnedContext;
-use sql_base::{SqlError, SqlResult};
+use sql_base::{SqlError, SqlResult, memory};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

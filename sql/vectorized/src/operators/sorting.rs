@@ -12,7 +12,6 @@
 //! that begins while the budget is short treats all its rows as wide.
 
 use super::lower::{BATCH_ROWS, SORT_RESERVE_BYTES};
-use super::memory;
 use super::stage::{Batches, Plan, consuming, replayed};
 use super::wide_runs::WideRuns;
 use super::widths::{batch_bytes, may_be_wide, row_widths};
@@ -28,6 +27,7 @@ use datafusion_physical_plan::ExecutionPlan;
 use datafusion_physical_plan::sorts::sort::SortExec;
 use expr::SessionFacts;
 use futures::{StreamExt, TryStreamExt, stream};
+use sql_base::memory;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 

@@ -1,25 +1,26 @@
 //! Where DataFusion's rows come from: a table, decoded into Arrow without a row in between, or an operator of the row
 //! executor.
 
-use super::batch::{ColumnBuilder, arrow_type};
-use super::fault::from_sql;
+use super::Engine;
 use super::lower::{BATCH_ROWS, Lowered, Slot};
-use super::memory::{batch_bytes_max, row_bytes};
 use super::stage::{Plan, batch_of, checked, filtered, from_states, partitions, schema_of, stage};
-use crate::columns::Columns;
-use crate::hits::Hit;
-use crate::outcome::Row;
-use crate::rows::{Demand, Input, QueryContext, Reader, Use, readers_max};
+use crate::arrays::{ColumnBuilder, arrow_type};
+use crate::column_cache::{CachedScan, Columns};
+use crate::fault::from_sql;
+use crate::kernels::bits;
 use crate::runtime_filter::{RuntimeFilter, RuntimeFilters};
-use crate::vector::bits;
 use arrow::array::BooleanArray;
 use arrow::datatypes::SchemaRef;
 use arrow::record_batch::RecordBatch;
 use datafusion_common::Result;
 use datafusion_physical_plan::coop::CooperativeExec;
 use datum::{Datum, SqlType};
+use executor::execution::{Demand, Input, QueryContext, readers_max};
+use executor::hits::Hit;
+use executor::rows::{Reader, Use};
 use futures::{StreamExt, stream};
-use sql_base::SqlResult;
+use sql_base::memory::{batch_bytes_max, row_bytes};
+use sql_base::{Row, SqlResult};
 
 use plan::Field;
 use plan::physical::{JoinMethod, JoinType, Node, Op, Read};
@@ -104,7 +105,7 @@ pub(super) fn lowered(feeds: Vec<Feed>, context: &QueryContext, fields: &[Field]
             reader.count(context, 1, 0);
         }
         let (types, schema, context) = (types.clone(), schema.clone(), context.clone());
-        Source { feed, types, schema, context, filters: Vec::new() }
+        Source { feed, types, schema, context, filters: Vec::new(), scan: None }
     };
     let sources = Vec::from_iter(feeds.into_iter().map(source));
     let plan = from_states(schema, sources, move |mut source, _| {
@@ -142,21 +143,32 @@ struct Source {
     schema: SchemaRef,
     context: QueryContext,
     filters: Vec<(usize, Arc<RuntimeFilter>)>,
+    /// If the feed is a table that is read through the column cache.
+    scan: Option<Box<CachedScan>>,
 }
 
 impl Source {
     async fn next(&mut self) -> Result<Option<RecordBatch>> {
-        if let Feed::Table(reader, _) = &mut self.feed
-            && let Some(Columns { arrays, rows }) =
-                from_sql(reader.cached(&self.context, Use::Arrays, &self.filters).await)?
-        {
-            reader.count(&self.context, 0, rows);
+        if let Some(Columns { arrays, rows }) = from_sql(self.cached().await)? {
             return batch_of(&self.schema, arrays, rows).map(Some);
         }
         let Some(Columns { arrays, rows }) = from_sql(self.decoded().await)? else {
             return Ok(None);
         };
         passing(batch_of(&self.schema, arrays, rows)?, &self.filters).map(Some)
+    }
+
+    async fn cached(&mut self) -> SqlResult<Option<Columns>> {
+        let Self { feed: Feed::Table(reader, _), context, filters, scan, .. } = self else {
+            return Ok(None);
+        };
+        if let Some(read) = reader.begin_cached(context, Use::Arrays).await? {
+            let cache = Engine::of(context.exec.host.shared()).columns.clone();
+            *scan = Some(Box::new(CachedScan::new(cache, read, filters, context)));
+        }
+        let Some(scan) = scan else { return Ok(None) };
+        reader.advance_cached(scan.as_mut(), context).await?;
+        Ok(scan.take_columns().inspect(|columns| reader.count(context, 0, columns.rows)))
     }
 
     async fn decoded(&mut self) -> SqlResult<Option<Columns>> {

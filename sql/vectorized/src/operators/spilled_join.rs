@@ -6,21 +6,21 @@
 //! probing rows  ─▶ 32 parts in a file ─┘
 //! ```
 
-use super::fault::{from_sql, into_datafusion};
 use super::hash_join::{HashJoin, Table};
-use super::memory::{self, Kept};
 use super::partitioner::{Partitioner, Rule};
 use super::spool::{PageFile, Pending, Spool};
 use super::stage::{Batches, replayed};
 use super::widths::in_batches;
+use crate::fault::{from_sql, into_datafusion};
 use arrow::datatypes::SchemaRef;
 use arrow::record_batch::RecordBatch;
 use datafusion_common::Result;
 use datafusion_execution::TaskContext;
 use datafusion_physical_expr::PhysicalExpr;
-use futures::stream::BoxStream;
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryStreamExt};
 use parking_lot::Mutex;
+use sql_base::memory::{self, Kept};
 use std::sync::Arc;
 
 const PARTS: usize = 32;

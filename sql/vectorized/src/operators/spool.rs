@@ -1,9 +1,7 @@
 //! Batches that wait for their reader: in memory up to a limit, and in a temporary file beyond it.
 
-use super::memory::Kept;
 use super::stage::{Batches, batch_of};
 use super::widths::batch_bytes;
-use crate::spill::SeekableSpill;
 use arrow::array::{ArrayRef, AsArray};
 use arrow::buffer::Buffer;
 use arrow::compute::concat_batches;
@@ -12,9 +10,10 @@ use arrow::ipc::writer::StreamWriter;
 use arrow::record_batch::RecordBatch;
 use bytes::Bytes;
 use datafusion_common::{Result, internal_datafusion_err};
-use datafusion_execution::SpillWriter;
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
+use sql_base::memory::Kept;
+use sql_base::spill::SeekableSpill;
 use std::collections::VecDeque;
 use std::io::Write;
 use std::ops::Range;
@@ -35,8 +34,8 @@ enum Page {
 
 /// Batches, one after the other in Arrow's IPC format. It can be read while it grows.
 pub(super) struct PageFile {
-    /// With the file's length.
-    writer: Mutex<(Box<dyn SpillWriter>, u64)>,
+    /// A writer holds the lock.
+    length: Mutex<u64>,
     spill: SeekableSpill,
 }
 
@@ -113,15 +112,14 @@ impl Page {
 
 impl PageFile {
     pub fn new() -> Result<Arc<Self>> {
-        let spill = SeekableSpill::create("spilling rows")?;
-        Ok(Arc::new(Self { writer: Mutex::new((spill.open_writer()?, 0)), spill }))
+        let spill = crate::spill::create("spilling rows")?;
+        Ok(Arc::new(Self { length: Mutex::new(0), spill }))
     }
 
     fn append(&self, batch: &RecordBatch) -> Result<Range<u64>> {
         let bytes = encode(batch)?;
-        let (writer, length) = &mut *self.writer.lock();
-        writer.write_all(&bytes)?;
-        writer.flush()?;
+        let length = &mut *self.length.lock();
+        (&self.spill).write_all(&bytes)?;
         let start = std::mem::replace(length, *length + bytes.len() as u64);
         Ok(start..*length)
     }

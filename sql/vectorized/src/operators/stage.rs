@@ -3,7 +3,7 @@
 //! DataFusion sees nothing of a stage but its schema and its number of partitions. So it infers no order and no constant through one.
 //! That matters: version 55 takes a column that is constant on the nullable side of an outer join to be constant in its result.
 
-use super::fault::into_datafusion;
+use crate::fault::into_datafusion;
 use arrow::array::{ArrayRef, BooleanArray};
 use arrow::compute::filter_record_batch;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};

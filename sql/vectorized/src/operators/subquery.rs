@@ -1,22 +1,22 @@
 //! Uncorrelated subqueries. One runs on the row executor when the first row needs it, and its result is added to every batch.
 
-use super::batch::{ColumnBuilder, arrow_type, read};
-use super::fault::from_sql;
 use super::lower::{Lowered, Lowering, Needed, Slot, reading};
 use super::stage::{batch_of, partitions, schema_of, stage};
 use super::widths::is_unbounded;
-use crate::outcome::Row;
-use crate::rows::{Answer, QueryContext};
+use crate::arrays::{ColumnBuilder, arrow_type, read};
+use crate::fault::from_sql;
 use arrow::array::{ArrayRef, UInt32Array, new_null_array};
 use arrow::compute::take;
 use arrow::record_batch::RecordBatch;
 use datafusion_common::Result;
 use datum::{Datum, SqlType};
+use executor::execution::QueryContext;
+use executor::rows::Answer;
 use expr::Expr;
 use futures::{StreamExt, TryStreamExt};
 use plan::keys::key_column;
 use plan::physical::{Apply, Node};
-use sql_base::SqlResult;
+use sql_base::{Row, SqlResult};
 use std::sync::Arc;
 use tokio::sync::OnceCell;
 

@@ -3,9 +3,9 @@
 //! The state of a group is its sum and its count, as two columns.
 
 use super::aggregate::for_counted_rows;
-use super::batch::{ColumnBuilder, read};
-use super::fault::from_sql;
-use crate::vector::{Exact, decimals};
+use crate::arrays::{ColumnBuilder, decimals, read};
+use crate::fault::from_sql;
+use crate::kernels::Exact;
 use arrow::array::{ArrayRef, AsArray, BooleanArray, Int64Array};
 use arrow::datatypes::{Float64Type, Int64Type};
 use datafusion_common::{Result, internal_err};

@@ -4,8 +4,8 @@
 use super::keys::KeyForm;
 use super::lower::Lowered;
 use super::stage::{Plan, filtered, mapped};
+use crate::kernels::{Exact, bits};
 use crate::runtime_filter::{RuntimeFilter, Threshold};
-use crate::vector::{Exact, bits};
 use arrow::array::BooleanArray;
 use arrow::datatypes::DataType;
 use datafusion_common::Result;

@@ -3,10 +3,10 @@
 //! Rows are collected in memory. When they outgrow their share of the budget, they are sorted and written to a spill file as
 //! one *run*. At the end the runs are merged, in several passes if one batch of each would not fit.
 
-use super::fault::into_datafusion;
-use super::memory::{self, SORT_CONSUMER, SPILL_FILES_OPEN_MAX};
 use super::stage::Batches;
 use super::widths::{SPILLED_BATCH_SHARE, batch_bytes, row_widths};
+use crate::fault::into_datafusion;
+use crate::runtime::{self, SORT_CONSUMER, SPILL_FILES_OPEN_MAX};
 use arrow::compute::{SortOptions, interleave_record_batch};
 use arrow::datatypes::SchemaRef;
 use arrow::record_batch::RecordBatch;
@@ -18,6 +18,7 @@ use datafusion_physical_plan::SpillManager;
 use datafusion_physical_plan::metrics::{ExecutionPlanMetricsSet, SpillMetrics};
 use expr::SessionFacts;
 use futures::{StreamExt, TryStreamExt, stream};
+use sql_base::memory;
 use std::sync::Arc;
 
 /// The rows in memory take at most this share of the budget, which leaves room for the statement's other operators.
@@ -75,7 +76,7 @@ impl WideRuns {
         };
         let converter = RowConverter::new(keys.iter().map(field).collect())?;
         let columns = keys.iter().map(|(at, _)| *at).collect();
-        let runtime = memory::runtime();
+        let runtime = runtime::runtime();
         let metrics = SpillMetrics::new(&ExecutionPlanMetricsSet::new(), 0);
         Ok(Self {
             order: Arc::new(Order { columns, converter }),

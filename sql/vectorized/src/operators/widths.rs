@@ -13,8 +13,8 @@
 
 use super::aggregate::AggregateFunction;
 use super::lower::BATCH_ROWS;
-use super::memory;
 use super::stage::{Batches, Plan, consuming, replayed};
+use crate::runtime;
 use arrow::array::{Array, AsArray};
 use arrow::datatypes::{DataType, Schema};
 use arrow::record_batch::RecordBatch;
@@ -25,6 +25,7 @@ use datafusion_physical_plan::ExecutionPlan;
 use datafusion_physical_plan::aggregates::AggregateExec;
 use datafusion_physical_plan::execution_plan::replace_children_if_necessary;
 use futures::{StreamExt, TryStreamExt, stream};
+use sql_base::memory;
 use std::sync::Arc;
 
 /// A batch that is spilled takes about this share of the memory budget. A merge holds several batches of each of its runs.
@@ -151,7 +152,7 @@ async fn grouped(
     let input = if rows == BATCH_ROWS { input } else { in_batches(input, rows) };
     let input = replayed(grouping.input().schema(), input);
     let grouping = replace_children_if_necessary(grouping, vec![input])?;
-    Ok(grouping.execute(0, memory::task_context(config))?.boxed())
+    Ok(grouping.execute(0, runtime::task_context(config))?.boxed())
 }
 
 /// The average bytes of a row and its keys. No key is volatile, so they may be computed twice.

@@ -1,11 +1,10 @@
 //! The part of a read that goes through the column cache.
 
-use super::Reader;
-use crate::columns::{ColumnScan, Columns, Query, Step};
-use crate::rows::operator::BATCH_ROWS;
-use crate::rows::{Batch, QueryContext};
-use crate::runtime_filter::RuntimeFilter;
+use super::{Reader, refill};
+use crate::access::Cursor;
+use crate::execution::{BATCH_ROWS, Batch, ColumnRead, ColumnScan, QueryContext, ScanStep};
 use expr::Expr;
+use plan::physical::Node;
 use settings::ColumnCacheMode;
 use sql_base::SqlResult;
 use std::sync::Arc;
@@ -23,52 +22,60 @@ pub enum Use {
 }
 
 impl Reader {
-    /// The next rows, for a caller that is likely to read to the end. After `None` it must call [`fill`](Self::fill).
-    /// It may apply `filters`, each of which has the position of its column. They must be the same at every call.
-    pub async fn cached(
+    /// For a caller that is likely to read to the end. If the read has not begun and the column cache is worth using, gives up its
+    /// spans for a scan of the cache.
+    pub async fn begin_cached(
         &mut self,
         context: &QueryContext,
         by: Use,
-        filters: &[(usize, Arc<RuntimeFilter>)],
-    ) -> SqlResult<Option<Columns>> {
-        if self.cursor.is_none() && self.is_worth_caching(context, by) {
-            self.open(context).await?;
-            self.begin_column_scan(context, filters);
+    ) -> SqlResult<Option<ColumnRead<'_>>> {
+        if self.cursor.is_some() || !self.is_worth_caching(context, by) {
+            return Ok(None);
+        }
+        self.open(context).await?;
+        let needed = self.needed_ordinals();
+        let (Some(cursor), Some(filter)) = (&mut self.cursor, &self.filter) else {
+            return Ok(None);
+        };
+        Ok(Some(ColumnRead {
+            code: filter.code.clone(),
+            spans: cursor.take_spans(),
+            output: self.plan.columns.clone(),
+            needed,
+            stored: filter.stored.clone(),
+            rest: filter.of_row.as_ref().map(|rest| &rest.expr),
+        }))
+    }
+
+    /// Advances that scan until it holds rows. If it holds none afterwards, the caller must call [`fill`](Self::fill).
+    pub async fn advance_cached(
+        &mut self,
+        scan: &mut dyn ColumnScan,
+        context: &QueryContext,
+    ) -> SqlResult<()> {
+        if let Some(cursor) = self.cursor.as_mut().filter(|_| self.hits.left() == 0) {
+            advance(scan, cursor, &self.node, context).await?;
+        }
+        self.report(context);
+        Ok(())
+    }
+
+    /// Both steps, for a caller that wants rows.
+    pub(super) async fn cached_rows(&mut self, context: &QueryContext) -> Batch {
+        if let Some(read) = self.begin_cached(context, Use::Rows).await? {
+            let scan = context.exec.vectorized().scan_columns(read, context);
+            self.columns = Some(scan);
         }
         let (Some(scan), Some(cursor)) = (&mut self.columns, &mut self.cursor) else {
             return Ok(None);
         };
-        let shared = context.shared_scan.as_ref().filter(|own| own.is_of(&self.node));
-        while self.hits.left() == 0 && cursor.is_at_end() {
-            let step = scan.next(context).await?;
-            let rows = if let Step::Columns(columns) = &step { columns.rows } else { 0 };
-            cursor.count_cached(&context.exec, std::mem::take(&mut scan.counts), rows);
-            match (step, shared) {
-                (Step::Columns(_), _) if rows == 0 => {}
-                (Step::Columns(columns), _) => {
-                    self.report(context);
-                    return Ok(Some(columns));
-                }
-                (Step::Rows(span), _) => cursor.read_instead(vec![span]),
-                (Step::End, Some(shared)) if shared.refill(cursor).await => {
-                    scan.add(cursor.take_spans());
-                }
-                (Step::End, _) => break,
-            }
+        let mut rows = scan.take_rows(BATCH_ROWS)?;
+        if rows.is_none() && self.hits.left() == 0 {
+            advance(scan.as_mut(), cursor, &self.node, context).await?;
+            rows = scan.take_rows(BATCH_ROWS)?;
         }
         self.report(context);
-        Ok(None)
-    }
-
-    /// The same as rows.
-    pub(super) async fn cached_rows(&mut self, context: &QueryContext) -> Batch {
-        let columns = match self.undecoded.take() {
-            None => self.cached(context, Use::Rows, &[]).await?,
-            undecoded => undecoded,
-        };
-        let (Some(mut columns), Some(scan)) = (columns, &self.columns) else { return Ok(None) };
-        self.undecoded = columns.split_off(BATCH_ROWS);
-        scan.query.rows_of(&columns).map(Some)
+        Ok(rows)
     }
 
     /// Whether it has used the cache, or might if it began now.
@@ -90,7 +97,7 @@ impl Reader {
             && !plan.filter.iter().any(|filter| filter.is_volatile() || filter.calls_routine())
             && !exec.is_for_later()
             && exec.txn.committed().is_some()
-            && exec.host.shared().columns.capacity() > 0;
+            && exec.vectorized().column_cache_capacity() > 0;
         // A copy of the whole table, such as a dump, gains nothing.
         let is_copy = by == Use::Rows && plan.filter.is_none() && plan.columns.len() == width;
         let is_large = || {
@@ -109,20 +116,28 @@ impl Reader {
         let of_filter = self.plan.filter.iter().flat_map(Expr::columns);
         self.plan.columns.iter().copied().chain(of_filter).collect()
     }
+}
 
-    /// Takes over the spans of the cursor that was just opened.
-    fn begin_column_scan(
-        &mut self,
-        context: &QueryContext,
-        filters: &[(usize, Arc<RuntimeFilter>)],
-    ) {
-        let needed = self.needed_ordinals();
-        let (Some(cursor), Some(filter)) = (&mut self.cursor, &self.filter) else { return };
-        let condition = (filter.stored.clone(), filter.of_row.as_ref().map(|rest| &rest.expr));
-        let (code, output) = (filter.code.clone(), self.plan.columns.clone());
-        let query = Query::new(code, output, condition, filters, &context.eval.borrow());
-        let mut scan = Box::new(ColumnScan::new(query, needed));
-        scan.add(cursor.take_spans());
-        self.columns = Some(scan);
+/// Stops when `scan` holds rows, when `cursor` has a span to read in its place, or at the end.
+async fn advance(
+    scan: &mut dyn ColumnScan,
+    cursor: &mut Cursor,
+    node: &Arc<Node>,
+    context: &QueryContext,
+) -> SqlResult<()> {
+    let shared = context.shared_scan.as_ref().filter(|own| own.is_of(node));
+    while cursor.is_at_end() {
+        let step = scan.next(context).await?;
+        let rows = if let ScanStep::Selected(rows) = step { rows } else { 0 };
+        cursor.count_cached(&context.exec, scan.take_counts(), rows);
+        match (step, shared) {
+            (ScanStep::Selected(0), _) => {}
+            (ScanStep::Rows(span), _) => cursor.read_instead(vec![span]),
+            (ScanStep::End, Some(shared)) if refill(cursor, shared).await => {
+                scan.add(cursor.take_spans());
+            }
+            (ScanStep::Selected(_) | ScanStep::End, _) => break,
+        }
     }
+    Ok(())
 }

@@ -9,7 +9,7 @@
 //!   0  1  2  3 X             8 X  9 10 11
 //! ```
 
-use crate::context::ExecContext;
+use crate::execution::ExecContext;
 use core_domain::{Key, KvError, LockMode, SavepointKind, WaitPolicy};
 use plan::access::inverted::{Interval, TermKeys};
 use sql_base::SqlResult;

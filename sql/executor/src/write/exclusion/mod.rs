@@ -16,18 +16,18 @@ mod locks;
 use super::writer::Writer;
 use super::{CHUNK_ROWS, lock_refused};
 use crate::access::Cursor;
-use crate::context::ExecContext;
+use crate::deferred::Unchecked;
+use crate::execution::ExecContext;
 use crate::inverted::{ExclusionKey, rows_in};
-use crate::relational::Kept;
 use crate::table_code::{IndexCode, TableCode};
 use catalog::{ConstraintDescriptor, IndexId, Oid};
 use core_domain::{Key, KvError, LockMode, LockedValue, ReadAt, SavepointKind, WaitPolicy};
 use datum::Datum;
 use locks::IntervalLocks;
-use parking_lot::Mutex;
 use plan::access::inverted::Interval;
+use sql_base::memory::Kept;
 use sql_base::{SqlError, SqlResult};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::slice::from_ref;
 use std::sync::Arc;
 
@@ -35,13 +35,6 @@ use std::sync::Arc;
 /// whole groups instead.
 const INTERVAL_ROWS_MAX: usize = 64;
 const INTERVAL_BYTES_MAX: u64 = 64 << 10;
-
-/// The keys of rows, by their table and constraint.
-type Rows = BTreeMap<(Oid, Oid), Vec<Key>>;
-
-/// Rows that have been written and not yet checked. A check reads them again, so they may have been changed since.
-#[derive(Default)]
-pub struct Unchecked(Mutex<Option<(Rows, Kept)>>);
 
 /// One constraint, for one statement.
 struct Checker<'a> {
@@ -55,56 +48,24 @@ struct KeyedRow {
     values: ExclusionKey,
 }
 
-impl Unchecked {
-    pub fn is_empty(&self) -> bool {
-        self.0.lock().is_none()
-    }
-
-    /// Those of `constraints`, or of all. They stay, since ROLLBACK TO can bring a conflict back.
-    pub fn of(&self, constraints: Option<&[Oid]>) -> Rows {
-        let mut rows = self.0.lock().as_ref().map(|(rows, _)| rows.clone()).unwrap_or_default();
-        rows.retain(|(_, constraint), _| constraints.is_none_or(|some| some.contains(constraint)));
-        rows
-    }
-
-    /// At the end of a statement: checks the rows, or leaves them to the transaction if their constraint is deferred.
-    ///
-    /// # Errors
-    /// As [`check`].
-    pub async fn finish(&self, ctx: &Arc<ExecContext>) -> SqlResult<()> {
-        for (of, keys) in self.take() {
-            let is_deferred = constraint(ctx, of)
-                .is_some_and(|own| ctx.host.deferred().lock().timing.defers(own));
-            match is_deferred {
-                true => ctx.host.deferred().lock().exclusions.add(of, &keys)?,
-                false => {
-                    // The rows may be those of a cascade.
-                    let Some(table) = ctx.catalog.table(of.0) else { continue };
-                    Box::pin(check(&ctx.acting_for(ctx.owner_of(table)), of, &keys)).await?;
-                }
+/// At the end of a statement: checks the rows, or leaves them to the transaction if their constraint is deferred.
+///
+/// # Errors
+/// As [`check`].
+pub async fn finish(unchecked: &Unchecked, ctx: &Arc<ExecContext>) -> SqlResult<()> {
+    for (of, keys) in unchecked.take() {
+        let is_deferred =
+            constraint(ctx, of).is_some_and(|own| ctx.host.deferred().lock().timing.defers(own));
+        match is_deferred {
+            true => ctx.host.deferred().lock().exclusions.add(of, &keys)?,
+            false => {
+                // The rows may be those of a cascade.
+                let Some(table) = ctx.catalog.table(of.0) else { continue };
+                Box::pin(check(&ctx.acting_for(ctx.owner_of(table)), of, &keys)).await?;
             }
         }
-        Ok(())
     }
-
-    pub(super) fn note(&self, code: &TableCode, index: &IndexCode, key: &Key) -> SqlResult<()> {
-        let constraint = code.table.constraint_of_index(index.index.oid);
-        let constraint =
-            constraint.ok_or_else(|| SqlError::internal("an exclusion index has no constraint"))?;
-        self.add((code.table.oid, constraint.oid), from_ref(key))
-    }
-
-    fn add(&self, of: (Oid, Oid), keys: &[Key]) -> SqlResult<()> {
-        let mut all = self.0.lock();
-        let (rows, kept) = all.get_or_insert_default();
-        kept.bytes(keys.iter().map(|key| size_of::<Key>() + key.len()).sum())?;
-        rows.entry(of).or_default().extend_from_slice(keys);
-        Ok(())
-    }
-
-    fn take(&self) -> Rows {
-        self.0.lock().take().map(|(rows, _)| rows).unwrap_or_default()
-    }
+    Ok(())
 }
 
 impl Writer<'_> {

@@ -4,18 +4,18 @@
 //! that deletion and insertion; transition tables and the root's foreign keys see an update.
 
 use super::{LeafRules, Modifier, Stored};
-use crate::outcome::Row;
+use crate::deferred::Event;
 use crate::partitions::mark_moved;
 use crate::table_code::TableCode;
 use crate::write::postponed::Postponed;
 use crate::write::routing::{self, convert};
-use crate::write::triggers::{Event, may_replace_updates};
+use crate::write::triggers::may_replace_updates;
 use crate::write::unique::Occupied;
 use crate::write::{Change, Effects};
 use core_domain::{Key, LockMode};
 use datum::Datum;
 use plan::Check;
-use sql_base::{SqlError, SqlResult};
+use sql_base::{Row, SqlError, SqlResult};
 use std::sync::Arc;
 use syntax::schema::TriggerEvent;
 

@@ -1,13 +1,12 @@
 //! New rows on their way to the leaves.
 
 use super::{Modifier, Policies, Stored};
-use crate::outcome::Row;
+use crate::deferred::Event;
 use crate::table_code::TableCode;
 use crate::write::lines::KeyLines;
-use crate::write::triggers::Event;
 use crate::write::{Writer, routing, violation};
 use catalog::rows::Lineage;
-use sql_base::SqlResult;
+use sql_base::{Row, SqlResult};
 use std::sync::Arc;
 
 /// The rows of a batch that go to one leaf, with that leaf's columns.

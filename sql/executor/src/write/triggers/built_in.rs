@@ -1,12 +1,12 @@
 //! The trigger functions that PostgreSQL ships (its manual, 9.28).
 
-use super::{Event, Triggers};
-use crate::outcome::Row;
+use super::Triggers;
+use crate::deferred::Event;
 use catalog::TableDescriptor;
 use catalog::trigger::TriggerDescriptor;
 use datum::search::Config;
 use datum::{Datum, SqlType};
-use sql_base::{SqlError, SqlResult};
+use sql_base::{Row, SqlError, SqlResult};
 use syntax::schema::{TriggerEvent, TriggerTiming};
 
 pub(super) fn call(

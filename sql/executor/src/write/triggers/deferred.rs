@@ -1,86 +1,14 @@
 //! Constraint triggers that wait for COMMIT or SET CONSTRAINTS ... IMMEDIATE.
 //!
-//! An event stays in the list after it has fired, because a rollback to an earlier savepoint makes it pending again.
-//!
 //! A trigger fires as the role that queued it, as in PostgreSQL 18: the role at COMMIT may be a stronger one.
 
-use super::{Event, Triggers};
-use crate::context::ExecContext;
-use crate::relational::Kept;
-use catalog::{Catalog, Oid};
+use super::Triggers;
+use crate::deferred::{DeferredEvent, Event};
+use crate::execution::ExecContext;
+use catalog::Oid;
 use settings::{Delegate, Restriction};
 use sql_base::SqlResult;
-use std::collections::BTreeSet;
 use std::sync::Arc;
-
-#[derive(Default)]
-pub struct DeferredTriggers {
-    events: Vec<DeferredEvent>,
-    /// Positions in `events`.
-    pending: BTreeSet<usize>,
-    /// The other positions, in the order in which they fired.
-    fired: Vec<usize>,
-    kept: Kept,
-}
-
-#[derive(Clone)]
-struct DeferredEvent {
-    table: Oid,
-    constraint: Oid,
-    event: Arc<Event>,
-    queued_by: Delegate,
-    made_by: Arc<Catalog>,
-}
-
-/// The state at a savepoint.
-pub struct Mark {
-    events: usize,
-    fired: usize,
-}
-
-impl DeferredTriggers {
-    pub(super) fn push(
-        &mut self,
-        table: Oid,
-        constraint: Oid,
-        event: Arc<Event>,
-        queued_by: Delegate,
-        made_by: Arc<Catalog>,
-    ) -> SqlResult<()> {
-        self.kept.bytes(size_of::<DeferredEvent>() + event.bytes())?;
-        self.pending.insert(self.events.len());
-        self.events.push(DeferredEvent { table, constraint, event, queued_by, made_by });
-        Ok(())
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.pending.is_empty()
-    }
-
-    pub fn has_events_of(&self, table: Oid) -> bool {
-        self.pending.iter().any(|at| self.events[*at].table == table)
-    }
-
-    pub fn mark(&self) -> Mark {
-        Mark { events: self.events.len(), fired: self.fired.len() }
-    }
-
-    pub fn rollback_to(&mut self, mark: &Mark) {
-        self.pending.extend(self.fired.drain(mark.fired..));
-        self.pending.split_off(&mark.events);
-        self.events.truncate(mark.events);
-    }
-
-    /// The first pending event at or after position `from`, which then counts as fired.
-    fn take(&mut self, from: usize, constraints: Option<&[Oid]>) -> Option<(usize, DeferredEvent)> {
-        let is_wanted =
-            |at: &usize| constraints.is_none_or(|some| some.contains(&self.events[*at].constraint));
-        let at = self.pending.range(from..).copied().find(is_wanted)?;
-        self.pending.remove(&at);
-        self.fired.push(at);
-        Some((at, self.events[at].clone()))
-    }
-}
 
 /// Fires the pending triggers of `constraints` (`None`: of all), and those that they defer in turn.
 pub async fn fire_deferred(ctx: &ExecContext, constraints: Option<&[Oid]>) -> SqlResult<()> {

@@ -12,15 +12,14 @@ mod built_in;
 pub(super) mod deferred;
 pub(super) mod queue;
 
-use crate::context::ExecContext;
-use crate::nested::TriggerCall;
-use crate::outcome::Row;
+use crate::deferred::Event;
+use crate::execution::{ExecContext, TriggerCall};
 use crate::table_code::TableCode;
 use catalog::routine::FunctionRef;
 use catalog::trigger::TriggerDescriptor;
 use catalog::{Catalog, TableDescriptor};
 use datum::Datum;
-use sql_base::SqlResult;
+use sql_base::{Row, SqlResult};
 use std::sync::Arc;
 use syntax::schema::{TriggerEvent, TriggerTiming};
 
@@ -36,38 +35,6 @@ pub async fn fire_truncate(
     let code = ctx.code(table)?;
     let triggers = Triggers { ctx, code: &code, assigned: &[] };
     triggers.fire_for_statement(timing, TriggerEvent::Truncate).await
-}
-
-/// What has happened, or is about to. The event of a statement has no rows.
-#[derive(Clone)]
-pub struct Event {
-    pub operation: TriggerEvent,
-    pub old: Option<Row>,
-    pub new: Option<Row>,
-}
-
-impl Event {
-    pub fn of_row(old: Option<Row>, new: Option<Row>) -> Self {
-        let operation = match (&old, &new) {
-            (None, _) => TriggerEvent::Insert,
-            (Some(_), Some(_)) => TriggerEvent::Update,
-            (Some(_), None) => TriggerEvent::Delete,
-        };
-        Self { operation, old, new }
-    }
-
-    fn of_statement(operation: TriggerEvent) -> Self {
-        Self { operation, old: None, new: None }
-    }
-
-    fn is_of_row(&self) -> bool {
-        self.old.is_some() || self.new.is_some()
-    }
-
-    fn bytes(&self) -> usize {
-        let rows = self.old.iter().chain(&self.new);
-        size_of::<Self>() + rows.map(|row| crate::relational::row_bytes(row)).sum::<usize>()
-    }
 }
 
 /// The triggers of one table or view, under one statement.

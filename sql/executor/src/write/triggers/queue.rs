@@ -4,17 +4,17 @@
 //! operation form one [`Command`]: they fire its statement triggers once, and share its transition tables. Once a
 //! trigger has seen those tables, further writes start a new command.
 
-use super::{Event, Triggers};
-use crate::context::ExecContext;
-use crate::outcome::Row;
+use super::Triggers;
+use crate::deferred::Event;
+use crate::execution::ExecContext;
 use crate::partitions::reordered;
-use crate::relational::row_bytes;
 use crate::table_code::TableCode;
 use crate::write::referential::{Effects, Step};
 use catalog::trigger::TriggerDescriptor;
 use catalog::{Oid, TableDescriptor};
 use settings::{Delegate, Restriction};
-use sql_base::SqlResult;
+use sql_base::memory::row_bytes;
+use sql_base::{Row, SqlResult};
 use std::sync::Arc;
 use syntax::schema::{TriggerEvent, TriggerTiming};
 

@@ -11,7 +11,7 @@
 
 use super::placer::{Divided, Placed, Placer, USUAL_WORKERS, replaced};
 use super::portable::with_inputs;
-use crate::relational::lower::{Needed, is_plain, reading};
+use crate::operators::lower::{Needed, is_plain, reading};
 use datum::{Datum, SqlType};
 use expr::Expr;
 use plan::physical::{Aggregate, Estimate, Node, Op, Routing, Step};

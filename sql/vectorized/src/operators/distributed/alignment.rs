@@ -4,11 +4,10 @@
 //! and a join on it sends each hashed row to the owner alone. Only ascending integer keys are aligned.
 
 use super::portable::with_inputs;
-use crate::context::ExecContext;
-use crate::rows::cut_at;
 use catalog::keys::{IndexKeys, RowKeys};
 use core_domain::{Key, NodeId, Span};
 use datum::{Datum, SqlType};
+use executor::execution::{ExecContext, cut_at};
 use plan::keys::key_column;
 use plan::optimize::Tables;
 use plan::physical::{Division, Join, JoinType, Node, Op, Read};

@@ -1,20 +1,20 @@
 //! Exchanges in DataFusion's plan. To the operators above, each is a source.
 
-use super::gather;
-use crate::relational::batch::arrow_type;
-use crate::relational::fault::{from_sql, into_datafusion};
-use crate::relational::lower::{BATCH_ROWS, Lowered, Lowering, Needed, Slot};
-use crate::relational::stage::{Batches, batch_of, checked, mapped, schema_of, stage};
-use crate::relational::widths::in_batches;
-use crate::rows::{QueryContext, readers_max};
+use super::{Participant, gather};
+use crate::arrays::arrow_type;
+use crate::fault::{from_sql, into_datafusion};
+use crate::operators::lower::{BATCH_ROWS, Lowered, Lowering, Needed, Slot};
+use crate::operators::stage::{Batches, batch_of, checked, mapped, schema_of, stage};
+use crate::operators::widths::in_batches;
 use arrow::array::new_null_array;
 use datafusion_common::{Result, internal_datafusion_err};
+use executor::execution::{QueryContext, readers_max};
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use plan::physical::{Exchange, Node, Routing};
 use std::sync::Arc;
 
 impl Lowering {
-    pub(in crate::relational) fn exchange(
+    pub(in crate::operators) fn exchange(
         &mut self,
         node: &Arc<Node>,
         exchange: &Exchange,
@@ -69,7 +69,7 @@ impl Lowering {
         exchange: &Exchange,
         slots: &mut [Option<Slot>],
     ) -> Result<usize> {
-        let participant = self.context.fragment.clone().ok_or_else(outside_run)?;
+        let participant = Participant::of(&self.context).ok_or_else(outside_run)?;
         let number = participant.layout.exchange_number(node).ok_or_else(outside_run)?;
         self.has_exchange = true;
         if participant.is_unlowered(number) {
@@ -82,7 +82,7 @@ impl Lowering {
 }
 
 fn received(number: usize, context: &QueryContext) -> Result<Batches> {
-    let participant = context.fragment.clone().ok_or_else(outside_run)?;
+    let participant = Participant::of(context).ok_or_else(outside_run)?;
     let pages =
         stream::try_unfold((participant, true), move |(participant, is_first)| async move {
             if is_first && !participant.layout.exchanges[number].plan.is_from_coordinator {

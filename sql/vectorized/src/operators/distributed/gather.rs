@@ -13,18 +13,17 @@ use super::messages::{
 use super::participant::Participant;
 use super::scans::{self, Assignment};
 use super::{placer, shared_snapshot};
-use crate::context::ExecContext;
-use crate::relational::fault::into_sql;
-use crate::relational::lower::{Lowering, execute};
-use crate::relational::memory;
-use crate::relational::spool::Spool;
-use crate::rows::QueryContext;
+use crate::fault::into_sql;
+use crate::operators::Engine;
+use crate::operators::lower::{Lowering, execute};
+use crate::operators::spool::Spool;
 use core_domain::probes::CodeProbe;
 use core_domain::{NodeId, RoundTrips};
+use executor::execution::{ExecContext, QueryContext};
 use futures::TryStreamExt;
 use plan::physical::{Node, Op};
 use plan::stack::with_stack;
-use sql_base::{SqlError, SqlResult};
+use sql_base::{SqlError, SqlResult, memory};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -45,7 +44,7 @@ struct Running(Arc<Participant>);
 /// All rows of a Gather.
 pub(super) async fn run(gather: Arc<Node>, context: QueryContext) -> SqlResult<Spool> {
     let (layout, exec) = (Arc::new(Layout::of(&gather)), &context.exec);
-    let (runs, mut inputs) = (&exec.host.shared().runs, Inputs::new());
+    let (runs, mut inputs) = (&Engine::of(exec.host.shared()).runs, Inputs::new());
     for (number, exchange) in layout.exchanges.iter().enumerate() {
         if exchange.plan.is_from_coordinator {
             inputs.insert(number, read_input(exchange, &context).await?);
@@ -121,7 +120,7 @@ async fn attempt(
 ) -> Result<(Spool, Vec<Report>), Failure> {
     let exec = &context.exec;
     let team = Team { workers: shares.keys().copied().collect(), owners: owners.clone() };
-    let (runs, trips) = (&exec.host.shared().runs, RoundTrips::current());
+    let (runs, trips) = (&Engine::of(exec.host.shared()).runs, RoundTrips::current());
     let run = RunId { coordinator: runs.node, number: core_domain::random() };
     let own = shares.get(&runs.node).cloned().unwrap_or_default();
     let running = Running(Participant::new((run, team.clone()), layout.clone(), own, exec));

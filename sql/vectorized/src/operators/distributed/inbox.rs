@@ -4,13 +4,12 @@
 //! nodes read them.
 
 use super::messages::{End, PageAddress, Report};
-use crate::relational::fault::into_sql;
-use crate::relational::memory;
-use crate::relational::spool::Spool;
+use crate::fault::into_sql;
+use crate::operators::spool::Spool;
 use arrow::record_batch::RecordBatch;
 use core_domain::NodeId;
 use parking_lot::Mutex;
-use sql_base::{SqlError, SqlResult};
+use sql_base::{SqlError, SqlResult, memory};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::Notify;

@@ -10,11 +10,11 @@
 //! A message is the binary's format number and postcard. Plans differ between releases, so only nodes of one format work together.
 
 use super::alignment::Owners;
-use crate::rows::profile::Actual;
 use bytes::Bytes;
 use core_domain::record::FORMAT;
 use core_domain::{NodeId, SharedSnapshot, Span};
 use datum::TypeContext;
+use executor::profile::Actual;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sql_base::SqlError;

@@ -40,28 +40,15 @@ mod scans;
 pub use participant::Participant;
 pub use runs::Runs;
 
-use crate::context::ExecContext;
-use crate::rows::{QueryContext, table_plan};
 use core_domain::{KvCommitted, SharedSnapshot};
+use executor::distribution::may_place;
+use executor::execution::{ExecContext, QueryContext};
+use executor::rows::table_plan;
 use placer::Placer;
 use plan::OltpPlan;
-use plan::optimize::Executor;
-use plan::physical::{Node, Op, Routing, Step};
+use plan::physical::{Node, Op};
 use settings::Distribution;
 use std::sync::Arc;
-
-/// A cheaper plan reads too few rows to gain from other nodes, wherever those rows are.
-const COST_MIN: f64 = 4000.0;
-
-/// A quick test. If it fails, [`place`] would change nothing.
-pub fn may_place(node: &Node, context: &QueryContext) -> bool {
-    let exec = &context.exec;
-    // A subquery with correlation variables runs many times.
-    context.fragment.is_none()
-        && context.eval.subqueries.is_empty()
-        && !matches!(node.op, Op::Exchange(_))
-        && is_allowed(node.estimate.total, exec)
-}
 
 /// As [`may_place`], for a subplan whose reader asks for `wanted` rows at first.
 pub fn may_place_part(node: &Node, wanted: usize, context: &QueryContext) -> bool {
@@ -77,15 +64,6 @@ pub async fn place(node: &Arc<Node>, context: &QueryContext) -> Arc<Node> {
         profile.note_placed(Arc::as_ptr(node).addr(), &placed);
     }
     placed
-}
-
-/// The quick test for [`place_scan`].
-pub fn may_place_scan(plan: &OltpPlan, ctx: &ExecContext) -> bool {
-    plan.filter.is_some()
-        && plan.access.is_whole_table()
-        && !plan.is_ordered
-        && (&plan.limit, &plan.offset, plan.lock) == (&None, &None, None)
-        && is_allowed(f64::INFINITY, ctx)
 }
 
 /// A plan with exchanges for a scan that needs no optimizer, if that pays.
@@ -106,29 +84,6 @@ pub async fn place_scan(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> Option<Arc<N
         profile.note_placed(std::ptr::from_ref(plan).addr(), &placed);
     }
     Some(placed)
-}
-
-/// Whether it is a form of aggregate or join that the row executor lacks.
-pub fn needs_vectorized(node: &Node) -> bool {
-    match &node.op {
-        Op::Aggregate(aggregate) => aggregate.step != Step::Whole,
-        Op::Join(join) => matches!(join.hashed_routing(), Some(Routing::BroadcastAndKeep(_))),
-        _ => false,
-    }
-}
-
-fn is_allowed(cost: f64, ctx: &ExecContext) -> bool {
-    let settings = ctx.host.effective();
-    let is_wanted = match settings.distribution {
-        Distribution::Auto => cost >= COST_MIN,
-        Distribution::On => true,
-        Distribution::Off => false,
-    };
-    is_wanted
-        && settings.planner.executor != Executor::Row
-        && !ctx.calls_routines
-        && ctx.txn.summary().is_distributed
-        && ctx.host.has_feature(core_domain::Feature::DistributedQueries)
 }
 
 /// `None` if other nodes cannot read as the statement does.

@@ -2,11 +2,10 @@
 
 use super::messages::{Delivery, End, Failure, PageAddress, Request};
 use super::participant::Participant;
-use crate::relational::fault::into_sql;
-use crate::relational::memory;
-use crate::relational::partitioner::Partitioner;
-use crate::relational::spool::{self, Pending};
-use crate::relational::stage::Batches;
+use crate::fault::into_sql;
+use crate::operators::partitioner::Partitioner;
+use crate::operators::spool::{self, Pending};
+use crate::operators::stage::Batches;
 use arrow::record_batch::RecordBatch;
 use core_domain::NodeId;
 use core_domain::limits::Limit;
@@ -14,6 +13,7 @@ use futures::future::{try_join, try_join_all};
 use futures::{FutureExt, StreamExt};
 use plan::physical::Routing;
 use plan::stack::with_stack;
+use sql_base::memory;
 use std::future::poll_fn;
 use tokio::sync::mpsc;
 

@@ -10,23 +10,24 @@ use super::inbox::Inbox;
 use super::layout::Layout;
 use super::messages::{End, Failure, Report, RunId, Shares, Team};
 use super::runs::Runs;
-use crate::context::ExecContext;
-use crate::relational::fault::into_sql;
-use crate::relational::kernel::Kernel;
-use crate::relational::keys::KeyForm;
-use crate::relational::lower::{Lowering, execute};
-use crate::relational::partitioner::{Partitioner, Rule};
-use crate::relational::spool::Spool;
-use crate::relational::stage::Plan;
-use crate::rows::QueryContext;
+use crate::fault::into_sql;
+use crate::operators::Engine;
+use crate::operators::kernel::Kernel;
+use crate::operators::keys::KeyForm;
+use crate::operators::lower::{Lowering, execute};
+use crate::operators::partitioner::{Partitioner, Rule};
+use crate::operators::spool::Spool;
+use crate::operators::stage::Plan;
 use core_domain::{Key, NodeId, Span};
 use datafusion_common_runtime::SpawnedTask;
 use datafusion_physical_expr::PhysicalExpr;
+use executor::execution::{ExecContext, Fragment, QueryContext};
 use expr::{Expr, OwnedContext};
 use futures::{FutureExt, StreamExt};
 use parking_lot::Mutex;
 use plan::physical::{Division, Exchange, Node, Op, Routing};
 use sql_base::{SqlError, SqlResult};
+use std::any::Any;
 use std::collections::{BTreeMap, HashMap};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -66,14 +67,26 @@ enum Producer {
     Started,
 }
 
+impl Fragment for Participant {
+    fn share(&self, read: &Arc<Node>) -> Vec<Span> {
+        self.shares.get(&address(read)).cloned().unwrap_or_default()
+    }
+}
+
 impl Participant {
+    /// `None` outside the part of a distributed plan that workers run.
+    pub fn of(context: &QueryContext) -> Option<Arc<Self>> {
+        let fragment: Arc<dyn Any + Send + Sync> = context.fragment.clone()?;
+        Some(fragment.downcast().expect("no other type implements Fragment"))
+    }
+
     pub(super) fn new(
         (run, Team { workers, owners }): (RunId, Team),
         layout: Arc<Layout>,
         shares: Shares,
         exec: &Arc<ExecContext>,
     ) -> Arc<Self> {
-        let runs = exec.host.shared().runs.clone();
+        let runs = Engine::of(exec.host.shared()).runs.clone();
         let (mut inboxes, mut producers) = (Vec::new(), Vec::new());
         for exchange in &layout.exchanges {
             let is_fed = exchange.plan.is_from_coordinator;
@@ -108,13 +121,8 @@ impl Participant {
         participant
     }
 
-    /// What this node reads of a divided read.
-    pub fn share(&self, read: &Arc<Node>) -> Vec<Span> {
-        self.shares.get(&address(read)).cloned().unwrap_or_default()
-    }
-
     /// If the join that hashes the rows of `node` keeps only this node's part of them: which that is.
-    pub(in crate::relational) fn kept_part(
+    pub(in crate::operators) fn kept_part(
         &self,
         node: &Node,
         eval: &OwnedContext,

@@ -7,10 +7,11 @@ use super::alignment::aligned;
 use super::portable::{detached, with_inputs};
 use super::scans::{self, Reach};
 use super::{address, is_forced, shared_snapshot};
-use crate::relational::join::{is_hash_join, needed_below};
-use crate::relational::lower::{Needed, TOP_ROWS_MAX, reading};
-use crate::rows::{QueryContext, counts};
+use crate::operators::join::{is_hash_join, needed_below};
+use crate::operators::lower::{Needed, TOP_ROWS_MAX, reading};
 use datum::{Datum, SqlType};
+use executor::execution::QueryContext;
+use executor::rows::counts;
 use expr::Expr;
 use plan::keys::key_column;
 use plan::physical::{

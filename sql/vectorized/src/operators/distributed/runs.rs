@@ -3,11 +3,11 @@
 use super::layout::Layout;
 use super::messages::{self, Answer, Delivery, Failure, Request, RunId, Start};
 use super::participant::Participant;
-use crate::context::ExecContext;
-use crate::relational::fault::into_sql;
-use crate::relational::spool;
+use crate::fault::into_sql;
+use crate::operators::spool;
 use bytes::Bytes;
 use core_domain::{KvStore, NodeId};
+use executor::execution::ExecContext;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use plan::physical::Node;
