@@ -97,16 +97,19 @@ pub async fn supervised<F: Future>(future: F) -> F::Output {
 }
 
 /// The running task begins a transaction.
+#[inline]
 pub fn begin_short_work() {
     SHORT_WORK_LEFT.set(SHORT_WORK_MAX);
 }
 
 /// The running task's transaction is a report. Otherwise quick reports in a loop would give way to themselves.
+#[inline]
 pub fn end_short_work() {
     SHORT_WORK_LEFT.set(Duration::ZERO);
 }
 
 /// When the running poll began on its worker, which saves reading the clock. Otherwise the present time.
+#[inline]
 pub fn poll_began() -> Instant {
     match RUNNING.get() {
         Running::OnWorker { since } => since,
@@ -151,6 +154,7 @@ fn sleep_until(end: Instant, is_interrupted: impl Fn() -> bool) -> bool {
 }
 
 /// This thread has waited until now, as in `pg_sleep`. That time was no computation, and is not charged.
+#[inline]
 pub fn end_wait() {
     if let Running::Released { at, .. } = RUNNING.get() {
         RUNNING.set(Running::Released { at, charged: Instant::now() });
@@ -158,6 +162,7 @@ pub fn end_wait() {
 }
 
 /// Releases the worker now, if the running poll still has it.
+#[inline]
 pub fn release_worker() {
     if matches!(RUNNING.get(), Running::OnWorker { .. }) {
         hand_off();

@@ -16,14 +16,17 @@ pub struct Limits {
 pub struct Deadline(Mutex<Option<Instant>>);
 
 impl Deadline {
+    #[inline]
     pub fn at(end: Option<Instant>) -> Self {
         Self(Mutex::new(end))
     }
 
+    #[inline]
     pub fn get(&self) -> Option<Instant> {
         *self.0.lock()
     }
 
+    #[inline]
     pub fn renew(&self, end: Option<Instant>) {
         *self.0.lock() = end;
     }

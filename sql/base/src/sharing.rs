@@ -8,6 +8,7 @@ use datum::Datum;
 use std::sync::Arc;
 
 /// The bytes that are freed when `value` is dropped, roughly. Takes constant time for a shared value.
+#[inline]
 pub fn own_bytes(value: &Datum) -> usize {
     match shared_address(value) {
         Some(_) => 0,

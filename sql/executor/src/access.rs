@@ -133,7 +133,7 @@ impl Cursor {
     }
 
     /// The rows that `access` finds for any of the left rows of a lookup join, each once.
-    pub fn for_rows<'r>(
+    pub(crate) fn for_rows<'r>(
         access: &Access,
         code: &Arc<TableCode>,
         rows: impl Iterator<Item = &'r [Datum]> + Clone,
@@ -222,7 +222,7 @@ impl Cursor {
     }
 
     /// Entries of `index` whose leading columns equal `values`, none of them NULL.
-    pub fn by_index_prefix(
+    pub(crate) fn by_index_prefix(
         code: &Arc<TableCode>,
         index: usize,
         values: &[Datum],
@@ -233,7 +233,7 @@ impl Cursor {
     }
 
     /// Rows whose leading key columns equal `values`; all rows if there are none.
-    pub fn by_key_prefix(
+    pub(crate) fn by_key_prefix(
         code: &Arc<TableCode>,
         values: &[Datum],
         read_at: ReadAt,
@@ -244,7 +244,7 @@ impl Cursor {
     }
 
     /// EXPLAIN ANALYZE will show its reads as those of `owner`, a part of the statement's plan.
-    pub fn count_for<T>(&mut self, owner: &T) {
+    pub(crate) fn count_for<T>(&mut self, owner: &T) {
         self.owner = Some(std::ptr::from_ref(owner).addr());
     }
 
@@ -261,7 +261,12 @@ impl Cursor {
     }
 
     /// The same for as much of `filter` as can be tested on stored rows. The reader needs only `ordinals`.
-    pub fn push_down_part(&mut self, filter: Option<&Expr>, ordinals: &[usize], ctx: &ExecContext) {
+    pub(crate) fn push_down_part(
+        &mut self,
+        filter: Option<&Expr>,
+        ordinals: &[usize],
+        ctx: &ExecContext,
+    ) {
         if matches!(self.source, Source::Spans(_)) {
             let (stored, _) = StoredFilter::split(filter, Some(ordinals), &self.code, &ctx.eval());
             self.push_down(Arc::new(stored));
@@ -313,12 +318,12 @@ impl Cursor {
     }
 
     /// Adds all that it reads to `prefetched`. It must have no filter.
-    pub fn record_in(&mut self, prefetched: Arc<Prefetched>) {
+    pub(crate) fn record_in(&mut self, prefetched: Arc<Prefetched>) {
         (self.prefetched, self.records) = (Some(prefetched), true);
     }
 
     /// Whether it scans a secondary index, and fetches the rows of its entries.
-    pub fn fetches_rows(&self) -> bool {
+    pub(crate) fn fetches_rows(&self) -> bool {
         self.index.is_some() && !self.covering && matches!(self.source, Source::Spans(_))
     }
 
@@ -335,12 +340,12 @@ impl Cursor {
     }
 
     /// Replaces what is left to read by `spans` of the same index.
-    pub fn read_instead(&mut self, spans: Vec<Span>) {
+    pub(crate) fn read_instead(&mut self, spans: Vec<Span>) {
         self.source = Source::Spans(spans.into());
     }
 
     /// What is left is read so.
-    pub fn go_on_at(&mut self, read_at: ReadAt) {
+    pub(crate) fn go_on_at(&mut self, read_at: ReadAt) {
         self.read_at = read_at;
         // An entry does not tell whether its row has been written since.
         self.covering = false;
@@ -364,7 +369,7 @@ impl Cursor {
     }
 
     /// Whether a unique value may stand for two of its rows.
-    pub fn may_meet_displaced(&self, ctx: &ExecContext) -> bool {
+    pub(crate) fn may_meet_displaced(&self, ctx: &ExecContext) -> bool {
         match &self.source {
             Source::Points(keys) => keys.iter().any(|key| self.is_displaced(ctx, key)),
             Source::Spans(spans) => {
@@ -384,7 +389,7 @@ impl Cursor {
         self.read_at == ReadAt::Snapshot && ctx.is_displaced(key)
     }
 
-    pub fn is_at_end(&self) -> bool {
+    pub(crate) fn is_at_end(&self) -> bool {
         match &self.source {
             Source::Points(keys) => keys.is_empty(),
             Source::Spans(spans) => spans.is_empty(),
@@ -473,7 +478,7 @@ impl Cursor {
     }
 
     /// Counts a read of the column cache that has taken the place of its own, and given `rows`.
-    pub fn count_cached(&mut self, ctx: &ExecContext, counts: ReadCounts, rows: usize) {
+    pub(crate) fn count_cached(&mut self, ctx: &ExecContext, counts: ReadCounts, rows: usize) {
         self.counts += counts;
         if let Some(profile) = &ctx.profile {
             self.counts.remote += profile.claim_remote_calls(ctx.txn.summary().remote_calls);
@@ -703,7 +708,7 @@ fn position(code: &TableCode, id: catalog::IndexId) -> SqlResult<usize> {
 }
 
 /// The row key that a plan pins, if it pins one: what an UPDATE locks without reading first.
-pub fn pinned_key(
+pub(crate) fn pinned_key(
     access: &Access,
     code: &TableCode,
     eval: &EvalContext<'_>,

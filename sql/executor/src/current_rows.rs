@@ -52,7 +52,7 @@ impl CurrentRows {
     }
 
     /// `txn` has given the row at `from` the key `to`, or else has deleted it.
-    pub fn note_move(&self, from: &Key, to: Option<&Key>, txn: &dyn KvSavepoints) {
+    pub(crate) fn note_move(&self, from: &Key, to: Option<&Key>, txn: &dyn KvSavepoints) {
         for row in self.0.lock().iter().filter_map(Weak::upgrade) {
             if row.key().as_ref() == Some(from) {
                 row.moves.lock().push((txn.savepoint(SavepointKind::Position).0, to.cloned()));

@@ -20,7 +20,7 @@ pub fn may_place(node: &Node, context: &QueryContext) -> bool {
 }
 
 /// The quick test for [`place_scan`](crate::execution::VectorizedEngine::place_scan).
-pub fn may_place_scan(plan: &OltpPlan, ctx: &ExecContext) -> bool {
+pub(crate) fn may_place_scan(plan: &OltpPlan, ctx: &ExecContext) -> bool {
     plan.filter.is_some()
         && plan.access.is_whole_table()
         && !plan.is_ordered

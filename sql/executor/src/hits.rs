@@ -51,6 +51,7 @@ impl Hits {
     }
 
     /// Adds a page of the same cursor, which has no displaced rows.
+    #[inline]
     pub fn append(&mut self, other: &Self) {
         self.covering = self.covering.or(other.covering);
         other.rows.iter().for_each(|(key, value)| self.rows.push(key, value));
@@ -79,11 +80,13 @@ impl Hits {
     }
 
     /// How many have not been taken.
+    #[inline]
     pub fn left(&self) -> usize {
         self.rows.len() - self.taken
     }
 
     /// Passes over up to `count` hits, and returns how many there were.
+    #[inline]
     pub fn skip(&mut self, count: usize) -> usize {
         let count = count.min(self.left());
         self.taken += count;
@@ -120,20 +123,24 @@ impl<'h> Hit<'h> {
     }
 
     /// What the row or the index entry takes as it is stored.
+    #[inline]
     pub fn stored_bytes(&self) -> usize {
         self.key.len() + self.value.len()
     }
 
     /// A copy of the bytes of [`row`](Self::row).
+    #[inline]
     pub fn stored(&self) -> Option<Value> {
         self.row().map(|_| Value::copy_from_slice(self.value))
     }
 
     /// The key of the row or of the index entry, whichever was read.
+    #[inline]
     pub fn stored_key(&self) -> &'h [u8] {
         self.key
     }
 
+    #[inline]
     pub fn row_key(&self) -> SqlResult<Key> {
         match self.body {
             Body::Row(_) | Body::RowKey => Ok(Key::from(self.key)),

@@ -44,7 +44,7 @@
 //! depends on DataFusion or Arrow. No statement's transaction begins or commits here.
 
 pub mod access;
-pub mod analyze;
+mod analyze;
 pub mod built_in_routines;
 pub mod calls;
 pub mod change_log;
@@ -56,23 +56,23 @@ pub mod dispatch;
 pub mod displaced;
 pub mod distribution;
 pub mod execution;
-pub mod explain;
+mod explain;
 pub mod hits;
 #[cfg(test)]
 #[path = "../../../crates/query/tests/it/support/mod.rs"]
 mod in_process_cluster;
-pub mod inverted;
+mod inverted;
 pub mod nested;
 pub mod number_blocks;
 pub mod oltp;
-pub mod partitions;
+mod partitions;
 pub mod parts;
 pub mod point;
-pub mod prefetch;
+mod prefetch;
 pub mod profile;
 pub mod projection;
-pub mod row_locks;
-pub mod row_subqueries;
+mod row_locks;
+mod row_subqueries;
 pub mod rows;
 pub mod sequence;
 pub mod statement;
@@ -82,8 +82,8 @@ pub mod stored_row;
 pub mod stream;
 pub mod suspended;
 pub mod table_code;
-pub mod unseen;
-pub mod usage;
+mod unseen;
+mod usage;
 pub mod vector_index;
 pub mod vector_queue;
 pub mod write;

@@ -41,14 +41,18 @@ pub fn locate(
 }
 
 /// A row of `from` in the column order of `to`, all of whose columns it has.
-pub fn reordered(row: &[Datum], from: &TableDescriptor, to: &TableDescriptor) -> Row {
+pub(crate) fn reordered(row: &[Datum], from: &TableDescriptor, to: &TableDescriptor) -> Row {
     to.ordinals_in(from).into_iter().map(|ordinal| row[ordinal].clone()).collect()
 }
 
 /// Records that the locked row at `key` leaves `partition` for another one.
 ///
 /// The mark is the deletion of a key that never holds a value, so garbage collection removes it once no snapshot is older.
-pub fn mark_moved(ctx: &ExecContext, partition: &TableDescriptor, key: &Key) -> SqlResult<()> {
+pub(crate) fn mark_moved(
+    ctx: &ExecContext,
+    partition: &TableDescriptor,
+    key: &Key,
+) -> SqlResult<()> {
     Ok(ctx.txn.delete(move_mark(partition, key))?)
 }
 
@@ -56,7 +60,7 @@ pub fn mark_moved(ctx: &ExecContext, partition: &TableDescriptor, key: &Key) -> 
 ///
 /// # Errors
 /// 40001 if one has moved to another partition, where the statement would miss it.
-pub async fn refuse_moved(
+pub(crate) async fn refuse_moved(
     ctx: &ExecContext,
     partition: &TableDescriptor,
     gone: &[Key],

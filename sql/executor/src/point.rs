@@ -21,6 +21,7 @@ pub enum Source {
 }
 
 impl Source {
+    #[inline]
     pub fn all(exprs: &[Expr]) -> Option<Box<[Self]>> {
         exprs.iter().map(Self::of).collect()
     }
@@ -43,6 +44,7 @@ pub enum PointKey {
 }
 
 impl PointKey {
+    #[inline]
     pub fn of(parts: &[Expr]) -> Option<Self> {
         match Source::all(parts) {
             Some(sources) => Some(Self::Given(sources)),
@@ -62,11 +64,13 @@ impl PointKey {
 }
 
 /// Whether a value depends only on parameters, the row, and the transaction's time and formats.
+#[inline]
 pub fn is_self_contained(value: &Expr) -> bool {
     !value.any(&mut needs_session)
 }
 
 /// The same for a value of a new row, which may also be the next of a sequence or a random UUID.
+#[inline]
 pub fn is_self_contained_or_generated(value: &Expr) -> bool {
     !value.any(&mut |part| match part {
         Expr::Call { func, .. } if matches!(func.def.name, "nextval" | "gen_random_uuid") => false,

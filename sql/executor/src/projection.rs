@@ -8,6 +8,7 @@ use sql_base::{Row, SqlError, SqlResult};
 const ROW_BYTES_MAX: usize = 1 << 30;
 
 /// NULL does not pass.
+#[inline]
 pub fn passes(filter: Option<&Expr>, row: &[Datum], eval: &EvalContext<'_>) -> SqlResult<bool> {
     match filter {
         None => Ok(true),

@@ -46,7 +46,7 @@ pub async fn lock(
 ///
 /// # Errors
 /// 40001 if their keys have changed since a snapshot that is kept.
-pub async fn refuse_changed_keys(
+pub(crate) async fn refuse_changed_keys(
     ctx: &ExecContext,
     code: &TableCode,
     rows: &[Key],
@@ -70,7 +70,7 @@ pub async fn refuse_changed_keys(
 
 /// As [`refuse_changed_keys`], before `rows` are locked: who has them now need not be waited for. Not under
 /// SERIALIZABLE, where this look at whole rows would count.
-pub async fn refuse_without_a_wait(
+pub(crate) async fn refuse_without_a_wait(
     ctx: &ExecContext,
     code: &TableCode,
     rows: &[Key],
@@ -134,7 +134,7 @@ async fn is_gone(ctx: &ExecContext, key: &Key) -> SqlResult<bool> {
 
 /// Frees those of the `keys` just `locked` whose rows were deleted since the snapshot: whoever inserts such a row anew
 /// need not wait. If somebody has done so already, that is not the row which was found: it is answered as none.
-pub async fn let_go(
+pub(crate) async fn let_go(
     ctx: &ExecContext,
     table: &TableDescriptor,
     keys: &[Key],

@@ -122,15 +122,18 @@ impl StoredFilter {
     }
 
     /// As [`core_domain::PushdownDecoder`].
+    #[inline]
     pub fn decode(bytes: &[u8]) -> Option<Box<dyn Pushdown>> {
         Some(Box::new(postcard::from_bytes::<Self>(bytes).ok()?))
     }
 
     /// A row passes if all of them hold.
+    #[inline]
     pub fn tests(&self) -> &[Test] {
         &self.tests
     }
 
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.tests.is_empty()
     }
@@ -257,6 +260,7 @@ impl Accepts {
         Self([Ordering::Less, Ordering::Equal, Ordering::Greater].map(|order| op.holds(order)))
     }
 
+    #[inline]
     pub fn comparison(self) -> Option<Comparison> {
         use Comparison::{Eq, Ge, Gt, Le, Lt, Ne};
         [Eq, Ne, Lt, Le, Gt, Ge].into_iter().find(|op| Self::of(*op).0 == self.0)

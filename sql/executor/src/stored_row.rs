@@ -57,6 +57,7 @@ impl StoredRow {
 
     /// # Errors
     /// XX001: the stored bytes are damaged.
+    #[inline]
     pub fn decode(&self) -> SqlResult<Row> {
         let code = &self.picked.code;
         let view = code.view(&self.value)?;

@@ -70,11 +70,13 @@ pub enum TagKind {
 
 impl RowStream {
     /// Rows that are there already ("SELECT n").
+    #[inline]
     pub fn ready(rows: Vec<Row>) -> Self {
         Self::with_tag(Source::Ready(rows.into_iter()), TagKind::Counted("SELECT "))
     }
 
     /// Rows that are there already, not decoded ("SELECT n").
+    #[inline]
     pub fn stored(rows: Vec<StoredRow>) -> Self {
         Self::with_tag(Source::Stored(rows.into_iter()), TagKind::Counted("SELECT "))
     }
@@ -85,7 +87,7 @@ impl RowStream {
     }
 
     /// Rows that `source` produces on demand ("SELECT n").
-    pub fn pull(source: Box<dyn RowSource>) -> Self {
+    pub(crate) fn pull(source: Box<dyn RowSource>) -> Self {
         Self::with_tag(Source::Pull(source), TagKind::Counted("SELECT "))
     }
 
@@ -103,24 +105,28 @@ impl RowStream {
         }
     }
 
+    #[inline]
     pub fn counted(mut self, word: &'static str) -> Self {
         self.tag = TagKind::Counted(word);
         self
     }
 
     /// What has counted the rows that are ready.
+    #[inline]
     pub fn keeping(mut self, kept: Kept) -> Self {
         self._kept = Some(kept);
         self
     }
 
     /// The suspended query, if all rows that it has made so far have been read.
+    #[inline]
     pub fn awaited(&self) -> Option<Suspended> {
         let has_rows = matches!(&self.source, Source::Ready(rows) if rows.len() > 0);
         self.rest.clone().filter(|_| !has_rows)
     }
 
     /// With the next rows of the [`awaited`](Self::awaited) query.
+    #[inline]
     pub fn refill(&mut self, rows: Vec<Row>, kept: Kept) {
         (self.source, self._kept) = (Source::Ready(rows.into_iter()), Some(kept));
     }
@@ -130,6 +136,7 @@ impl RowStream {
         self._active = Some(Box::new(active));
     }
 
+    #[inline]
     pub fn note_failure_in(&mut self, failed: Arc<AtomicBool>) {
         self.failed = Some(failed);
     }
@@ -142,11 +149,13 @@ impl RowStream {
     }
 
     /// Whether every row is in memory already (no more I/O, no more errors).
+    #[inline]
     pub fn is_ready(&self) -> bool {
         !matches!(self.source, Source::Pull(_))
     }
 
     /// The next row, if it is in memory as it was stored.
+    #[inline]
     pub fn next_stored(&mut self) -> Option<StoredRow> {
         let Source::Stored(rows) = &mut self.source else { return None };
         let row = rows.next()?;
@@ -219,7 +228,7 @@ impl RowStream {
         Ok(self.collect_kept().await?.0)
     }
 
-    pub async fn collect_kept(&mut self) -> SqlResult<(Vec<Row>, Kept)> {
+    pub(crate) async fn collect_kept(&mut self) -> SqlResult<(Vec<Row>, Kept)> {
         let kept = Kept::new();
         let mut all = Vec::new();
         while let Some(mut rows) = self.next(usize::MAX).await? {
@@ -291,6 +300,7 @@ pub struct Tables(Vec<Arc<TableDescriptor>>);
 
 impl Tables {
     /// None if `query` locks nothing: its snapshot stays what it is.
+    #[inline]
     pub fn of(query: &Plan, uses: &[RelationUse], catalog: &Catalog) -> Self {
         let uses = uses.iter().filter(|_| locks_rows(query));
         Self(uses.filter_map(|used| catalog.table(used.relation).cloned()).collect())
@@ -312,6 +322,7 @@ impl Tables {
 }
 
 /// Whether `plan` is a query that locks the rows that are fetched.
+#[inline]
 pub fn locks_rows(plan: &Plan) -> bool {
     match plan {
         Plan::WithValues { body, .. } => locks_rows(body),

@@ -123,6 +123,7 @@ impl TableCode {
         })
     }
 
+    #[inline]
     pub fn width(&self) -> usize {
         self.table.columns.len()
     }
@@ -153,6 +154,7 @@ impl TableCode {
     }
 
     /// Whether rows that were written before the column was added read it as NULL.
+    #[inline]
     pub fn is_null_if_absent(&self, ordinal: usize) -> bool {
         self.missing[ordinal].is_null()
     }
@@ -181,11 +183,12 @@ impl TableCode {
     }
 
     /// The index that `key` is an entry of; `None`: it is a row's.
-    pub fn index_of(&self, key: &Key) -> Option<&IndexCode> {
+    pub(crate) fn index_of(&self, key: &Key) -> Option<&IndexCode> {
         self.indexes.iter().find(|code| code.keys.all().contains(key))
     }
 
     /// The key of the row that `key` is, or leads to as an index's entry with this `value`.
+    #[inline]
     pub fn row_key(&self, key: &Key, value: &Value) -> SqlResult<Key> {
         match self.index_of(key) {
             Some(index) => Ok(index.keys.row_key(key, value)?),
@@ -227,6 +230,7 @@ impl TableCode {
         Ok(self.parts.get_or_init(|| Arc::new(parts)).clone())
     }
 
+    #[inline]
     pub fn quoted_name(&self) -> String {
         quoted_name(&self.schema_name, &self.table.name)
     }
@@ -247,7 +251,7 @@ impl IndexCode {
     }
 
     /// Lends the key and value of that entry to `take`, if there is one. The key is built in `scratch`.
-    pub fn lend_entry(
+    pub(crate) fn lend_entry(
         &self,
         (row_key, row): (&[u8], &[Datum]),
         eval: &EvalContext<'_>,
@@ -266,7 +270,7 @@ impl IndexCode {
     }
 
     /// The entry that a writer adds for a new row.
-    pub fn entry_to_add(
+    pub(crate) fn entry_to_add(
         &self,
         row: &[Datum],
         key: &Key,
@@ -280,7 +284,7 @@ impl IndexCode {
 
     /// The entry that a stored row may have. While the index is not valid, rows exist that it cannot take, and
     /// those must still be deleted and corrected.
-    pub fn entry_to_remove(
+    pub(crate) fn entry_to_remove(
         &self,
         row: &[Datum],
         key: &Key,
@@ -293,19 +297,20 @@ impl IndexCode {
     }
 
     /// Whether a stored row can exist although computing its entries fails with `error`.
-    pub fn may_lack_entries(&self, error: &SqlError) -> bool {
+    pub(crate) fn may_lack_entries(&self, error: &SqlError) -> bool {
         !self.index.is_valid()
             && ["22", "23", "54"].iter().any(|class| error.sqlstate.starts_with(class))
     }
 
     /// Whether computing its entries needs a session.
+    #[inline]
     pub fn calls_routine(&self) -> bool {
         self.predicate.iter().chain(&self.expressions).any(Expr::calls_routine)
     }
 
     /// Whether a row's `entry` may be removed, if its key holds `stored`. While a unique index is not valid, the
     /// key may hold the entry of another row with the same value.
-    pub fn may_remove(&self, entry: &IndexEntry, stored: Option<&Value>) -> bool {
+    pub(crate) fn may_remove(&self, entry: &IndexEntry, stored: Option<&Value>) -> bool {
         self.index.is_valid() || !entry.exclusive || stored == Some(&entry.value)
     }
 
@@ -334,7 +339,7 @@ impl IndexCode {
     }
 
     /// Whether readers may use it; writers maintain it in any case.
-    pub fn is_public(&self) -> bool {
+    pub(crate) fn is_public(&self) -> bool {
         self.index.state == IndexState::Public
     }
 }
@@ -363,7 +368,7 @@ fn bind_keys(
 }
 
 /// An expression over the table's whole row, from its text.
-pub fn bind_over_row(
+pub(crate) fn bind_over_row(
     table: &TableDescriptor,
     schema: &str,
     catalog: &Catalog,
@@ -388,7 +393,7 @@ fn plan_text(sql: &str, catalog: &Catalog, table: &TableDescriptor) -> SqlResult
 }
 
 /// Binds stored text of `table`, which depends on no session.
-pub fn with_bind_context<T>(
+pub(crate) fn with_bind_context<T>(
     catalog: &Catalog,
     table: &TableDescriptor,
     bind: impl FnOnce(&binder::BindContext<'_>) -> SqlResult<T>,
@@ -424,6 +429,7 @@ pub struct TableCodes {
 
 impl TableCodes {
     /// Call it for a table or index that is gone.
+    #[inline]
     pub fn forget(&self, relation: u32) {
         self.codes.write().remove(&relation);
         self.with_xmin.write().remove(&relation);

@@ -37,10 +37,12 @@ impl Counters {
     }
 
     /// One read by primary key.
+    #[inline]
     pub fn count_lookup(&self, is_found: bool) {
         self.count_reads(1, is_found.into(), is_found.into());
     }
 
+    #[inline]
     pub fn count_changes(&self, [inserted, updated, deleted]: [u64; 3]) {
         add(&self.inserted, inserted);
         add(&self.updated, updated);
@@ -61,14 +63,17 @@ impl Counters {
 
 impl Usage {
     /// The counters outlive changes of the relation's definition.
+    #[inline]
     pub fn of(&self, relation: Oid) -> Arc<Counters> {
         self.0.lock().entry(relation).or_default().clone()
     }
 
+    #[inline]
     pub fn forget(&self, relation: Oid) {
         self.0.lock().remove(&relation);
     }
 
+    #[inline]
     pub fn report(&self) -> HashMap<Oid, RelationUsage> {
         let all = self.0.lock();
         all.iter().map(|(oid, counters)| (*oid, counters.read(|one| one.load(Relaxed)))).collect()

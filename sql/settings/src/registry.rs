@@ -31,8 +31,8 @@ const ISOLATION: Domain =
 pub(crate) const VERSION_SETTING: &str = "postgresql_version";
 
 /// The version that clients see where `postgresql_version` is 15: they parse the leading number.
-pub const SERVER_VERSION: &str = "15.8 (Shanghai 0.4.0)";
-pub const SERVER_VERSION_NUM: &str = "150008";
+pub(crate) const SERVER_VERSION: &str = "15.8 (Shanghai 0.4.0)";
+pub(crate) const SERVER_VERSION_NUM: &str = "150008";
 
 /// Whether only superusers may change it for a session, because it decides what is logged, traced, checked or queued.
 pub fn is_for_superusers(setting: usize) -> bool {

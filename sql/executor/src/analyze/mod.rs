@@ -54,7 +54,7 @@ pub async fn analyze(
 }
 
 /// Whether the role has MAINTAIN on the table, or owns the database. If not, the client is warned that the table is skipped.
-pub fn may_maintain(table: Oid, action: &str, ctx: &ExecContext) -> bool {
+pub(crate) fn may_maintain(table: Oid, action: &str, ctx: &ExecContext) -> bool {
     let (table, rights) = (Securable::Relation(table), ctx.host.rights());
     let may = rights.has(catalog::Privileges::MAINTAIN, table, &ctx.catalog)
         || rights.owns(Securable::Database(ctx.database), &ctx.catalog);

@@ -311,7 +311,7 @@ fn rules(from: &CopyFrom) -> Rules<'_> {
     Rules { checks: &from.checks, generated: &from.generated }
 }
 
-pub async fn begin_out(plan: &CopyPlan, ctx: &Arc<ExecContext>) -> SqlResult<Box<CopyOut>> {
+pub(crate) async fn begin_out(plan: &CopyPlan, ctx: &Arc<ExecContext>) -> SqlResult<Box<CopyOut>> {
     client_only(&plan.target)?;
     let CopyDirection::To { query } = &plan.direction else {
         return Err(SqlError::internal("COPY FROM does not write"));

@@ -100,7 +100,7 @@ impl Deferred {
 
     /// # Errors
     /// 53200.
-    pub fn put_off_entry(
+    pub(crate) fn put_off_entry(
         &mut self,
         of: (u32, u32),
         waits_at: Key,
@@ -114,7 +114,7 @@ impl Deferred {
         Ok(())
     }
 
-    pub fn has_entry(&self, waits_at: &Key) -> bool {
+    pub(crate) fn has_entry(&self, waits_at: &Key) -> bool {
         self.waiting_keys.contains(waits_at)
     }
 

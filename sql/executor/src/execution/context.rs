@@ -83,6 +83,7 @@ datum::thread_safe!(ExecContext);
 
 impl ExecContext {
     /// The codecs and constraints of `table`.
+    #[inline]
     pub fn code(&self, table: &Arc<TableDescriptor>) -> SqlResult<Arc<TableCode>> {
         self.host.shared().codes.get(table, &self.catalog)
     }
@@ -92,12 +93,13 @@ impl ExecContext {
     }
 
     /// For the rows that the statement writes.
+    #[inline]
     pub fn xmin(&self) -> u32 {
         catalog::xmin::of(self.txn.id())
     }
 
     /// Reads at a freshly allocated timestamp. With optimistic locking it is the snapshot, and the commit validates the read.
-    pub async fn read_at_now(&self) -> KvResult<ReadAt> {
+    pub(crate) async fn read_at_now(&self) -> KvResult<ReadAt> {
         if self.txn.summary().defers_locks {
             return Ok(ReadAt::At(self.snapshot));
         }
@@ -105,6 +107,7 @@ impl ExecContext {
     }
 
     /// For evaluating expressions on rows.
+    #[inline]
     pub fn eval(&self) -> EvalContext<'_> {
         EvalContext::new(&self.types, &*self.host)
             .with_params(&self.params)
@@ -112,7 +115,7 @@ impl ExecContext {
     }
 
     /// The same, owned, for functions inside the relational engine.
-    pub fn owned_eval(&self) -> OwnedContext {
+    pub(crate) fn owned_eval(&self) -> OwnedContext {
         OwnedContext {
             types: self.types.clone(),
             params: self.params.clone(),
@@ -122,6 +125,7 @@ impl ExecContext {
         }
     }
 
+    #[inline]
     pub fn warn_of_ignored(&self, planned: &plan::Planned) {
         for text in &planned.ignored {
             self.host.warn_once(text);
@@ -129,19 +133,19 @@ impl ExecContext {
     }
 
     /// A copy whose executors count what they do.
-    pub fn profiled(&self, profile: Arc<Profile>) -> Self {
+    pub(crate) fn profiled(&self, profile: Arc<Profile>) -> Self {
         Self { profile: Some(profile), ..self.shallow_clone() }
     }
 
     /// A copy that also knows the rows of a writing CTE.
-    pub fn with_cte_rows(&self, id: CteId, rows: Vec<Row>) -> Self {
+    pub(crate) fn with_cte_rows(&self, id: CteId, rows: Vec<Row>) -> Self {
         let mut cte_rows = self.cte_rows.clone();
         cte_rows.insert(id, Arc::new(rows));
         Self { cte_rows, ..self.shallow_clone() }
     }
 
     /// A copy that can also read this WITH query.
-    pub fn with_shared_query(&self, query: Arc<super::Frame>) -> Self {
+    pub(crate) fn with_shared_query(&self, query: Arc<super::Frame>) -> Self {
         Self { shared_queries: Some(query), ..self.shallow_clone() }
     }
 
@@ -151,7 +155,7 @@ impl ExecContext {
     }
 
     /// A copy whose reads do not see what is written through it.
-    pub fn with_unseen(&self, unseen: Arc<Unseen>) -> Self {
+    pub(crate) fn with_unseen(&self, unseen: Arc<Unseen>) -> Self {
         // What functions write, as nextval may, goes the same way.
         let host = self.host.with_txn(unseen.clone());
         Self { txn: unseen.clone(), unseen: Some(unseen), host, ..self.shallow_clone() }
@@ -168,18 +172,18 @@ impl ExecContext {
     }
 
     /// The same, with a `deadline` that other copies share.
-    pub fn with_deadline(&self, limits: Limits, deadline: Arc<Deadline>) -> Self {
+    pub(crate) fn with_deadline(&self, limits: Limits, deadline: Arc<Deadline>) -> Self {
         let host = self.host.with_limits(limits, deadline.clone());
         Self { host, deadline, limits, lock_timeout: limits.lock, ..self.shallow_clone() }
     }
 
     /// A copy that waits for rows as long as the session says by now.
-    pub fn with_current_lock_timeout(&self) -> Self {
+    pub(crate) fn with_current_lock_timeout(&self) -> Self {
         Self { lock_timeout: self.host.effective().lock_timeout, ..self.shallow_clone() }
     }
 
     /// A copy whose queries go on seeing what they see now, and keep their role, whatever statements follow.
-    pub fn for_later(&self) -> Self {
+    pub(crate) fn for_later(&self) -> Self {
         let mark = self.txn.savepoint(SavepointKind::Locks).0;
         let read_at = ReadAt::Earlier { snapshot: self.snapshot, mark };
         Self { read_at, ..self.keeping_role() }
@@ -191,11 +195,12 @@ impl ExecContext {
     }
 
     /// Whether other statements may have come since its own.
-    pub fn is_for_later(&self) -> bool {
+    pub(crate) fn is_for_later(&self) -> bool {
         matches!(self.read_at, ReadAt::Earlier { .. })
     }
 
     /// Of a row that is found, and may be fetched after other statements.
+    #[inline]
     pub fn watch(&self, key: &Key) {
         if self.is_for_later() {
             self.txn.watch_writes(key);
@@ -203,7 +208,7 @@ impl ExecContext {
     }
 
     /// Whether a later statement of the transaction has written `key`, which is [watched](Self::watch).
-    pub fn is_written_since(&self, key: &Key) -> bool {
+    pub(crate) fn is_written_since(&self, key: &Key) -> bool {
         matches!(self.read_at, ReadAt::Earlier { mark, .. } if self.txn.has_written(key, mark))
     }
 
@@ -250,11 +255,12 @@ impl ExecContext {
     }
 
     /// The displaced rows, if a read of `span` meets one.
+    #[inline]
     pub fn displaced_in(&self, span: &Span, read_at: ReadAt) -> Option<&Displaced> {
         self.displaced.as_deref().filter(|rows| read_at == ReadAt::Snapshot && rows.touches(span))
     }
 
-    pub fn is_displaced(&self, key: &Key) -> bool {
+    pub(crate) fn is_displaced(&self, key: &Key) -> bool {
         self.displaced.as_ref().is_some_and(|rows| rows.has(key))
     }
 
@@ -262,7 +268,12 @@ impl ExecContext {
     ///
     /// # Errors
     /// The displaced one is damaged.
-    pub fn is_displaced_row(&self, code: &TableCode, key: &Key, row: &[Datum]) -> SqlResult<bool> {
+    pub(crate) fn is_displaced_row(
+        &self,
+        code: &TableCode,
+        key: &Key,
+        row: &[Datum],
+    ) -> SqlResult<bool> {
         self.displaced.as_ref().map_or(Ok(false), |rows| rows.has_row(code, key, row))
     }
 
@@ -270,27 +281,33 @@ impl ExecContext {
     ///
     /// # Errors
     /// 40001 if one of them may be a displaced one.
-    pub fn refuse_displaced<'k>(&self, keys: impl IntoIterator<Item = &'k Key>) -> KvResult<()> {
+    pub(crate) fn refuse_displaced<'k>(
+        &self,
+        keys: impl IntoIterator<Item = &'k Key>,
+    ) -> KvResult<()> {
         let found = keys.into_iter().find(|key| self.is_displaced(key));
         found.map_or(Ok(()), |key| Err(displaced::changed(key)))
     }
 
     /// Counts changed rows, for statistics views and toward the table's next automatic analysis.
+    #[inline]
     pub fn count_changes(&self, code: &TableCode, changes: Changes) {
         code.usage.count_changes(changes.by_kind());
         self.host.uncommitted().lock().count(code.table.id, changes);
     }
 
+    #[inline]
     pub fn notice(&self, notice: Notice) {
         self.host.notice(notice);
     }
 
     /// How a writing statement waits for locks.
+    #[inline]
     pub fn wait(&self) -> WaitPolicy {
         WaitPolicy::Wait(self.lock_timeout)
     }
 
-    pub fn wait_policy(&self, wait: RowLockWait) -> WaitPolicy {
+    pub(crate) fn wait_policy(&self, wait: RowLockWait) -> WaitPolicy {
         match wait {
             RowLockWait::Wait => self.wait(),
             RowLockWait::NoWait => WaitPolicy::NoWait,
@@ -300,6 +317,7 @@ impl ExecContext {
 
     /// # Errors
     /// 57014 if a cancel request has come or the time is over: long loops ask now and then.
+    #[inline]
     pub fn check_cancel(&self) -> SqlResult<()> {
         Ok(self.host.check_cancel()?)
     }

@@ -143,7 +143,7 @@ impl Input {
     }
 
     /// As [`Operator::take_offset`].
-    pub fn take_offset(&mut self, context: &QueryContext, rows: usize) -> SqlResult<bool> {
+    pub(crate) fn take_offset(&mut self, context: &QueryContext, rows: usize) -> SqlResult<bool> {
         match self.operator.as_mut().filter(|_| self.ahead.is_empty()) {
             Some(operator) => with_stack(|| operator.level().take_offset(context, rows)),
             None => Ok(false),

@@ -77,7 +77,7 @@ impl ExecContext {
     ///
     /// # Errors
     /// 42501 in an internal session, for a trigger that a role without its privileges has attached.
-    pub fn for_trigger(
+    pub(crate) fn for_trigger(
         &self,
         table: &TableDescriptor,
         trigger: &TriggerDescriptor,
@@ -97,7 +97,7 @@ impl ExecContext {
     }
 
     /// [`for_trigger`](Self::for_trigger), unless the condition needs no privileges.
-    pub fn for_trigger_condition(
+    pub(crate) fn for_trigger_condition(
         &self,
         table: &TableDescriptor,
         trigger: &TriggerDescriptor,

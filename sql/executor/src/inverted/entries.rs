@@ -53,7 +53,7 @@ impl IndexCode {
     }
 
     /// The keys of a row's entries in an inverted index, ascending and each once.
-    pub fn term_entries(
+    pub(crate) fn term_entries(
         &self,
         code: &TableCode,
         row: &[Datum],
@@ -89,7 +89,7 @@ impl IndexCode {
     }
 
     /// `None` if the row can conflict with no other.
-    pub fn exclusion_key(
+    pub(crate) fn exclusion_key(
         &self,
         row: &[Datum],
         eval: &EvalContext<'_>,
@@ -98,7 +98,7 @@ impl IndexCode {
     }
 
     /// `None` if a partial index leaves the row out.
-    pub fn key_values(
+    pub(crate) fn key_values(
         &self,
         row: &[Datum],
         eval: &EvalContext<'_>,

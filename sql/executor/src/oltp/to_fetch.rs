@@ -119,7 +119,7 @@ impl ToFetch {
         (self.code.table.oid, self.current_key.clone())
     }
 
-    pub fn go_on_with(&mut self, ctx: Arc<ExecContext>) {
+    pub(crate) fn go_on_with(&mut self, ctx: Arc<ExecContext>) {
         self.ctx = ctx;
     }
 
@@ -129,7 +129,7 @@ impl ToFetch {
     }
 
     /// It may have been set since the last part.
-    pub fn renew_lock_timeout(&mut self) {
+    pub(crate) fn renew_lock_timeout(&mut self) {
         self.ctx = Arc::new(self.ctx.with_current_lock_timeout());
     }
 

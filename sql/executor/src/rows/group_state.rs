@@ -110,6 +110,7 @@ impl GroupState {
     }
 
     /// What has been fed, as values for [`merge`](Self::merge).
+    #[inline]
     pub fn into_state(self) -> Vec<Datum> {
         match self.shape.keeps_rows() {
             true => self.rows.into_iter().flatten().collect(),
@@ -118,6 +119,7 @@ impl GroupState {
     }
 
     /// Adds the rows behind another state of the same call, as if they came after its own.
+    #[inline]
     pub fn merge(&mut self, state: Vec<Datum>, context: &EvalContext<'_>) -> expr::Result<()> {
         if !self.shape.keeps_rows() {
             return self.inner.merge(state);
@@ -127,6 +129,7 @@ impl GroupState {
     }
 
     /// Its heap memory, in constant time.
+    #[inline]
     pub fn size_bytes(&self) -> usize {
         self.inner.size_bytes() + self.rows.capacity() * size_of::<Box<[Datum]>>() + self.row_bytes
     }

@@ -73,7 +73,7 @@ pub(super) fn compare(key: &SortKey, a: &Datum, b: &Datum) -> Ordering {
 }
 
 /// The same of two rows of sort-key values.
-pub fn compare_keys(keys: &[SortKey], a: &[Datum], b: &[Datum]) -> Ordering {
+pub(crate) fn compare_keys(keys: &[SortKey], a: &[Datum], b: &[Datum]) -> Ordering {
     let mut orders = keys.iter().zip(a.iter().zip(b)).map(|(key, (a, b))| compare(key, a, b));
     orders.find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
 }

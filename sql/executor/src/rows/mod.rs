@@ -52,8 +52,10 @@ mod with;
 
 pub use answer::Answer;
 pub use group_state::{CallShape, GroupState, shape_of};
-pub use keys::{compare_keys, sort_key};
-pub use planning::{choose_access, plan, plan_once, table_plan};
+pub(crate) use keys::compare_keys;
+pub use keys::sort_key;
+pub(crate) use planning::{choose_access, plan_once};
+pub use planning::{plan, table_plan};
 pub use read::{Reader, Use};
 pub use streaming::counts;
 pub use to_lock::ToLock;

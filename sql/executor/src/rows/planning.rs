@@ -81,12 +81,12 @@ pub(super) fn plan_for_rows(rel: &Rel, plans: &Plans, ctx: &ExecContext) -> SqlR
     })?)
 }
 
-pub fn plan_once(rel: &Rel, ctx: &ExecContext) -> SqlResult<Arc<Node>> {
+pub(crate) fn plan_once(rel: &Rel, ctx: &ExecContext) -> SqlResult<Arc<Node>> {
     Ok(in_environment(ctx, |optimizer, env| optimizer.optimize(rel, env))?)
 }
 
 /// The cheapest way to the rows for which `condition` holds.
-pub fn choose_access(
+pub(crate) fn choose_access(
     table: &Arc<TableDescriptor>,
     condition: Option<&Expr>,
     ctx: &ExecContext,

@@ -173,7 +173,7 @@ impl ToLock {
     }
 
     /// It may have been set since the last part.
-    pub fn renew_lock_timeout(&mut self) {
+    pub(crate) fn renew_lock_timeout(&mut self) {
         self.go_on_with(self.context.exec.with_current_lock_timeout());
     }
 

@@ -99,7 +99,7 @@ pub async fn read(kv: &dyn KvStore, oid: u32) -> KvResult<Resets> {
 }
 
 /// As [`read`], if that takes no waiting and succeeds.
-pub fn try_read(kv: &dyn KvStore, oid: u32) -> Option<Resets> {
+pub(crate) fn try_read(kv: &dyn KvStore, oid: u32) -> Option<Resets> {
     decode(kv.try_get(&resets_key(oid), &ReadWish::default())?.value).ok()
 }
 

@@ -78,11 +78,11 @@ impl Sample {
         }
     }
 
-    pub fn offered_rows(&self) -> u64 {
+    pub(crate) fn offered_rows(&self) -> u64 {
         self.offered
     }
 
-    pub fn kept_rows(&self) -> usize {
+    pub(crate) fn kept_rows(&self) -> usize {
         self.rows.len()
     }
 

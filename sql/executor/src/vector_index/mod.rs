@@ -16,5 +16,6 @@ mod edit;
 mod scan;
 mod snapshot;
 
-pub use scan::{Scan, is_searchable};
+pub use scan::Scan;
+pub(crate) use scan::is_searchable;
 pub use snapshot::Snapshot;

@@ -92,7 +92,7 @@ struct Target {
 }
 
 /// Whether the statement may search vector indexes. They lack the rows that its transaction has displaced.
-pub fn is_searchable(ctx: &ExecContext) -> bool {
+pub(crate) fn is_searchable(ctx: &ExecContext) -> bool {
     ctx.displaced_in(&Span::all(), ReadAt::Snapshot).is_none()
         && (!is_serializable(ctx) || ctx.txn.committed().is_some())
 }

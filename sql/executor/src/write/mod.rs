@@ -31,7 +31,7 @@ pub mod exclusion;
 mod footprint;
 mod inverted;
 mod key_changes;
-pub mod lines;
+pub(crate) mod lines;
 mod logging;
 mod merge;
 mod modifier;
@@ -45,11 +45,11 @@ pub mod replicated;
 mod routing;
 mod row;
 pub mod single_row;
-pub mod targets;
+pub(crate) mod targets;
 mod triggers;
 mod unique;
 pub mod violation;
-pub mod volatile;
+pub(crate) mod volatile;
 mod writer;
 
 use crate::deferred::Event;
@@ -71,15 +71,16 @@ use std::sync::Arc;
 use syntax::schema::TriggerEvent;
 
 pub use modifier::Modifier;
-pub use referential::{Effects, check_old_rows};
-pub use routing::check_partition_rows;
+pub use referential::Effects;
+pub(crate) use referential::check_old_rows;
+pub(crate) use routing::check_partition_rows;
 pub use row::Rules;
 pub use triggers::deferred::fire_deferred;
 pub use triggers::fire_truncate;
 pub use writer::{Change, Writer};
 
 /// Rows handled between two rounds of locks.
-pub const CHUNK_ROWS: usize = 1000;
+pub(crate) const CHUNK_ROWS: usize = 1000;
 
 /// What a write did.
 pub struct Written {

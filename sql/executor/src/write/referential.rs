@@ -239,7 +239,7 @@ impl Effects {
     ///
     /// # Errors
     /// 53200.
-    pub fn row_changed(
+    pub(crate) fn row_changed(
         &mut self,
         writer: &Writer<'_>,
         old: &Row,
@@ -265,7 +265,7 @@ impl Effects {
     ///
     /// # Errors
     /// 0A000 if it has left a referenced partitioned table.
-    pub fn row_moved(
+    pub(crate) fn row_moved(
         &mut self,
         writer: &Writer<'_>,
         old: &Row,
@@ -471,7 +471,7 @@ fn no_parent(
 ///
 /// # Errors
 /// 23503.
-pub async fn check_old_rows(
+pub(crate) async fn check_old_rows(
     ctx: &Arc<ExecContext>,
     child: &Arc<TableCode>,
     constraint: &ConstraintDescriptor,
@@ -508,7 +508,7 @@ pub async fn check_old_rows(
 }
 
 /// The parent's code by the constraint that points at it.
-pub fn parent_of(ctx: &ExecContext, key: &ForeignKey) -> SqlResult<Arc<TableCode>> {
+pub(crate) fn parent_of(ctx: &ExecContext, key: &ForeignKey) -> SqlResult<Arc<TableCode>> {
     let table = ctx.catalog.table(key.referenced_table).ok_or_else(|| {
         SqlError::internal(format!("a foreign key points at table {}", key.referenced_table))
     })?;
@@ -517,7 +517,7 @@ pub fn parent_of(ctx: &ExecContext, key: &ForeignKey) -> SqlResult<Arc<TableCode
 
 /// The key under which the parent of `row` is found; `None` if its type cannot hold the value, or no partition
 /// would.
-pub fn parent_key(
+pub(crate) fn parent_key(
     ctx: &ExecContext,
     key: &ForeignKey,
     child: &TableDescriptor,

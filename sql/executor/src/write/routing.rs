@@ -13,7 +13,10 @@ use sql_base::{Row, SqlError, SqlResult};
 use std::sync::Arc;
 
 /// Whether all rows of `table`, or of its partitions, satisfy their partition constraints.
-pub async fn check_partition_rows(ctx: &ExecContext, table: &TableDescriptor) -> SqlResult<bool> {
+pub(crate) async fn check_partition_rows(
+    ctx: &ExecContext,
+    table: &TableDescriptor,
+) -> SqlResult<bool> {
     let now = ctx.read_at_now().await?;
     for leaf in ctx.catalog.leaf_partitions(table.oid) {
         let code = ctx.code(leaf)?;

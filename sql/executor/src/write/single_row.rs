@@ -147,10 +147,12 @@ impl SingleRow {
     }
 
     /// Whether it finds its row by the primary key.
+    #[inline]
     pub fn looks_up(&self) -> bool {
         !matches!(self.action, Action::Insert { .. })
     }
 
+    #[inline]
     pub fn deletes(&self) -> bool {
         matches!(self.action, Action::Delete { .. })
     }

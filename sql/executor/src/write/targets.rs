@@ -184,7 +184,7 @@ pub(super) fn of_keys<'p>(
 }
 
 /// The access and the filter of a `Keys` source: the binder's, unless statistics may know better.
-pub fn access_of<'p>(
+pub(crate) fn access_of<'p>(
     table: &Arc<TableDescriptor>,
     source: &'p TargetSource,
     ctx: &ExecContext,

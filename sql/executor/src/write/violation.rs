@@ -236,7 +236,7 @@ fn duplicate(code: &TableCode, name: &str, key: String, shown: Vec<usize>) -> Sq
 }
 
 /// A row without its parent.
-pub fn no_parent(
+pub(crate) fn no_parent(
     child: &TableCode,
     constraint: &str,
     key: &ForeignKey,

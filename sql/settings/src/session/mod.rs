@@ -245,7 +245,7 @@ impl Settings {
     }
 
     /// What RESET returns to.
-    pub fn reset_value(&self, at: usize) -> &str {
+    pub(crate) fn reset_value(&self, at: usize) -> &str {
         self.slots[at].reset.as_ref().unwrap_or_else(|| self.system.value(at))
     }
 

@@ -67,7 +67,7 @@ pub async fn place(node: &Arc<Node>, context: &QueryContext) -> Arc<Node> {
 }
 
 /// A plan with exchanges for a scan that needs no optimizer, if that pays.
-pub async fn place_scan(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> Option<Arc<Node>> {
+pub(crate) async fn place_scan(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> Option<Arc<Node>> {
     let whole = table_plan(plan.table.as_ref()?, &plan.access, plan.filter.as_ref(), ctx);
     let (mut read, context) = (Node::clone(&whole), QueryContext::new(ctx.clone()));
     let (Op::Read(own), true) = (&mut read.op, may_place(&whole, &context)) else { return None };
