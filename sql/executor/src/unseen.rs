@@ -301,8 +301,8 @@ impl KvNoWait for Unseen {
 
 #[cfg(test)]
 mod tests {
+    use super::*;
     use crate::in_process_cluster::Cluster;
-    use crate::write::unseen::*;
     use core_domain::KvStore;
 
     fn key(name: &str) -> Key {

@@ -139,7 +139,7 @@ pub fn between(first: &[u8], last: &[u8], count: usize) -> Vec<Key> {
 
 #[cfg(test)]
 mod tests {
-    use crate::rows::shared_scan::*;
+    use super::*;
 
     #[test]
     fn cuts_ascend_strictly_between_the_two_keys() {
