@@ -14,8 +14,9 @@ use crate::pipeline::Held;
 use crate::rows;
 use datum::SqlType;
 use frontend::{Bind, Formats, Message, Target};
-use sql::session::portal::{Portal, Run};
-use sql::{Answer, Measurement, Outcome, Prepared, SqlError, Start, TransactionStatus};
+use sql::{
+    Answer, Measurement, Outcome, Portal, Prepared, Run, SqlError, Start, TransactionStatus,
+};
 use std::sync::Arc;
 use std::time::Instant;
 use telemetry::{TraceParent, trace};
@@ -68,13 +69,13 @@ impl Connection {
 
     pub(crate) fn forget_portals(&mut self) {
         self.extended.unnamed_portal = None;
-        self.session.forget_portals();
+        self.session.portals_mut().forget_bound();
     }
 
     fn put_portal(&mut self, name: &str, portal: Portal) {
         match name {
             "" => self.extended.unnamed_portal = Some(portal),
-            name => self.session.return_portal(name, portal),
+            name => self.session.portals_mut().put_back(name, portal),
         }
     }
 
@@ -163,7 +164,7 @@ impl Connection {
 
     pub(crate) fn statement(&self, name: &str) -> Result<Arc<Prepared>, SqlError> {
         if !name.is_empty() {
-            return self.session.prepared(name);
+            return self.session.statements().get(name);
         }
         self.extended
             .unnamed_statement
@@ -188,10 +189,10 @@ impl Connection {
             check_result_formats(columns.map_or(0, |columns| columns.len()), bind.result_formats)?;
         }
         if !bind.portal.is_empty() {
-            self.session.check_new_portal(bind.portal)?;
+            self.session.portals().check_new(bind.portal)?;
         }
         let formats = bind.result_formats.as_bytes().into();
-        let portal = self.session.bind_portal(prepared, formats, values);
+        let portal = self.session.portals_mut().bind(prepared, formats, values);
         self.put_portal(bind.portal, portal);
         self.channel.out.bind_complete();
         Ok(())
@@ -210,7 +211,7 @@ impl Connection {
             Target::Portal => {
                 let portal = match name {
                     "" => self.extended.unnamed_portal.as_ref(),
-                    name => self.session.portal(name),
+                    name => self.session.portals().get(name),
                 };
                 let (columns, formats) = match portal {
                     Some(portal) => {
@@ -219,7 +220,7 @@ impl Connection {
                         (columns, Formats::from_bytes(&portal.formats))
                     }
                     None => {
-                        let columns = self.session.columns_of_cursor(name);
+                        let columns = self.session.portals().columns_of(name);
                         (Some(columns.ok_or_else(|| no_portal(name))?), Formats::TEXT)
                     }
                 };
@@ -235,9 +236,9 @@ impl Connection {
     fn close(&mut self, target: Target, name: &str) {
         match (target, name) {
             (Target::Statement, "") => self.extended.unnamed_statement = None,
-            (Target::Statement, name) => self.session.close_prepared(name),
+            (Target::Statement, name) => self.session.statements_mut().close(name),
             (Target::Portal, "") => self.extended.unnamed_portal = None,
-            (Target::Portal, name) => drop(self.session.close_portal(name)),
+            (Target::Portal, name) => drop(self.session.portals_mut().close(name)),
         }
         self.channel.out.close_complete();
     }
@@ -245,7 +246,7 @@ impl Connection {
     async fn execute(&mut self, name: &str, rows_max: i32) -> Result<(), Failure> {
         let portal = match name {
             "" => self.extended.unnamed_portal.take(),
-            name => self.session.take_portal(name),
+            name => self.session.portals_mut().take(name),
         };
         let Some(portal) = portal else {
             self.session.fail();
@@ -316,10 +317,10 @@ impl Connection {
         };
         if self.session.status() == TransactionStatus::Idle && ended_transaction(ended.as_ref()) {
             self.forget_portals();
-        } else if !self.session.has_undone(&portal) {
+        } else if !self.session.portals().has_undone(&portal) {
             self.put_portal(name, portal);
         }
-        self.extended.unnamed_portal.take_if(|portal| self.session.has_undone(portal));
+        self.extended.unnamed_portal.take_if(|portal| self.session.portals().has_undone(portal));
         Ok(ended)
     }
 

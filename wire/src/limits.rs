@@ -119,7 +119,7 @@ fn transaction_over() -> SqlError {
     SqlError::fatal("25P04", "terminating connection due to transaction timeout")
 }
 
-pub(crate) fn interruption(core: &sql::session::SessionCore) -> SqlError {
+pub(crate) fn interruption(core: &sql::SessionCore) -> SqlError {
     if core.is_terminated() {
         SqlError::fatal("57P01", "terminating connection due to administrator command")
     } else {

@@ -15,7 +15,7 @@
 
 use crate::connection::{Connection, Ended, is_fatal};
 use crate::failure::Failure;
-use sql::session::portal::{PipelineStart, Portal, Run};
+use sql::{PipelineStart, Portal, Run};
 
 /// The first Execute of a pipeline, with what it takes to run it again.
 pub(crate) struct First {
@@ -45,7 +45,7 @@ impl Connection {
         let start = self.session.join_pipeline(&portal.prepared, self.channel.sync_is_next())?;
         let Run::Ready(values) = &portal.run else { return None };
         let (prepared, formats) = (portal.prepared.clone(), portal.formats.clone());
-        let portal = self.session.bind_portal(prepared, formats, values.clone());
+        let portal = self.session.portals_mut().bind(prepared, formats, values.clone());
         let position = self.channel.position();
         Some(First { start, name: name.to_owned(), portal, rows_max, position })
     }

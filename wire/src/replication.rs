@@ -23,7 +23,7 @@ const FEEDBACK_INTERVAL: Duration = Duration::from_millis(100);
 impl Connection {
     /// Returns false if `text` is SQL.
     pub(crate) async fn replication_command(&mut self, text: &str) -> Result<bool, Failure> {
-        let tag = match self.session.replication_command(text).await? {
+        let tag = match sql::replication_command(&mut self.session, text).await? {
             None => return Ok(false),
             Some(Reply::Done(tag, None)) => tag,
             Some(Reply::Done(tag, Some((columns, row)))) => {

@@ -92,7 +92,7 @@ async fn flush_until_stalled(channel: &mut Channel, drain: &Drain) -> io::Result
 /// Awaits a statement. With the `core` of its session, the statement's notices are sent meanwhile.
 pub(crate) async fn with_progress<T>(
     channel: &mut Channel,
-    core: Option<std::sync::Arc<sql::session::SessionCore>>,
+    core: Option<std::sync::Arc<sql::SessionCore>>,
     statement: impl Future<Output = T>,
 ) -> T {
     let Some(core) = core else { return statement.await };

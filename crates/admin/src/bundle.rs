@@ -11,7 +11,7 @@ use bytes::Bytes;
 use cluster::Handler;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
-use sql::server::console::Viewer;
+use sql::console::Viewer;
 use std::sync::Arc;
 
 /// A request is a file's name, and the answer is its content.
@@ -73,7 +73,8 @@ impl BundleService {
                 json!({ "status": health.status, "seen_by": health.seen_by, "causes": causes, "nodes": health.nodes, "services": health.services })
             }
             "settings.json" => {
-                let settings = server.console_settings().into_iter().map(|setting| json!(setting));
+                let settings =
+                    sql::console::settings(server).into_iter().map(|setting| json!(setting));
                 settings
                     .map(|own| {
                         keep(
@@ -87,7 +88,9 @@ impl BundleService {
                     })
                     .collect()
             }
-            "events.json" => keep(server.console_events(viewer).await?, "at seen_by kind table"),
+            "events.json" => {
+                keep(sql::console::events(server, viewer).await?, "at seen_by kind table")
+            }
             "replicas.json" => {
                 let report = status.report(false);
                 let replicas = keep(report.ranges, "id generation voters learners leads_in");
@@ -98,19 +101,19 @@ impl BundleService {
                 "nodes unheard ranges id tables size_bytes requests_per_second has_quorum replicas",
             ),
             "tables.json" => keep(
-                server.console_tables("", Default::default(), TABLES_MAX).await?,
+                sql::console::tables(server, "", Default::default(), TABLES_MAX).await?,
                 "tables count unheard indexes name rows size_bytes scans full_scans rows_read rows_written is_unused",
             ),
-            "schema.json" => json!(server.schema_outline().await?),
+            "schema.json" => json!(sql::console::schema_outline(server).await?),
             "statements.json" => {
-                statements(&json!(server.console_statements(viewer, STATEMENTS_MAX).await?))
+                statements(&json!(sql::console::statements(server, viewer, STATEMENTS_MAX).await?))
             }
             "sessions.json" => keep(
-                server.console_sessions(viewer).await,
+                sql::console::sessions(server, viewer).await,
                 "sessions unheard waits_known pid node database state state_ms transaction_ms waits_for waits_on blocked_by",
             ),
             "jobs.json" => keep(
-                server.console_jobs(viewer).await?,
+                sql::console::jobs(server, viewer).await?,
                 "id kind status node progress bytes created finished",
             ),
             "history.json" => self.history().await,

@@ -167,17 +167,17 @@ fn samples(node: &Node) -> Vec<Metric> {
         Metric::gauge(
             "shanghai_backup_age_seconds",
             "Age of the cluster's newest backup; +Inf if there is none.",
-            server.backup_status().age().map_or(f64::INFINITY, |age| age.as_secs_f64()),
+            sql::backup_status(server).age().map_or(f64::INFINITY, |age| age.as_secs_f64()),
         ),
         Metric::gauge(
             "shanghai_backup_chain_broken",
             "1 while the last backup is known not to restore.",
-            f64::from(server.backup_status().is_chain_broken),
+            f64::from(sql::backup_status(server).is_chain_broken),
         ),
         Metric::counter(
             "shanghai_backup_chains_broken_total",
             "Backup chains in which this node has found a missing or damaged file.",
-            server.broken_chains_found() as f64,
+            sql::broken_chains_found(server) as f64,
         ),
         Metric::gauge("shanghai_ranges", "Replicas of ranges on this node.", groups.len() as f64),
         Metric::gauge("shanghai_ranges_led", "Ranges that this node leads and serves.", led as f64),
@@ -238,7 +238,7 @@ fn samples(node: &Node) -> Vec<Metric> {
     }));
     metrics.extend(machine(node));
     metrics.extend(services(&Services::of(node)));
-    metrics.extend(feeds(&server.feed_statuses()));
+    metrics.extend(feeds(&sql::feed_statuses(server)));
     metrics.extend(statements.chain(waits).chain(waited));
     metrics.extend(conflicts.into_iter().map(|(strategy, count)| {
         let help = "Conflicts of provisional writes that this node has put on record.";

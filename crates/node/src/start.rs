@@ -468,7 +468,7 @@ impl Startup {
             keys: self.parts.host.keys(),
             dialer: self.parts.host.dialer(),
         };
-        let server = sql::Server::new(kv.coordinator.clone(), config);
+        let server = sql::start(kv.coordinator.clone(), config);
         catalog_copy::start(&server, kv.coordinator.clone(), kv.store.clone());
         server
     }
@@ -527,7 +527,7 @@ impl Startup {
         let key_usage = KeyUsageService { node: self.node(), host: self.parts.host.clone() };
         transport.register(KEY_USAGE_SERVICE, Arc::new(key_usage));
         server.learn_table_locks();
-        server.drain_hand_off();
+        sql::drain_hand_off(server);
         server.start_jobs();
         server.start_reclaiming();
         server.forget_earlier_listeners();

@@ -1,7 +1,6 @@
 //! Slows a job down: to `job_time_share` while clients are busy on any node, and always to `job_bytes_per_second`.
 
-use crate::server::Server;
-use crate::server::peers::Question;
+use crate::host::JobHost;
 use settings::system::SystemSettings;
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,16 +13,15 @@ const BUSY_STATEMENTS_PER_SECOND: f64 = 20.0;
 const WORK_MAX: Duration = Duration::from_millis(500);
 
 #[derive(Default)]
-pub(super) struct Pacer {
+pub(crate) struct Pacer {
     are_clients_busy: AtomicBool,
 }
 
 impl Pacer {
-    pub async fn watch_clients(&self, server: &Server) -> Infallible {
+    pub async fn watch_clients(&self, server: &impl JobHost) -> Infallible {
         let mut last = None;
         loop {
-            let (others, _) = server.ask_all::<u64>(&Question::StatementCount).await;
-            let count = server.statement_count() + others.iter().sum::<u64>();
+            let count = server.statements_in_cluster().await;
             if let Some((before, then)) = last.replace((count, Instant::now())) {
                 let rate = count.saturating_sub(before) as f64 / then.elapsed().as_secs_f64();
                 self.are_clients_busy.store(rate >= BUSY_STATEMENTS_PER_SECOND, Ordering::Relaxed);

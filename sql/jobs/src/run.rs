@@ -1,21 +1,29 @@
 //! One node's attempt at one job.
 
-use super::pacer::Pacer;
-use super::{Failure, Job, Progress, Status, cancelled, store};
-use crate::server::Server;
+use crate::host::JobHost;
+use crate::job::{Failure, Job, Progress, Status, cancelled};
+use crate::pacer::Pacer;
+use crate::store;
+use crate::task::{BackupTask, ExpiryTask, IndexTask, RestoreTask, SubscriptionTask, Task};
+use async_trait::async_trait;
+use backup::Pace;
 use core_domain::blocking::suspendable;
 use core_domain::services::{Subject, Tracker};
 use core_domain::{DomainEvent, KvTransaction};
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use sql_base::{About, SqlError, SqlResult};
+use sql_base::{About, SqlError, SqlResult, records};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// A job fails when its destination or a range has been away for so long.
+pub const PATIENCE: Duration = Duration::from_secs(5 * 60);
 
-pub(crate) struct Run {
-    pub server: Arc<Server>,
+pub struct Run<H: 'static> {
+    pub server: Arc<H>,
+    kinds: &'static Kinds<H>,
     pub id: u64,
     pub recovery: u64,
     claim: u64,
@@ -26,16 +34,14 @@ pub(crate) struct Run {
     pacer: Pacer,
 }
 
-impl Run {
-    /// A job fails when its destination or a range has been away for so long.
-    pub const PATIENCE: Duration = Duration::from_secs(5 * 60);
-
+impl<H: JobHost> Run<H> {
     /// Claims the job, unless it has changed since it was `seen`, and runs it to its end.
-    pub(super) async fn take(server: Arc<Server>, seen: Job) {
+    pub async fn take(server: Arc<H>, kinds: &'static Kinds<H>, seen: Job) {
         let (id, claim) = (seen.id, seen.claim + 1);
         let run = Self {
             recovery: seen.recovery,
             server,
+            kinds,
             id,
             claim,
             progress: Mutex::new(seen.progress),
@@ -62,18 +68,18 @@ impl Run {
             tokio::time::sleep(RETRY_PAUSE).await;
         }
         run.tracker.finish();
-        run.server.jobs.ended.notify_waiters();
+        run.server.jobs().ended.notify_waiters();
     }
 
     async fn claim(&self, seen: &Job) -> SqlResult<bool> {
-        let txn = store::begin(&*self.server.kv).await?;
+        let txn = records::begin(self.server.kv()).await?;
         let Some(mut job) = store::lock(&*txn, self.id).await?.filter(|job| job == seen) else {
             return Ok(false);
         };
         if job.status == Status::Pending {
             job.status = Status::Running;
         }
-        store::save(&*txn, &Job { node: self.server.config.node, claim: self.claim, ..job })?;
+        store::save(&*txn, &Job { node: self.server.node(), claim: self.claim, ..job })?;
         txn.commit().await?;
         if seen.claim > 0 {
             tracing::info!(
@@ -86,13 +92,14 @@ impl Run {
 
     async fn work(self: Arc<Self>) -> SqlResult<()> {
         let attempt = || {
-            self.tracker
-                .attempt(Box::pin(async { self.update(|_| {}).await?.task.carry_out(&self).await }))
+            self.tracker.attempt(Box::pin(async {
+                self.kinds.carry_out(self.update(|_| {}).await?.task, &self).await
+            }))
         };
         tokio::select! {
             outcome = persistently(attempt) => outcome,
             error = self.send_heartbeats() => Err(error),
-            never = self.pacer.watch_clients(&self.server) => match never {},
+            never = self.pacer.watch_clients(&*self.server) => match never {},
         }
     }
 
@@ -101,7 +108,7 @@ impl Run {
         loop {
             tokio::time::sleep(HEARTBEAT_INTERVAL).await;
             let beat = async {
-                let txn = store::begin(&*self.server.kv).await?;
+                let txn = records::begin(self.server.kv()).await?;
                 // If it has ended, this node may be the one that has just ended it.
                 if let Some(job) = store::lock(&*txn, self.id).await? {
                     self.save(&*txn, self.check(job)?)?;
@@ -131,7 +138,7 @@ impl Run {
     }
 
     fn check(&self, job: Job) -> SqlResult<Job> {
-        if job.recovery != self.server.config.cluster_view.recovery() {
+        if job.recovery != self.server.recovery() {
             return Err(SqlError::new(
                 "55000",
                 "the cluster was recovered from a lost majority while the job ran",
@@ -153,7 +160,7 @@ impl Run {
 
     /// Changes the job's row in a transaction of its own.
     pub async fn update(&self, edit: impl FnOnce(&mut Job)) -> SqlResult<Job> {
-        let txn = store::begin(&*self.server.kv).await?;
+        let txn = records::begin(self.server.kv()).await?;
         let mut job = self.lock(&*txn).await?;
         edit(&mut job);
         self.save(&*txn, job.clone())?;
@@ -173,13 +180,13 @@ impl Run {
             self.tracker.progress();
         }
         self.tracker.pause();
-        self.pacer.pause(&self.server.settings.current(), began.elapsed(), bytes).await;
+        self.pacer.pause(&self.server.settings(), began.elapsed(), bytes).await;
         self.tracker.begin_step();
         admission::controller().admit(admission::Priority::Job).await;
     }
 
     async fn fail(&self, error: &SqlError) -> SqlResult<()> {
-        let txn = store::begin(&*self.server.kv).await?;
+        let txn = records::begin(self.server.kv()).await?;
         let Some(job) = store::lock(&*txn, self.id).await?.filter(|job| job.claim == self.claim)
         else {
             return Ok(());
@@ -193,7 +200,7 @@ impl Run {
         let is_cancelled = job.status == Status::Cancelling;
         let description =
             format!("job {} ({}) has failed: {}", job.id, job.description, error.message);
-        job.task.clean_up(self.id, &self.server, &*txn, error).await?;
+        self.kinds.clean_up(&job.task, self, &*txn, error).await?;
         store::finish(
             &*txn,
             job,
@@ -203,14 +210,14 @@ impl Run {
         txn.commit().await?;
         if !is_cancelled {
             tracing::warn!(target: "sql::jobs::run", "{description}");
-            self.server.config.events.publish(DomainEvent::Job { description });
+            self.server.publish(DomainEvent::Job { description });
         }
         Ok(())
     }
 }
 
-/// Repeats `attempt` while it loses races or a range has no leader, until [`Run::PATIENCE`] after the first of a series of failures.
-pub(crate) async fn persistently<T, F>(attempt: impl Fn() -> F) -> SqlResult<T>
+/// Repeats `attempt` while it loses races or a range has no leader, until [`PATIENCE`] after the first of a series of failures.
+pub async fn persistently<T, F>(attempt: impl Fn() -> F) -> SqlResult<T>
 where
     F: Future<Output = SqlResult<T>>,
 {
@@ -227,13 +234,74 @@ where
             outcome => return outcome,
         };
         // An attempt that ran for so long was making progress.
-        failing_since.take_if(|_| began.elapsed() > Run::PATIENCE);
-        if failing_since.get_or_insert_with(Instant::now).elapsed() > Run::PATIENCE {
+        failing_since.take_if(|_| began.elapsed() > PATIENCE);
+        if failing_since.get_or_insert_with(Instant::now).elapsed() > PATIENCE {
             // A caller that is itself repeated must not wait all over again.
             (error.sqlstate, error.about) = ("58030".to_owned(), None);
             return Err(error);
         }
         tracing::debug!(target: "sql::jobs::run", %error, "repeating a step of a job");
         tokio::time::sleep(RETRY_PAUSE).await;
+    }
+}
+
+/// Carries out the jobs whose task is a `T`.
+#[async_trait]
+pub trait JobKind<H: JobHost, T: Sync>: Sync {
+    /// Goes on from the stored `task`, and ends with [`Run::succeed`]. It is called again after a transient error.
+    async fn carry_out(&self, task: T, run: &Arc<Run<H>>) -> SqlResult<()>;
+
+    /// Undoes a failed or cancelled job in the transaction that records its end.
+    async fn clean_up(
+        &self,
+        _task: &T,
+        _run: &Run<H>,
+        _txn: &dyn KvTransaction,
+        _error: &SqlError,
+    ) -> SqlResult<()> {
+        Ok(())
+    }
+}
+
+/// The code for each variant of [`Task`].
+pub struct Kinds<H: 'static> {
+    pub backup: &'static dyn JobKind<H, BackupTask>,
+    pub restore: &'static dyn JobKind<H, RestoreTask>,
+    pub index: &'static dyn JobKind<H, IndexTask>,
+    pub expiry: &'static dyn JobKind<H, ExpiryTask>,
+    pub subscription: &'static dyn JobKind<H, SubscriptionTask>,
+}
+
+impl<H: JobHost> Kinds<H> {
+    async fn carry_out(&self, task: Task, run: &Arc<Run<H>>) -> SqlResult<()> {
+        match task {
+            Task::Backup(task) => self.backup.carry_out(task, run).await,
+            Task::Restore(task) => self.restore.carry_out(task, run).await,
+            Task::Index(task) => self.index.carry_out(task, run).await,
+            Task::Expiry(task) => self.expiry.carry_out(task, run).await,
+            Task::Subscription(task) => self.subscription.carry_out(task, run).await,
+        }
+    }
+
+    async fn clean_up(
+        &self,
+        task: &Task,
+        run: &Run<H>,
+        txn: &dyn KvTransaction,
+        error: &SqlError,
+    ) -> SqlResult<()> {
+        match task {
+            Task::Backup(task) => self.backup.clean_up(task, run, txn, error).await,
+            Task::Restore(task) => self.restore.clean_up(task, run, txn, error).await,
+            Task::Index(task) => self.index.clean_up(task, run, txn, error).await,
+            Task::Expiry(task) => self.expiry.clean_up(task, run, txn, error).await,
+            Task::Subscription(task) => self.subscription.clean_up(task, run, txn, error).await,
+        }
+    }
+}
+
+impl<H: JobHost> Pace for Run<H> {
+    fn pause(&self, began: Instant, bytes: usize) -> BoxFuture<'_, ()> {
+        Box::pin(self.pace(began, bytes))
     }
 }

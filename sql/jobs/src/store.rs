@@ -7,18 +7,17 @@
 //! /system/jobs/scheduled/<id>    the last ones that the schedule has started, which would soon displace the others
 //! ```
 
-use super::{Job, Progress, Status, Task};
-use crate::server::Server;
-use crate::session::now_micros;
-use core_domain::{
-    Key, KvLocks, KvReads, KvStore, KvTransaction, KvWrites, LockMode, LockedValue, ReadAt,
-    ScanOptions, Span, StatementMode, TxnOptions, Value, WaitPolicy, record,
-};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
+use crate::host::JobHost;
+use crate::job::{Job, Progress, Status};
+use crate::task::Task;
+use catalog::Rights;
+use catalog::builtin::roles::READ_ALL_STATS;
+use core_domain::time::cluster_micros;
+use core_domain::{Key, KvTransaction, LockMode, Span, Timeline, WaitPolicy};
+use sql_base::records::{lock_record, put_record, read_all, read_record, scan};
 use sql_base::{SqlError, SqlResult};
 use std::cmp::Reverse;
-use std::sync::Arc;
+use system_tables::JobInfo;
 
 const ACTIVE: &str = "jobs/active/";
 const DONE: &str = "jobs/done/";
@@ -28,101 +27,24 @@ const ACTIVE_MAX: usize = 100;
 const DONE_MAX: usize = 500;
 const SCHEDULED_MAX: usize = 100;
 
-pub(crate) async fn begin(kv: &dyn KvStore) -> SqlResult<Arc<dyn KvTransaction>> {
-    let txn = kv.begin(TxnOptions::default()).await?;
-    txn.begin_statement(StatementMode::Write).await?;
-    Ok(txn)
-}
-
-pub(crate) async fn begin_reading(kv: &dyn KvStore) -> SqlResult<Arc<dyn KvTransaction>> {
-    let txn = kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
-    txn.begin_statement(StatementMode::Strong).await?;
-    Ok(txn)
-}
-
-/// Locks a key, and returns its newest value.
-pub(crate) async fn lock_value(txn: &dyn KvLocks, key: &Key) -> SqlResult<Option<Value>> {
-    match txn
-        .lock(std::slice::from_ref(key), LockMode::Exclusive, WaitPolicy::Wait(None))
-        .await?
-        .pop()
-    {
-        Some(LockedValue::Locked { value, .. }) => Ok(value),
-        Some(LockedValue::Skipped) | None => {
-            Err(SqlError::internal(format!("{key} was not locked")))
-        }
-    }
-}
-
-pub(crate) async fn lock_record<T: DeserializeOwned>(
-    txn: &dyn KvTransaction,
-    key: &Key,
-) -> SqlResult<Option<T>> {
-    lock_value(txn, key).await?.map(|value| decode(key, &value)).transpose()
-}
-
-pub(crate) async fn read_record<T: DeserializeOwned>(
-    txn: &dyn KvReads,
-    key: &Key,
-) -> SqlResult<Option<T>> {
-    txn.get(key, ReadAt::Snapshot).await?.map(|value| decode(key, &value)).transpose()
-}
-
-pub(crate) fn put_record(txn: &dyn KvWrites, key: Key, value: &impl Serialize) -> SqlResult<()> {
-    Ok(txn.put(key, record::encode(value).into())?)
-}
-
-/// `None` deletes the key.
-pub(crate) fn write(txn: &dyn KvWrites, writes: Vec<(Key, Option<Value>)>) -> SqlResult<()> {
-    for (key, value) in writes {
-        match value {
-            Some(value) => txn.put(key, value)?,
-            None => txn.delete(key)?,
-        }
-    }
-    Ok(())
-}
-
-pub(crate) async fn scan(txn: &dyn KvReads, span: Span) -> SqlResult<Vec<(Key, Value)>> {
-    let (mut rows, mut rest) = (Vec::new(), Some(span));
-    while let Some(span) = rest {
-        let page = txn.scan(&span, ScanOptions::default()).await?;
-        rows.extend(page.rows);
-        rest = page.rest;
-    }
-    Ok(rows)
-}
-
-fn decode<T: DeserializeOwned>(key: &Key, value: &[u8]) -> SqlResult<T> {
-    record::decode(format_args!("value of {key}"), value)
-        .map_err(|error| SqlError::new("XX001", error.to_string()))
-}
-
 fn key(list: &str, id: u64) -> Key {
     Key::system(&format!("{list}{id:020}"))
 }
 
 async fn list(txn: &dyn KvTransaction, list: &str) -> SqlResult<Vec<Job>> {
-    records(txn, Span::prefix(Key::system(list))).await
-}
-
-pub(crate) async fn records<T: DeserializeOwned>(
-    txn: &dyn KvReads,
-    span: Span,
-) -> SqlResult<Vec<T>> {
-    scan(txn, span).await?.iter().map(|(key, value)| decode(key, value)).collect()
+    read_all(txn, Span::prefix(Key::system(list))).await
 }
 
 /// Returns its id.
 ///
 /// # Errors
 /// 53400 if too many jobs of its kind have not ended.
-pub(crate) async fn create(
+pub async fn create(
     txn: &dyn KvTransaction,
     task: Task,
     description: String,
     role: Option<String>,
-    server: &Server,
+    server: &impl JobHost,
 ) -> SqlResult<u64> {
     let counter = Key::system("jobs/next");
     let id: u64 = lock_record(txn, &counter).await?.unwrap_or(1);
@@ -140,12 +62,12 @@ pub(crate) async fn create(
         description,
         role,
         status: Status::Pending,
-        node: server.config.node,
-        recovery: server.config.cluster_view.recovery(),
+        node: server.node(),
+        recovery: server.recovery(),
         claim: 0,
         heartbeats: 0,
         progress: Progress::default(),
-        created: now_micros(),
+        created: cluster_micros(),
         finished: None,
         warnings: Vec::new(),
     };
@@ -165,17 +87,18 @@ fn limited_as(task: &Task, is_scheduled: bool) -> &'static str {
 }
 
 /// `None` if it has ended.
-pub(crate) async fn lock(txn: &dyn KvTransaction, id: u64) -> SqlResult<Option<Job>> {
+pub async fn lock(txn: &dyn KvTransaction, id: u64) -> SqlResult<Option<Job>> {
     lock_record(txn, &key(ACTIVE, id)).await
 }
 
-pub(crate) fn save(txn: &dyn KvTransaction, job: &Job) -> SqlResult<()> {
+pub fn save(txn: &dyn KvTransaction, job: &Job) -> SqlResult<()> {
     put_record(txn, key(ACTIVE, job.id), job)
 }
 
 /// Moves a locked job to the history, and forgets the oldest there.
-pub(super) async fn finish(txn: &dyn KvTransaction, mut job: Job, status: Status) -> SqlResult<()> {
-    (job.status, job.finished) = (status, Some(now_micros()));
+pub(crate) async fn finish(txn: &dyn KvTransaction, mut job: Job, status: Status) -> SqlResult<()> {
+    (job.status, job.finished) = (status, Some(cluster_micros()));
+    debug_assert!(job.outcome().is_some(), "job {} ends as {:?}", job.id, job.status);
     let (history, kept) =
         if job.role.is_some() { (DONE, DONE_MAX) } else { (SCHEDULED, SCHEDULED_MAX) };
     let mut old: Vec<Key> = scan(txn, Span::prefix(Key::system(history)))
@@ -191,7 +114,7 @@ pub(super) async fn finish(txn: &dyn KvTransaction, mut job: Job, status: Status
     put_record(txn, key(history, job.id), &job)
 }
 
-pub(crate) async fn find(txn: &dyn KvTransaction, id: u64) -> SqlResult<Option<Job>> {
+pub async fn find(txn: &dyn KvTransaction, id: u64) -> SqlResult<Option<Job>> {
     for list in [ACTIVE, DONE, SCHEDULED] {
         if let Some(job) = read_record(txn, &key(list, id)).await? {
             return Ok(Some(job));
@@ -201,19 +124,40 @@ pub(crate) async fn find(txn: &dyn KvTransaction, id: u64) -> SqlResult<Option<J
 }
 
 /// Oldest first.
-pub(crate) async fn active(txn: &dyn KvTransaction) -> SqlResult<Vec<Job>> {
+pub async fn active(txn: &dyn KvTransaction) -> SqlResult<Vec<Job>> {
     list(txn, ACTIVE).await
 }
 
 /// The ended jobs of the schedule from the id `first` on, oldest first.
-pub(crate) async fn scheduled_from(txn: &dyn KvTransaction, first: u64) -> SqlResult<Vec<Job>> {
-    records(txn, Span::new(key(SCHEDULED, first), key(SCHEDULED, u64::MAX))).await
+pub async fn scheduled_from(txn: &dyn KvTransaction, first: u64) -> SqlResult<Vec<Job>> {
+    read_all(txn, Span::new(key(SCHEDULED, first), key(SCHEDULED, u64::MAX))).await
 }
 
 /// Newest first.
-pub(crate) async fn all(txn: &dyn KvTransaction) -> SqlResult<Vec<Job>> {
+async fn all(txn: &dyn KvTransaction) -> SqlResult<Vec<Job>> {
     let mut jobs =
         [active(txn).await?, list(txn, DONE).await?, list(txn, SCHEDULED).await?].concat();
     jobs.sort_by_key(|job| Reverse(job.id));
     Ok(jobs)
+}
+
+/// Asks the node that runs the job to stop.
+pub async fn cancel(txn: &dyn KvTransaction, id: u64) -> SqlResult<()> {
+    let Some(job) = lock(txn, id).await? else {
+        return Err(match find(txn, id).await? {
+            Some(_) => SqlError::new("55000", format!("job {id} has already ended")),
+            None => SqlError::new("42704", format!("job {id} does not exist")),
+        });
+    };
+    save(txn, &Job { status: Status::Cancelling, ..job })
+}
+
+/// The rows of `shanghai.jobs`. They name the objects of all databases, so only monitoring roles see them.
+pub async fn infos(
+    txn: &dyn KvTransaction,
+    rights: &Rights,
+    timeline: &Timeline,
+) -> SqlResult<Vec<JobInfo>> {
+    let jobs = if rights.inherits(READ_ALL_STATS) { all(txn).await? } else { Vec::new() };
+    Ok(jobs.iter().map(|job| job.info(timeline)).collect())
 }

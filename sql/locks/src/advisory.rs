@@ -30,13 +30,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// A lock as the session asks for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Wanted {
+pub struct Wanted {
     pub key: AdvisoryKey,
     pub shared: bool,
 }
 
 #[derive(Default)]
-pub(crate) struct Advisory {
+pub struct Advisory {
     held: Mutex<Held>,
     /// One request at a time: a statement may evaluate several rows side by side.
     turn: tokio::sync::Mutex<()>,
@@ -57,7 +57,7 @@ struct Held {
 
 /// The database, the form (0: one number, 1: two), the number, whether it is shared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Lock {
+pub struct Lock {
     database: u32,
     form: u8,
     number: u64,
@@ -65,7 +65,7 @@ pub(crate) struct Lock {
 }
 
 /// The locks of a session that outlive its transactions, and how often it has each.
-pub(crate) type SessionLocks = BTreeMap<Lock, u32>;
+pub type SessionLocks = BTreeMap<Lock, u32>;
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Counts {
@@ -75,7 +75,7 @@ struct Counts {
 
 /// A line of pg_locks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct AdvisoryInfo {
+pub struct AdvisoryInfo {
     pub database: u32,
     pub class: u32,
     pub object: u32,
@@ -152,7 +152,7 @@ impl Held {
 }
 
 /// Whether somebody waits for one of `locks`, or may.
-pub(crate) async fn are_waited_for(locks: &SessionLocks, kv: &dyn KvStore) -> bool {
+pub async fn are_waited_for(locks: &SessionLocks, kv: &dyn KvStore) -> bool {
     if locks.is_empty() {
         return false;
     }
@@ -292,6 +292,7 @@ impl Advisory {
     }
 
     /// For [`back_to`](Self::back_to).
+    #[inline]
     pub fn session_locks(&self) -> SessionLocks {
         if !self.is_in_use() {
             return SessionLocks::new();
@@ -435,6 +436,7 @@ impl Advisory {
         }
     }
 
+    #[inline]
     pub fn is_in_use(&self) -> bool {
         self.in_use.load(Ordering::Acquire)
     }

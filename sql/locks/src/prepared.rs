@@ -3,29 +3,30 @@
 //! No node holds those locks in memory. A transaction that has taken a strong lock reads the list instead, and waits:
 //!
 //! ```text
-//! PREPARE TRANSACTION   holds its weak locks, and proves them at the commit that lists it (`table_proofs.rs`)
+//! PREPARE TRANSACTION   holds its weak locks, and proves them at the commit that lists it (`sql/locks/src/table/proofs.rs`)
 //! a strong lock         granted and recorded ─▶ read the list at a new timestamp ─▶ wait for the conflicting entries
 //! ```
 //!
 //! So either the strong lock finds the entry, or PREPARE TRANSACTION fails.
 
-use super::table_records::TableLock;
-use crate::jobs::store;
-use crate::session::SessionCore;
+use crate::client::Client;
 use core_domain::prepared::names_span;
 use core_domain::services::{Blocker, Tracker};
 use core_domain::{KvStore, StatementMode, Timestamp, TxnId, TxnOptions, record};
 use serde::{Deserialize, Serialize};
 use sql_base::limits::Limits;
-use sql_base::{SqlError, SqlResult};
+use sql_base::{SqlError, SqlResult, records};
 use std::time::Duration;
 use syntax::locks::TableLockMode;
+
+/// A table's OID, and a mode.
+pub type TableLock = (u32, TableLockMode);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Stored as CBOR, under [`name_key`](core_domain::prepared::name_key).
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct PreparedTransaction {
+pub struct PreparedTransaction {
     pub name: String,
     pub txn: TxnId,
     pub owner: u32,
@@ -53,10 +54,10 @@ impl PreparedTransaction {
 ///
 /// # Errors
 /// 58030 if the system range does not answer.
-pub(crate) async fn list(kv: &dyn KvStore) -> SqlResult<Vec<PreparedTransaction>> {
+pub async fn list(kv: &dyn KvStore) -> SqlResult<Vec<PreparedTransaction>> {
     let txn = kv.begin(TxnOptions::default()).await?;
     txn.begin_statement(StatementMode::Strong).await?;
-    let rows = store::scan(&*txn, names_span()).await?;
+    let rows = records::scan(&*txn, names_span()).await?;
     rows.iter().map(|(_, stored)| PreparedTransaction::decode(stored)).collect()
 }
 
@@ -65,10 +66,10 @@ pub(crate) async fn list(kv: &dyn KvStore) -> SqlResult<Vec<PreparedTransaction>
 ///
 /// # Errors
 /// What ends a lock wait.
-pub(crate) async fn outwait(
+pub async fn outwait(
     kv: &dyn KvStore,
     locks: &[TableLock],
-    core: &SessionCore,
+    core: &dyn Client,
     limits: Limits,
     may_wait: bool,
 ) -> SqlResult<bool> {
@@ -80,7 +81,7 @@ pub(crate) async fn outwait(
     let listed = tokio::select! {
         biased;
         listed = list(kv) => listed?,
-        error = limits.reached(core) => return Err(error),
+        error = core.limit_reached(limits) => return Err(error),
     };
     let is_free = !listed.iter().any(is_in_the_way);
     if is_free || !may_wait {
@@ -90,7 +91,7 @@ pub(crate) async fn outwait(
     tokio::select! {
         biased;
         ended = until_none(kv, is_in_the_way) => ended.map(|()| true),
-        error = limits.lock_reached(core) => Err(error),
+        error = core.lock_limit_reached(limits) => Err(error),
     }
 }
 
@@ -98,7 +99,7 @@ pub(crate) async fn outwait(
 ///
 /// # Errors
 /// 55P03 after `timeout`.
-pub(crate) async fn outwait_writers(
+pub async fn outwait_writers(
     kv: &dyn KvStore,
     table: u32,
     before: Timestamp,
@@ -126,7 +127,7 @@ pub(crate) async fn outwait_writers(
     }
 }
 
-pub(crate) async fn until_none(
+pub async fn until_none(
     kv: &dyn KvStore,
     is_awaited: impl Fn(&PreparedTransaction) -> bool,
 ) -> SqlResult<()> {

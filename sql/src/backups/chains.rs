@@ -3,18 +3,16 @@
 //! A backup, a restore or SHOW BACKUPS that finds a fault records it, which degrades the cluster. The next backup to that destination is
 //! full, and clears the record when it succeeds.
 
-use super::{is_about_a_file, schedule};
-use crate::jobs::{Run, store};
-use crate::server::Server;
-use backup::{Chain, Checker, Destination, Finding, Pace};
+use super::{Backups, is_about_a_file, schedule};
+use backup::{Chain, Checker, Destination, Finding};
 use core_domain::Timestamp;
 use core_domain::history::hold_key;
-use futures::future::BoxFuture;
+use jobs::Run;
 use parking_lot::Mutex;
-use sql_base::{SqlError, SqlResult};
+use session::Server;
+use sql_base::{SqlError, SqlResult, records};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Instant;
 
 /// A node remembers its checks for so many destinations.
 const DESTINATIONS_MAX: usize = 8;
@@ -27,17 +25,9 @@ pub(crate) struct Chains {
     found_broken: AtomicU64,
 }
 
-impl Server {
-    /// How often this node has found that the newest chain of a destination does not restore.
-    pub fn broken_chains_found(&self) -> u64 {
-        self.jobs.chains.found_broken.load(Ordering::Relaxed)
-    }
-}
-
-impl Pace for Run {
-    fn pause(&self, began: Instant, bytes: usize) -> BoxFuture<'_, ()> {
-        Box::pin(self.pace(began, bytes))
-    }
+/// How often this node has found that the newest chain of a destination does not restore.
+pub fn broken_chains_found(server: &Server) -> u64 {
+    Backups::of(server).chains.found_broken.load(Ordering::Relaxed)
 }
 
 impl Chains {
@@ -65,7 +55,7 @@ impl Chains {
 
 /// Why `chain`, the newest one of `destination`, does not restore.
 pub(super) async fn fault_of(
-    run: &Run,
+    run: &Run<Server>,
     destination: &Destination,
     chain: &Chain,
 ) -> SqlResult<Option<String>> {
@@ -73,9 +63,9 @@ pub(super) async fn fault_of(
     if let Some(fault) = schedule::known_fault(server, url).await? {
         return Ok(Some(fault));
     }
-    let mut checker = server.jobs.chains.take(url);
+    let mut checker = Backups::of(server).chains.take(url);
     let finding = checker.check(destination, chain, run).await;
-    server.jobs.chains.put_back(url, checker);
+    Backups::of(server).chains.put_back(url, checker);
     Ok(match finding? {
         Finding::Sound { .. } => None,
         Finding::Broken { fault, .. } => Some(fault.to_string()),
@@ -84,28 +74,28 @@ pub(super) async fn fault_of(
 
 /// Deletes the chains that are not needed to restore `oldest` or any later moment. Returns how many.
 pub(super) async fn expire(
-    run: &Run,
+    run: &Run<Server>,
     destination: &Destination,
     oldest: Timestamp,
 ) -> SqlResult<usize> {
     let server = &run.server;
-    let mut checker = server.jobs.chains.take(destination.url());
+    let mut checker = Backups::of(server).chains.take(destination.url());
     let expired = checker.expire(destination, oldest, run).await;
-    server.jobs.chains.put_back(destination.url(), checker);
+    Backups::of(server).chains.put_back(destination.url(), checker);
     Ok(expired?)
 }
 
 pub(super) async fn note_broken(server: &Server, url: &str, reason: &str) -> SqlResult<()> {
     if schedule::known_fault(server, url).await?.as_deref() != Some(reason) {
         schedule::note_broken(server, url, reason).await?;
-        server.jobs.chains.found_broken.fetch_add(1, Ordering::Relaxed);
+        Backups::of(server).chains.found_broken.fetch_add(1, Ordering::Relaxed);
     }
     Ok(())
 }
 
 /// A statement that reads backups has met a bad file in `chain`, or in the newest one if that is `None`. It matters if this
 /// cluster's backups are still extending that chain.
-pub(crate) async fn note_bad_file(
+pub(super) async fn note_bad_file(
     server: &Server,
     destination: &Destination,
     chain: Option<Timestamp>,
@@ -113,11 +103,11 @@ pub(crate) async fn note_bad_file(
 ) {
     let url = destination.url();
     let note = async {
-        let reading = store::begin_reading(&*server.kv).await?;
-        let hold: Option<Timestamp> = store::read_record(&*reading, &hold_key(url)).await?;
+        let reading = records::begin_reading(&*server.kv).await?;
+        let hold: Option<Timestamp> = records::read_record(&*reading, &hold_key(url)).await?;
         let newest = Chain::newest(destination).await?.map(|newest| newest.start);
         if newest.is_some_and(|start| chain.is_none_or(|own| own == start) && Some(start) <= hold) {
-            server.jobs.chains.forget(url, newest);
+            Backups::of(server).chains.forget(url, newest);
             note_broken(server, url, &error.message).await?;
         }
         Ok::<(), SqlError>(())

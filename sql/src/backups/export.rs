@@ -8,9 +8,8 @@
 //! an increment never lacks a version that garbage collection has taken. A full backup in a living chain is preceded by an
 //! increment to the same timestamp, which leaves no moment between the two chains uncovered.
 
-use super::{chains, schedule, snapshot, unreadable};
-use crate::jobs::{Run, Task, persistently, store};
-use crate::server::Server;
+use super::{Backups, chains, schedule, snapshot, unreadable};
+use async_trait::async_trait;
 use backup::{BackupError, Chain, DataWriter, Destination, Link, Manifest, format_time};
 use core_domain::history::{Export, encode_hold, hold_key};
 use core_domain::key::TABLE_PREFIX;
@@ -18,125 +17,114 @@ use core_domain::{
     DomainEvent, Key, KvStore, KvTransaction, Span, StatementMode, Timeline, Timestamp, TxnOptions,
 };
 use encryption::KeyId;
-use serde::{Deserialize, Serialize};
-use sql_base::{SqlError, SqlResult};
+use jobs::{BackupTask, JobKind, PATIENCE, Run, Task, persistently, store};
+use session::Server;
+use sql_base::{SqlError, SqlResult, records};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const ESTIMATE_INTERVAL: Duration = Duration::from_secs(1);
 /// Continuous backups begin a new chain after so many, which bounds the listing that each one checks.
 const CHAIN_BACKUPS_MAX: usize = 20_000;
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct BackupTask {
-    pub url: String,
-    is_full: bool,
-    /// The schedule's: it obeys `backup_full_interval` and `backup_retention`.
-    is_scheduled: bool,
-    /// A hold that this job has placed, and that no backup needs yet.
-    new_hold: Option<Timestamp>,
-    /// Its data files are being written, and no node may write its manifest.
-    writing: Option<Link>,
-    pub finished: Option<Link>,
-}
-
 struct Backup<'a> {
-    run: &'a Run,
+    run: &'a Run<Server>,
     destination: Destination,
     hold: Timestamp,
     /// The hold is at the end of an earlier backup, which should therefore be there.
     is_continued: bool,
 }
 
-impl BackupTask {
-    pub fn new(url: String, is_full: bool) -> Self {
-        Self { url, is_full, is_scheduled: false, new_hold: None, writing: None, finished: None }
+pub(crate) struct BackupJob;
+
+#[async_trait]
+impl JobKind<Server, BackupTask> for BackupJob {
+    async fn carry_out(&self, task: BackupTask, run: &Arc<Run<Server>>) -> SqlResult<()> {
+        carry_out(task, run).await
     }
 
-    pub(super) fn scheduled(url: String) -> Self {
-        Self { is_scheduled: true, ..Self::new(url, false) }
-    }
-
-    pub fn kind(&self) -> &'static str {
-        match self.writing.or(self.finished).map(Link::is_full) {
-            Some(true) => "full backup",
-            Some(false) => "incremental backup",
-            None => "backup",
-        }
-    }
-
-    pub async fn carry_out(self, run: &Run) -> SqlResult<()> {
-        let (server, destination) =
-            (&run.server, run.server.open_destination(&self.url)?.with_patience(Run::PATIENCE));
-        destination.check_is_lasting().await?;
-        if let Some(link) = self.writing {
-            link.remove_unfinished(&destination).await?;
-        }
-        let (hold, is_new) = place_hold(run, &self.url).await?;
-        let mut backup = Backup { run, hold, destination, is_continued: !is_new };
-        let newest = Chain::newest(&backup.destination).await?;
-        let last = backup.continuation(newest.as_ref(), self.is_full).await?;
-        let is_long = newest.as_ref().is_some_and(|chain| chain.links.len() >= CHAIN_BACKUPS_MAX);
-        let old_chain = newest.as_ref().map(|chain| chain.start);
-        // A whole millisecond, so that the time which SHOW BACKUPS prints means exactly this timestamp.
-        let now =
-            server.kv.now().await?.max(newest.and_then(|chain| chain.end()).unwrap_or_default());
-        let end = Timestamp::new(now.physical_ms() + 1, 0);
-        server.kv.advance_oracle(end).await?;
-        let mut needs_full = true;
-        if let Some(last) = last {
-            let (timeline, interval) =
-                (server.timeline(), server.settings.current().duration("backup_full_interval"));
-            let age = timeline.time_of(end).abs_diff(timeline.time_of(last.chain));
-            let is_due = Duration::from_micros(age) >= interval;
-            match backup.write(Link { start: last.end, end, ..last }).await {
-                Err(error) if error.sqlstate == "72000" => {
-                    backup.report_end_of_chain(&error.message).await?
-                }
-                written => {
-                    needs_full = written
-                        .map(|()| self.is_full || (self.is_scheduled && (is_due || is_long)))?
-                }
-            }
-        }
-        if needs_full {
-            backup.write(Link::full(end)).await?;
-            server.jobs.chains.forget(&self.url, old_chain);
-        }
-        if self.is_scheduled {
-            backup.apply_retention(end).await;
-        }
-        let succeed = || async {
-            let txn = store::begin(&*server.kv).await?;
-            run.succeed(&*txn, run.lock(&*txn).await?).await?;
-            Ok(txn.commit().await?)
-        };
-        persistently(succeed).await.map(drop)
-    }
-
-    pub async fn clean_up(
+    async fn clean_up(
         &self,
-        server: &Server,
+        task: &BackupTask,
+        run: &Run<Server>,
         txn: &dyn KvTransaction,
         error: &SqlError,
     ) -> SqlResult<()> {
-        if self.new_hold.is_some()
-            && store::lock_record(txn, &hold_key(&self.url)).await? == self.new_hold
-        {
-            txn.delete(hold_key(&self.url))?;
-        }
-        if let (Some(link), Ok(destination)) = (self.writing, server.open_destination(&self.url)) {
-            // The destination may be what has failed. Files without a manifest do no harm, and go with their chain.
-            tokio::spawn(async move { link.remove_unfinished(&destination).await });
-        }
-        if self.is_scheduled { schedule::note_failure(txn, &self.url, error).await } else { Ok(()) }
+        clean_up(task, &run.server, txn, error).await
     }
 }
 
+async fn carry_out(task: BackupTask, run: &Run<Server>) -> SqlResult<()> {
+    let (server, destination) =
+        (&run.server, run.server.open_destination(&task.url)?.with_patience(PATIENCE));
+    destination.check_is_lasting().await?;
+    if let Some(link) = task.writing {
+        link.remove_unfinished(&destination).await?;
+    }
+    let (hold, is_new) = place_hold(run, &task.url).await?;
+    let mut backup = Backup { run, hold, destination, is_continued: !is_new };
+    let newest = Chain::newest(&backup.destination).await?;
+    let last = backup.continuation(newest.as_ref(), task.is_full).await?;
+    let is_long = newest.as_ref().is_some_and(|chain| chain.links.len() >= CHAIN_BACKUPS_MAX);
+    let old_chain = newest.as_ref().map(|chain| chain.start);
+    // A whole millisecond, so that the time which SHOW BACKUPS prints means exactly this timestamp.
+    let now = server.kv.now().await?.max(newest.and_then(|chain| chain.end()).unwrap_or_default());
+    let end = Timestamp::new(now.physical_ms() + 1, 0);
+    server.kv.advance_oracle(end).await?;
+    let mut needs_full = true;
+    if let Some(last) = last {
+        let (timeline, interval) =
+            (server.timeline(), server.settings.current().duration("backup_full_interval"));
+        let age = timeline.time_of(end).abs_diff(timeline.time_of(last.chain));
+        let is_due = Duration::from_micros(age) >= interval;
+        match backup.write(Link { start: last.end, end, ..last }).await {
+            Err(error) if error.sqlstate == "72000" => {
+                backup.report_end_of_chain(&error.message).await?
+            }
+            written => {
+                needs_full =
+                    written.map(|()| task.is_full || (task.is_scheduled && (is_due || is_long)))?
+            }
+        }
+    }
+    if needs_full {
+        backup.write(Link::full(end)).await?;
+        Backups::of(server).chains.forget(&task.url, old_chain);
+    }
+    if task.is_scheduled {
+        backup.apply_retention(end).await;
+    }
+    let succeed = || async {
+        let txn = records::begin(&*server.kv).await?;
+        run.succeed(&*txn, run.lock(&*txn).await?).await?;
+        Ok(txn.commit().await?)
+    };
+    persistently(succeed).await.map(drop)
+}
+
+async fn clean_up(
+    task: &BackupTask,
+    server: &Server,
+    txn: &dyn KvTransaction,
+    error: &SqlError,
+) -> SqlResult<()> {
+    if task.new_hold.is_some()
+        && records::lock_record(txn, &hold_key(&task.url)).await? == task.new_hold
+    {
+        txn.delete(hold_key(&task.url))?;
+    }
+    if let (Some(link), Ok(destination)) = (task.writing, server.open_destination(&task.url)) {
+        // The destination may be what has failed. Files without a manifest do no harm, and go with their chain.
+        tokio::spawn(async move { link.remove_unfinished(&destination).await });
+    }
+    if task.is_scheduled { schedule::note_failure(txn, &task.url, error).await } else { Ok(()) }
+}
+
 /// Returns the destination's hold, after placing one if there is none, and whether this job has placed it.
-async fn place_hold(run: &Run, url: &str) -> SqlResult<(Timestamp, bool)> {
-    let txn = store::begin(&*run.server.kv).await?;
+async fn place_hold(run: &Run<Server>, url: &str) -> SqlResult<(Timestamp, bool)> {
+    let txn = records::begin(&*run.server.kv).await?;
     let mut job = run.lock(&*txn).await?;
-    if let Some(hold) = store::lock_record(&*txn, &hold_key(url)).await? {
+    if let Some(hold) = records::lock_record(&*txn, &hold_key(url)).await? {
         let is_new = matches!(&job.task, Task::Backup(task) if task.new_hold == Some(hold));
         return Ok((hold, is_new));
     }
@@ -247,8 +235,8 @@ impl Backup<'_> {
     }
 
     async fn sealed(&self) -> SqlResult<Option<Timestamp>> {
-        store::read_record(
-            &*store::begin_reading(&*self.run.server.kv).await?,
+        records::read_record(
+            &*records::begin_reading(&*self.run.server.kv).await?,
             &sealed_key(self.destination.url()),
         )
         .await
@@ -298,18 +286,18 @@ impl Backup<'_> {
                 .with_hint("Take the backup again."));
         }
         let seal = || async {
-            let txn = store::begin(kv).await?;
+            let txn = records::begin(kv).await?;
             let mut job = run.lock(&*txn).await?;
             if !link.is_full()
-                && store::lock_record(&*txn, &hold_key(url)).await? != Some(self.hold)
+                && records::lock_record(&*txn, &hold_key(url)).await? != Some(self.hold)
             {
                 return Err(SqlError::new(
                     "72000",
                     "garbage collection could not wait for this backup",
                 ));
             }
-            store::lock_value(&*txn, &sealed_key(url)).await?;
-            store::put_record(&*txn, sealed_key(url), &link.end)?;
+            records::lock_value(&*txn, &sealed_key(url)).await?;
+            records::put_record(&*txn, sealed_key(url), &link.end)?;
             edit(&mut job.task, |task| task.writing = None);
             run.save(&*txn, job)?;
             Ok(txn.commit().await?)
@@ -365,13 +353,13 @@ impl Backup<'_> {
     }
 
     async fn note_written(&self, link: Link) -> SqlResult<()> {
-        let (txn, url) = (store::begin(&*self.run.server.kv).await?, self.destination.url());
+        let (txn, url) = (records::begin(&*self.run.server.kv).await?, self.destination.url());
         let mut job = self.run.lock(&*txn).await?;
         // A hold that garbage collection has taken away must stay away.
-        if store::lock_record(&*txn, &hold_key(url)).await? == Some(self.hold) {
+        if records::lock_record(&*txn, &hold_key(url)).await? == Some(self.hold) {
             txn.put(hold_key(url), encode_hold(link.end))?;
         }
-        store::lock_value(&*txn, &sealed_key(url)).await?;
+        records::lock_value(&*txn, &sealed_key(url)).await?;
         txn.delete(sealed_key(url))?;
         schedule::note_backup(&self.run.server, &*txn, url, link).await?;
         edit(&mut job.task, |task| task.finished = Some(link));
@@ -385,7 +373,7 @@ impl Backup<'_> {
         let (server, url) = (&self.run.server, self.destination.url());
         let retention = server.settings.current().duration("backup_retention");
         let expire = async {
-            let active = store::active(&*store::begin_reading(&*server.kv).await?).await?;
+            let active = store::active(&*records::begin_reading(&*server.kv).await?).await?;
             let is_read = active
                 .iter()
                 .any(|job| matches!(&job.task, Task::Restore(restore) if restore.url == url));

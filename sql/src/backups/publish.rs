@@ -3,28 +3,27 @@
 //! A database, a schema or tables are a schema change like any other: it locks the existing tables that it ties the new
 //! ones to, converts `reg*` values, validates constraints and sets sequences. A cluster replaces the whole catalog.
 
-use super::restore::{RestoreTask, relocate};
+use super::restore::{begin_change, relocate};
 use super::sequences;
 use super::snapshot::Snapshot;
 use crate::handoff::record;
-use crate::jobs::{Run, store};
-use crate::server::connect::{InternalRole, InternalSession};
-use crate::server::{catalog_commit, cluster_settings};
-use crate::session::Session;
 use catalog::keys::sequence_key;
 use catalog::{Catalog, Oid};
 use core_domain::{Key, KvTransaction, ReadAt, WaitPolicy};
 use executor::execution::ExecContext;
 use executor::{ddl, number_blocks};
+use jobs::{RestoreTask, Run};
 use schema_changes::private::SchemaLocks;
 use schema_changes::restore::{self, Reservation, Restored, Source, constraints};
 use schema_changes::{CatalogUpdate, Validation};
-use sql_base::{SqlError, SqlResult};
+use session::server::{catalog_commit, cluster_settings};
+use session::{InternalRole, InternalSession, Server, Session};
+use sql_base::{SqlError, SqlResult, records};
 use std::sync::Arc;
 
 pub(super) struct Publication<'a> {
     pub task: &'a RestoreTask,
-    pub run: &'a Run,
+    pub run: &'a Run<Server>,
     pub snapshot: &'a Snapshot,
     pub source: &'a Source<'a>,
     pub reservation: &'a Reservation,
@@ -33,7 +32,7 @@ pub(super) struct Publication<'a> {
 impl Publication<'_> {
     pub async fn publish_cluster(&self) -> SqlResult<()> {
         let (server, snapshot) = (&self.run.server, self.snapshot);
-        let txn = store::begin(&*server.kv).await?;
+        let txn = records::begin(&*server.kv).await?;
         let mut locks = SchemaLocks::default();
         locks.add_whole_catalog();
         catalog_commit::acquire(&*txn, &locks, WaitPolicy::Wait(None)).await?;
@@ -87,7 +86,7 @@ impl Publication<'_> {
     pub fn change(&self, catalog: &Catalog) -> SqlResult<(CatalogUpdate, Restored)> {
         let is_enforced = self.snapshot.are_privileges_enforced
             || self.run.server.settings.current().text("privileges") == "enforced";
-        let mut change = self.task.begin_change(catalog)?;
+        let mut change = begin_change(self.task, catalog)?;
         change.find_calls_with(binder::objects_used);
         let next_row_id = self.snapshot.next_row_id()?;
         let restored =
@@ -133,7 +132,7 @@ impl Publication<'_> {
         let violated = session.lending(violated_constraints(&update, &ctx)).await?;
         if !violated.is_empty() {
             let invalidate = |catalog: &Catalog| {
-                let mut change = self.task.begin_change(catalog)?;
+                let mut change = begin_change(self.task, catalog)?;
                 violated.iter().try_for_each(|constraint| {
                     constraints::keep_as_not_valid(&mut change, *constraint)
                 })?;

@@ -11,21 +11,21 @@
 use super::publish::Publication;
 use super::snapshot::Snapshot;
 use super::{chains, export};
-use crate::jobs::store::{self, write};
-use crate::jobs::{Run, Task};
+use async_trait::async_trait;
 use backup::{BackupError, Chain, Destination, Part, Rows};
 use bytes::{BufMut, BytesMut};
-use catalog::{Catalog, Oid};
+use catalog::Catalog;
 use core_domain::key::TABLE_PREFIX;
-use core_domain::{
-    Key, KvTransaction, KvWrites, Span, TableId, Timestamp, TxnSettings, Value, WaitPolicy,
-};
+use core_domain::{Key, KvTransaction, KvWrites, Span, TableId, TxnSettings, Value, WaitPolicy};
 use futures::{StreamExt, TryStreamExt, stream};
+use jobs::{JobKind, PATIENCE, Progress, RestoreTask, Run, Task};
 use schema_changes::restore::{self, Reservation, Selection, Source};
 use schema_changes::{CatalogChange, CatalogUpdate};
-use serde::{Deserialize, Serialize};
+use session::Server;
+use sql_base::records::{self, write};
 use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Instant;
 
 /// A transaction ends with the file that takes it past this. After a failure at most so much is loaded again.
@@ -38,169 +38,164 @@ const TABLE_PREFIX_BYTES: usize = 9;
 /// The new storage id of each selected table, by its id in the backup.
 type Storage = BTreeMap<TableId, TableId>;
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct RestoreTask {
-    pub url: String,
-    /// The start of the chain.
-    pub chain: Timestamp,
-    pub at: Timestamp,
-    pub selection: Selection,
-    /// Those of the statement's session.
-    pub database: Oid,
-    pub role: Oid,
-    pub search_path: Vec<String>,
-    pub reservation: Option<Reservation>,
-    /// The last file that is loaded: the end of its backup, and its number there.
-    pub checkpoint: Option<(Timestamp, usize)>,
+pub(crate) struct RestoreJob;
+
+#[async_trait]
+impl JobKind<Server, RestoreTask> for RestoreJob {
+    async fn carry_out(&self, task: RestoreTask, run: &Arc<Run<Server>>) -> SqlResult<()> {
+        carry_out(task, run).await
+    }
+
+    async fn clean_up(
+        &self,
+        task: &RestoreTask,
+        _: &Run<Server>,
+        txn: &dyn KvTransaction,
+        _: &SqlError,
+    ) -> SqlResult<()> {
+        clean_up(task, txn)
+    }
 }
 
-impl RestoreTask {
-    pub async fn carry_out(mut self, run: &Run) -> SqlResult<()> {
-        let destination = run.server.open_destination(&self.url)?.with_patience(Run::PATIENCE);
-        let restored = self.restore(run, &destination).await;
-        if let Err(error) = &restored {
-            chains::note_bad_file(&run.server, &destination, Some(self.chain), error).await;
-        }
-        restored
+async fn carry_out(mut task: RestoreTask, run: &Run<Server>) -> SqlResult<()> {
+    let destination = run.server.open_destination(&task.url)?.with_patience(PATIENCE);
+    let restored = restore(&mut task, run, &destination).await;
+    if let Err(error) = &restored {
+        chains::note_bad_file(&run.server, &destination, Some(task.chain), error).await;
     }
+    restored
+}
 
-    async fn restore(&mut self, run: &Run, destination: &Destination) -> SqlResult<()> {
-        let chain = Chain::list(destination, self.chain)
-            .await?
-            .filter(|chain| chain.end() >= Some(self.at));
-        let chain = chain
-            .ok_or_else(|| BackupError::Empty(format!("{} for that time any more", self.url)))?;
-        let parts = chain.parts(destination, self.at).await?;
-        let snapshot = &Snapshot::read(destination, &chain, &parts, self.at).await?;
-        let (selection, search_path) = (self.selection.clone(), self.search_path.clone());
-        let is_own = snapshot.cluster == export::cluster_name(&run.server);
-        let source = &Source::new(
-            &snapshot.catalog,
-            &selection,
-            &search_path,
-            is_own,
-            binder::objects_used,
-        )?;
-        let reservation = &match self.reservation.clone() {
-            Some(reservation) => reservation,
-            None => self.reserve(run, snapshot, source).await?,
-        };
-        for group in reservation.groups() {
-            run.server.kv.split_at(&Key::group_start(group)).await?;
-        }
-        self.load(run, destination, parts, &source.storage(reservation)).await?;
-        run.server.kv.advance_oracle(self.at).await?;
-        let publication = Publication { task: self, run, snapshot, source, reservation };
-        match selection {
-            Selection::Cluster => publication.publish_cluster().await,
-            _ => publication.publish_copies().await,
-        }
+async fn restore(
+    task: &mut RestoreTask,
+    run: &Run<Server>,
+    destination: &Destination,
+) -> SqlResult<()> {
+    let chain =
+        Chain::list(destination, task.chain).await?.filter(|chain| chain.end() >= Some(task.at));
+    let chain =
+        chain.ok_or_else(|| BackupError::Empty(format!("{} for that time any more", task.url)))?;
+    let parts = chain.parts(destination, task.at).await?;
+    let snapshot = &Snapshot::read(destination, &chain, &parts, task.at).await?;
+    let (selection, search_path) = (task.selection.clone(), task.search_path.clone());
+    let is_own = snapshot.cluster == export::cluster_name(&run.server);
+    let source =
+        &Source::new(&snapshot.catalog, &selection, &search_path, is_own, binder::objects_used)?;
+    let reservation = &match task.reservation.clone() {
+        Some(reservation) => reservation,
+        None => reserve(task, run, snapshot, source).await?,
+    };
+    for group in reservation.groups() {
+        run.server.kv.split_at(&Key::group_start(group)).await?;
     }
-
-    pub fn clean_up(&self, txn: &dyn KvWrites) -> SqlResult<()> {
-        Ok(self
-            .reservation
-            .iter()
-            .flat_map(Reservation::spans)
-            .try_for_each(|span| txn.drop_span(&span))?)
+    load(task, run, destination, parts, &source.storage(reservation)).await?;
+    run.server.kv.advance_oracle(task.at).await?;
+    let publication = Publication { task, run, snapshot, source, reservation };
+    match selection {
+        Selection::Cluster => publication.publish_cluster().await,
+        _ => publication.publish_copies().await,
     }
+}
 
-    pub(super) fn begin_change(&self, catalog: &Catalog) -> SqlResult<CatalogChange> {
-        if catalog.role(self.role).is_none() {
-            return Err(SqlError::new("42704", "the role that started the restore was dropped"));
-        }
-        Ok(CatalogChange::new(catalog, self.database, self.role, &self.search_path))
+fn clean_up(task: &RestoreTask, txn: &dyn KvWrites) -> SqlResult<()> {
+    Ok(task
+        .reservation
+        .iter()
+        .flat_map(Reservation::spans)
+        .try_for_each(|span| txn.drop_span(&span))?)
+}
+
+pub(super) fn begin_change(task: &RestoreTask, catalog: &Catalog) -> SqlResult<CatalogChange> {
+    if catalog.role(task.role).is_none() {
+        return Err(SqlError::new("42704", "the role that started the restore was dropped"));
     }
+    Ok(CatalogChange::new(catalog, task.database, task.role, &task.search_path))
+}
 
-    async fn reserve(
-        &mut self,
-        run: &Run,
-        snapshot: &Snapshot,
-        source: &Source<'_>,
-    ) -> SqlResult<Reservation> {
-        let txn = store::begin(&*run.server.kv).await?;
-        let make = |newest: &Catalog| self.reserve_in(newest, run, snapshot, source);
-        let (_, reservation) = run.server.change_catalog(&*txn, make).await?;
-        self.reservation = Some(reservation.clone());
-        self.commit(run, &*txn).await.map(|()| reservation)
+async fn reserve(
+    task: &mut RestoreTask,
+    run: &Run<Server>,
+    snapshot: &Snapshot,
+    source: &Source<'_>,
+) -> SqlResult<Reservation> {
+    let txn = records::begin(&*run.server.kv).await?;
+    let make = |newest: &Catalog| reserve_in(task, newest, run, snapshot, source);
+    let (_, reservation) = run.server.change_catalog(&*txn, make).await?;
+    task.reservation = Some(reservation.clone());
+    commit(task, run, &*txn).await.map(|()| reservation)
+}
+
+fn reserve_in(
+    task: &RestoreTask,
+    catalog: &Catalog,
+    run: &Run<Server>,
+    snapshot: &Snapshot,
+    source: &Source<'_>,
+) -> SqlResult<(CatalogUpdate, Reservation)> {
+    let mut change = begin_change(task, catalog)?;
+    let reservation = restore::reserve(&mut change, source)?;
+    // What would fail at the end fails now, before any row is read.
+    let trial = Publication { task, run, snapshot, source, reservation: &reservation };
+    trial.change(change.catalog())?;
+    // Any stored text may call what older nodes cannot bind.
+    if snapshot.data_format > run.server.config.cluster_view.cluster_version().active() {
+        run.server.require_feature(core_domain::Feature::LateSql)?;
     }
+    Ok((change.finish(), reservation))
+}
 
-    fn reserve_in(
-        &self,
-        catalog: &Catalog,
-        run: &Run,
-        snapshot: &Snapshot,
-        source: &Source<'_>,
-    ) -> SqlResult<(CatalogUpdate, Reservation)> {
-        let mut change = self.begin_change(catalog)?;
-        let reservation = restore::reserve(&mut change, source)?;
-        // What would fail at the end fails now, before any row is read.
-        let trial = Publication { task: self, run, snapshot, source, reservation: &reservation };
-        trial.change(change.catalog())?;
-        // Any stored text may call what older nodes cannot bind.
-        if snapshot.data_format > run.server.config.cluster_view.cluster_version().active() {
-            run.server.require_feature(core_domain::Feature::LateSql)?;
-        }
-        Ok((change.finish(), reservation))
-    }
+/// Commits `txn` together with the state of this task.
+async fn commit(task: &RestoreTask, run: &Run<Server>, txn: &dyn KvTransaction) -> SqlResult<()> {
+    let mut job = run.lock(txn).await?;
+    job.task = Task::Restore(task.clone());
+    run.save(txn, job)?;
+    txn.commit().await?;
+    Ok(())
+}
 
-    /// Commits `txn` together with the state of this task.
-    async fn commit(&self, run: &Run, txn: &dyn KvTransaction) -> SqlResult<()> {
-        let mut job = run.lock(txn).await?;
-        job.task = Task::Restore(self.clone());
-        run.save(txn, job)?;
-        txn.commit().await?;
-        Ok(())
-    }
-
-    async fn load(
-        &mut self,
-        run: &Run,
-        destination: &Destination,
-        mut parts: Vec<Part>,
-        storage: &Storage,
-    ) -> SqlResult<()> {
-        let spans: Vec<Span> =
-            storage.keys().map(|table| Span::prefix(Key::table_prefix(*table))).collect();
-        parts.retain(|part| spans.iter().any(|span| part.overlaps(span)));
-        let all_bytes: u64 = parts.iter().map(|part| part.file.bytes).sum();
-        let (loaded, mut rest) = parts.split_at(
-            parts.partition_point(|part| Some((part.link.end, part.number)) <= self.checkpoint),
-        );
-        let mut bytes: u64 = loaded.iter().map(|part| part.file.bytes).sum();
-        while let Some(batch) =
-            rest.split_off(..batch_length(rest)).filter(|batch| !batch.is_empty())
-        {
-            let txn = store::begin(&*run.server.kv).await?;
-            txn.configure(TxnSettings {
-                memory_bytes_max: Some(TRANSACTION_MEMORY),
-                ..TxnSettings::default()
-            });
-            let reads: Vec<_> =
-                batch.iter().map(|part| Rows::read(destination, part, self.at)).collect();
-            let mut files = stream::iter(reads).buffered(FILES_AT_ONCE);
-            for part in batch {
-                let mut began = Instant::now();
-                for page in files.try_next().await?.into_iter().flatten() {
-                    let (rows, size) = relocate(page?, storage);
-                    apply(&*txn, rows, part.link.is_full()).await?;
-                    run.pace(began, size).await;
-                    began = Instant::now();
-                }
-                bytes += part.file.bytes;
-                *run.progress.lock() = crate::jobs::Progress {
-                    fraction: (bytes as f64 / all_bytes as f64).min(0.99),
-                    bytes,
-                };
-                self.checkpoint = Some((part.link.end, part.number));
+async fn load(
+    task: &mut RestoreTask,
+    run: &Run<Server>,
+    destination: &Destination,
+    mut parts: Vec<Part>,
+    storage: &Storage,
+) -> SqlResult<()> {
+    let spans: Vec<Span> =
+        storage.keys().map(|table| Span::prefix(Key::table_prefix(*table))).collect();
+    parts.retain(|part| spans.iter().any(|span| part.overlaps(span)));
+    let all_bytes: u64 = parts.iter().map(|part| part.file.bytes).sum();
+    let (loaded, mut rest) = parts.split_at(
+        parts.partition_point(|part| Some((part.link.end, part.number)) <= task.checkpoint),
+    );
+    let mut bytes: u64 = loaded.iter().map(|part| part.file.bytes).sum();
+    while let Some(batch) = rest.split_off(..batch_length(rest)).filter(|batch| !batch.is_empty()) {
+        let txn = records::begin(&*run.server.kv).await?;
+        txn.configure(TxnSettings {
+            memory_bytes_max: Some(TRANSACTION_MEMORY),
+            ..TxnSettings::default()
+        });
+        let reads: Vec<_> =
+            batch.iter().map(|part| Rows::read(destination, part, task.at)).collect();
+        let mut files = stream::iter(reads).buffered(FILES_AT_ONCE);
+        for part in batch {
+            let mut began = Instant::now();
+            for page in files.try_next().await?.into_iter().flatten() {
+                let (rows, size) = relocate(page?, storage);
+                apply(&*txn, rows, part.link.is_full()).await?;
+                run.pace(began, size).await;
+                began = Instant::now();
             }
-            insert(&*txn, core_domain::PackedRows::default()).await?;
-            self.commit(run, &*txn).await?;
+            bytes += part.file.bytes;
+            *run.progress.lock() =
+                Progress { fraction: (bytes as f64 / all_bytes as f64).min(0.99), bytes };
+            task.checkpoint = Some((part.link.end, part.number));
         }
-        // Publishing the tables may scan them, for the last numbers of their sequences.
-        run.tracker.begin_long_step();
-        Ok(())
+        insert(&*txn, core_domain::PackedRows::default()).await?;
+        commit(task, run, &*txn).await?;
     }
+    // Publishing the tables may scan them, for the last numbers of their sequences.
+    run.tracker.begin_long_step();
+    Ok(())
 }
 
 /// How many of `parts` the next transaction loads: files of the full backup or of increments, never both.

@@ -3,15 +3,15 @@
 //! The node that started the last backup starts the next, so that a local folder stays on one machine. Another takes its place
 //! when a backup is overdue.
 
-use super::BackupTask;
-use crate::jobs::{Job, TAKEOVER_TIMEOUT, Task, store};
-use crate::server::Server;
-use crate::session::now_micros;
+use super::Backups;
 use backup::Link;
 use core_domain::history::hold_key;
+use core_domain::time::cluster_micros;
 use core_domain::{Key, KvTransaction, NodeId, Timestamp};
+use jobs::{BackupTask, Job, TAKEOVER_TIMEOUT, Task, store};
 use serde::{Deserialize, Serialize};
-use sql_base::{SqlError, SqlResult};
+use session::Server;
+use sql_base::{SqlError, SqlResult, records};
 use std::time::Duration;
 
 /// Below cluster version 8, the error of a schedule ends with this and the reason while its chain is broken.
@@ -71,19 +71,18 @@ pub struct BackupStatus {
 impl BackupStatus {
     /// Of the newest backup.
     pub fn age(&self) -> Option<Duration> {
-        self.last.map(|last| Duration::from_micros((now_micros() - last).max(0).cast_unsigned()))
+        self.last
+            .map(|last| Duration::from_micros((cluster_micros() - last).max(0).cast_unsigned()))
     }
 
     pub fn is_overdue(&self) -> bool {
-        self.overdue_at.is_some_and(|at| at < now_micros())
+        self.overdue_at.is_some_and(|at| at < cluster_micros())
     }
 }
 
-impl Server {
-    /// As this node has last read it.
-    pub fn backup_status(&self) -> BackupStatus {
-        self.jobs.backups.lock().clone()
-    }
+/// As this node has last read it.
+pub fn backup_status(server: &Server) -> BackupStatus {
+    Backups::of(server).status.lock().clone()
 }
 
 fn key() -> Key {
@@ -91,7 +90,7 @@ fn key() -> Key {
 }
 
 /// Starts a backup if one is due. Returns the time until the next.
-pub(crate) async fn follow(
+pub(super) async fn follow(
     server: &Server,
     reading: &dyn KvTransaction,
     active: &[Job],
@@ -99,7 +98,7 @@ pub(crate) async fn follow(
     let (settings, here) = (server.settings.current(), server.config.node);
     let (url, interval) =
         (settings.text("backup_destination"), settings.duration("backup_interval"));
-    let state: State = store::read_record(reading, &key()).await?.unwrap_or_default();
+    let state: State = records::read_record(reading, &key()).await?.unwrap_or_default();
     let schedule = state.schedule.clone().filter(|schedule| schedule.url == url);
     let timeline = server.timeline();
     let micros = |at| timeline.time_of(at);
@@ -114,13 +113,13 @@ pub(crate) async fn follow(
             Some(schedule.end.map_or(schedule.first_started, micros) + allowed.as_micros() as i64);
         status.error.clone_from(&schedule.error);
         status.has_chain_ended = schedule.end.is_some()
-            && store::read_record(reading, &hold_key(url)).await? != schedule.end;
+            && records::read_record(reading, &hold_key(url)).await? != schedule.end;
     }
-    *server.jobs.backups.lock() = status;
+    *Backups::of(server).status.lock() = status;
     if url.is_empty() || active.iter().any(|job| job.task.queue() == Some(url)) {
         return Ok(None);
     }
-    let now = now_micros();
+    let now = cluster_micros();
     if let Some(schedule) = &schedule {
         let wait = if schedule.node == here { interval } else { interval + TAKEOVER_TIMEOUT };
         // A clock that was ahead must not put the next backup off.
@@ -129,8 +128,8 @@ pub(crate) async fn follow(
             return Ok(Some(wait - elapsed));
         }
     }
-    let txn = store::begin(&*server.kv).await?;
-    if store::lock_record::<State>(&*txn, &key()).await?.unwrap_or_default() == state {
+    let txn = records::begin(&*server.kv).await?;
+    if records::lock_record::<State>(&*txn, &key()).await?.unwrap_or_default() == state {
         let first = Schedule {
             url: url.to_owned(),
             first_started: now,
@@ -140,7 +139,7 @@ pub(crate) async fn follow(
             error: None,
         };
         let schedule = Schedule { last_started: now, node: here, ..schedule.unwrap_or(first) };
-        store::put_record(&*txn, key(), &State { schedule: Some(schedule), ..state })?;
+        records::put_record(&*txn, key(), &State { schedule: Some(schedule), ..state })?;
         let task = Task::Backup(BackupTask::scheduled(url.to_owned()));
         store::create(&*txn, task, format!("continuous backup into {url}"), None, server).await?;
         txn.commit().await?;
@@ -155,7 +154,7 @@ pub(super) async fn note_backup(
     url: &str,
     link: Link,
 ) -> SqlResult<()> {
-    let mut state: State = store::lock_record(txn, &key()).await?.unwrap_or_default();
+    let mut state: State = records::lock_record(txn, &key()).await?.unwrap_or_default();
     state.last = state.last.max(Some(link.end));
     // A backup to another place does not make up for the chain of continuous backups.
     let scheduled = server.settings.current();
@@ -168,13 +167,13 @@ pub(super) async fn note_backup(
         let error = fault.map(|reason| format!("{BROKEN}{reason}"));
         (schedule.end, schedule.error) = (Some(link.end), error);
     }
-    store::put_record(txn, key(), &state)
+    records::put_record(txn, key(), &state)
 }
 
 /// Why the newest chain in `url` is known not to restore.
 pub(super) async fn known_fault(server: &Server, url: &str) -> SqlResult<Option<String>> {
-    let reading = store::begin_reading(&*server.kv).await?;
-    let state: State = store::read_record(&*reading, &key()).await?.unwrap_or_default();
+    let reading = records::begin_reading(&*server.kv).await?;
+    let state: State = records::read_record(&*reading, &key()).await?.unwrap_or_default();
     let recorded = state.broken.filter(|broken| broken.url == url).map(|broken| broken.reason);
     let schedule = state.schedule.filter(|schedule| schedule.url == url);
     Ok(recorded.or_else(|| schedule?.fault().map(str::to_owned)))
@@ -182,16 +181,16 @@ pub(super) async fn known_fault(server: &Server, url: &str) -> SqlResult<Option<
 
 /// The cluster is degraded from now until a full backup has succeeded.
 pub(super) async fn note_broken(server: &Server, url: &str, reason: &str) -> SqlResult<()> {
-    let txn = store::begin(&*server.kv).await?;
-    let mut state: State = store::lock_record(&*txn, &key()).await?.unwrap_or_default();
+    let txn = records::begin(&*server.kv).await?;
+    let mut state: State = records::lock_record(&*txn, &key()).await?.unwrap_or_default();
     let settings = server.settings.current();
     let scheduled = settings.text("backup_destination");
     state.broken.take_if(|broken| broken.url != scheduled);
     let (url, reason) = (url.to_owned(), reason.to_owned());
     state.broken.get_or_insert(BrokenChain { url, reason });
-    store::put_record(&*txn, key(), &state)?;
+    records::put_record(&*txn, key(), &state)?;
     txn.commit().await?;
-    server.jobs.backups.lock().is_chain_broken = true;
+    Backups::of(server).status.lock().is_chain_broken = true;
     Ok(())
 }
 
@@ -200,10 +199,10 @@ pub(super) async fn note_failure(
     url: &str,
     error: &SqlError,
 ) -> SqlResult<()> {
-    let mut state: State = store::lock_record(txn, &key()).await?.unwrap_or_default();
+    let mut state: State = records::lock_record(txn, &key()).await?.unwrap_or_default();
     if let Some(schedule) = state.schedule.as_mut().filter(|schedule| schedule.url == url) {
         let fault = schedule.fault().map(|reason| format!("; {BROKEN}{reason}"));
         schedule.error = Some(error.message.clone() + &fault.unwrap_or_default());
     }
-    store::put_record(txn, key(), &state)
+    records::put_record(txn, key(), &state)
 }

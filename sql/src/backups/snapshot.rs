@@ -3,12 +3,12 @@
 //! Left out is what belongs to one cluster's life: its nodes, ranges, jobs and notifications, and statistics, which are gathered anew.
 
 use crate::handoff::record;
-use crate::server::cluster_settings;
 use backup::{Chain, Destination, Link, Manifest, Part, Rows};
 use catalog::{Catalog, keys, persistence};
 use core_domain::{Key, Span, Timestamp, Value};
 use executor::number_blocks;
 use futures::{StreamExt, TryStreamExt, stream};
+use session::server::cluster_settings;
 use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeMap;
 

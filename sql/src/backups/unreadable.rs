@@ -8,18 +8,19 @@
 //!
 //! Keys that were dropped before the last backup are not asked for.
 
-use crate::jobs::{Run, Task, persistently, store};
-use crate::server::{Server, catalog_cache};
 use core_domain::dropped::{dropped_rows, dropped_span};
 use core_domain::history::{Export, ExportPage};
 use core_domain::{
     Key, KvStore, KvTransaction, RangeId, ReadAt, Span, StatementMode, Timestamp, TxnOptions,
 };
-use sql_base::{About, SqlError, SqlResult};
+use jobs::{Run, Task, persistently, store};
+use session::Server;
+use session::server::catalog_cache;
+use sql_base::{About, SqlError, SqlResult, records};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// How long a backup waits for a table of which no replica answers. One that only lacks a leader gets [`Run::PATIENCE`].
+/// How long a backup waits for a table of which no replica answers. One that only lacks a leader gets [`PATIENCE`].
 const MISSING_TABLE_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long it waits for a dropped table. An election takes less.
 const DROPPED_TABLE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -28,7 +29,7 @@ const DROPPED_TABLE_TIMEOUT: Duration = Duration::from_secs(5);
 ///
 /// # Errors
 /// 58030 with the name of a table that cannot be read; 72000 if the chain has to end.
-pub(super) async fn export_page(run: &Run, export: &Export) -> SqlResult<ExportPage> {
+pub(super) async fn export_page(run: &Run<Server>, export: &Export) -> SqlResult<ExportPage> {
     let (kv, began) = (&*run.server.kv, Instant::now());
     let attempt = || async {
         let error = match kv.export(export.clone()).await {
@@ -93,7 +94,7 @@ async fn read_at(kv: &dyn KvStore, at: Timestamp) -> SqlResult<Arc<dyn KvTransac
 /// # Errors
 /// 72000 if garbage collection has passed `at`.
 pub(super) async fn dropped_at(kv: &dyn KvStore, at: Timestamp) -> SqlResult<Vec<Span>> {
-    let rows = store::scan(&*read_at(kv, at).await?, dropped_rows()).await?;
+    let rows = records::scan(&*read_at(kv, at).await?, dropped_rows()).await?;
     rows.iter().map(|(key, value)| Ok(dropped_span(key, value)?)).collect()
 }
 

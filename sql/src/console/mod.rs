@@ -18,24 +18,27 @@ mod statements;
 mod tables;
 mod viewer;
 
-pub use conflicts::Conflicts;
-pub use outline::TableOutline;
-pub use statements::{StatementDetail, Statements};
-pub use tables::{TableOrder, Tables};
-pub use viewer::{Credential, Viewer};
+pub use conflicts::{Conflicts, conflicts, open_conflicts, resolve};
+pub use outline::{TableOutline, schema_outline};
+pub use statements::{StatementDetail, Statements, statement, statements};
+pub use tables::{TableOrder, Tables, tables};
+pub use viewer::{Credential, Viewer, log_in, viewer};
 
-use super::Server;
-use super::peers::Signal;
-use crate::locks::lock_view::Locks;
 use catalog::{Catalog, Rights, TableDescriptor};
+use core_domain::time::cluster_micros;
 use core_domain::{Key, Span};
+use jobs::store;
+use locks::prepared;
 use serde::Serialize;
+use session::server::lock_view::Locks;
+use session::server::peers::Signal;
+use session::{Server, shown_state};
 use settings::registry::{SPECS, position};
 use settings::{Settings, system};
-use sql_base::{SqlError, SqlResult};
+use sql_base::{SqlError, SqlResult, records};
 use std::sync::Arc;
 use std::time::Duration;
-use system_tables::HIDDEN_TEXT;
+use system_tables::{HIDDEN_TEXT, JobInfo};
 
 /// How long what may need another node's replica is waited for.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
@@ -119,139 +122,135 @@ pub struct SpanName {
     table_count: usize,
 }
 
-impl Server {
-    /// The sessions of clients on all nodes.
-    pub async fn console_sessions(&self, viewer: &Viewer) -> Sessions {
-        let waits = tokio::time::timeout(READ_TIMEOUT, self.kv.lock_waits());
-        let prepared = tokio::time::timeout(READ_TIMEOUT, crate::locks::prepared::list(&*self.kv));
-        let (waits, prepared, (report, unheard)) =
-            tokio::join!(waits, prepared, self.report_of_all());
-        let waits = waits.ok().and_then(Result::ok);
-        let waits_known = waits.is_some();
-        let locks =
-            Locks::new(report, waits.unwrap_or_default(), prepared.ok().and_then(Result::ok));
-        let (now, catalog) = (crate::session::now_micros(), self.catalog.known());
-        let waits_on = |pid| {
-            let catalog = catalog.as_deref()?;
-            Some(table_name(locks.awaited_table(pid, catalog)?, catalog))
-        };
-        let age_ms = |since: i64| (now - since).max(0) / 1000;
-        let sessions = locks.sessions().iter().map(|session| {
-            let is_shown = viewer.rights.sees_activity_of(session.role);
-            let (state, queued) = crate::session::shown_state(&session.state);
-            SessionRow {
-                pid: session.pid,
-                node: session.node,
-                user: session.user.clone(),
-                database: session.database.clone(),
-                application: session.application_name.clone(),
-                client: session.peer.filter(|_| is_shown).map(|peer| peer.to_string()),
-                state: state.to_owned(),
-                state_ms: age_ms(session.state_change),
-                transaction_ms: Some(session.transaction_start).filter(|at| *at != 0).map(age_ms),
-                query: if is_shown { session.query.clone() } else { HIDDEN_TEXT.to_owned() },
-                waits_for: locks.wait_event(session.pid).or(queued).map(|(_, event)| event),
-                waits_on: waits_on(session.pid),
-                blocked_by: locks.blocking(session.pid),
-            }
-        });
-        Sessions { sessions: sessions.collect(), waits_known, unheard: unheard.nodes() }
-    }
+/// The sessions of clients on all nodes.
+pub async fn sessions(server: &Server, viewer: &Viewer) -> Sessions {
+    let waits = tokio::time::timeout(READ_TIMEOUT, server.kv.lock_waits());
+    let prepared = tokio::time::timeout(READ_TIMEOUT, prepared::list(&*server.kv));
+    let (waits, prepared, (report, unheard)) =
+        tokio::join!(waits, prepared, server.report_of_all());
+    let waits = waits.ok().and_then(Result::ok);
+    let waits_known = waits.is_some();
+    let locks = Locks::new(report, waits.unwrap_or_default(), prepared.ok().and_then(Result::ok));
+    let (now, catalog) = (cluster_micros(), server.catalog.known());
+    let waits_on = |pid| {
+        let catalog = catalog.as_deref()?;
+        Some(table_name(locks.awaited_table(pid, catalog)?, catalog))
+    };
+    let age_ms = |since: i64| (now - since).max(0) / 1000;
+    let sessions = locks.sessions().iter().map(|session| {
+        let is_shown = viewer.rights.sees_activity_of(session.role);
+        let (state, queued) = shown_state(&session.state);
+        SessionRow {
+            pid: session.pid,
+            node: session.node,
+            user: session.user.clone(),
+            database: session.database.clone(),
+            application: session.application_name.clone(),
+            client: session.peer.filter(|_| is_shown).map(|peer| peer.to_string()),
+            state: state.to_owned(),
+            state_ms: age_ms(session.state_change),
+            transaction_ms: Some(session.transaction_start).filter(|at| *at != 0).map(age_ms),
+            query: if is_shown { session.query.clone() } else { HIDDEN_TEXT.to_owned() },
+            waits_for: locks.wait_event(session.pid).or(queued).map(|(_, event)| event),
+            waits_on: waits_on(session.pid),
+            blocked_by: locks.blocking(session.pid),
+        }
+    });
+    Sessions { sessions: sessions.collect(), waits_known, unheard: unheard.nodes() }
+}
 
-    /// `None` if the system range does not answer.
-    pub async fn console_prepared(&self) -> Option<Vec<PreparedRow>> {
-        let listed = tokio::time::timeout(READ_TIMEOUT, crate::locks::prepared::list(&*self.kv))
-            .await
-            .ok()?
-            .ok()?;
-        let now = crate::session::now_micros();
-        Some(
-            listed
-                .into_iter()
-                .map(|own| PreparedRow {
-                    name: own.name,
-                    age_ms: (now - own.prepared_at).max(0) / 1000,
-                })
-                .collect(),
-        )
-    }
+/// `None` if the system range does not answer.
+pub async fn prepared(server: &Server) -> Option<Vec<PreparedRow>> {
+    let listed =
+        tokio::time::timeout(READ_TIMEOUT, prepared::list(&*server.kv)).await.ok()?.ok()?;
+    let now = cluster_micros();
+    Some(
+        listed
+            .into_iter()
+            .map(|own| PreparedRow {
+                name: own.name,
+                age_ms: (now - own.prepared_at).max(0) / 1000,
+            })
+            .collect(),
+    )
+}
 
-    /// Cancels the statement of a session on any node, or ends the session.
-    ///
-    /// # Errors
-    /// 42704 if there is no such session; 58030 if its node does not answer; 42501 if the viewer may not.
-    pub async fn interrupt_session(
-        &self,
-        viewer: &Viewer,
-        pid: i32,
-        terminate: bool,
-    ) -> SqlResult<()> {
-        self.authorize_signal(pid, terminate, &viewer.rights, &*self.catalog.current().await?)
-            .await?;
-        match self.signal(pid, if terminate { Signal::Terminate } else { Signal::Cancel }).await {
-            Ok(true) => Ok(()),
-            Ok(false) => Err(SqlError::new("42704", format!("session {pid} does not exist"))),
-            Err(reason) => {
-                Err(SqlError::new("58030", format!("could not reach session {pid}: {reason}")))
-            }
+/// Cancels the statement of a session on any node, or ends the session.
+///
+/// # Errors
+/// 42704 if there is no such session; 58030 if its node does not answer; 42501 if the viewer may not.
+pub async fn interrupt_session(
+    server: &Server,
+    viewer: &Viewer,
+    pid: i32,
+    terminate: bool,
+) -> SqlResult<()> {
+    server
+        .authorize_signal(pid, terminate, &viewer.rights, &*server.catalog.current().await?)
+        .await?;
+    match server.signal(pid, if terminate { Signal::Terminate } else { Signal::Cancel }).await {
+        Ok(true) => Ok(()),
+        Ok(false) => Err(SqlError::new("42704", format!("session {pid} does not exist"))),
+        Err(reason) => {
+            Err(SqlError::new("58030", format!("could not reach session {pid}: {reason}")))
         }
     }
+}
 
-    /// The settings that ALTER SYSTEM can change.
-    pub fn console_settings(&self) -> Vec<SettingRow> {
-        let current = self.settings.current();
-        let infos = Settings::new("", current.clone()).infos();
-        let rows = infos.into_iter().filter_map(|info| {
-            let at = position(&info.name).filter(|_| system::changeable(&info.name).is_ok())?;
-            let shown = |value: &String| system::display(at, value);
-            Some(SettingRow {
-                value: shown(&info.value),
-                default: shown(&info.boot_value),
-                cluster_value: current.cluster().values.get(&info.name).map(shown),
-                source: info.source,
-                scope: SPECS[at].group(),
-                description: info.description,
-                min: info.min.as_ref().map(shown),
-                max: info.max.as_ref().map(shown),
-                kind: info.kind,
-                choices: info.choices,
-                name: info.name,
-            })
-        });
-        rows.collect()
-    }
+/// The settings that ALTER SYSTEM can change.
+pub fn settings(server: &Server) -> Vec<SettingRow> {
+    let current = server.settings.current();
+    let infos = Settings::new("", current.clone()).infos();
+    let rows = infos.into_iter().filter_map(|info| {
+        let at = position(&info.name).filter(|_| system::changeable(&info.name).is_ok())?;
+        let shown = |value: &String| system::display(at, value);
+        Some(SettingRow {
+            value: shown(&info.value),
+            default: shown(&info.boot_value),
+            cluster_value: current.cluster().values.get(&info.name).map(shown),
+            source: info.source,
+            scope: SPECS[at].group(),
+            description: info.description,
+            min: info.min.as_ref().map(shown),
+            max: info.max.as_ref().map(shown),
+            kind: info.kind,
+            choices: info.choices,
+            name: info.name,
+        })
+    });
+    rows.collect()
+}
 
-    /// The newest first.
-    ///
-    /// # Errors
-    /// The catalog cannot be read.
-    pub async fn console_events(&self, viewer: &Viewer) -> SqlResult<Vec<EventRow>> {
-        let events =
-            self.events.infos(&viewer.rights, &*self.catalog.current().await?).into_iter().rev();
-        let rows = events.map(|event| EventRow {
-            at: event.happened / 1000,
-            seen_by: event.seen_by,
-            kind: event.kind,
-            table: event.table,
-            description: event.description,
-        });
-        Ok(rows.collect())
-    }
+/// The newest first.
+///
+/// # Errors
+/// The catalog cannot be read.
+pub async fn events(server: &Server, viewer: &Viewer) -> SqlResult<Vec<EventRow>> {
+    let events =
+        server.events.infos(&viewer.rights, &*server.catalog.current().await?).into_iter().rev();
+    let rows = events.map(|event| EventRow {
+        at: event.happened / 1000,
+        seen_by: event.seen_by,
+        kind: event.kind,
+        table: event.table,
+        description: event.description,
+    });
+    Ok(rows.collect())
+}
 
-    /// For ranges that hold a table with `filter` in its name.
-    ///
-    /// # Errors
-    /// The catalog cannot be read.
-    pub async fn span_names(&self, viewer: &Viewer, filter: &str) -> SqlResult<SpanNames> {
-        let (catalog, filter) = (self.catalog.current().await?, filter.to_lowercase());
-        let named = |table: &Arc<TableDescriptor>| {
-            (Span::prefix(Key::table_prefix(table.id)), table_name(table, &catalog))
-        };
-        let mut tables: Vec<_> = catalog.tables().map(named).collect();
-        tables.retain(|(_, name)| name.to_lowercase().contains(&filter));
-        tables.sort_by(|a, b| a.0.start.cmp(&b.0.start));
-        Ok(SpanNames { catalog, tables, filter, rights: viewer.rights.clone() })
-    }
+/// For ranges that hold a table with `filter` in its name.
+///
+/// # Errors
+/// The catalog cannot be read.
+pub async fn span_names(server: &Server, viewer: &Viewer, filter: &str) -> SqlResult<SpanNames> {
+    let (catalog, filter) = (server.catalog.current().await?, filter.to_lowercase());
+    let named = |table: &Arc<TableDescriptor>| {
+        (Span::prefix(Key::table_prefix(table.id)), table_name(table, &catalog))
+    };
+    let mut tables: Vec<_> = catalog.tables().map(named).collect();
+    tables.retain(|(_, name)| name.to_lowercase().contains(&filter));
+    tables.sort_by(|a, b| a.0.start.cmp(&b.0.start));
+    Ok(SpanNames { catalog, tables, filter, rights: viewer.rights.clone() })
 }
 
 impl SpanNames {
@@ -274,4 +273,13 @@ fn table_name(table: &TableDescriptor, catalog: &Catalog) -> String {
     let database = catalog.databases().find(|database| database.group == table.id.group);
     let schema = catalog.schema_name(table.schema).unwrap_or_default();
     format!("{}.{schema}.{}", database.map_or("", |database| &database.name), table.name)
+}
+
+/// The rows of `shanghai.jobs` that `viewer` may see.
+///
+/// # Errors
+/// The system range is unavailable.
+pub async fn jobs(server: &Server, viewer: &Viewer) -> SqlResult<Vec<JobInfo>> {
+    store::infos(&*records::begin_reading(&*server.kv).await?, &viewer.rights, &server.timeline())
+        .await
 }

@@ -1,9 +1,9 @@
 //! The schema for a debug bundle: names and types. Expressions, bounds and labels can contain values, and are left out.
 
 use super::table_name;
-use crate::server::Server;
 use catalog::{Catalog, IndexDescriptor, TableDescriptor};
 use serde::Serialize;
+use session::Server;
 use sql_base::SqlResult;
 
 #[derive(Serialize)]
@@ -17,13 +17,11 @@ pub struct TableOutline {
     is_partition: bool,
 }
 
-impl Server {
-    /// # Errors
-    /// The catalog cannot be read.
-    pub async fn schema_outline(&self) -> SqlResult<Vec<TableOutline>> {
-        let catalog = self.catalog.current().await?;
-        Ok(catalog.tables().map(|table| outline(table, &catalog)).collect())
-    }
+/// # Errors
+/// The catalog cannot be read.
+pub async fn schema_outline(server: &Server) -> SqlResult<Vec<TableOutline>> {
+    let catalog = server.catalog.current().await?;
+    Ok(catalog.tables().map(|table| outline(table, &catalog)).collect())
 }
 
 fn outline(table: &TableDescriptor, catalog: &Catalog) -> TableOutline {

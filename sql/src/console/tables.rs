@@ -1,12 +1,12 @@
 //! The tables and indexes of all databases, with their sizes and use. Sizes are the engines' estimates, so no row is read.
 
 use super::table_name;
-use crate::server::Server;
-use crate::server::peers::Question;
 use catalog::keys::{IndexKeys, RowKeys};
 use catalog::{Oid, TableDescriptor};
 use core_domain::Span;
 use serde::{Deserialize, Serialize};
+use session::Server;
+use session::server::peers::Question;
 use sql_base::SqlResult;
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -64,105 +64,96 @@ struct Counted {
     sizes: HashMap<Oid, u64>,
 }
 
-impl Server {
-    /// The first `limit` tables with `filter` in their names. Every role can read these figures in SQL too.
-    ///
-    /// # Errors
-    /// The catalog cannot be read; 55000 until all nodes can report sizes.
-    pub async fn console_tables(
-        &self,
-        filter: &str,
-        order: TableOrder,
-        limit: usize,
-    ) -> SqlResult<Tables> {
-        let (catalog, filter) = (self.catalog.current().await?, filter.to_lowercase());
-        let mut named =
-            Vec::from_iter(catalog.tables().map(|table| (table_name(table, &catalog), table)));
-        named.retain(|(name, table)| {
-            table.partition_key.is_none() && name.to_lowercase().contains(&filter)
-        });
-        named.sort_by(|a, b| a.0.cmp(&b.0));
-        let spans = named.iter().flat_map(|(_, table)| spans_of(table)).collect();
-        let ((usage, uncounted), (sizes, mut unheard)) =
-            tokio::join!(self.usage_of_all(), self.sizes_of_all(spans));
-        unheard.extend(uncounted.nodes());
-        unheard.sort_unstable();
-        unheard.dedup();
-        let counted = Counted { usage, sizes, is_complete: unheard.is_empty() };
-        let mut tables = Vec::from_iter(
-            named.into_iter().map(|(name, table)| self.table_row(name, table, &counted)),
-        );
-        let unused =
-            |table: &TableRow| table.indexes.iter().filter(|index| index.is_unused).count();
-        tables.sort_by_key(|table| {
-            Reverse(match order {
-                TableOrder::Size => table.size_bytes,
-                TableOrder::Reads => table.rows_read,
-                TableOrder::Writes => table.rows_written,
-                TableOrder::UnusedIndexes => unused(table) as u64,
-            })
-        });
-        let (count, unused_indexes) = (tables.len(), tables.iter().map(unused).sum());
-        tables.truncate(limit);
-        Ok(Tables {
-            tables,
-            count,
-            size_bytes: counted.sizes.values().sum(),
-            unused_indexes,
-            unheard,
+/// The first `limit` tables with `filter` in their names. Every role can read these figures in SQL too.
+///
+/// # Errors
+/// The catalog cannot be read; 55000 until all nodes can report sizes.
+pub async fn tables(
+    server: &Server,
+    filter: &str,
+    order: TableOrder,
+    limit: usize,
+) -> SqlResult<Tables> {
+    let (catalog, filter) = (server.catalog.current().await?, filter.to_lowercase());
+    let mut named =
+        Vec::from_iter(catalog.tables().map(|table| (table_name(table, &catalog), table)));
+    named.retain(|(name, table)| {
+        table.partition_key.is_none() && name.to_lowercase().contains(&filter)
+    });
+    named.sort_by(|a, b| a.0.cmp(&b.0));
+    let spans = named.iter().flat_map(|(_, table)| spans_of(table)).collect();
+    let ((usage, uncounted), (sizes, mut unheard)) =
+        tokio::join!(server.usage_of_all(), sizes_of_all(server, spans));
+    unheard.extend(uncounted.nodes());
+    unheard.sort_unstable();
+    unheard.dedup();
+    let counted = Counted { usage, sizes, is_complete: unheard.is_empty() };
+    let mut tables = Vec::from_iter(
+        named.into_iter().map(|(name, table)| table_row(server, name, table, &counted)),
+    );
+    let unused = |table: &TableRow| table.indexes.iter().filter(|index| index.is_unused).count();
+    tables.sort_by_key(|table| {
+        Reverse(match order {
+            TableOrder::Size => table.size_bytes,
+            TableOrder::Reads => table.rows_read,
+            TableOrder::Writes => table.rows_written,
+            TableOrder::UnusedIndexes => unused(table) as u64,
         })
-    }
+    });
+    let (count, unused_indexes) = (tables.len(), tables.iter().map(unused).sum());
+    tables.truncate(limit);
+    Ok(Tables { tables, count, size_bytes: counted.sizes.values().sum(), unused_indexes, unheard })
+}
 
-    fn table_row(&self, name: String, table: &TableDescriptor, counted: &Counted) -> TableRow {
-        let size = |oid: Oid| counted.sizes.get(&oid).copied().unwrap_or(0);
-        let indexes = table.secondary_indexes().map(|index| {
-            let usage = counted.usage.of([index.oid]);
-            let is_unused = counted.is_complete
-                && usage.scans == 0
-                && !index.unique
-                && index.exclusion.is_empty();
-            IndexRow {
-                name: index.name.clone(),
-                size_bytes: size(index.oid),
-                scans: usage.scans,
-                rows_read: usage.rows_read,
-                is_unused,
-            }
-        });
-        let oids = || table.indexes.iter().map(|index| index.oid).chain([table.oid]);
-        let (own, all) = (counted.usage.of([table.oid]), counted.usage.of(oids()));
-        TableRow {
-            name,
-            rows: self
-                .shared
-                .statistics
-                .committed(table.id)
-                .map(|analysis| analysis.statistics.rows as u64),
-            size_bytes: oids().map(size).sum(),
-            scans: all.scans,
-            full_scans: own.scans,
-            rows_read: all.rows_read,
-            rows_written: own.inserted + own.updated + own.deleted,
-            indexes: indexes.collect(),
+fn table_row(
+    server: &Server,
+    name: String,
+    table: &TableDescriptor,
+    counted: &Counted,
+) -> TableRow {
+    let size = |oid: Oid| counted.sizes.get(&oid).copied().unwrap_or(0);
+    let indexes = table.secondary_indexes().map(|index| {
+        let usage = counted.usage.of([index.oid]);
+        let is_unused =
+            counted.is_complete && usage.scans == 0 && !index.unique && index.exclusion.is_empty();
+        IndexRow {
+            name: index.name.clone(),
+            size_bytes: size(index.oid),
+            scans: usage.scans,
+            rows_read: usage.rows_read,
+            is_unused,
         }
+    });
+    let oids = || table.indexes.iter().map(|index| index.oid).chain([table.oid]);
+    let (own, all) = (counted.usage.of([table.oid]), counted.usage.of(oids()));
+    TableRow {
+        name,
+        rows: server
+            .shared
+            .statistics
+            .committed(table.id)
+            .map(|analysis| analysis.statistics.rows as u64),
+        size_bytes: oids().map(size).sum(),
+        scans: all.scans,
+        full_scans: own.scans,
+        rows_read: all.rows_read,
+        rows_written: own.inserted + own.updated + own.deleted,
+        indexes: indexes.collect(),
     }
+}
 
-    /// By the largest replica of each range. Also returns the nodes that did not answer.
-    async fn sizes_of_all(&self, spans: Vec<(Oid, Span)>) -> (HashMap<Oid, u64>, Vec<u64>) {
-        let own = self.config.cluster_view.stored_bytes(&spans);
-        let (answers, unheard) =
-            self.ask_all::<Vec<(Oid, u64, u64)>>(&Question::StoredBytes(spans)).await;
-        let mut largest: HashMap<(Oid, u64), u64> = HashMap::new();
-        for (oid, range, bytes) in answers.into_iter().flatten().chain(own) {
-            largest
-                .entry((oid, range))
-                .and_modify(|known| *known = bytes.max(*known))
-                .or_insert(bytes);
-        }
-        let mut sizes = HashMap::new();
-        largest.into_iter().for_each(|((oid, _), bytes)| *sizes.entry(oid).or_default() += bytes);
-        (sizes, unheard.nodes())
+/// By the largest replica of each range. Also returns the nodes that did not answer.
+async fn sizes_of_all(server: &Server, spans: Vec<(Oid, Span)>) -> (HashMap<Oid, u64>, Vec<u64>) {
+    let own = server.config.cluster_view.stored_bytes(&spans);
+    let (answers, unheard) =
+        server.ask_all::<Vec<(Oid, u64, u64)>>(&Question::StoredBytes(spans)).await;
+    let mut largest: HashMap<(Oid, u64), u64> = HashMap::new();
+    for (oid, range, bytes) in answers.into_iter().flatten().chain(own) {
+        largest.entry((oid, range)).and_modify(|known| *known = bytes.max(*known)).or_insert(bytes);
     }
+    let mut sizes = HashMap::new();
+    largest.into_iter().for_each(|((oid, _), bytes)| *sizes.entry(oid).or_default() += bytes);
+    (sizes, unheard.nodes())
 }
 
 fn spans_of(table: &TableDescriptor) -> impl Iterator<Item = (Oid, Span)> {

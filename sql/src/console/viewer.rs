@@ -1,8 +1,8 @@
 //! The viewer of the dashboard: a SQL role, with the privileges that it has in SQL.
 
-use crate::server::Server;
 use catalog::Rights;
 use login::{Method, Rule, Transport};
+use session::Server;
 use settings::Actor;
 use sql_base::{SqlError, SqlResult};
 use std::net::IpAddr;
@@ -65,86 +65,82 @@ impl Viewer {
     }
 }
 
-impl Server {
-    /// Checks a password or a token, with the same rules, throttling and audit events as on the SQL port.
-    ///
-    /// # Errors
-    /// 28P01, 28000; the catalog cannot be read.
-    pub async fn console_login(
-        &self,
-        user: &str,
-        secret: &str,
-        address: IpAddr,
-        is_tls: bool,
-    ) -> SqlResult<Credential> {
-        let checked = self.prove(user, secret, address, is_tls).await;
-        let failure = checked.as_ref().err().map(|error| error.message.as_str());
-        self.audit_login(user, &format!("{address} over HTTP"), failure);
-        Ok(Credential { user: user.to_owned(), proof: checked? })
-    }
+/// Checks a password or a token, with the same rules, throttling and audit events as on the SQL port.
+///
+/// # Errors
+/// 28P01, 28000; the catalog cannot be read.
+pub async fn log_in(
+    server: &Server,
+    user: &str,
+    secret: &str,
+    address: IpAddr,
+    is_tls: bool,
+) -> SqlResult<Credential> {
+    let checked = prove(server, user, secret, address, is_tls).await;
+    let failure = checked.as_ref().err().map(|error| error.message.as_str());
+    server.audit_login(user, &format!("{address} over HTTP"), failure);
+    Ok(Credential { user: user.to_owned(), proof: checked? })
+}
 
-    async fn prove(
-        &self,
-        user: &str,
-        secret: &str,
-        address: IpAddr,
-        is_tls: bool,
-    ) -> SqlResult<Proof> {
-        let login =
-            self.login_rule(user, DATABASE, Transport::Tcp { address, is_tls }, &[]).await?;
-        match login.as_ref().map(|login| (login, &login.rule.method)) {
-            Some((login, Method::Ldap(ldap))) => login
-                .check_directory(self, ldap, secret)
-                .await
-                .map(|_| Proof::Directory(login.rule.clone())),
-            Some((login, Method::OAuth(oauth))) => {
-                login.check_token(oauth, secret).await.map(|_| Proof::Token(secret.to_owned()))
-            }
-            // Also under trust, because any web page can make a browser send requests from a trusted address.
-            _ => self.check_plain_password(user, secret, address).await.map(Proof::Password),
+async fn prove(
+    server: &Server,
+    user: &str,
+    secret: &str,
+    address: IpAddr,
+    is_tls: bool,
+) -> SqlResult<Proof> {
+    let login = server.login_rule(user, DATABASE, Transport::Tcp { address, is_tls }, &[]).await?;
+    match login.as_ref().map(|login| (login, &login.rule.method)) {
+        Some((login, Method::Ldap(ldap))) => login
+            .check_directory(server, ldap, secret)
+            .await
+            .map(|_| Proof::Directory(login.rule.clone())),
+        Some((login, Method::OAuth(oauth))) => {
+            login.check_token(oauth, secret).await.map(|_| Proof::Token(secret.to_owned()))
         }
+        // Also under trust, because any web page can make a browser send requests from a trusted address.
+        _ => server.check_plain_password(user, secret, address).await.map(Proof::Password),
     }
+}
 
-    async fn still_holds(
-        &self,
-        Credential { user, proof }: &Credential,
-        transport: Transport,
-    ) -> SqlResult<bool> {
-        let login = self.login_rule(user, DATABASE, transport, &[]).await?;
-        Ok(match (proof, login.as_ref().map(|login| (login, &login.rule.method))) {
-            (Proof::Password(verifier), None | Some((_, Method::Password | Method::Trust))) => {
-                self.scram_secret(user).await?.as_ref() == Some(verifier)
-            }
-            (Proof::Directory(rule), Some((login, _))) => Arc::ptr_eq(rule, &login.rule),
-            (Proof::Token(token), Some((login, Method::OAuth(oauth)))) => {
-                login.check_token(oauth, token).await.is_ok()
-            }
-            _ => false,
-        })
-    }
-
-    /// # Errors
-    /// 28000 if the credential is void; the catalog cannot be read.
-    pub async fn console_viewer(
-        &self,
-        credential: &Credential,
-        address: IpAddr,
-        is_tls: bool,
-    ) -> SqlResult<Viewer> {
-        let void = || SqlError::new("28000", "the login has expired");
-        if !self.still_holds(credential, Transport::Tcp { address, is_tls }).await? {
-            return Err(void());
+async fn still_holds(
+    server: &Server,
+    Credential { user, proof }: &Credential,
+    transport: Transport,
+) -> SqlResult<bool> {
+    let login = server.login_rule(user, DATABASE, transport, &[]).await?;
+    Ok(match (proof, login.as_ref().map(|login| (login, &login.rule.method))) {
+        (Proof::Password(verifier), None | Some((_, Method::Password | Method::Trust))) => {
+            server.scram_secret(user).await?.as_ref() == Some(verifier)
         }
-        let catalog = self.catalog.current().await?;
-        let role =
-            catalog.role_named(&credential.user).filter(|role| role.login).ok_or_else(void)?;
-        let is_enforced = self.settings.for_login().await.text("privileges") == "enforced";
-        let actor = Actor { role: role.oid, is_enforced };
-        Ok(Viewer {
-            user: Some(role.name.clone()),
-            is_superuser: role.superuser,
-            actor,
-            rights: actor.rights(0, &catalog),
-        })
+        (Proof::Directory(rule), Some((login, _))) => Arc::ptr_eq(rule, &login.rule),
+        (Proof::Token(token), Some((login, Method::OAuth(oauth)))) => {
+            login.check_token(oauth, token).await.is_ok()
+        }
+        _ => false,
+    })
+}
+
+/// # Errors
+/// 28000 if the credential is void; the catalog cannot be read.
+pub async fn viewer(
+    server: &Server,
+    credential: &Credential,
+    address: IpAddr,
+    is_tls: bool,
+) -> SqlResult<Viewer> {
+    let void = || SqlError::new("28000", "the login has expired");
+    if !still_holds(server, credential, Transport::Tcp { address, is_tls }).await? {
+        return Err(void());
     }
+    let catalog = server.catalog.current().await?;
+    let role = catalog.role_named(&credential.user).filter(|role| role.login).ok_or_else(void)?;
+    let is_enforced = server.settings.for_login().await.text("privileges") == "enforced";
+    let actor = Actor { role: role.oid, is_enforced };
+    Ok(Viewer {
+        user: Some(role.name.clone()),
+        is_superuser: role.superuser,
+        actor,
+        rights: actor.rights(0, &catalog),
+    })
 }

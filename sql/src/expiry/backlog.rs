@@ -1,11 +1,12 @@
 //! Reports the tables whose last job has left expired rows. Each job may run on another node, so every node follows their history.
 
-use crate::jobs::{Job, Status, Task, store};
-use crate::server::Server;
-use crate::session::now_micros;
+use super::schedule;
 use catalog::Oid;
 use core_domain::KvTransaction;
 use core_domain::services::{Blocker, Service, Subject, ToBlocker, Tracker, Waiting};
+use core_domain::time::cluster_micros;
+use jobs::{Job, Status, Task, store};
+use session::Server;
 use sql_base::SqlResult;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -48,10 +49,10 @@ impl Backlog {
         let next = ended.last().map_or(self.unread, |job| job.id + 1);
         self.unread = running.map(|job| job.id).fold(next, u64::min);
         self.tables.retain(|oid, _| {
-            catalog.table(*oid).is_some_and(|table| super::schedule::has_jobs(table, &catalog))
+            catalog.table(*oid).is_some_and(|table| schedule::has_jobs(table, &catalog))
         });
         for (table, series) in &self.tables {
-            series.report(*table, now_micros());
+            series.report(*table, cluster_micros());
         }
         Ok(())
     }

@@ -10,31 +10,54 @@
 //! position: a node that takes it over begins at the first row.
 
 mod backlog;
-pub(crate) mod schedule;
+mod schedule;
 mod sweep;
 
-pub(crate) use backlog::Backlog;
-
-use crate::jobs::{Run, store};
-use catalog::Oid;
+use async_trait::async_trait;
+use backlog::Backlog;
+use core_domain::KvTransaction;
 use futures::future::BoxFuture;
-use serde::{Deserialize, Serialize};
-use sql_base::SqlResult;
+use jobs::{ExpiryTask, Job, JobKind, JobSchedule, Run};
+use session::Server;
+use sql_base::{SqlResult, records};
+use std::sync::Arc;
+use std::time::Duration;
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct ExpiryTask {
-    table: Oid,
+pub(crate) struct ExpiryJob;
+
+#[async_trait]
+impl JobKind<Server, ExpiryTask> for ExpiryJob {
+    async fn carry_out(&self, task: ExpiryTask, run: &Arc<Run<Server>>) -> SqlResult<()> {
+        carry_out(task, run).await
+    }
 }
 
-impl ExpiryTask {
-    pub fn carry_out(self, run: &Run) -> BoxFuture<'_, SqlResult<()>> {
-        Box::pin(async move {
-            let warning = sweep::sweep(run, self.table).await?;
-            let txn = store::begin(&*run.server.kv).await?;
-            let mut job = run.lock(&*txn).await?;
-            job.warnings.extend(warning);
-            run.succeed(&*txn, job).await?;
-            Ok(txn.commit().await.map(drop)?)
-        })
+fn carry_out(task: ExpiryTask, run: &Run<Server>) -> BoxFuture<'_, SqlResult<()>> {
+    Box::pin(async move {
+        let warning = sweep::sweep(run, task.table).await?;
+        let txn = records::begin(&*run.server.kv).await?;
+        let mut job = run.lock(&*txn).await?;
+        job.warnings.extend(warning);
+        run.succeed(&*txn, job).await?;
+        Ok(txn.commit().await.map(drop)?)
+    })
+}
+
+#[derive(Default)]
+pub(crate) struct ExpirySchedule {
+    backlog: Backlog,
+}
+
+#[async_trait]
+impl JobSchedule<Server> for ExpirySchedule {
+    async fn follow(
+        &mut self,
+        server: &Server,
+        txn: &dyn KvTransaction,
+        active: &[Job],
+    ) -> SqlResult<Option<Duration>> {
+        let has_started = schedule::follow(server, txn, active).await?;
+        self.backlog.follow(server, txn, active).await?;
+        Ok(has_started.then_some(Duration::ZERO))
     }
 }

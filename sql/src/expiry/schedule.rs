@@ -1,13 +1,12 @@
 //! Starts the jobs. `/system/expiry` has [`Starts`] as a record, and any node that finds a table due changes it.
 
-use super::ExpiryTask;
-use crate::jobs::{Job, Task, store};
-use crate::server::Server;
 use catalog::deparse::qualified;
 use catalog::{Catalog, Oid, TableDescriptor};
 use core_domain::kv::KvTransaction;
 use core_domain::{Key, Timestamp};
-use sql_base::SqlResult;
+use jobs::{ExpiryTask, Job, Task, store};
+use session::Server;
+use sql_base::{SqlResult, records};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -20,7 +19,7 @@ const TURN: Duration = Duration::from_secs(5);
 type Starts = BTreeMap<Oid, Timestamp>;
 
 /// Starts a job for the next table that is due. Returns whether it has.
-pub(crate) async fn follow(
+pub(super) async fn follow(
     server: &Server,
     reading: &dyn KvTransaction,
     active: &[Job],
@@ -39,20 +38,20 @@ pub(crate) async fn follow(
         return Ok(false);
     }
     let (key, now) = (Key::system("expiry"), server.kv.now().await?);
-    let before: Starts = store::read_record(reading, &key).await?.unwrap_or_default();
+    let before: Starts = records::read_record(reading, &key).await?.unwrap_or_default();
     let due = server.timeline().rewind(now, interval);
     let next = next_table(&owners, &running, &before, due, server.timeline().rewind(now, TURN));
     let Some(table) = next.and_then(|oid| catalog.table(oid)) else {
         return Ok(false);
     };
-    let txn = store::begin(&*server.kv).await?;
-    let mut starts: Starts = store::lock_record(&*txn, &key).await?.unwrap_or_default();
+    let txn = records::begin(&*server.kv).await?;
+    let mut starts: Starts = records::lock_record(&*txn, &key).await?.unwrap_or_default();
     if starts != before {
         return Ok(false);
     }
     starts.retain(|oid, started| *started > due || catalog.table(*oid).is_some());
     starts.insert(table.oid, now);
-    store::put_record(&*txn, key, &starts)?;
+    records::put_record(&*txn, key, &starts)?;
     let database = catalog.database(table.database).map_or("", |own| &own.name);
     let description = format!(
         "expired rows of {} in database {database}",

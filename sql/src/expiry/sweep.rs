@@ -2,14 +2,14 @@
 //!
 //! The DELETE evaluates the expression again on the locked row, so a row whose life was extended meanwhile stays.
 
-use crate::Session;
-use crate::jobs::Run;
-use crate::session::now_micros;
 use catalog::deparse::qualified;
 use catalog::{BoundSql, Catalog, Oid, TableDescriptor};
+use core_domain::time::cluster_micros;
 use datum::keywords::quote_identifier;
 use datum::{ColumnType, Datum};
 use executor::table_code::{IndexCode, TableCode};
+use jobs::Run;
+use session::{Server, Session};
 use sql_base::{About, Row, SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Instant;
@@ -105,7 +105,7 @@ impl Target {
 }
 
 struct Sweep<'a> {
-    run: &'a Run,
+    run: &'a Run<Server>,
     session: Session,
     target: Target,
     /// The condition that a row has expired.
@@ -120,7 +120,7 @@ struct Sweep<'a> {
 ///
 /// # Errors
 /// That of the first row which could not be deleted, after the others have been. Class 40 if the pass must begin again.
-pub(super) async fn sweep(run: &Run, table: Oid) -> SqlResult<Option<String>> {
+pub(super) async fn sweep(run: &Run<Server>, table: Oid) -> SqlResult<Option<String>> {
     let server = &run.server;
     let Some(target) = Target::find(table, &*server.catalog.refresh().await?)? else {
         return Ok(None);
@@ -130,7 +130,7 @@ pub(super) async fn sweep(run: &Run, table: Oid) -> SqlResult<Option<String>> {
     }
     // The oracle follows the majority's clocks, so one clock that is ahead deletes nothing early.
     let now = server.kv.now().await?;
-    let cutoff = server.timeline().time_of(now).min(now_micros());
+    let cutoff = server.timeline().time_of(now).min(cluster_micros());
     // The expression may end with a comment.
     let is_expired = format!(
         "({}\n) <= pg_catalog.to_timestamp({}::float8)",
@@ -145,7 +145,7 @@ pub(super) async fn sweep(run: &Run, table: Oid) -> SqlResult<Option<String>> {
         &SETTINGS,
     )
     .await?;
-    server.background_waiters.add_session(&session, &run.tracker);
+    server.background_waiters.add_session(session.core(), &run.tracker);
     let mut sweep = Sweep { run, session, target, is_expired, skipped: 0, failure: None };
     let outcome = sweep.all_pages().await;
     let Sweep { session, skipped, failure, .. } = sweep;

@@ -3,14 +3,12 @@
 //! Each write of the slot checks the claim under the row's lock. So a session that has lost it confirms nothing more.
 
 use super::{position, slots};
-use crate::jobs::store;
-use crate::server::Server;
-use crate::session::SessionCore;
 use catalog::feeds::{Slot, SlotHolder, StreamState};
 use core_domain::{TableId, Timestamp};
 use datum::Lsn;
 use parking_lot::Mutex;
-use sql_base::{SqlError, SqlResult};
+use session::{Server, SessionCore};
+use sql_base::{SqlError, SqlResult, records};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -58,16 +56,17 @@ impl Claim {
     ) -> SqlResult<(Arc<Self>, Slot)> {
         let began = Instant::now();
         loop {
-            let txn = store::begin(&*server.kv).await?;
+            let txn = records::begin(&*server.kv).await?;
             let (mut slot, now) = (slots::lock(&*txn, name).await?, server.kv.now().await?);
             let Some(holder) = slots::live_holder(&slot, now) else {
                 let claim = Self::assign(server, core, &mut slot, now);
-                store::put_record(&*txn, slots::key(name), &slot)?;
+                records::put_record(&*txn, slots::key(name), &slot)?;
                 txn.commit().await?;
                 return Ok((claim, slot));
             };
             txn.rollback().await;
             let own = core.temporary_slots.lock().get(name).cloned();
+            let own = own.and_then(|claim| claim.downcast::<Self>().ok());
             if let Some(own) = own.filter(|own| own.shared.token == holder.claim) {
                 return Ok((own, slot));
             }
@@ -214,7 +213,7 @@ impl Shared {
 
     /// Stores the progress and `edit`. A temporary slot goes with its holder. Also returns the hold, unless the slot is lost.
     async fn update(&self, edit: impl FnOnce(&mut Slot)) -> SqlResult<(Slot, Option<Timestamp>)> {
-        let (txn, name) = (store::begin(&*self.server.kv).await?, &self.name);
+        let (txn, name) = (records::begin(&*self.server.kv).await?, &self.name);
         let mut slot = slots::lock(&*txn, name).await?;
         let Some(holder) = slot.holder.as_mut().filter(|holder| holder.claim == self.token) else {
             return Err(SqlError::new(
@@ -237,9 +236,9 @@ impl Shared {
         .await?;
         match slot.is_temporary && slot.holder.is_none() {
             true => slots::remove(&*txn, name).await?,
-            false => store::put_record(&*txn, slots::key(name), &slot)?,
+            false => records::put_record(&*txn, slots::key(name), &slot)?,
         }
-        let hold = if self.server.has_gap(&slot).await? { None } else { hold };
+        let hold = if slots::has_gap(&self.server, &slot).await? { None } else { hold };
         txn.commit().await?;
         Ok((slot, hold))
     }

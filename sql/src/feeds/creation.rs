@@ -7,14 +7,12 @@
 
 use super::claim::Claim;
 use super::{position, slots};
-use crate::jobs::store;
 use crate::online_index::older_writers;
-use crate::server::Server;
-use crate::session::SessionCore;
 use catalog::feeds::Slot;
 use core_domain::history::{encode_hold, slot_hold_key};
 use core_domain::{AuditKind, TableId, Timestamp};
-use sql_base::{SqlError, SqlResult};
+use session::{Server, SessionCore};
+use sql_base::{SqlError, SqlResult, records};
 use std::sync::Arc;
 
 /// What `max_replication_slots` shows.
@@ -24,7 +22,7 @@ const SLOTS_MAX: usize = 100;
 ///
 /// # Errors
 /// 42710, 53400; 0A000 for another plugin than `pgoutput`.
-pub(crate) async fn create(
+pub(super) async fn create(
     server: &Arc<Server>,
     core: &SessionCore,
     name: &str,
@@ -62,7 +60,7 @@ async fn register(
     core: &SessionCore,
     name: &str,
 ) -> SqlResult<(Arc<Claim>, TableId, Vec<Slot>)> {
-    let (txn, database) = (store::begin(&*server.kv).await?, core.database_oid);
+    let (txn, database) = (records::begin(&*server.kv).await?, core.database_oid);
     slots::lock_logs(&*txn).await?;
     let (mut others, catalog) = (slots::all(&*txn).await?, server.catalog.refresh().await?);
     others.retain(|other| catalog.database(other.database).is_some());
@@ -74,10 +72,11 @@ async fn register(
             SqlError::new("53400", "all replication slots are in use").with_hint("Drop one.")
         );
     }
-    let log =
-        server.set_change_log(&*txn, database, true).await?.expect("a log that is wanted exists");
+    let log = slots::set_change_log(server, &*txn, database, true)
+        .await?
+        .expect("a log that is wanted exists");
     for key in [slots::key(name), slot_hold_key(name)] {
-        store::lock_value(&*txn, &key).await?;
+        records::lock_value(&*txn, &key).await?;
     }
     let now = server.kv.now().await?;
     let mut slot = Slot {
@@ -94,7 +93,7 @@ async fn register(
         sent_bytes: 0,
     };
     let claim = Claim::assign(server, core, &mut slot, now);
-    store::put_record(&*txn, slots::key(name), &slot)?;
+    records::put_record(&*txn, slots::key(name), &slot)?;
     txn.put(slot_hold_key(name), encode_hold(position::boundary_before(now)))?;
     txn.commit().await?;
     Ok((claim, log, others))

@@ -5,6 +5,7 @@ use sql_base::{SqlError, SqlResult};
 use std::collections::BTreeSet;
 
 pub(crate) const PUBLICATIONS_MAX: usize = 1000;
+
 #[derive(Default)]
 pub(crate) struct StreamOptions {
     pub publications: BTreeSet<String>,

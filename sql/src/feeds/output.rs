@@ -1,7 +1,6 @@
 //! What a consumer's publications send of one table: under which name, which columns, and which rows.
 
 use super::options::StreamOptions;
-use crate::session::reg_name_in;
 use catalog::publication::Action;
 use catalog::rows::RowDecoder;
 use catalog::{Catalog, TableDescriptor};
@@ -10,6 +9,7 @@ use datum::{Datum, SqlType, TypeContext};
 use executor::change_log::LoggedRoute;
 use expr::{EvalContext, Expr, NoSession};
 use pgstream::pgoutput::{Column, Field, Message, OldRow, Relation, Tuple};
+use session::reg_name_in;
 use sql_base::{Row, SqlError, SqlResult};
 use std::sync::Arc;
 use syntax::schema::ReplicaIdentity;

@@ -25,22 +25,22 @@ const CHANGES_MAX: u64 = HALF / 2;
 const COMMIT_POSITIONS: u64 = 3;
 
 /// The last timestamp of the millisecond before that of `at`.
-pub(crate) fn boundary_before(at: Timestamp) -> Timestamp {
+pub(super) fn boundary_before(at: Timestamp) -> Timestamp {
     Timestamp::new(at.physical_ms(), 0).prev()
 }
 
 /// Above all transactions that commit in the millisecond of `at`, and below all later ones.
-pub(crate) fn after(at: Timestamp) -> Lsn {
+pub(super) fn after(at: Timestamp) -> Lsn {
     Lsn((at.physical_ms() + 1) << MILLISECOND_BITS)
 }
 
 /// The boundary from which a reader finds all transactions that commit at or above `position`.
-pub(crate) fn restart_for(position: Lsn) -> Timestamp {
+pub(super) fn restart_for(position: Lsn) -> Timestamp {
     Timestamp::new(position.0 >> MILLISECOND_BITS, 0).prev()
 }
 
 /// A boundary above every commit that has ended before this call, and below every one that begins after it.
-pub(crate) async fn next_boundary(kv: &dyn KvStore) -> SqlResult<Timestamp> {
+pub(super) async fn next_boundary(kv: &dyn KvStore) -> SqlResult<Timestamp> {
     let boundary = restart_for(after(kv.now().await?));
     while kv.now().await? <= boundary {
         tokio::time::sleep(Duration::from_millis(1)).await;

@@ -7,8 +7,6 @@
 //! ```
 
 use super::position;
-use crate::jobs::store;
-use crate::server::Server;
 use catalog::builtin::BOOTSTRAP_ROLE;
 use catalog::feeds::{Slot, SlotHolder, SlotInfo};
 use catalog::{Catalog, Oid};
@@ -18,7 +16,8 @@ use core_domain::{Key, KvTransaction, Span, TableId, Timestamp};
 use datum::Lsn;
 use executor::change_log::log_of;
 use schema_changes::{CatalogChange, publication};
-use sql_base::{SqlError, SqlResult};
+use session::Server;
+use sql_base::{SqlError, SqlResult, records};
 use std::time::Duration;
 
 /// Another session may claim a slot whose holder has been silent for so long.
@@ -47,20 +46,20 @@ pub(crate) fn check_name(name: &str) -> SqlResult<()> {
 /// 42704.
 pub(super) async fn lock(txn: &dyn KvTransaction, name: &str) -> SqlResult<Slot> {
     let found =
-        if check_name(name).is_ok() { store::lock_record(txn, &key(name)).await? } else { None };
+        if check_name(name).is_ok() { records::lock_record(txn, &key(name)).await? } else { None };
     found.ok_or_else(|| {
         SqlError::new("42704", format!("replication slot \"{name:.63}\" does not exist"))
     })
 }
 
 pub(super) async fn all(txn: &dyn KvTransaction) -> SqlResult<Vec<Slot>> {
-    store::records(txn, Span::prefix(key(""))).await
+    records::read_all(txn, Span::prefix(key(""))).await
 }
 
 /// The slot must be locked.
 pub(super) async fn remove(txn: &dyn KvTransaction, name: &str) -> SqlResult<()> {
-    store::lock_value(txn, &slot_hold_key(name)).await?;
-    store::write(txn, vec![(key(name), None), (slot_hold_key(name), None)])
+    records::lock_value(txn, &slot_hold_key(name)).await?;
+    records::write(txn, vec![(key(name), None), (slot_hold_key(name), None)])
 }
 
 /// Moves the hold of a locked slot forward. Returns where it is, or `None` if the slot is lost.
@@ -69,7 +68,7 @@ pub(super) async fn raise_hold(
     name: &str,
     to: Timestamp,
 ) -> SqlResult<Option<Timestamp>> {
-    let hold: Option<Timestamp> = store::lock_record(txn, &slot_hold_key(name)).await?;
+    let hold: Option<Timestamp> = records::lock_record(txn, &slot_hold_key(name)).await?;
     if hold.is_some_and(|hold| hold < to) {
         txn.put(slot_hold_key(name), encode_hold(to))?;
     }
@@ -94,75 +93,67 @@ pub(super) fn is_abandoned(log: TableId, database: Oid, catalog: &Catalog) -> bo
 
 /// Keeps other transactions from adding slots and from dropping logs. `txn` then reads at a new snapshot.
 pub(super) async fn lock_logs(txn: &dyn KvTransaction) -> SqlResult<()> {
-    store::lock_value(txn, &Key::system("feeds/logs")).await?;
+    records::lock_value(txn, &Key::system("feeds/logs")).await?;
     Ok(txn.begin_statement(core_domain::StatementMode::Write).await.map(drop)?)
 }
 
-impl Server {
-    /// Returns the database's log as it is once `txn` commits, which must have called [`lock_logs`].
-    pub(super) async fn set_change_log(
-        &self,
-        txn: &dyn KvTransaction,
-        database: Oid,
-        is_wanted: bool,
-    ) -> SqlResult<Option<TableId>> {
-        let log = log_of(database, &*self.catalog.refresh().await?);
-        if log.is_some() == is_wanted {
-            return Ok(log);
-        }
-        let changing = self.change_catalog(txn, |newest| {
-            let mut change = CatalogChange::new(newest, database, BOOTSTRAP_ROLE, &[]);
-            publication::set_change_log(&mut change, is_wanted)?;
-            Ok((change.finish(), ()))
-        });
-        Ok(log_of(database, &changing.await?.0.catalog))
+/// Returns the database's log as it is once `txn` commits, which must have called [`lock_logs`].
+pub(super) async fn set_change_log(
+    server: &Server,
+    txn: &dyn KvTransaction,
+    database: Oid,
+    is_wanted: bool,
+) -> SqlResult<Option<TableId>> {
+    let log = log_of(database, &*server.catalog.refresh().await?);
+    if log.is_some() == is_wanted {
+        return Ok(log);
     }
+    let changing = server.change_catalog(txn, |newest| {
+        let mut change = CatalogChange::new(newest, database, BOOTSTRAP_ROLE, &[]);
+        publication::set_change_log(&mut change, is_wanted)?;
+        Ok((change.finish(), ()))
+    });
+    Ok(log_of(database, &changing.await?.0.catalog))
+}
 
-    /// `None` if the slot is lost.
-    pub(super) async fn hold_of(
-        &self,
-        slot: &Slot,
-        txn: &dyn KvTransaction,
-    ) -> SqlResult<Option<Timestamp>> {
-        let hold = store::read_record(txn, &slot_hold_key(&slot.name)).await?;
-        Ok(if self.has_gap(slot).await? { None } else { hold })
+/// `None` if the slot is lost.
+pub(super) async fn hold_of(
+    server: &Server,
+    slot: &Slot,
+    txn: &dyn KvTransaction,
+) -> SqlResult<Option<Timestamp>> {
+    let hold = records::read_record(txn, &slot_hold_key(&slot.name)).await?;
+    Ok(if has_gap(server, slot).await? { None } else { hold })
+}
+
+/// Whether the slot's log lacks changes, after a recovery or RESTORE CLUSTER.
+pub(super) async fn has_gap(server: &Server, slot: &Slot) -> SqlResult<bool> {
+    if server.catalog.is_outdated() {
+        server.catalog.catch_up().await?;
     }
+    let is_cut_off = |catalog: &Catalog| is_abandoned(slot.log, slot.database, catalog);
+    // The slot may be newer than the catalog that this node knows.
+    Ok(slot.recovery != server.config.cluster_view.recovery()
+        || is_cut_off(&*server.catalog.current().await?)
+            && is_cut_off(&*server.catalog.refresh().await?))
+}
 
-    /// Whether the slot's log lacks changes, after a recovery or RESTORE CLUSTER.
-    pub(super) async fn has_gap(&self, slot: &Slot) -> SqlResult<bool> {
-        if self.catalog.is_outdated() {
-            self.catalog.catch_up().await?;
-        }
-        let is_cut_off = |catalog: &Catalog| is_abandoned(slot.log, slot.database, catalog);
-        // The slot may be newer than the catalog that this node knows.
-        Ok(slot.recovery != self.config.cluster_view.recovery()
-            || is_cut_off(&*self.catalog.current().await?)
-                && is_cut_off(&*self.catalog.refresh().await?))
-    }
-
-    /// As of now, whatever the caller's snapshot is.
-    pub(crate) async fn slot_infos(&self) -> SqlResult<Vec<SlotInfo>> {
-        let txn = store::begin_reading(&*self.kv).await?;
-        let now = txn.statement().snapshot.unwrap_or_default();
-        let age = |at: Timestamp| {
-            Duration::from_millis(now.physical_ms().saturating_sub(at.physical_ms()))
+/// As of now, whatever the caller's snapshot is.
+pub(super) async fn slot_infos(server: &Server) -> SqlResult<Vec<SlotInfo>> {
+    let txn = records::begin_reading(&*server.kv).await?;
+    let now = txn.statement().snapshot.unwrap_or_default();
+    let age =
+        |at: Timestamp| Duration::from_millis(now.physical_ms().saturating_sub(at.physical_ms()));
+    let mut infos = Vec::new();
+    for mut slot in all(&*txn).await? {
+        slot.holder = live_holder(&slot, now).cloned();
+        let lag = hold_of(server, &slot, &*txn).await?.map(age);
+        let stream = slot.holder.as_ref().and_then(|holder| holder.stream).unwrap_or_default();
+        let lag_of = |reported: Lsn| {
+            lag.filter(|_| reported.0 > 0).min(Some(age(position::restart_for(reported))))
         };
-        let mut infos = Vec::new();
-        for mut slot in all(&*txn).await? {
-            slot.holder = live_holder(&slot, now).cloned();
-            let lag = self.hold_of(&slot, &*txn).await?.map(age);
-            let stream = slot.holder.as_ref().and_then(|holder| holder.stream).unwrap_or_default();
-            let lag_of = |reported: Lsn| {
-                lag.filter(|_| reported.0 > 0).min(Some(age(position::restart_for(reported))))
-            };
-            let is_at_risk = lag > Some(self.settings.current().duration("slot_lag_max") / 2);
-            infos.push(SlotInfo {
-                slot,
-                lag,
-                is_at_risk,
-                reported_lags: stream.reported.map(lag_of),
-            });
-        }
-        Ok(infos)
+        let is_at_risk = lag > Some(server.settings.current().duration("slot_lag_max") / 2);
+        infos.push(SlotInfo { slot, lag, is_at_risk, reported_lags: stream.reported.map(lag_of) });
     }
+    Ok(infos)
 }

@@ -4,12 +4,12 @@
 use super::claim::Claim;
 use super::decoder::{Batch, Decoder, Step};
 use super::position;
-use crate::server::Server;
-use crate::session::now_micros;
 use catalog::feeds::StreamState;
 use core_domain::services::Service;
+use core_domain::time::cluster_micros;
 use datum::Lsn;
 use pgstream::{Feedback, Frame};
+use session::Server;
 use sql_base::{About, SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
@@ -56,7 +56,7 @@ impl ChangeStream {
         progress.stream = Some(self.state);
         progress.sent_transactions += batch.transactions;
         progress.sent_bytes += batch.bytes as u64;
-        let sent = now_micros();
+        let sent = cluster_micros();
         Ok(batch
             .messages
             .into_iter()
@@ -65,13 +65,13 @@ impl ChangeStream {
     }
 
     pub fn keepalive(&self, wants_reply: bool) -> Frame {
-        Frame::Keepalive { end: self.state.sent, sent: now_micros(), wants_reply }
+        Frame::Keepalive { end: self.state.sent, sent: cluster_micros(), wants_reply }
     }
 
     /// A consumer cannot confirm what it has not been sent.
     pub fn note(&mut self, feedback: &Feedback) {
         self.state.reported = [feedback.written, feedback.flushed, feedback.applied];
-        self.state.replied_at = Some(now_micros());
+        self.state.replied_at = Some(cluster_micros());
         let mut progress = self.claim.progress();
         progress.confirmed = progress.confirmed.max(Some(feedback.flushed.min(self.state.sent)));
         progress.stream = Some(self.state);

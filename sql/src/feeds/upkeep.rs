@@ -2,20 +2,18 @@
 //! lowest id also does the rest, which is safe for several nodes at once.
 
 use super::reader::LogReader;
-use super::{position, slots};
-use crate::jobs::store;
-use crate::server::Server;
-use crate::session::now_micros;
-use crate::subscriptions;
+use super::{Feeds, position, slots};
 use catalog::Oid;
 use catalog::feeds::{Slot, SlotInfo};
 use core_domain::change_log::entries;
 use core_domain::history::slot_hold_key;
 use core_domain::services::{Blocker, Service, Tracker, Waiting};
+use core_domain::time::cluster_micros;
 use core_domain::{NodeState, ScanOptions, TableId, Timestamp, TxnId};
 use datum::Lsn;
 use serde::Serialize;
-use sql_base::SqlResult;
+use session::Server;
+use sql_base::{SqlResult, records};
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -51,11 +49,9 @@ struct Upkeep {
     trimmed: HashMap<TableId, (core_domain::Key, Instant)>,
 }
 
-impl Server {
-    /// As of a few seconds ago.
-    pub fn feed_statuses(&self) -> Vec<FeedStatus> {
-        self.feeds.lock().clone()
-    }
+/// As of a few seconds ago.
+pub fn feed_statuses(server: &Server) -> Vec<FeedStatus> {
+    Feeds::of(server).statuses.lock().clone()
 }
 
 pub(crate) async fn follow(server: Weak<Server>, tracker: Tracker) {
@@ -70,7 +66,7 @@ pub(crate) async fn follow(server: Weak<Server>, tracker: Tracker) {
                 %error, "failed to look after the replication slots"
             );
         }
-        let feeds = server.feed_statuses();
+        let feeds = feed_statuses(&server);
         slots.observe(largest_lag(&feeds, "slot", Some(Blocker::Consumer)));
         subscriptions.observe(largest_lag(&feeds, "subscription", None));
     }
@@ -86,7 +82,7 @@ fn largest_lag(feeds: &[FeedStatus], kind: &str, blocker: Option<Blocker>) -> Op
 
 impl Upkeep {
     async fn round(&mut self, server: &Arc<Server>) -> SqlResult<()> {
-        let infos = server.slot_infos().await?;
+        let infos = slots::slot_infos(server).await?;
         report(server, &infos).await?;
         let nodes = server.config.cluster_view.nodes();
         if nodes
@@ -137,8 +133,8 @@ impl Upkeep {
         else {
             return Ok(());
         };
-        let txn = store::begin(&*server.kv).await?;
-        let Some(hold) = server.hold_of(slot, &*txn).await? else { return Ok(()) };
+        let txn = records::begin(&*server.kv).await?;
+        let Some(hold) = slots::hold_of(server, slot, &*txn).await? else { return Ok(()) };
         let mut reader =
             LogReader::new(slot.log, hold, position::boundary_before(Timestamp(txn.id().0)));
         let needed = loop {
@@ -163,7 +159,7 @@ impl Upkeep {
         let (start, _) = self.trimmed.entry(log).or_insert((span.start.clone(), began));
         while *start < span.end && began.elapsed() < TRIM_TIME_MAX {
             span.start = start.clone();
-            let txn = store::begin(&*server.kv).await?;
+            let txn = records::begin(&*server.kv).await?;
             let page = txn
                 .scan(&span, ScanOptions { rows_max: TRIMMED_AT_ONCE, ..ScanOptions::default() })
                 .await?;
@@ -176,8 +172,12 @@ impl Upkeep {
 }
 
 async fn report(server: &Arc<Server>, slots: &[SlotInfo]) -> SqlResult<()> {
-    let subscriptions =
-        subscriptions::store::all(&*store::begin_reading(&*server.kv).await?).await?;
+    let subscriptions = server
+        .services
+        .subscriptions
+        .get()?
+        .list(&*records::begin_reading(&*server.kv).await?)
+        .await?;
     let catalog = server.catalog.peek().unwrap_or_default();
     let status =
         |kind, name: &str, database: Oid, status, is_active, lag: Option<Duration>| FeedStatus {
@@ -207,22 +207,22 @@ async fn report(server: &Arc<Server>, slots: &[SlotInfo]) -> SqlResult<()> {
             own.database,
             own.status(),
             own.activity.pid.is_some(),
-            own.lag(now_micros()),
+            own.lag(cluster_micros()),
         )
     });
-    *server.feeds.lock() = slots.chain(subscriptions).collect();
+    *Feeds::of(server).statuses.lock() = slots.chain(subscriptions).collect();
     Ok(())
 }
 
 /// Drops a slot whose session or database is gone, and takes the hold from one that lags too much.
 async fn expire(server: &Server, name: &str) -> SqlResult<()> {
-    let txn = store::begin(&*server.kv).await?;
-    let Some(slot): Option<Slot> = store::lock_record(&*txn, &slots::key(name)).await? else {
+    let txn = records::begin(&*server.kv).await?;
+    let Some(slot): Option<Slot> = records::lock_record(&*txn, &slots::key(name)).await? else {
         return Ok(());
     };
     let hold = slots::raise_hold(&*txn, name, Timestamp::ZERO).await?;
     let ago = |age: Duration| server.timeline().rewind(Timestamp(txn.id().0), age);
-    let has_gap = server.has_gap(&slot).await?;
+    let has_gap = slots::has_gap(server, &slot).await?;
     if slot.is_temporary && slot.heartbeat < ago(ABANDONED_AFTER)
         || server.catalog.refresh().await?.database(slot.database).is_none()
     {
@@ -241,18 +241,18 @@ async fn expire(server: &Server, name: &str) -> SqlResult<()> {
 }
 
 async fn drop_unused_log(server: &Server, database: Oid) -> SqlResult<()> {
-    let txn = store::begin(&*server.kv).await?;
+    let txn = records::begin(&*server.kv).await?;
     slots::lock_logs(&*txn).await?;
     for slot in slots::all(&*txn).await? {
         if slot.database == database
-            && store::read_record::<Timestamp>(&*txn, &slot_hold_key(&slot.name)).await?.is_some()
+            && records::read_record::<Timestamp>(&*txn, &slot_hold_key(&slot.name)).await?.is_some()
         {
             return Ok(());
         }
     }
     // An open schema change of the database must not hold up the next round.
     if let Ok(changed) =
-        tokio::time::timeout(INTERVAL, server.set_change_log(&*txn, database, false)).await
+        tokio::time::timeout(INTERVAL, slots::set_change_log(server, &*txn, database, false)).await
     {
         changed?;
         txn.commit().await?;

@@ -14,12 +14,9 @@
 //! A row is as its writer saw it if it has the same values, and its version is either of the writer's snapshot or
 //! was drained from a hint that the writer knew: who has written the same values since has written later.
 
-use crate::handoff::failures::{Attempt, Failures};
-use crate::handoff::record::{ConflictId, ConflictRecord, Sides};
-use crate::handoff::{Mark, Progress, forget_old, is_row};
-use crate::server::Server;
-use crate::server::connect::{InternalRole, InternalSession};
-use crate::session::Session;
+use super::failures::{Attempt, Failures};
+use super::record::{ConflictId, ConflictRecord, Sides};
+use super::{Mark, Progress, forget_old};
 use catalog::Resolution;
 use catalog::builtin::SHANGHAI_DATABASE;
 use catalog::conflict::{Conflict, Verdict};
@@ -38,6 +35,8 @@ use executor::table_code::TableCode;
 use executor::write::provisional::refuse_unmergeable;
 use executor::write::{Effects, Rules, Writer};
 use expr::{Expr, Volatility};
+use session::server::is_row;
+use session::{InternalRole, InternalSession, Server, Session};
 use sql_base::limits::Limits;
 use sql_base::{Row, SqlError, SqlResult};
 use std::collections::btree_map::Entry;
@@ -60,105 +59,102 @@ const BATCH_HINTS_MAX: usize = 64;
 /// The same in bytes, unless one is larger.
 const BATCH_BYTES_MAX: u64 = 1 << 20;
 
-impl Server {
-    /// Brings provisional writes into their tables until the server is dropped.
-    pub fn drain_hand_off(self: &Arc<Self>) {
-        Service::ProvisionalMerges.spawn(|tracker| suspendable(run(Arc::downgrade(self), tracker)));
-    }
+/// Brings provisional writes into their tables until the server is dropped.
+pub fn drain_hand_off(server: &Arc<Server>) {
+    Service::ProvisionalMerges.spawn(|tracker| suspendable(run(Arc::downgrade(server), tracker)));
+}
 
-    /// A session of the server's own, in the database whose tables are in `group`. It has no role, and so no privilege
-    /// that user code could borrow.
-    pub(crate) async fn inner_session(self: &Arc<Self>, group: Option<u32>) -> SqlResult<Session> {
-        // After a cut it may be long out of date.
-        let catalog = self.catalog.refresh().await?;
-        let database = catalog.databases().find(|database| Some(database.group) == group);
-        // Without its database, a hint has only its record to come to.
-        let database = database.or_else(|| catalog.database(SHANGHAI_DATABASE));
-        let timeout = LOCK_TIMEOUT.as_millis().to_string();
-        let internal = InternalSession {
-            role: InternalRole::Unprivileged,
-            database: database
-                .ok_or_else(|| SqlError::new("3D000", "the database does not exist"))?,
-            name: "hand-off",
-            settings: &[("lock_timeout", &timeout), ("transaction_memory", "256MB")],
-            version: Some(datum::PgVersion::V15),
+/// A session of the server's own, in the database whose tables are in `group`. It has no role, and so no privilege
+/// that user code could borrow.
+pub(super) async fn inner_session(server: &Arc<Server>, group: Option<u32>) -> SqlResult<Session> {
+    // After a cut it may be long out of date.
+    let catalog = server.catalog.refresh().await?;
+    let database = catalog.databases().find(|database| Some(database.group) == group);
+    // Without its database, a hint has only its record to come to.
+    let database = database.or_else(|| catalog.database(SHANGHAI_DATABASE));
+    let timeout = LOCK_TIMEOUT.as_millis().to_string();
+    let internal = InternalSession {
+        role: InternalRole::Unprivileged,
+        database: database.ok_or_else(|| SqlError::new("3D000", "the database does not exist"))?,
+        name: "hand-off",
+        settings: &[("lock_timeout", &timeout), ("transaction_memory", "256MB")],
+        version: Some(datum::PgVersion::V15),
+    };
+    server.open_internal(internal, &catalog).await
+}
+
+/// Those of `hints` that are in their tables, and since when; another node may have drained them.
+async fn drain(
+    server: &Arc<Server>,
+    hints: &[&Arc<Hint>],
+    failures: &mut Failures,
+    tracker: &Tracker,
+) -> SqlResult<Vec<(Dot, Timestamp)>> {
+    let mut session = inner_session(server, hints.first().and_then(|hint| group(hint))).await?;
+    server.background_waiters.add_session(session.core(), tracker);
+    let drained = drain_in(&mut session, hints, failures).await;
+    if drained.is_err() {
+        session.abort().await;
+    }
+    drained
+}
+
+/// What comes after a hint that has to wait, waits for it.
+async fn drain_all(
+    server: &Arc<Server>,
+    log: &dyn HandOff,
+    mut due: &[Arc<Hint>],
+    failures: &mut Failures,
+    tracker: &Tracker,
+) {
+    failures.retain(|dot| due.iter().any(|hint| hint.dot == dot));
+    let mut stuck = HashSet::new();
+    let mut hints_max = BATCH_HINTS_MAX;
+    while !due.is_empty() && !server.is_shutting_down() {
+        let (now, later) = due.split_at(batch_len(due, hints_max));
+        let batch: Vec<_> = now.iter().filter(|hint| !stuck.contains(&origin(hint))).collect();
+        // The report is about the oldest hint that waits.
+        let is_oldest = stuck.is_empty();
+        if is_oldest {
+            tracker.set_age(age(&now[0]));
+            tracker.begin_step();
+        }
+        let drained = match batch.is_empty() {
+            true => Ok(Vec::new()),
+            false => drain(server, &batch, failures, tracker).await,
         };
-        self.open_internal(internal, &catalog).await
-    }
-
-    /// Those of `hints` that are in their tables, and since when; another node may have drained them.
-    async fn drain(
-        self: &Arc<Self>,
-        hints: &[&Arc<Hint>],
-        failures: &mut Failures,
-        tracker: &Tracker,
-    ) -> SqlResult<Vec<(Dot, Timestamp)>> {
-        let mut session = self.inner_session(hints.first().and_then(|hint| group(hint))).await?;
-        self.background_waiters.add_session(&session, tracker);
-        let drained = session.drain(hints, failures).await;
-        if drained.is_err() {
-            session.abort().await;
-        }
-        drained
-    }
-
-    /// What comes after a hint that has to wait, waits for it.
-    async fn drain_all(
-        self: &Arc<Self>,
-        log: &dyn HandOff,
-        mut due: &[Arc<Hint>],
-        failures: &mut Failures,
-        tracker: &Tracker,
-    ) {
-        failures.retain(|dot| due.iter().any(|hint| hint.dot == dot));
-        let mut stuck = HashSet::new();
-        let mut hints_max = BATCH_HINTS_MAX;
-        while !due.is_empty() && !self.is_shutting_down() {
-            let (now, later) = due.split_at(batch_len(due, hints_max));
-            let batch: Vec<_> = now.iter().filter(|hint| !stuck.contains(&origin(hint))).collect();
-            // The report is about the oldest hint that waits.
-            let is_oldest = stuck.is_empty();
-            if is_oldest {
-                tracker.set_age(age(&now[0]));
-                tracker.begin_step();
+        match drained {
+            Ok(drained) => {
+                let waits = |hint: &&&Arc<Hint>| !drained.iter().any(|(d, _)| *d == hint.dot);
+                stuck.extend(batch.iter().filter(waits).map(|hint| origin(hint)));
+                if is_oldest {
+                    tracker.end_attempt((!stuck.is_empty()).then_some(Blocker::EarlierWrite));
+                }
+                if !drained.is_empty() {
+                    log.drained(&drained).await;
+                }
+                hints_max = (2 * hints_max).min(BATCH_HINTS_MAX);
             }
-            let drained = match batch.is_empty() {
-                true => Ok(Vec::new()),
-                false => self.drain(&batch, failures, tracker).await,
-            };
-            match drained {
-                Ok(drained) => {
-                    let waits = |hint: &&&Arc<Hint>| !drained.iter().any(|(d, _)| *d == hint.dot);
-                    stuck.extend(batch.iter().filter(waits).map(|hint| origin(hint)));
-                    if is_oldest {
-                        tracker.end_attempt((!stuck.is_empty()).then_some(Blocker::EarlierWrite));
-                    }
-                    if !drained.is_empty() {
-                        log.drained(&drained).await;
-                    }
-                    hints_max = (2 * hints_max).min(BATCH_HINTS_MAX);
+            // The others need not wait for what one of them meets.
+            Err(_) if batch.len() > 1 => {
+                hints_max = 1;
+                continue;
+            }
+            Err(error) => {
+                CodeProbe::ProvisionalWriteWaited.reach();
+                if is_oldest {
+                    tracker.end_attempt(Some(error.to_blocker()));
                 }
-                // The others need not wait for what one of them meets.
-                Err(_) if batch.len() > 1 => {
-                    hints_max = 1;
-                    continue;
-                }
-                Err(error) => {
-                    CodeProbe::ProvisionalWriteWaited.reach();
-                    if is_oldest {
-                        tracker.end_attempt(Some(error.to_blocker()));
-                    }
-                    tracing::debug!(
-                        target: "sql::handoff::drain",
-                        dot = %batch[0].dot, %error, "provisional writes wait"
-                    );
-                    if !is_planted(PlantedBug::GapsAreSkipped) {
-                        stuck.insert(origin(batch[0]));
-                    }
+                tracing::debug!(
+                    target: "sql::handoff::drain",
+                    dot = %batch[0].dot, %error, "provisional writes wait"
+                );
+                if !is_planted(PlantedBug::GapsAreSkipped) {
+                    stuck.insert(origin(batch[0]));
                 }
             }
-            due = later;
         }
+        due = later;
     }
 }
 
@@ -180,7 +176,7 @@ async fn run(server: Weak<Server>, tracker: Tracker) {
         if std::mem::replace(&mut oldest, first) != first {
             tracker.finish();
         }
-        server.drain_all(&*log, &due, &mut failures, &tracker).await;
+        drain_all(&server, &*log, &due, &mut failures, &tracker).await;
         if tidied.elapsed() >= TIDY_INTERVAL && tidying.as_ref().is_none_or(JoinHandle::is_finished)
         {
             tidied = Instant::now();
@@ -253,140 +249,141 @@ struct Decision {
 /// What goes on record.
 type Met = Vec<(ConflictRecord, Sides)>;
 
-impl Session {
-    async fn drain(
-        &mut self,
-        hints: &[&Arc<Hint>],
-        failures: &mut Failures,
-    ) -> SqlResult<Vec<(Dot, Timestamp)>> {
-        let kv = self.begin_internal().await?;
-        // In one order, since other nodes may drain the same.
-        let origins: BTreeMap<Origin, Dot> =
-            hints.iter().map(|hint| (origin(hint), hint.dot)).collect();
-        let mut progress = BTreeMap::new();
-        let mut drained = Vec::new();
-        for (origin, dot) in origins {
-            let (stored, at) = lock(&*kv, &Progress::key(dot)).await?;
-            let done = Progress::decode(stored.as_deref())?;
-            let own = hints.iter().filter(|hint| self::origin(hint) == origin);
-            let before = own.filter(|hint| hint.dot.counter <= done.counter);
-            drained.extend(before.map(|hint| (hint.dot, at)));
-            progress.insert(origin, done);
+async fn drain_in(
+    session: &mut Session,
+    hints: &[&Arc<Hint>],
+    failures: &mut Failures,
+) -> SqlResult<Vec<(Dot, Timestamp)>> {
+    let kv = session.begin_internal().await?;
+    // In one order, since other nodes may drain the same.
+    let origins: BTreeMap<Origin, Dot> =
+        hints.iter().map(|hint| (origin(hint), hint.dot)).collect();
+    let mut progress = BTreeMap::new();
+    let mut drained = Vec::new();
+    for (origin, dot) in origins {
+        let (stored, at) = lock(&*kv, &Progress::key(dot)).await?;
+        let done = Progress::decode(stored.as_deref())?;
+        let own = hints.iter().filter(|hint| self::origin(hint) == origin);
+        let before = own.filter(|hint| hint.dot.counter <= done.counter);
+        drained.extend(before.map(|hint| (hint.dot, at)));
+        progress.insert(origin, done);
+    }
+    let ctx = hold_written(session, hints).await?;
+    let mut ahead = Ahead::default();
+    if let Some(ctx) = &ctx {
+        // All at once in their order, as most transactions take theirs: in that of the hints, many would meet in a circle.
+        let keys = hints.iter().flat_map(|hint| &hint.changes).map(|change| &change.key);
+        let is_there = |id| ctx.catalog.table_by_storage(id).is_some();
+        let rows = keys.filter(|key| is_row(key) && key.table().is_some_and(is_there));
+        let rows: BTreeSet<Key> = rows.cloned().collect();
+        let marks = rows.iter().map(Mark::key).collect();
+        // All together: what is held already is in others' way.
+        let locking = async {
+            ahead.lock(&*kv, rows.into_iter().collect()).await?;
+            ahead.lock(&*kv, marks).await
+        };
+        let locked = tokio::time::timeout(LOCK_TIMEOUT, locking).await;
+        locked.map_err(|_| SqlError::new("55P03", "others hold the rows"))??;
+    }
+    let mut written = HashMap::new();
+    let mut records = Vec::new();
+    let mut new = Vec::new();
+    let timeline = session.server.timeline();
+    for hint in hints {
+        if !is_next(&*kv, hint, &mut progress).await? {
+            continue;
         }
-        let ctx = self.hold_written(hints).await?;
-        let mut ahead = Ahead::default();
+        let (mut met, decisions) =
+            decide_all(&*kv, ctx.as_ref(), hint, &mut ahead, &written, &timeline).await?;
         if let Some(ctx) = &ctx {
-            // All at once in their order, as most transactions take theirs: in that of the hints, many would meet in a circle.
-            let keys = hints.iter().flat_map(|hint| &hint.changes).map(|change| &change.key);
-            let is_there = |id| ctx.catalog.table_by_storage(id).is_some();
-            let rows = keys.filter(|key| is_row(key) && key.table().is_some_and(is_there));
-            let rows: BTreeSet<Key> = rows.cloned().collect();
-            let marks = rows.iter().map(Mark::key).collect();
-            // All together: what is held already is in others' way.
-            let locking = async {
-                ahead.lock(&*kv, rows.into_iter().collect()).await?;
-                ahead.lock(&*kv, marks).await
-            };
-            let locked = tokio::time::timeout(LOCK_TIMEOUT, locking).await;
-            locked.map_err(|_| SqlError::new("55P03", "others hold the rows"))??;
+            let runs_user_code = runs_user_code(&decisions, ctx);
+            let attempt = Attempt { dot: hint.dot, runs_user_code, is_alone: hints.len() == 1 };
+            met.extend(bring_in(session, ctx, decisions, attempt, &mut written, failures).await?);
         }
-        let mut written = HashMap::new();
-        let mut records = Vec::new();
-        let mut new = Vec::new();
-        let timeline = self.server.timeline();
-        for hint in hints {
-            if !is_next(&*kv, hint, &mut progress).await? {
-                continue;
-            }
-            let (mut met, decisions) =
-                decide_all(&*kv, ctx.as_ref(), hint, &mut ahead, &written, &timeline).await?;
-            if let Some(ctx) = &ctx {
-                let runs_user_code = runs_user_code(&decisions, ctx);
-                let attempt = Attempt { dot: hint.dot, runs_user_code, is_alone: hints.len() == 1 };
-                met.extend(self.bring_in(ctx, decisions, attempt, &mut written, failures).await?);
-            }
-            for ((record, sides), number) in met.into_iter().zip(0..) {
-                record.save(&*kv, ConflictId { dot: hint.dot, number }, sides)?;
-                records.push(record);
-            }
-            let done = Progress { counter: hint.dot.counter };
-            progress.insert(origin(hint), done);
-            if !is_planted(PlantedBug::DrainedWithoutProgress) {
-                kv.put(Progress::key(hint.dot), done.encode())?;
-            }
-            new.push(hint.dot);
+        for ((record, sides), number) in met.into_iter().zip(0..) {
+            record.save(&*kv, ConflictId { dot: hint.dot, number }, sides)?;
+            records.push(record);
         }
-        if new.is_empty() {
-            self.abort().await;
-            return Ok(drained);
+        let done = Progress { counter: hint.dot.counter };
+        progress.insert(origin(hint), done);
+        if !is_planted(PlantedBug::DrainedWithoutProgress) {
+            kv.put(Progress::key(hint.dot), done.encode())?;
         }
-        self.commit().await?;
-        self.tell_conflicts(&records);
-        drained.extend(new.into_iter().map(|dot| (dot, self.seen)));
-        Ok(drained)
+        new.push(hint.dot);
     }
+    if new.is_empty() {
+        session.abort().await;
+        return Ok(drained);
+    }
+    session.commit().await?;
+    tell_conflicts(&session.server, &records);
+    drained.extend(new.into_iter().map(|dot| (dot, session.causal.seen)));
+    Ok(drained)
+}
 
-    /// Writes the rows of one hint, or none of them, and returns its conflicts. `written` has what earlier hints wrote
-    /// in this transaction.
-    async fn bring_in(
-        &mut self,
-        ctx: &ExecContext,
-        decisions: Vec<Decision>,
-        attempt: Attempt,
-        written: &mut HashMap<Key, Mark>,
-        failures: &mut Failures,
-    ) -> SqlResult<Met> {
-        let rows: Vec<&RowChange> = decisions.iter().map(|decision| &decision.row).collect();
-        let timeout = CODE_TIMEOUT + CODE_TIMEOUT_PER_ROW.mul_f64(rows.len() as f64);
-        let timeout = attempt.runs_user_code.then_some(timeout);
-        let deadline = timeout.map(|timeout| tokio::time::Instant::now() + timeout);
-        let ctx = Arc::new(ctx.with_limits(Limits { statement: deadline, ..ctx.limits }));
-        match self.step(write_rows(&ctx, &rows, Effects::without_actions()), timeout).await {
-            Ok(()) => {
-                for row in rows.into_iter().filter(|row| row.is_written()) {
-                    row.mark.clone().map(|mark| written.insert(row.key.clone(), mark));
-                }
-                let conflicts = decisions.into_iter().filter(|decision| decision.is_conflict);
-                Ok(conflicts.map(|decision| (decision.record, decision.sides)).collect())
+/// Writes the rows of one hint, or none of them, and returns its conflicts. `written` has what earlier hints wrote
+/// in this transaction.
+async fn bring_in(
+    session: &mut Session,
+    ctx: &ExecContext,
+    decisions: Vec<Decision>,
+    attempt: Attempt,
+    written: &mut HashMap<Key, Mark>,
+    failures: &mut Failures,
+) -> SqlResult<Met> {
+    let rows: Vec<&RowChange> = decisions.iter().map(|decision| &decision.row).collect();
+    let timeout = CODE_TIMEOUT + CODE_TIMEOUT_PER_ROW.mul_f64(rows.len() as f64);
+    let timeout = attempt.runs_user_code.then_some(timeout);
+    let deadline = timeout.map(|timeout| tokio::time::Instant::now() + timeout);
+    let ctx = Arc::new(ctx.with_limits(Limits { statement: deadline, ..ctx.limits }));
+    match session.step(write_rows(&ctx, &rows, Effects::without_actions()), timeout).await {
+        Ok(()) => {
+            for row in rows.into_iter().filter(|row| row.is_written()) {
+                row.mark.clone().map(|mark| written.insert(row.key.clone(), mark));
             }
-            Err(error) if failures.may_retry(attempt, &error) => Err(error),
-            Err(error) => {
-                self.undo_step().await?;
-                let refused = |d: Decision| (d.record.refused(&error.message), d.sides);
-                Ok(decisions.into_iter().map(refused).collect())
-            }
+            let conflicts = decisions.into_iter().filter(|decision| decision.is_conflict);
+            Ok(conflicts.map(|decision| (decision.record, decision.sides)).collect())
+        }
+        Err(error) if failures.may_retry(attempt, &error) => Err(error),
+        Err(error) => {
+            session.undo_step().await?;
+            let refused = |d: Decision| (d.record.refused(&error.message), d.sides);
+            Ok(decisions.into_iter().map(refused).collect())
         }
     }
+}
 
-    fn tell_conflicts(&self, records: &[ConflictRecord]) {
-        let mut tables: BTreeMap<&str, u64> = BTreeMap::new();
-        let mut conflicts = self.server.conflicts.lock();
-        for record in records {
-            *conflicts.entry(record.strategy().to_owned()).or_default() += 1;
-            *tables.entry(record.table()).or_default() += 1;
-        }
-        drop(conflicts);
-        for (table, rows) in tables {
-            let table = table.to_owned();
-            self.server.config.events.publish(DomainEvent::Conflicts { table, rows });
-        }
+fn tell_conflicts(server: &Server, records: &[ConflictRecord]) {
+    let mut tables: BTreeMap<&str, u64> = BTreeMap::new();
+    let mut conflicts = server.conflicts.lock();
+    for record in records {
+        *conflicts.entry(record.strategy().to_owned()).or_default() += 1;
+        *tables.entry(record.table()).or_default() += 1;
     }
+    drop(conflicts);
+    for (table, rows) in tables {
+        let table = table.to_owned();
+        server.config.events.publish(DomainEvent::Conflicts { table, rows });
+    }
+}
 
-    /// Holds the tables of the hints against schema changes, as the statements themselves would.
-    /// `None`: none of them is left.
-    async fn hold_written(&mut self, hints: &[&Arc<Hint>]) -> SqlResult<Option<Arc<ExecContext>>> {
-        let catalog = self.catalog().await?;
-        let changes = hints.iter().flat_map(|hint| &hint.changes);
-        let ids: HashSet<_> = changes.filter_map(|change| change.key.table()).collect();
-        let tables = ids.into_iter().filter_map(|id| catalog.table_by_storage(id));
-        let tables: BTreeMap<u32, _> = tables.map(|table| (table.oid, table.clone())).collect();
-        let mut ctx = None;
-        for table in tables.values() {
-            let code = self.server.shared.codes.get(table, &catalog)?;
-            ctx = Some(self.hold_for_writes(&code).await?);
-        }
-        Ok(ctx)
+/// Holds the tables of the hints against schema changes, as the statements themselves would.
+/// `None`: none of them is left.
+async fn hold_written(
+    session: &mut Session,
+    hints: &[&Arc<Hint>],
+) -> SqlResult<Option<Arc<ExecContext>>> {
+    let catalog = session.catalog().await?;
+    let changes = hints.iter().flat_map(|hint| &hint.changes);
+    let ids: HashSet<_> = changes.filter_map(|change| change.key.table()).collect();
+    let tables = ids.into_iter().filter_map(|id| catalog.table_by_storage(id));
+    let tables: BTreeMap<u32, _> = tables.map(|table| (table.oid, table.clone())).collect();
+    let mut ctx = None;
+    for table in tables.values() {
+        let code = session.server.shared.codes.get(table, &catalog)?;
+        ctx = Some(session.hold_for_writes(&code).await?);
     }
+    Ok(ctx)
 }
 
 /// What was locked for several hints at once, until one of them changes it.
@@ -591,7 +588,7 @@ fn knew(hint: &Hint, dot: Dot) -> bool {
     })
 }
 
-pub(crate) async fn lock(kv: &dyn KvLocks, key: &Key) -> SqlResult<(Option<Value>, Timestamp)> {
+pub(super) async fn lock(kv: &dyn KvLocks, key: &Key) -> SqlResult<(Option<Value>, Timestamp)> {
     let wait = WaitPolicy::Wait(Some(LOCK_TIMEOUT));
     let locked = kv.lock(std::slice::from_ref(key), LockMode::Exclusive, wait).await?.pop();
     there(locked.unwrap_or(LockedValue::Skipped))
@@ -604,7 +601,7 @@ fn there(locked: LockedValue) -> SqlResult<(Option<Value>, Timestamp)> {
     }
 }
 
-pub(crate) fn same(code: &TableCode, a: Option<&Row>, b: Option<&Row>) -> bool {
+pub(super) fn same(code: &TableCode, a: Option<&Row>, b: Option<&Row>) -> bool {
     match (a, b) {
         (Some(a), Some(b)) => code.encoder.encode(a) == code.encoder.encode(b),
         (None, None) => true,
@@ -613,7 +610,7 @@ pub(crate) fn same(code: &TableCode, a: Option<&Row>, b: Option<&Row>) -> bool {
 }
 
 /// Table by table, as if all had changed in one moment. The expressions of each table run as its owner.
-pub(crate) async fn write_rows(
+pub(super) async fn write_rows(
     ctx: &Arc<ExecContext>,
     rows: &[&RowChange],
     mut effects: Effects,

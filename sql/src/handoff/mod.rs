@@ -13,12 +13,12 @@
 //! `drain.rs` applies provisional writes and `resolve.rs` resolves open conflicts, each in an internal
 //! session: they may import `session`, `server` and `exec`.
 
-mod drain;
+pub(crate) mod drain;
 mod failures;
 pub(crate) mod record;
-mod resolve;
+pub(crate) mod resolve;
+pub(crate) mod service;
 
-use catalog::table::ROWS_INDEX;
 use core_domain::time::cluster_micros;
 use core_domain::token::Dot;
 use core_domain::{
@@ -90,7 +90,7 @@ impl Mark {
 ///
 /// # Errors
 /// Of the store; the rest is left to the next time.
-pub(crate) async fn forget_old(kv: &dyn KvStore) -> SqlResult<()> {
+async fn forget_old(kv: &dyn KvStore) -> SqlResult<()> {
     let mark_ms = |value: &Value| Ok(Mark::decode(Some(&value[..]))?.map(|mark| mark.written_ms));
     let record_ms = |value: &Value| {
         let record = decode::<ConflictRecord>(value)?;
@@ -129,11 +129,6 @@ async fn forget(
         rest = page.rest;
     }
     Ok(())
-}
-
-/// Whether a row is stored under `key`, not an index entry.
-pub(crate) fn is_row(key: &Key) -> bool {
-    key.index() == Some(ROWS_INDEX)
 }
 
 fn encode<T: Serialize>(record: &T) -> Value {

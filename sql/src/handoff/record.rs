@@ -192,7 +192,7 @@ impl Sides {
 }
 
 /// `id=7 name=carp`
-pub(crate) fn row_text(code: &TableCode, row: &Row) -> String {
+pub(super) fn row_text(code: &TableCode, row: &Row) -> String {
     let types = TypeContext::default();
     let columns = code.table.columns.iter().zip(row).map(|(column, value)| match value {
         Datum::Null => format!("{}=null", column.name),

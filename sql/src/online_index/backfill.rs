@@ -6,8 +6,7 @@
 //! A batch never waits while it holds a lock, so it causes no deadlock and delays a writer only by its own commit.
 //! It skips what others hold, and a later transaction waits for one skipped key at a time.
 
-use super::{IndexTask, Target, bytes_of, scan};
-use crate::jobs::{Progress, Run, Task, persistently, store};
+use super::{Target, bytes_of, find_target, scan};
 use catalog::keys::IndexEntry;
 use core_domain::limits::Limit;
 use core_domain::{
@@ -15,9 +14,10 @@ use core_domain::{
 };
 use executor::vector_queue::QueueState;
 use executor::write::violation;
-use serde::{Deserialize, Serialize};
-use sql_base::SqlResult;
+use jobs::{Checkpoint, IndexTask, Progress, Run, Task, persistently};
+use session::Server;
 use sql_base::cpu::supervised;
+use sql_base::{SqlResult, records};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -33,14 +33,6 @@ const WAIT_MAX: Duration = Duration::from_secs(1);
 /// The backfill's share of the job's progress. The rest is the validation's.
 const SHARE: f64 = 0.95;
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct Checkpoint {
-    /// The rows that are left. Writers have added the entries of the rows beyond it.
-    rest: Option<Span>,
-    rows: u64,
-    rows_done: u64,
-}
-
 /// What a batch has left to do.
 #[derive(Default)]
 struct Skipped {
@@ -51,7 +43,7 @@ struct Skipped {
 
 /// # Errors
 /// 23505 for a duplicate, and the errors of the index's expressions.
-pub(super) async fn fill(task: &mut IndexTask, run: &Run) -> SqlResult<()> {
+pub(super) async fn fill(task: &mut IndexTask, run: &Run<Server>) -> SqlResult<()> {
     let mut checkpoint = match task.checkpoint.clone() {
         Some(checkpoint) => checkpoint,
         None => count_rows(task, run).await?,
@@ -61,7 +53,7 @@ pub(super) async fn fill(task: &mut IndexTask, run: &Run) -> SqlResult<()> {
         let began = Instant::now();
         let options =
             ScanOptions { rows_max, bytes_max: BATCH_BYTES_MAX, ..ScanOptions::default() };
-        let page = store::begin_reading(&*run.server.kv).await?.scan(&span, options).await?;
+        let page = records::begin_reading(&*run.server.kv).await?.scan(&span, options).await?;
         let rows: Vec<Key> = page.rows.iter().map(|(key, _)| key.clone()).collect();
         let mut skipped = persistently(|| write_batch(task, run, &rows, None)).await?;
         rows_max = next_size(rows.len(), began.elapsed());
@@ -92,8 +84,8 @@ pub(super) async fn fill(task: &mut IndexTask, run: &Run) -> SqlResult<()> {
 }
 
 /// The backfill of a vector index writes to its queue, as any writer does. Searches would be slow while that is long.
-pub(super) async fn drain_queue(task: &IndexTask, run: &Run) -> SqlResult<()> {
-    while task.target(&run.server).await?.index()?.vector.is_some() {
+pub(super) async fn drain_queue(task: &IndexTask, run: &Run<Server>) -> SqlResult<()> {
+    while find_target(task, &run.server).await?.index()?.vector.is_some() {
         let began = Instant::now();
         match persistently(|| supervised(run.server.drain_vector_queue(task.index))).await? {
             QueueState::Long => run.pace(began, 0).await,
@@ -109,9 +101,9 @@ pub(super) async fn drain_queue(task: &IndexTask, run: &Run) -> SqlResult<()> {
 }
 
 /// Also finds the last row, so that the backfill does not chase rows that are being appended.
-async fn count_rows(task: &IndexTask, run: &Run) -> SqlResult<Checkpoint> {
-    let txn = store::begin_reading(&*run.server.kv).await?;
-    let span = task.target(&run.server).await?.code.row_keys.span();
+async fn count_rows(task: &IndexTask, run: &Run<Server>) -> SqlResult<Checkpoint> {
+    let txn = records::begin_reading(&*run.server.kv).await?;
+    let span = find_target(task, &run.server).await?.code.row_keys.span();
     let (mut rows, mut last) = (0, None);
     scan(run, &*txn, span.clone(), |key, _| {
         (rows, last) = (rows + 1, Some(key.clone()));
@@ -130,12 +122,12 @@ fn next_size(rows: usize, took: Duration) -> usize {
 /// Writes the entries of those `rows` that are free, after waiting for `busy`.
 async fn write_batch(
     task: &IndexTask,
-    run: &Run,
+    run: &Run<Server>,
     rows: &[Key],
     busy: Option<&Key>,
 ) -> SqlResult<Skipped> {
-    let txn = store::begin(&*run.server.kv).await?;
-    let mut target = task.target(&run.server).await?;
+    let txn = records::begin(&*run.server.kv).await?;
+    let mut target = find_target(task, &run.server).await?;
     if let Some(key) = busy {
         run.server.background_waiters.add_transaction(&txn, &run.tracker);
         let is_row = target.code.row_keys.span().contains(key);
@@ -148,7 +140,7 @@ async fn write_batch(
     let locked = txn.claim(rows, LockMode::Share, WaitPolicy::SkipLocked).await?;
     // These versions may be newer than the snapshot, and have an enum label that was added since.
     if run.server.catalog.refresh().await?.version() != target.catalog.version() {
-        target = task.target(&run.server).await?;
+        target = find_target(task, &run.server).await?;
     }
     let (mut skipped, mut unique) = (Skipped::default(), BTreeMap::new());
     for (row, locked) in rows.iter().zip(locked) {

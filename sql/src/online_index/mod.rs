@@ -14,55 +14,33 @@
 //! state and the backfill's checkpoint tell another node where to go on.
 //!
 //! The job holds no table lock. It looks its index up again in every transaction, and fails if that is gone.
-//!
-//! May import `jobs`, `server` and `exec`.
 
 mod backfill;
 pub(crate) mod older_writers;
 mod validate;
 
-use crate::jobs::{Run, store};
-use crate::server::Server;
-use backfill::Checkpoint;
+use async_trait::async_trait;
 use catalog::builtin::BOOTSTRAP_ROLE;
 use catalog::keys::IndexEntry;
-use catalog::{Catalog, IndexDescriptor, IndexId, IndexState, Oid};
+use catalog::{Catalog, IndexId, IndexState};
 use core_domain::{Key, KvReads, KvTransaction, ScanOptions, Span, TxnId, Value};
 use datum::TypeContext;
 use executor::table_code::{IndexCode, TableCode};
 use expr::{EvalContext, NoSession};
+use jobs::{Goal, IndexTask, JobKind, Run};
 use schema_changes::CatalogChange;
 use schema_changes::table::index_state;
-use serde::{Deserialize, Serialize};
-use sql_base::{SqlError, SqlResult};
+use session::Server;
+use sql_base::{SqlError, SqlResult, records};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 /// Rows in one page of a scan that locks nothing.
 const PAGE_ROWS: usize = 2048;
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct IndexTask {
-    goal: Goal,
-    index: Oid,
-    name: String,
-    /// That of the statement. It limits each wait for older transactions.
-    lock_timeout: Option<Duration>,
-    /// The transaction that holds the advisory locks of the statement's session.
-    advisory_holder: Option<TxnId>,
-    /// `Some` once every writer maintains the index.
-    checkpoint: Option<Checkpoint>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Goal {
-    Create,
-    Drop,
-}
-
 /// The job's index, as one version of the catalog has it.
 struct Target {
-    catalog: Arc<Catalog>,
+    pub catalog: Arc<Catalog>,
     code: Arc<TableCode>,
     id: IndexId,
     /// The ordinals that its entries depend on.
@@ -70,115 +48,106 @@ struct Target {
     types: TypeContext,
 }
 
-impl IndexTask {
-    pub fn new(
-        goal: Goal,
-        index: &IndexDescriptor,
-        lock_timeout: Option<Duration>,
-        advisory_holder: Option<TxnId>,
-    ) -> Self {
-        Self {
-            goal,
-            index: index.oid,
-            name: index.name.clone(),
-            lock_timeout,
-            advisory_holder,
-            checkpoint: None,
-        }
+pub(crate) struct IndexJob;
+
+#[async_trait]
+impl JobKind<Server, IndexTask> for IndexJob {
+    async fn carry_out(&self, task: IndexTask, run: &Arc<Run<Server>>) -> SqlResult<()> {
+        carry_out(task, run).await
     }
 
-    pub fn kind(&self) -> &'static str {
-        match self.goal {
-            Goal::Create => "create index",
-            Goal::Drop => "drop index",
+    async fn clean_up(
+        &self,
+        task: &IndexTask,
+        run: &Run<Server>,
+        txn: &dyn KvTransaction,
+        _: &SqlError,
+    ) -> SqlResult<()> {
+        clean_up(task, &run.server, txn).await
+    }
+}
+
+async fn carry_out(mut task: IndexTask, run: &Run<Server>) -> SqlResult<()> {
+    loop {
+        let catalog = run.server.catalog.refresh().await?;
+        let state = catalog.index(task.index).map(|(_, index)| index.state);
+        if state.is_some() && task.checkpoint.is_none() {
+            older_writers::end(&task, &catalog, run).await?;
+            run.tracker.progress();
+        }
+        match (task.goal, state) {
+            (Goal::Create, None) => return Err(dropped(&task)),
+            (Goal::Create, Some(IndexState::DeleteOnly)) => {
+                step(&task, run, Some(IndexState::WriteOnly)).await?
+            }
+            (Goal::Create, Some(_)) => {
+                backfill::fill(&mut task, run).await?;
+                backfill::drain_queue(&task, run).await?;
+                validate::compare(&task, run).await?;
+                return step(&task, run, Some(IndexState::Public)).await;
+            }
+            (Goal::Drop, Some(IndexState::WriteOnly)) => {
+                step(&task, run, Some(IndexState::DeleteOnly)).await?
+            }
+            (Goal::Drop, _) => return step(&task, run, None).await,
         }
     }
+}
 
-    pub async fn carry_out(mut self, run: &Run) -> SqlResult<()> {
-        loop {
-            let catalog = run.server.catalog.refresh().await?;
-            let state = catalog.index(self.index).map(|(_, index)| index.state);
-            if state.is_some() && self.checkpoint.is_none() {
-                older_writers::end(&self, &catalog, run).await?;
-                run.tracker.progress();
+/// Leaves the index public or gone. A drop can be taken back as long as writers have added every entry.
+async fn clean_up(task: &IndexTask, server: &Server, txn: &dyn KvTransaction) -> SqlResult<()> {
+    let clean_up = |change: &mut CatalogChange| {
+        match (task.goal, change.catalog().index(task.index).map(|(_, index)| index.state)) {
+            (_, None) => {}
+            (Goal::Drop, Some(IndexState::WriteOnly)) => {
+                index_state::set_index_state(change, task.index, IndexState::Public)?
             }
-            match (self.goal, state) {
-                (Goal::Create, None) => return Err(self.dropped()),
-                (Goal::Create, Some(IndexState::DeleteOnly)) => {
-                    self.step(run, Some(IndexState::WriteOnly)).await?
-                }
-                (Goal::Create, Some(_)) => {
-                    backfill::fill(&mut self, run).await?;
-                    backfill::drain_queue(&self, run).await?;
-                    validate::compare(&self, run).await?;
-                    return self.step(run, Some(IndexState::Public)).await;
-                }
-                (Goal::Drop, Some(IndexState::WriteOnly)) => {
-                    self.step(run, Some(IndexState::DeleteOnly)).await?
-                }
-                (Goal::Drop, _) => return self.step(run, None).await,
-            }
+            (_, Some(_)) => index_state::remove_invalid_index(change, task.index)?,
         }
-    }
-
-    /// Leaves the index public or gone. A drop can be taken back as long as writers have added every entry.
-    pub async fn clean_up(&self, server: &Server, txn: &dyn KvTransaction) -> SqlResult<()> {
-        let clean_up = |change: &mut CatalogChange| {
-            match (self.goal, change.catalog().index(self.index).map(|(_, index)| index.state)) {
-                (_, None) => {}
-                (Goal::Drop, Some(IndexState::WriteOnly)) => {
-                    index_state::set_index_state(change, self.index, IndexState::Public)?
-                }
-                (_, Some(_)) => index_state::remove_invalid_index(change, self.index)?,
-            }
-            Ok(())
-        };
-        write_change(server, txn, clean_up).await.map(drop)
-    }
-
-    /// Commits the next state; `None` removes the index. The job succeeds together with its last step.
-    async fn step(&self, run: &Run, next: Option<IndexState>) -> SqlResult<()> {
-        let server = &run.server;
-        let txn = store::begin(&*server.kv).await?;
-        let step = |change: &mut CatalogChange| {
-            match (change.catalog().index(self.index).is_some(), next) {
-                (true, Some(state)) => index_state::set_index_state(change, self.index, state)?,
-                (true, None) => index_state::remove_invalid_index(change, self.index)?,
-                (false, _) if self.goal == Goal::Create => return Err(self.dropped()),
-                (false, _) => {}
-            }
-            Ok(())
-        };
-        let catalog = write_change(server, &*txn, step).await?;
-        let job = run.lock(&*txn).await?;
-        match next {
-            Some(IndexState::Public) | None => run.succeed(&*txn, job).await?,
-            Some(_) => run.save(&*txn, job)?,
-        }
-        let committed = txn.commit().await?.timestamp;
-        server.catalog.install(catalog, committed);
-        server.statistics.schema_changed();
         Ok(())
-    }
+    };
+    write_change(server, txn, clean_up).await.map(drop)
+}
 
-    /// The index as of the last timestamp that this node was given.
-    async fn target(&self, server: &Server) -> SqlResult<Target> {
-        server.catalog.catch_up().await?;
-        let catalog = server.catalog.current().await?;
-        let (table, index) = catalog.index(self.index).ok_or_else(|| self.dropped())?;
-        let (code, id) = (server.shared.codes.get(table, &catalog)?, index.id);
-        let mut columns: Vec<usize> = code.index(id)?.columns().collect();
-        columns.sort_unstable();
-        columns.dedup();
-        Ok(Target { catalog, code, id, columns, types: TypeContext::default() })
+/// Commits the next state; `None` removes the index. The job succeeds together with its last step.
+async fn step(task: &IndexTask, run: &Run<Server>, next: Option<IndexState>) -> SqlResult<()> {
+    let server = &run.server;
+    let txn = records::begin(&*server.kv).await?;
+    let step = |change: &mut CatalogChange| {
+        match (change.catalog().index(task.index).is_some(), next) {
+            (true, Some(state)) => index_state::set_index_state(change, task.index, state)?,
+            (true, None) => index_state::remove_invalid_index(change, task.index)?,
+            (false, _) if task.goal == Goal::Create => return Err(dropped(task)),
+            (false, _) => {}
+        }
+        Ok(())
+    };
+    let catalog = write_change(server, &*txn, step).await?;
+    let job = run.lock(&*txn).await?;
+    match next {
+        Some(IndexState::Public) | None => run.succeed(&*txn, job).await?,
+        Some(_) => run.save(&*txn, job)?,
     }
+    let committed = txn.commit().await?.timestamp;
+    server.catalog.install(catalog, committed);
+    server.statistics.schema_changed();
+    Ok(())
+}
 
-    fn dropped(&self) -> SqlError {
-        SqlError::new(
-            "42704",
-            format!("index \"{}\" was dropped while it was being built", self.name),
-        )
-    }
+/// The index as of the last timestamp that this node was given.
+async fn find_target(task: &IndexTask, server: &Server) -> SqlResult<Target> {
+    server.catalog.catch_up().await?;
+    let catalog = server.catalog.current().await?;
+    let (table, index) = catalog.index(task.index).ok_or_else(|| dropped(task))?;
+    let (code, id) = (server.shared.codes.get(table, &catalog)?, index.id);
+    let mut columns: Vec<usize> = code.index(id)?.columns().collect();
+    columns.sort_unstable();
+    columns.dedup();
+    Ok(Target { catalog, code, id, columns, types: TypeContext::default() })
+}
+
+fn dropped(task: &IndexTask) -> SqlError {
+    SqlError::new("42704", format!("index \"{}\" was dropped while it was being built", task.name))
 }
 
 impl Target {
@@ -205,7 +174,7 @@ impl Target {
 
 /// Shows `visit` each key and value in `span` at the snapshot of `txn`, at the job's pace.
 async fn scan(
-    run: &Run,
+    run: &Run<Server>,
     txn: &dyn KvReads,
     span: Span,
     mut visit: impl FnMut(&Key, &Value) -> SqlResult<()>,

@@ -12,35 +12,22 @@
 //!
 //! Only the last two are needed for correctness. Waiting and exempting spare transactions its 40001.
 
-use super::{Goal, IndexTask};
-use crate::jobs::Run;
-use crate::locks::prepared;
-use crate::server::Server;
-use crate::server::peers::Question;
+use super::dropped;
 use catalog::{Catalog, Oid};
 use core_domain::services::Blocker;
 use core_domain::{Cutoff, Key, NodeState, Span, Timestamp, TxnId};
-use serde::{Deserialize, Serialize};
+use jobs::{Goal, IndexTask, Run};
+use locks::prepared;
+use session::server::open_transactions::OpenTransactions;
+use session::server::peers::Question;
+use session::{Server, SessionCore};
 use sql_base::{SqlError, SqlResult};
 use std::collections::{BTreeSet, HashMap};
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
-use syntax::locks::TableLockMode;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// After so long without a heartbeat, leaders roll a node's transactions back anyway.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
-
-/// The open transactions of one node's sessions.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct OpenTransactions {
-    node: u64,
-    /// Statements that begin from now on are planned on this version of the catalog, or a later one.
-    catalog_version: u64,
-    /// Those that hold the table to write or lock rows.
-    holders: Vec<u64>,
-    others: Vec<u64>,
-}
 
 /// What the reports have shown so far.
 struct Wait {
@@ -61,46 +48,13 @@ struct ShownWaits<'a> {
 impl ShownWaits<'_> {
     fn set(&self, waiter: Option<TxnId>, writers: &[u64]) {
         let waits = writers.iter().filter_map(|writer| Some((waiter?, TxnId(*writer))));
-        self.server.jobs.waits.lock().insert(self.index, waits.collect());
+        self.server.locks.set_job_waits(self.index, waits.collect());
     }
 }
 
 impl Drop for ShownWaits<'_> {
     fn drop(&mut self) {
-        self.server.jobs.waits.lock().remove(&self.index);
-    }
-}
-
-impl Server {
-    pub(crate) fn open_transactions(&self, table: Oid) -> OpenTransactions {
-        // A transaction that begins from now on must not pass for an older one.
-        self.kv.discard_early_ids();
-        // In this order: a transaction that takes the lock after the look at the locks finds this version.
-        let catalog_version = self.catalog.known_version().unwrap_or_default();
-        let sessions = self.sessions();
-        let ids = sessions.iter().flat_map(|core| [&core.txn_id, &core.assigned_id]);
-        let mut others: Vec<u64> = ids.map(|id| id.load(Ordering::Relaxed)).collect();
-        let held = self.table_locks.held().into_iter();
-        let held =
-            held.filter(|held| held.table == table && held.mode != TableLockMode::AccessShare);
-        let holders: Vec<u64> = held.map(|held| held.owner).collect();
-        others.retain(|txn| *txn != 0 && !holders.contains(txn));
-        OpenTransactions { node: self.config.node.0, catalog_version, holders, others }
-    }
-
-    /// Every transaction in the database counts as a holder, except that of the session `asker`.
-    pub(crate) fn open_in_database(&self, database: Oid, asker: i32) -> OpenTransactions {
-        self.kv.discard_early_ids();
-        let mut sessions = self.sessions();
-        sessions.retain(|core| core.database_oid == database && core.pid != asker);
-        let ids = sessions.iter().flat_map(|core| [&core.txn_id, &core.assigned_id]);
-        let holders = ids.map(|id| id.load(Ordering::Relaxed)).filter(|id| *id != 0).collect();
-        OpenTransactions {
-            node: self.config.node.0,
-            catalog_version: 0,
-            holders,
-            others: Vec::new(),
-        }
+        self.server.locks.clear_job_waits(self.index);
     }
 }
 
@@ -108,9 +62,9 @@ impl Server {
 ///
 /// # Errors
 /// 55P03 after the task's lock timeout.
-pub(super) async fn end(task: &IndexTask, catalog: &Catalog, run: &Run) -> SqlResult<()> {
+pub(super) async fn end(task: &IndexTask, catalog: &Catalog, run: &Run<Server>) -> SqlResult<()> {
     let server = &*run.server;
-    let (table, index) = catalog.index(task.index).ok_or_else(|| task.dropped())?;
+    let (table, index) = catalog.index(task.index).ok_or_else(|| dropped(task))?;
     let (before, began) = (server.kv.now().await?, Instant::now());
     let mut wait = Wait {
         before,
@@ -155,7 +109,7 @@ pub(super) async fn end(task: &IndexTask, catalog: &Catalog, run: &Run) -> SqlRe
 /// `group` is the table group of that database.
 pub(crate) async fn end_in_database(
     server: &Server,
-    core: &crate::session::SessionCore,
+    core: &SessionCore,
     group: u32,
 ) -> SqlResult<()> {
     let (before, database, asker) = (server.kv.now().await?, core.database_oid, core.pid);
@@ -192,6 +146,7 @@ impl Wait {
         });
         self.note(&reports, silent, Instant::now())
     }
+
     /// Returns the transactions to wait for, and whether every node has reported or been given up.
     fn note(
         &mut self,

@@ -5,12 +5,13 @@
 //!
 //! Of a vector index, the rows in the tree are compared, apart from those in the queue. Its keys come before the tree's.
 
-use super::{IndexTask, scan};
-use crate::jobs::{Run, store};
+use super::{find_target, scan};
 use catalog::keys::RowKeys;
 use core_domain::hash::HashSet;
 use core_domain::key::TABLE_KEY_HEADER;
-use sql_base::{SqlError, SqlResult};
+use jobs::{IndexTask, Run};
+use session::Server;
+use sql_base::{SqlError, SqlResult, records};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 
 #[derive(Default, PartialEq, Eq)]
@@ -21,9 +22,9 @@ struct Digest {
 
 /// # Errors
 /// XX002 if they differ.
-pub(super) async fn compare(task: &IndexTask, run: &Run) -> SqlResult<()> {
-    let txn = store::begin_reading(&*run.server.kv).await?;
-    let target = task.target(&run.server).await?;
+pub(super) async fn compare(task: &IndexTask, run: &Run<Server>) -> SqlResult<()> {
+    let txn = records::begin_reading(&*run.server.kv).await?;
+    let target = find_target(task, &run.server).await?;
     let (index, mut queued) = (target.index()?, HashSet::default());
     let (mut expected, mut found) = (Digest::default(), Digest::default());
     scan(run, &*txn, index.keys.all(), |key, value| {

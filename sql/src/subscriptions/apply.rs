@@ -4,7 +4,7 @@
 //! tables they keep it if a trigger or a publication could notice; foreign keys are not checked.
 
 use super::publisher::{local_table, name_list};
-use crate::session::Session;
+use super::subscriber;
 use catalog::Oid;
 use catalog::feeds::{SubscribedTable, Subscription};
 use core_domain::services::Tracker;
@@ -12,6 +12,7 @@ use datum::Lsn;
 use executor::write::replicated::{Destination, MISSING_ROW, RowChange};
 use pgstream::pgoutput::{Message, Relation};
 use plan::CopyDirection;
+use session::Session;
 use sql_base::{SqlError, SqlResult};
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -79,10 +80,13 @@ impl Applier {
                     tables.extend(self.target(relation, commit).await?);
                 }
                 self.release().await?;
-                return self
-                    .session
-                    .truncate_subscribed(&self.subscription, &tables, restart_identity)
-                    .await;
+                return subscriber::truncate_subscribed(
+                    &mut self.session,
+                    &self.subscription,
+                    &tables,
+                    restart_identity,
+                )
+                .await;
             }
             _ => return Ok(()),
         };
@@ -91,7 +95,8 @@ impl Applier {
             let relation = &self.relations[&relation];
             let columns = name_list(relation.columns.iter().map(|column| &column.name));
             let (plan, ctx) =
-                self.session.hold_subscribed(&self.subscription, table, &columns).await?;
+                subscriber::hold_subscribed(&mut self.session, &self.subscription, table, &columns)
+                    .await?;
             let CopyDirection::From(from) = &plan.direction else {
                 unreachable!("it has planned COPY FROM")
             };

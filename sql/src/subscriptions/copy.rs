@@ -5,15 +5,15 @@
 //! locked a table, its layout at the snapshot is compared with the newest. If they differ, it too gets a new snapshot.
 
 use super::publisher::{PublishedTable, Publisher, name_list};
-use super::{done_already, lock_own, store};
-use crate::jobs::{self, Run};
-use crate::session::Session;
+use super::{done_already, lock_own, store, subscriber};
 use bytes::BytesMut;
 use catalog::feeds::{SubscribedTable, Subscription};
 use core_domain::services::Blocker;
 use datum::Lsn;
+use jobs::Run;
 use parking_lot::Mutex;
 use pgstream::{Mode, literal};
+use session::{Server, Session};
 use sql_base::{SqlError, SqlResult};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ const WORKERS_MAX: usize = 4;
 const CHUNK_BYTES: usize = 256 << 10;
 
 struct Round {
-    run: Arc<Run>,
+    run: Arc<Run<Server>>,
     subscription: Subscription,
     position: Lsn,
     snapshot: String,
@@ -36,7 +36,7 @@ struct Round {
 
 /// Copies one or more of the `tables` that have not been copied.
 pub(super) async fn copy_tables(
-    run: &Arc<Run>,
+    run: &Arc<Run<Server>>,
     subscription: Subscription,
     tables: Vec<SubscribedTable>,
 ) -> SqlResult<()> {
@@ -95,7 +95,8 @@ impl Round {
     /// Returns whether it has copied a table.
     async fn work(self: Arc<Self>) -> SqlResult<bool> {
         let (mut publisher, mut has_copied) = (self.connect().await?, false);
-        let mut session = Session::for_subscription(&self.run.server, &self.subscription).await?;
+        let mut session =
+            subscriber::for_subscription(&self.run.server, &self.subscription).await?;
         loop {
             let Some((table, source)) = self.queue.lock().pop() else { return Ok(has_copied) };
             let explain = |error: SqlError| {
@@ -155,9 +156,13 @@ impl Round {
         session: &mut Session,
     ) -> SqlResult<bool> {
         let txn = session.begin_replicated().await?;
-        let (plan, ctx) = session
-            .hold_subscribed(&self.subscription, table.table, &name_list(source.columns.values()))
-            .await?;
+        let (plan, ctx) = subscriber::hold_subscribed(
+            session,
+            &self.subscription,
+            table.table,
+            &name_list(source.columns.values()),
+        )
+        .await?;
         if !self.start(source, publisher).await? {
             return session.commit_replicated().await.map(|()| false);
         }
@@ -180,11 +185,11 @@ impl Round {
         session.copy_finish(copy).await?;
         let mut own = lock_own(&self.run, &*txn, self.subscription.oid).await?;
         let key = store::table_key(own.oid, table.table);
-        let stored: Option<SubscribedTable> = jobs::store::lock_record(&*txn, &key).await?;
+        let stored: Option<SubscribedTable> = sql_base::records::lock_record(&*txn, &key).await?;
         if stored.is_none_or(|stored| stored.copied.is_some()) {
             return Err(done_already());
         }
-        jobs::store::put_record(
+        sql_base::records::put_record(
             &*txn,
             key,
             &SubscribedTable { copied: Some(self.position), ..table },

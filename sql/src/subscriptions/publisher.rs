@@ -1,10 +1,10 @@
 //! A subscription's connection to its publisher. What the publisher says is quoted before it goes into a local statement.
 
-use crate::server::Server;
 use catalog::feeds::Subscription;
 use catalog::{Catalog, Relation, Rights, TableDescriptor};
 use datum::Lsn;
 use pgstream::{Client, ConnInfo, Mode, TextRow, identifier, literal};
+use session::Server;
 use sql_base::{SqlError, SqlResult};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -27,7 +27,7 @@ pub(crate) struct PublishedTable {
 
 /// # Errors
 /// 42601; 2F003 or 42501 if a role that is no superuser would log in with the server's own identity or files.
-pub(crate) fn connection_of(
+pub(super) fn connection_of(
     subscription: &Subscription,
     is_superuser: bool,
 ) -> SqlResult<ConnInfo> {
@@ -48,7 +48,7 @@ pub(crate) fn connection_of(
 
 /// # Errors
 /// 42P01, 42809.
-pub(crate) fn local_table<'a>(
+pub(super) fn local_table<'a>(
     catalog: &'a Catalog,
     database: u32,
     schema: &str,
@@ -124,6 +124,7 @@ impl Publisher {
         };
         self.client.row(&sql).await?.parse(0).map_err(missing)
     }
+
     pub async fn missing_publications<'a>(
         &mut self,
         names: &'a [String],
@@ -239,6 +240,6 @@ impl PublishedTable {
     }
 }
 
-pub(crate) fn name_list<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
+pub(super) fn name_list<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
     Vec::from_iter(names.into_iter().map(|name| identifier(name))).join(", ")
 }

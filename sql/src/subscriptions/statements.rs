@@ -1,22 +1,23 @@
 //! CREATE, ALTER and DROP SUBSCRIPTION. They write in the session's transaction. Those that talk to the publisher cannot be
 //! undone there, so they do not run in a block.
 
-use super::Session;
-use super::transaction::Block;
+use super::options::Options;
+use super::publisher::{Publisher, connection_of, local_table};
+use super::store;
 use crate::feeds::options::PUBLICATIONS_MAX;
-use crate::jobs::{self, Job, Status, Task};
-use crate::subscriptions::options::Options;
-use crate::subscriptions::publisher::{Publisher, connection_of, local_table};
-use crate::subscriptions::{SubscriptionTask, store};
+use async_trait::async_trait;
 use catalog::builtin::BOOTSTRAP_ROLE;
 use catalog::builtin::roles::CREATE_SUBSCRIPTION;
 use catalog::feeds::{SubscribedTable, Subscription};
-use catalog::{Catalog, Privileges, Rights, Securable};
-use core_domain::{AuditKind, KvTransaction, ReplicationMode, StatementMode, WaitPolicy};
+use catalog::{Catalog, Oid, Privileges, Rights, Securable};
+use core_domain::{KvStore, KvTransaction, StatementMode, WaitPolicy};
 use datum::Lsn;
-use futures::future::BoxFuture;
+use executor::execution::ExecContext;
+use jobs::{Job, Status, SubscriptionTask, Task};
 use pgstream::Mode;
-use plan::Tag;
+use plan::{DdlPlan, Tag};
+use session::server::caller::Caller;
+use session::server::services::{SubscriptionService, SubscriptionStatement};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use syntax::options::SubscriptionAction;
@@ -26,89 +27,11 @@ const SUBSCRIPTIONS_MAX: usize = 50;
 
 /// One statement, with what it needs of its session.
 struct Command<'a> {
-    session: &'a Session,
-    txn: Arc<dyn KvTransaction>,
+    caller: &'a Caller<'a>,
+    pub txn: Arc<dyn KvTransaction>,
     catalog: Arc<Catalog>,
     rights: Rights,
     tag: Tag,
-}
-
-impl Session {
-    pub(super) fn subscription_command<'a>(
-        &'a mut self,
-        name: &'a str,
-        action: &'a SubscriptionAction,
-        options: Options,
-        tag: Tag,
-    ) -> BoxFuture<'a, SqlResult<()>> {
-        Box::pin(async move {
-            let (core, limits, is_alone) =
-                (self.core.clone(), self.limits(), self.txn.block == Block::None);
-            if is_alone {
-                self.start_transaction(super::now_micros());
-                // The job changes the subscription's row all the time.
-                self.txn.isolation = core_domain::IsolationLevel::ReadCommitted;
-            }
-            let done = tokio::select! {
-                biased;
-                done = self.change_subscription(name, action, options, tag) => done,
-                error = limits.reached(&core) => Err(error),
-            };
-            match (is_alone, &done) {
-                (true, Ok(())) => Box::pin(self.commit()).await?,
-                (true, Err(_)) => self.abort().await,
-                (false, _) => {}
-            }
-            self.server.look_for_jobs();
-            done
-        })
-    }
-
-    async fn change_subscription(
-        &mut self,
-        name: &str,
-        action: &SubscriptionAction,
-        options: Options,
-        tag: Tag,
-    ) -> SqlResult<()> {
-        if self.txn.read_only {
-            return Err(SqlError::new(
-                "25006",
-                format!("cannot execute {} in a read-only transaction", tag.0),
-            ));
-        }
-        if *self.txn.replication.get_or_insert(ReplicationMode::Quorum)
-            == ReplicationMode::Provisional
-        {
-            return Err(SqlError::unsupported(format!(
-                "{} in a transaction whose writes are provisional",
-                tag.0
-            )));
-        }
-        let (catalog, txn) = (self.catalog_for_checks().await?, self.txn.open(&self.server).await?);
-        txn.begin_statement(StatementMode::Write).await?;
-        self.txn.snapshot_catalog.get_or_insert_with(|| catalog.clone());
-        self.txn.at_commit.audit.push((
-            AuditKind::Ddl,
-            format!("in database \"{}\" ran {} \"{name}\"", self.core.database, tag.0),
-        ));
-        let rights = self.effective.identity.actor.rights(self.database.oid, &catalog);
-        let command = Command { session: self, txn, catalog, rights, tag };
-        match (action, command.find(name).await?) {
-            (SubscriptionAction::Create { connection, publications }, _) => {
-                command.create(name, connection, publications, options).await
-            }
-            (SubscriptionAction::Drop { if_exists: true }, None) => {
-                self.core.notice(SqlError::notice(format!("{}, skipping", missing(name).message)));
-                Ok(())
-            }
-            (_, None) => Err(missing(name)),
-            (SubscriptionAction::Drop { .. }, Some(found)) => command.drop(found).await,
-            (_, Some(found)) => {
-                command.alter(command.lock(&*command.txn, &found).await?, action, options).await
-            }
-        }
-    }
 }
 
 impl Command<'_> {
@@ -119,13 +42,13 @@ impl Command<'_> {
         publications: &[String],
         mut options: Options,
     ) -> SqlResult<()> {
-        let (server, txn) = (&self.session.server, &*self.txn);
+        let (server, txn) = (self.caller.server, &*self.txn);
         if !self.rights.is_unrestricted() && !self.rights.inherits(CREATE_SUBSCRIPTION) {
             return Err(SqlError::new("42501", "permission denied to create subscription")
                 .with_detail("Only roles with privileges of the \"pg_create_subscription\" role may create subscriptions."));
         }
         let mut own = Subscription {
-            database: self.session.database.oid,
+            database: self.caller.database.oid,
             name: self.take_name(name).await?,
             owner: Some(self.rights.role()).filter(|role| *role != 0).unwrap_or(BOOTSTRAP_ROLE),
             connection: connection.clone(),
@@ -173,12 +96,12 @@ impl Command<'_> {
                     "SNAPSHOT 'nothing'"
                 };
                 own.applied = publisher.create_slot(slot, "", options).await?.0;
-                self.session.core.notice(SqlError::notice(format!(
+                self.caller.core.notice(SqlError::notice(format!(
                     "created replication slot \"{slot}\" on publisher"
                 )));
             }
         } else {
-            self.session.core.warn_once("subscription was created, but is not connected");
+            self.caller.core.warn_once("subscription was created, but is not connected");
         }
         self.save(txn, own, is_enabled).await
     }
@@ -189,6 +112,7 @@ impl Command<'_> {
         action: &SubscriptionAction,
         mut options: Options,
     ) -> SqlResult<()> {
+        use SubscriptionAction as A;
         // A superuser has allowed this login or trusted this publisher, and no other.
         if !own.options.requires_password || own.options.is_mirror {
             self.check_login(&own)?;
@@ -255,11 +179,11 @@ impl Command<'_> {
             let mut publisher =
                 self.connect(&found, true).await.map_err(|error| error.with_hint(hint))?;
             // The job must let go of the slot.
-            let disabling = jobs::store::begin(&*self.session.server.kv).await?;
+            let disabling = sql_base::records::begin(&*self.caller.server.kv).await?;
             self.save(&*disabling, self.lock(&*disabling, &found).await?, false).await?;
             disabling.commit().await?;
             if publisher.drop_slot(slot).await? {
-                self.session.core.notice(SqlError::notice(format!(
+                self.caller.core.notice(SqlError::notice(format!(
                     "dropped replication slot \"{slot}\" on publisher"
                 )));
             }
@@ -293,7 +217,7 @@ impl Command<'_> {
                     task,
                     format!("subscription {}", own.name),
                     Some(role),
-                    &self.session.server,
+                    &**self.caller.server,
                 )
                 .await?,
             );
@@ -308,7 +232,7 @@ impl Command<'_> {
         copies: bool,
     ) -> SqlResult<Vec<SubscribedTable>> {
         for name in publisher.missing_publications(&own.publications).await? {
-            self.session
+            self.caller
                 .core
                 .warn_once(&format!("publication \"{name}\" does not exist on the publisher"));
         }
@@ -324,20 +248,20 @@ impl Command<'_> {
     }
 
     async fn connect(&self, own: &Subscription, must_be_alone: bool) -> SqlResult<Publisher> {
-        if must_be_alone && self.session.txn.block != Block::None {
+        if must_be_alone && self.caller.in_block {
             return Err(SqlError::new(
                 "25001",
                 format!("{} cannot run inside a transaction block", self.tag.0),
             ));
         }
-        Publisher::connect(&self.session.server, own, Mode::Replication).await
+        Publisher::connect(self.caller.server, own, Mode::Replication).await
     }
 
     async fn find(&self, name: &str) -> SqlResult<Option<Subscription>> {
         Ok(store::all(&*self.txn)
             .await?
             .into_iter()
-            .find(|own| own.database == self.session.database.oid && own.name == name))
+            .find(|own| own.database == self.caller.database.oid && own.name == name))
     }
 
     /// Returns its newest version. `txn` then reads at a new snapshot, which has the newest rows of its tables.
@@ -349,7 +273,7 @@ impl Command<'_> {
     }
 
     async fn take_name(&self, name: &str) -> SqlResult<String> {
-        let database = self.session.database.oid;
+        let database = self.caller.database.oid;
         self.rights.require(Privileges::CREATE, Securable::Database(database), &self.catalog)?;
         store::lock_names(&*self.txn, database).await?;
         self.txn.begin_statement(StatementMode::Write).await?;
@@ -382,7 +306,7 @@ impl Command<'_> {
             || own.options.is_mirror
             || own.options.stop_timeout_s.is_some()
         {
-            self.session.server.require_feature(core_domain::Feature::LateSql)?;
+            self.caller.server.require_feature(core_domain::Feature::LateSql)?;
         }
         Ok(())
     }
@@ -426,4 +350,59 @@ fn edit_publications(own: &mut Subscription, edit: ListEdit, names: &[String]) -
 
 fn missing(name: &str) -> SqlError {
     SqlError::new("42704", format!("subscription \"{name}\" does not exist"))
+}
+
+pub(crate) struct Subscriptions;
+
+#[async_trait]
+impl SubscriptionService for Subscriptions {
+    async fn execute(
+        &self,
+        caller: &Caller<'_>,
+        txn: Arc<dyn KvTransaction>,
+        catalog: Arc<Catalog>,
+        statement: SubscriptionStatement<'_>,
+    ) -> SqlResult<()> {
+        let SubscriptionStatement { name, action, options, tag } = statement;
+        let options = Options(options.to_vec());
+        let rights = caller.effective.identity.actor.rights(caller.database.oid, &catalog);
+        let command = Command { caller, txn, catalog, rights, tag };
+        match (action, command.find(name).await?) {
+            (SubscriptionAction::Create { connection, publications }, _) => {
+                command.create(name, connection, publications, options).await
+            }
+            (SubscriptionAction::Drop { if_exists: true }, None) => {
+                caller
+                    .core
+                    .notice(SqlError::notice(format!("{}, skipping", missing(name).message)));
+                Ok(())
+            }
+            (_, None) => Err(missing(name)),
+            (SubscriptionAction::Drop { .. }, Some(found)) => command.drop(found).await,
+            (_, Some(found)) => {
+                command.alter(command.lock(&*command.txn, &found).await?, action, options).await
+            }
+        }
+    }
+
+    async fn refuse_drop(
+        &self,
+        kv: &dyn KvStore,
+        statement: &DdlPlan,
+        ctx: &ExecContext,
+    ) -> SqlResult<()> {
+        store::refuse_drop(kv, statement, ctx).await
+    }
+
+    async fn list(&self, txn: &dyn KvTransaction) -> SqlResult<Vec<Subscription>> {
+        store::all(txn).await
+    }
+
+    async fn tables(
+        &self,
+        txn: &dyn KvTransaction,
+        subscription: Oid,
+    ) -> SqlResult<Vec<SubscribedTable>> {
+        store::tables(txn, subscription).await
+    }
 }

@@ -5,52 +5,51 @@
 //! /system/feeds/tables/<oid>/<table oid>    catalog::feeds::SubscribedTable
 //! ```
 
-use crate::jobs::store;
 use catalog::Oid;
 use catalog::feeds::{SubscribedTable, Subscription};
 use core_domain::{Key, KvStore, KvTransaction, Span};
 use executor::execution::ExecContext;
 use plan::DdlPlan;
-use sql_base::{SqlError, SqlResult};
+use sql_base::{SqlError, SqlResult, records};
 
 const SUBSCRIPTIONS: &str = "feeds/subscriptions/";
 
-pub(crate) fn key(oid: Oid) -> Key {
+pub(super) fn key(oid: Oid) -> Key {
     Key::system(&format!("{SUBSCRIPTIONS}{oid:010}"))
 }
 
-pub(crate) fn table_key(subscription: Oid, table: Oid) -> Key {
+pub(super) fn table_key(subscription: Oid, table: Oid) -> Key {
     Key::system(&format!("feeds/tables/{subscription:010}/{table:010}"))
 }
 
-pub(crate) async fn all(txn: &dyn KvTransaction) -> SqlResult<Vec<Subscription>> {
-    store::records(txn, Span::prefix(Key::system(SUBSCRIPTIONS))).await
+pub(super) async fn all(txn: &dyn KvTransaction) -> SqlResult<Vec<Subscription>> {
+    records::read_all(txn, Span::prefix(Key::system(SUBSCRIPTIONS))).await
 }
 
-pub(crate) async fn find(txn: &dyn KvTransaction, oid: Oid) -> SqlResult<Option<Subscription>> {
-    store::read_record(txn, &key(oid)).await
+pub(super) async fn find(txn: &dyn KvTransaction, oid: Oid) -> SqlResult<Option<Subscription>> {
+    records::read_record(txn, &key(oid)).await
 }
 
-pub(crate) async fn lock(txn: &dyn KvTransaction, oid: Oid) -> SqlResult<Option<Subscription>> {
-    store::lock_record(txn, &key(oid)).await
+pub(super) async fn lock(txn: &dyn KvTransaction, oid: Oid) -> SqlResult<Option<Subscription>> {
+    records::lock_record(txn, &key(oid)).await
 }
 
 /// Before a subscription takes a name. It is also written, so that a transaction with an older snapshot fails.
-pub(crate) async fn lock_names(txn: &dyn KvTransaction, database: Oid) -> SqlResult<()> {
+pub(super) async fn lock_names(txn: &dyn KvTransaction, database: Oid) -> SqlResult<()> {
     let key = Key::system(&format!("feeds/names/{database:010}"));
-    store::lock_value(txn, &key).await?;
-    store::put_record(txn, key, &())
+    records::lock_value(txn, &key).await?;
+    records::put_record(txn, key, &())
 }
 
-pub(crate) fn save(txn: &dyn KvTransaction, subscription: &Subscription) -> SqlResult<()> {
-    store::put_record(txn, key(subscription.oid), subscription)
+pub(super) fn save(txn: &dyn KvTransaction, subscription: &Subscription) -> SqlResult<()> {
+    records::put_record(txn, key(subscription.oid), subscription)
 }
 
-pub(crate) async fn tables(
+pub(super) async fn tables(
     txn: &dyn KvTransaction,
     subscription: Oid,
 ) -> SqlResult<Vec<SubscribedTable>> {
-    store::records(
+    records::read_all(
         txn,
         Span::new(table_key(subscription, 0), table_key(subscription, Oid::MAX).next()),
     )
@@ -58,7 +57,7 @@ pub(crate) async fn tables(
 }
 
 /// Tables that it has already keep their state.
-pub(crate) async fn set_tables(
+pub(super) async fn set_tables(
     txn: &dyn KvTransaction,
     subscription: Oid,
     new: Vec<SubscribedTable>,
@@ -69,14 +68,14 @@ pub(crate) async fn set_tables(
         if let Ok(at) = old.binary_search_by_key(&own.table, |it| it.table) {
             own.copied = old[at].copied;
         }
-        store::put_record(txn, table_key(subscription, own.table), &own)?;
+        records::put_record(txn, table_key(subscription, own.table), &own)?;
     }
     Ok(())
 }
 
 /// # Errors
 /// 55006 or 2BP01 if `statement` drops the database or the owner of a subscription.
-pub(crate) async fn refuse_drop(
+pub(super) async fn refuse_drop(
     kv: &dyn KvStore,
     statement: &DdlPlan,
     ctx: &ExecContext,
@@ -86,7 +85,7 @@ pub(crate) async fn refuse_drop(
         DdlPlan::DropRoles { roles, .. } => (None, roles),
         _ => return Ok(()),
     };
-    for own in all(&*store::begin_reading(kv).await?).await? {
+    for own in all(&*records::begin_reading(kv).await?).await? {
         if let Some(database) = database.filter(|database| database.oid == own.database) {
             let message = format!(
                 "database \"{}\" is being used by logical replication subscription",

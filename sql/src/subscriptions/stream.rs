@@ -2,15 +2,16 @@
 
 use super::apply::Applier;
 use super::publisher::Publisher;
-use super::{Attempts, done_already, lock_own, store};
-use crate::jobs::Run;
-use crate::session::{Session, now_micros};
+use super::{Attempts, done_already, is_transient, lock_own, store, subscriber};
 use catalog::feeds::{SubscribedTable, Subscription, SubscriptionActivity};
 use core_domain::services::Blocker;
+use core_domain::time::cluster_micros;
 use datum::Lsn;
+use jobs::Run;
 use pgstream::pgoutput::Message;
 use pgstream::{Feedback, Frame, Mode};
-use sql_base::{SqlError, SqlResult};
+use session::Server;
+use sql_base::{SqlError, SqlResult, records};
 use std::convert::Infallible;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
@@ -23,7 +24,7 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 struct Stream<'a> {
-    run: &'a Run,
+    run: &'a Run<Server>,
     attempts: &'a mut Attempts,
     publisher: Publisher,
     applier: Applier,
@@ -40,13 +41,13 @@ struct Stream<'a> {
 }
 
 pub(super) async fn follow(
-    run: &Run,
+    run: &Run<Server>,
     subscription: Subscription,
     tables: Vec<SubscribedTable>,
     attempts: &mut Attempts,
 ) -> SqlResult<Infallible> {
-    let session = Session::for_subscription(&run.server, &subscription).await?;
-    run.server.background_waiters.add_session(&session, &run.tracker);
+    let session = subscriber::for_subscription(&run.server, &subscription).await?;
+    run.server.background_waiters.add_session(session.core(), &run.tracker);
     run.tracker.blocked_by(Blocker::Publisher);
     let mut publisher = Publisher::connect(&run.server, &subscription, Mode::Replication).await?;
     publisher.start(&subscription).await?;
@@ -131,7 +132,7 @@ impl Stream<'_> {
                     written,
                     flushed: applied,
                     applied,
-                    sent: now_micros(),
+                    sent: cluster_micros(),
                     wants_reply,
                 })
                 .await?;
@@ -146,7 +147,7 @@ impl Stream<'_> {
             return std::future::pending().await;
         };
         tokio::time::sleep(Duration::from_secs(seconds.into())).await;
-        let txn = crate::jobs::store::begin(&*self.run.server.kv).await?;
+        let txn = records::begin(&*self.run.server.kv).await?;
         let mut own = lock_own(self.run, &*txn, self.applier.subscription.oid).await?;
         own.options.stop_at = None;
         store::save(&*txn, &own)?;
@@ -157,7 +158,7 @@ impl Stream<'_> {
     async fn take(&mut self, frame: Frame) -> SqlResult<()> {
         let (Frame::Data { sent, .. } | Frame::Keepalive { sent, .. }) = frame;
         let (now, stop) =
-            (now_micros(), self.applier.subscription.options.stop_at.unwrap_or(Lsn(u64::MAX)));
+            (cluster_micros(), self.applier.subscription.options.stop_at.unwrap_or(Lsn(u64::MAX)));
         (self.heard, self.activity.sent_at, self.activity.received_at) =
             (Instant::now(), Some(sent), Some(now));
         let (bytes, message) = match frame {
@@ -231,7 +232,7 @@ impl Stream<'_> {
 
     /// Names the transaction at fault, or has the next attempt find it.
     fn explain(self, error: SqlError) -> SqlError {
-        if self.batched == 0 || super::is_transient(&error) {
+        if self.batched == 0 || is_transient(&error) {
             return error;
         }
         (self.attempts.singly_until, self.attempts.was_batch) = (self.commit, self.batched > 1);
@@ -255,7 +256,7 @@ async fn keeping_alive(
             written: applied,
             flushed: applied,
             applied,
-            sent: now_micros(),
+            sent: cluster_micros(),
             wants_reply: false,
         };
         publisher.client.send_feedback(feedback).await?;

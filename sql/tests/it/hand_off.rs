@@ -25,8 +25,8 @@ async fn serve(cluster: &Cluster, node: u64, life: u64) -> Arc<Server> {
     kv.take_provisional_writes(life).unwrap();
     let mut config = ServerConfig::single(ClusterId(42), [7; 32]);
     config.node = NodeId(node);
-    let server = Server::new(kv, config);
-    server.drain_hand_off();
+    let server = sql::start(kv, config);
+    sql::drain_hand_off(&server);
     server
 }
 

@@ -5,7 +5,7 @@ use core_domain::{
     ClusterId, DomainEvent, EventBus, Key, KvStore, KvTransaction, LocalEvents, LockMode, NodeId,
     NodeState, ReadAt, Span, SystemClock, TxnOptions, WaitGraph, WaitPolicy,
 };
-use sql::{ConnectParams, Server, ServerConfig};
+use sql::{ConnectParams, ServerConfig};
 use std::sync::Arc;
 use std::time::Duration;
 use transactions::RangeRequest;
@@ -67,7 +67,7 @@ async fn a_session_that_missed_something_ends_instead_of_going_on() {
     let deaf = Arc::new(LocalEvents::new(NodeId(2), Arc::new(SystemClock::default())));
     let config =
         ServerConfig { events: deaf.clone(), ..ServerConfig::single(ClusterId(42), [7; 32]) };
-    let there = Server::new(here.kv.clone(), config);
+    let there = sql::start(here.kv.clone(), config);
     let params = ConnectParams { user: "shanghai".to_owned(), ..ConnectParams::default() };
     let mut listener = Client::of(there.connect(params.clone()).await.unwrap());
     let mut watcher = Client::of(there.connect(params).await.unwrap());

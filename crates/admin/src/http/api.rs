@@ -11,9 +11,7 @@ use axum::{Json, Router, middleware};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use sql::SqlError;
-use sql::server::console::{
-    Conflicts, Sessions, StatementDetail, Statements, TableOrder, Tables, Viewer,
-};
+use sql::console::{Conflicts, Sessions, StatementDetail, Statements, TableOrder, Tables, Viewer};
 use std::sync::Arc;
 
 const STATEMENTS_DEFAULT: usize = 100;
@@ -153,7 +151,7 @@ async fn network(running: Running, _: Asker) -> Json<Value> {
 }
 
 async fn prepared(running: Running, _: Asker) -> Json<Value> {
-    Json(json!({ "prepared": running.server().console_prepared().await }))
+    Json(json!({ "prepared": sql::console::prepared(running.server()).await }))
 }
 
 #[derive(Default, Deserialize)]
@@ -166,7 +164,7 @@ struct TableChoice {
 
 async fn tables(running: Running, _: Asker, Query(choice): Query<TableChoice>) -> Answer<Tables> {
     let limit = choice.limit.unwrap_or(TABLES_DEFAULT);
-    Ok(Json(running.server().console_tables(&choice.name, choice.order, limit).await?))
+    Ok(Json(sql::console::tables(running.server(), &choice.name, choice.order, limit).await?))
 }
 
 #[derive(Deserialize)]
@@ -192,7 +190,8 @@ async fn statements(
     Query(Limit { limit }): Query<Limit>,
 ) -> Answer<Statements> {
     Ok(Json(
-        running.server().console_statements(&viewer, limit.unwrap_or(STATEMENTS_DEFAULT)).await?,
+        sql::console::statements(running.server(), &viewer, limit.unwrap_or(STATEMENTS_DEFAULT))
+            .await?,
     ))
 }
 
@@ -201,11 +200,11 @@ async fn statement(
     Asker(viewer): Asker,
     Path((database, role, id)): Path<(u32, u32, i64)>,
 ) -> Answer<StatementDetail> {
-    Ok(Json(running.server().console_statement(&viewer, role, database, id).await?))
+    Ok(Json(sql::console::statement(running.server(), &viewer, role, database, id).await?))
 }
 
 async fn sessions(running: Running, Asker(viewer): Asker) -> Json<Sessions> {
-    Json(running.server().console_sessions(&viewer).await)
+    Json(sql::console::sessions(running.server(), &viewer).await)
 }
 
 #[derive(Deserialize, PartialEq)]
@@ -221,13 +220,13 @@ async fn interrupt(
     Path((pid, action)): Path<(i32, Interruption)>,
 ) -> Answer<Value> {
     let terminate = action == Interruption::Terminate;
-    running.server().interrupt_session(&viewer, pid, terminate).await?;
+    sql::console::interrupt_session(running.server(), &viewer, pid, terminate).await?;
     tracing::info!(pid, terminate, by = viewer.name(), "interrupted a session");
     Ok(Json(json!({})))
 }
 
 async fn conflicts(running: Running, Asker(viewer): Asker) -> Answer<Conflicts> {
-    Ok(Json(running.server().console_conflicts(&viewer).await?))
+    Ok(Json(sql::console::conflicts(running.server(), &viewer).await?))
 }
 
 #[derive(Deserialize)]
@@ -242,13 +241,15 @@ async fn resolve(
     Json(Resolution { id, choice }): Json<Resolution>,
 ) -> Answer<Value> {
     let row =
-        to_the_end(async move { running.server().console_resolve(&viewer, &id, &choice).await })
-            .await?;
+        to_the_end(
+            async move { sql::console::resolve(running.server(), &viewer, &id, &choice).await },
+        )
+        .await?;
     Ok(Json(json!({ "row": row })))
 }
 
 async fn settings(running: Running, _: Asker) -> Json<Value> {
-    Json(json!({ "settings": running.server().console_settings() }))
+    Json(json!({ "settings": sql::console::settings(running.server()) }))
 }
 
 #[derive(Deserialize)]
@@ -288,9 +289,9 @@ async fn jobs(running: Running, Asker(viewer): Asker) -> Answer<Value> {
     let server = running.server();
     let settings = server.system_settings().borrow().clone();
     Ok(Json(json!({
-        "jobs": server.console_jobs(&viewer).await?,
-        "feeds": server.feed_statuses(),
-        "backup_age_ms": server.backup_status().age().map(|age| age.as_millis() as u64),
+        "jobs": sql::console::jobs(server, &viewer).await?,
+        "feeds": sql::feed_statuses(server),
+        "backup_age_ms": sql::backup_status(server).age().map(|age| age.as_millis() as u64),
         "backup_destination": settings.text("backup_destination"),
     })))
 }
@@ -305,5 +306,5 @@ async fn cancel_job(running: Running, Asker(viewer): Asker, Path(id): Path<u64>)
 }
 
 async fn events(running: Running, Asker(viewer): Asker) -> Answer<Value> {
-    Ok(Json(json!({ "events": running.server().console_events(&viewer).await? })))
+    Ok(Json(json!({ "events": sql::console::events(running.server(), &viewer).await? })))
 }

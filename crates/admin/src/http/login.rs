@@ -16,7 +16,7 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use sql::server::console::{Credential, Viewer};
+use sql::console::{Credential, Viewer};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -60,10 +60,14 @@ pub(super) async fn identify(
         let cookie = token(request.headers(), &running).and_then(|token| watched.logins.get(token));
         let credential = match (basic_credentials(request.headers()), cookie) {
             (Some((user, password)), _) => {
-                running
-                    .server()
-                    .console_login(&user, &password, client.address, client.is_tls)
-                    .await?
+                sql::console::log_in(
+                    running.server(),
+                    &user,
+                    &password,
+                    client.address,
+                    client.is_tls,
+                )
+                .await?
             }
             (None, Some(credential)) => credential,
             (None, None) => {
@@ -74,7 +78,8 @@ pub(super) async fn identify(
             }
         };
         let viewer =
-            running.server().console_viewer(&credential, client.address, client.is_tls).await?;
+            sql::console::viewer(running.server(), &credential, client.address, client.is_tls)
+                .await?;
         request.extensions_mut().insert(viewer);
     } else if client.is_local() {
         request.extensions_mut().insert(Viewer::trusted());
@@ -97,10 +102,14 @@ pub(super) async fn log_in(
     if !watched.needs_login() {
         return Err(ApiError::new(StatusCode::BAD_REQUEST, "this node asks for no passwords"));
     }
-    let credential = running
-        .server()
-        .console_login(&form.user, &form.password, client.address, client.is_tls)
-        .await?;
+    let credential = sql::console::log_in(
+        running.server(),
+        &form.user,
+        &form.password,
+        client.address,
+        client.is_tls,
+    )
+    .await?;
     Ok(set_cookie(&running, client, &watched.logins.add(credential), LIFETIME))
 }
 

@@ -5,7 +5,7 @@ use crate::status::{ClusterStatus, RangeReport, ReplicaDetail};
 use axum::Json;
 use axum::extract::Query;
 use serde::{Deserialize, Serialize};
-use sql::server::console::{SpanName, Viewer};
+use sql::console::{SpanName, Viewer};
 
 #[derive(Deserialize)]
 pub(super) struct Filter {
@@ -61,7 +61,7 @@ pub(crate) async fn of(
     viewer: &Viewer,
     filter: &str,
 ) -> Result<Ranges, sql::SqlError> {
-    let names = status.node.server.span_names(viewer, filter).await?;
+    let names = sql::console::span_names(&status.node.server, viewer, filter).await?;
     let survey = status.survey(true).await;
     let nodes: Vec<u64> = survey.members().map(|node| node.id).collect();
     let mut by_key: Vec<_> = survey.ranges.iter().collect();

@@ -135,7 +135,7 @@ impl ClusterStatus {
     }
 
     pub async fn health(&self) -> Health {
-        let conflicts = async { self.node.server.open_conflicts().await.ok() };
+        let conflicts = async { sql::console::open_conflicts(&self.node.server).await.ok() };
         let conflicts = self.open_conflicts.get(CONFLICTS_AGE_MAX, conflicts);
         // Only the details tell a range's span, and so its rule.
         let survey = async {
@@ -157,8 +157,8 @@ impl ClusterStatus {
         health::judge(
             &survey,
             open_conflicts,
-            &server.backup_status(),
-            &server.feed_statuses(),
+            &sql::backup_status(server),
+            &sql::feed_statuses(server),
             &limits,
         )
     }

@@ -93,17 +93,17 @@ fn fenced_items_stay_in_their_files() {
             &[
                 "wire/src",
                 "sql/src/lib.rs",
-                "sql/src/server/mod.rs",
-                "sql/src/server/connect.rs",
-                "sql/src/server/login.rs",
-                "sql/src/session/core.rs",
-                "sql/src/session/worker.rs",
+                "sql/session/src/lib.rs",
+                "sql/session/src/connect/mod.rs",
+                "sql/session/src/server/login.rs",
+                "sql/session/src/session_core/mod.rs",
+                "sql/session/src/worker/stand_in.rs",
             ],
         ),
         (
             "SessionCore::new",
             "work without a client needs Server::open_internal",
-            &["sql/src/server/connect.rs", "sql/src/session/worker.rs"],
+            &["sql/session/src/connect/mod.rs", "sql/session/src/worker/stand_in.rs"],
         ),
     ];
     let (root, mut files) = (root(), Vec::new());

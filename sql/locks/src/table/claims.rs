@@ -15,8 +15,8 @@
 //!
 //! A mirror lapses when its node has not been heard for [`LEASE`].
 
-use super::table_locks::TableLocks;
-use super::table_queue::{Table, TableWait, Waiter};
+use super::locks::TableLocks;
+use super::queue::{Table, TableWait, Waiter};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -45,7 +45,7 @@ pub(super) struct Claim {
 
 /// All claims of one node, by id.
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct Announcement {
+pub struct Announcement {
     pub(super) node: u64,
     /// When the node started.
     pub(super) incarnation: i64,

@@ -3,18 +3,16 @@
 //! ```text
 //! through holders of tables only     the transaction that began waiting last gets 40P01
 //! through a place in a queue         that waiter goes first, and no transaction fails
-//! through holders and row locks      found by the store's detector (`Server::other_waits`)
+//! through holders and row locks      found by the store's detector (`LockManager::other_waits`)
 //! ```
 
-use super::table_queue::{Blocked, TableWait};
-use crate::server::Server;
-use crate::session::SessionCore;
+use super::LockManager;
+use super::queue::{Blocked, TableWait};
+use crate::client::Client;
 use core_domain::{LockWait, TxnId};
 use serde::{Deserialize, Serialize};
 use sql_base::SqlError;
 use std::collections::{HashMap, HashSet};
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use syntax::locks::TableLockMode;
 
 /// The waits of one node, or of several.
@@ -127,12 +125,12 @@ impl WaitList {
     }
 }
 
-impl Server {
+impl LockManager {
     /// Waits that the store's lock tables do not show: for the holder of a table, and of a session that
     /// holds advisory locks, which waits as whichever of its two transactions it has asked by.
-    pub(crate) fn other_waits(&self) -> Vec<(TxnId, TxnId)> {
-        let mut waits = self.advisory_links();
-        waits.extend(self.jobs.waits.lock().values().flatten().copied());
+    pub fn other_waits(&self) -> Vec<(TxnId, TxnId)> {
+        let mut waits = self.sessions.advisory_links();
+        waits.extend(self.job_waits.lock().values().flatten().copied());
         for (Blocked { wait, holders, .. }, _) in self.table_locks.waits() {
             waits.extend(holders.into_iter().map(|other| (TxnId(wait.owner), TxnId(other))));
         }
@@ -141,7 +139,7 @@ impl Server {
 
     /// The waits for tables on this node, with the time at which each began. A wait at a fence counts
     /// as one for the table, and as the oldest: it is never the victim.
-    pub(crate) fn table_waits(&self) -> Vec<(Blocked, i64)> {
+    pub fn table_waits(&self) -> Vec<(Blocked, i64)> {
         let at_fence = |met: LockWait| {
             let table = self.catalog.known()?.table_by_storage(met.key.table()?)?.oid;
             let wait = TableWait { table, owner: met.waiter.0, mode: TableLockMode::RowExclusive };
@@ -154,30 +152,16 @@ impl Server {
     }
 
     pub(super) fn wait_list(&self) -> WaitList {
-        WaitList { tables: self.table_waits(), links: self.advisory_links() }
-    }
-
-    fn advisory_links(&self) -> Vec<(TxnId, TxnId)> {
-        let mut links = Vec::new();
-        for core in self.sessions() {
-            let running = TxnId(core.txn_id.load(Ordering::Relaxed));
-            if let Some(holder) = core.advisory.holder()
-                && running != TxnId(0)
-            {
-                links.extend([(running, holder), (holder, running)]);
-            }
-        }
-        links
+        WaitList { tables: self.table_waits(), links: self.sessions.advisory_links() }
     }
 
     /// The error for the session `core`, whose `wait` for `holder` closes a cycle.
-    pub(super) fn deadlock(&self, wait: TableWait, holder: u64, core: &SessionCore) -> SqlError {
-        let holds = |other: &Arc<SessionCore>| other.txn_id.load(Ordering::Relaxed) == holder;
-        let holder = match self.sessions().into_iter().find(holds) {
-            Some(other) => format!("process {}", other.pid),
+    pub(super) fn deadlock(&self, wait: TableWait, holder: u64, core: &dyn Client) -> SqlError {
+        let holder = match self.sessions.pid_of(TxnId(holder)) {
+            Some(pid) => format!("process {pid}"),
             None => "another session".to_owned(),
         };
-        let (table, waiter) = (self.describe_table(wait.table), core.pid);
+        let (table, waiter) = (self.describe_table(wait.table), core.pid());
         SqlError::new("40P01", "deadlock detected")
             .with_detail(format!("{table} is held by {holder}, and process {waiter} waits for it."))
     }

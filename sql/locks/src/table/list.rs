@@ -3,7 +3,7 @@
 //! Most transactions hold a few, which a search of the list finds fastest. One that creates many tables or uses many
 //! partitions holds thousands, so the locks after the first few are also kept in a set.
 
-use super::table_records::TableLock;
+use crate::prepared::TableLock;
 use core_domain::hash::HashSet;
 use std::ops::Deref;
 

@@ -17,20 +17,20 @@
 //! ```
 //!
 //! Weak modes do not conflict with each other, so they are held on the session's node only. A strong
-//! mode is held on every node (`table_claims.rs`). A node can miss that, so commits prove their locks (`table_proofs.rs`).
+//! mode is held on every node (`claims.rs`). A node can miss that, so commits prove their locks (`proofs.rs`).
 //!
 //! A SELECT on its own looks at these locks only while there is one that could be against it: its
 //! snapshot is enough afterwards.
 
-use super::table_claims::{Mirrors, OwnClaims};
-use super::table_list::LockList;
-use super::table_peers::Peers;
-use super::table_proofs::{Proofs, Requester, TableCheck};
-use super::table_queue::{Blocked, Table, TableWait};
-use super::table_records::LockRecords;
-use super::table_request::Request;
-use crate::server::Server;
-use crate::session::SessionCore;
+use super::LockManager;
+use super::claims::{Mirrors, OwnClaims};
+use super::list::LockList;
+use super::peers::Peers;
+use super::proofs::{Proofs, Requester, TableCheck};
+use super::queue::{Blocked, Table, TableWait};
+use super::records::LockRecords;
+use super::request::Request;
+use crate::client::Client;
 use catalog::temporary::is_temporary;
 use core_domain::hash::{HashMap, HashSet};
 use core_domain::{ReadSpan, Timestamp, TxnId};
@@ -48,7 +48,7 @@ const BATCH_LOCKS_MIN: usize = 8;
 
 /// The table locks of one node.
 #[derive(Default)]
-pub(crate) struct TableLocks {
+pub struct TableLocks {
     tables: Mutex<HashMap<u32, Table>>,
     /// Tables at which a SELECT may have to wait.
     against_readers: AtomicUsize,
@@ -63,10 +63,12 @@ pub(crate) struct TableLocks {
 
 impl TableLocks {
     /// Whether a SELECT may have to wait.
+    #[inline]
     pub fn any_against_readers(&self) -> bool {
         self.against_readers.load(Ordering::Acquire) > 0 || self.peers.is_learning()
     }
 
+    #[inline]
     pub fn changes(&self) -> u64 {
         self.changes.load(Ordering::Acquire)
     }
@@ -109,8 +111,8 @@ impl TableLocks {
 }
 
 /// What one transaction holds; released when dropped.
-pub(crate) struct TableGuards {
-    server: Arc<Server>,
+pub struct TableGuards {
+    manager: Arc<LockManager>,
     owner: u64,
     held: LockList,
     proofs: Proofs,
@@ -130,10 +132,10 @@ pub(crate) struct TableGuards {
 
 impl TableGuards {
     /// `owner` is unique among live transactions of the cluster.
-    pub fn new(server: Arc<Server>, owner: u64) -> Self {
+    pub fn new(manager: Arc<LockManager>, owner: u64) -> Self {
         Self {
-            began: server.table_locks.changes(),
-            server,
+            began: manager.table_locks.changes(),
+            manager,
             owner,
             held: LockList::default(),
             proofs: Proofs::default(),
@@ -146,6 +148,7 @@ impl TableGuards {
     }
 
     /// For a transaction that began when [`TableLocks::changes`] was `changes`.
+    #[inline]
     pub fn since(mut self, changes: u64) -> Self {
         self.began = changes;
         self
@@ -161,7 +164,7 @@ impl TableGuards {
         if self.owner == owner {
             return;
         }
-        let locks = &self.server.table_locks;
+        let locks = &self.manager.table_locks;
         for (table, mode) in self.held.iter() {
             locks.with_table(*table, |table| table.rename(self.owner, owner, *mode));
         }
@@ -180,7 +183,7 @@ impl TableGuards {
         &mut self,
         table: u32,
         mode: TableLockMode,
-        core: &SessionCore,
+        core: &dyn Client,
         limits: Limits,
     ) -> SqlResult<()> {
         if !self.hold_now(table, mode) {
@@ -192,10 +195,10 @@ impl TableGuards {
     /// If there are many new strong locks among `locks`, takes them with one round of calls, up to the first that it would
     /// have to wait for. The caller must still [`hold`](Self::hold) each.
     pub async fn hold_free(&mut self, locks: &[(u32, TableLockMode)]) {
-        if locks.len() < BATCH_LOCKS_MIN || self.server.table_locks.peers.is_learning() {
+        if locks.len() < BATCH_LOCKS_MIN || self.manager.table_locks.peers.is_learning() {
             return;
         }
-        let (server, owner, mut seen) = (self.server.clone(), self.owner, HashSet::default());
+        let (manager, owner, mut seen) = (self.manager.clone(), self.owner, HashSet::default());
         let mut new = locks.to_vec();
         new.retain(|lock| {
             self.needs_claim(lock.0, lock.1) && !self.held.contains(lock) && seen.insert(*lock)
@@ -205,9 +208,9 @@ impl TableGuards {
         }
         self.has_claimed = true;
         let request =
-            |&(table, mode)| Request::new(&server, TableWait { table, owner, mode }, true);
+            |&(table, mode)| Request::new(&manager, TableWait { table, owner, mode }, true);
         let requests: Vec<_> = new.iter().map(request).collect();
-        let taken = Request::try_acquire_all(&server, &requests).await;
+        let taken = Request::try_acquire_all(&manager, &requests).await;
         for (request, (table, mode)) in requests.into_iter().zip(new).take(taken) {
             self.keep(request, table, mode);
         }
@@ -221,7 +224,7 @@ impl TableGuards {
         &mut self,
         table: u32,
         mode: TableLockMode,
-        core: &SessionCore,
+        core: &dyn Client,
         limits: Limits,
     ) -> SqlResult<bool> {
         Ok(self.hold_now(table, mode) || self.request(table, mode, core, limits, false).await?)
@@ -232,7 +235,7 @@ impl TableGuards {
         if self.held.contains(&(table, mode)) {
             return true;
         }
-        let locks = &self.server.table_locks;
+        let locks = &self.manager.table_locks;
         if locks.peers.is_learning() || self.needs_claim(table, mode) {
             return false;
         }
@@ -251,18 +254,20 @@ impl TableGuards {
     /// # Errors
     /// What ends a wait; 58030 if the system range does not answer.
     pub async fn record(&mut self, requester: Requester<'_>) -> SqlResult<bool> {
-        match self.proofs.next_grant(&self.server, requester.txn.id(), &self.held) {
+        match self.proofs.next_grant(&self.manager, requester.txn.id(), &self.held) {
             Some(grant) => requester.record(&grant).await,
             None => Ok(true),
         }
     }
 
     /// Whether there are locks that no statement has relied on yet.
+    #[inline]
     pub fn has_unused(&self) -> bool {
         self.proofs.has_new(&self.held)
     }
 
     /// Whether a statement has relied on a lock before `at`.
+    #[inline]
     pub fn relies_before(&self, at: Timestamp) -> bool {
         self.proofs.relies_before(at)
     }
@@ -275,7 +280,7 @@ impl TableGuards {
     /// As [`rely`](Self::rely), if this node knows that no recorded lock is in the way.
     pub fn try_rely(&mut self, at: Timestamp) -> bool {
         let is_free = || {
-            let grants = self.server.table_locks.records.known(&*self.server.kv);
+            let grants = self.manager.table_locks.records.known(&*self.manager.kv);
             let blocker =
                 |grants: Arc<_>| self.proofs.blocker(TxnId(self.owner), &self.held, &grants);
             grants.is_some_and(|grants| blocker(grants).is_none())
@@ -297,7 +302,7 @@ impl TableGuards {
         at: Timestamp,
         requester: Requester<'_>,
     ) -> SqlResult<Option<bool>> {
-        let held = self.server.table_locks.records.held(&*self.server.kv, at);
+        let held = self.manager.table_locks.records.held(&*self.manager.kv, at);
         let grants = requester.limited(async { Ok(held.await?) }).await?;
         match self.proofs.blocker(requester.txn.id(), &self.held, &grants) {
             Some(grant) => requester.outwait(grant).await.map(Some),
@@ -307,7 +312,7 @@ impl TableGuards {
 
     /// What the commit of `txn` must verify, if anything.
     pub fn check(&self, txn: TxnId) -> Option<TableCheck> {
-        self.proofs.check(&self.server, txn, &self.held)
+        self.proofs.check(&self.manager, txn, &self.held)
     }
 
     /// In the order of acquisition.
@@ -321,6 +326,7 @@ impl TableGuards {
     }
 
     /// Whether [`take_changed`](Self::take_changed) has something to return.
+    #[inline]
     pub fn has_changed(&self) -> bool {
         !self.changed.is_empty()
     }
@@ -351,21 +357,22 @@ impl TableGuards {
     /// # Errors
     /// 40001 if one has not. 58030 if this node is cut off.
     pub async fn confirm(&self) -> SqlResult<()> {
-        if !self.server.announce_claims().await.is_from_all() {
+        if !self.manager.announce_claims().await.is_from_all() {
             // The side of a partition that has the timestamp oracle may have dropped the locks.
-            self.server.kv.now().await?;
+            self.manager.kv.now().await?;
         }
-        let own = self.server.table_locks.own.lock();
+        let own = self.manager.table_locks.own.lock();
         let broken = |(at, claim): &(usize, u64)| Some((self.held[*at].0, own.broken_on(*claim)?));
         let Some((table, node)) = self.claims.iter().find_map(broken) else { return Ok(()) };
         drop(own);
-        let table = self.server.describe_table(table);
+        let table = self.manager.describe_table(table);
         let message = "could not serialize access because a table lock was lost";
         Err(SqlError::new("40001", message)
             .with_detail(format!("{table} was not kept locked on node {node}.")))
     }
 
     /// How many are held: what [`release_to`](Self::release_to) returns to.
+    #[inline]
     pub fn mark(&self) -> usize {
         self.held.len()
     }
@@ -373,13 +380,13 @@ impl TableGuards {
     /// Gives back what was taken since there were `mark`. Returns when the other nodes know.
     pub async fn release_to(&mut self, mark: usize) {
         // First, so that the sessions that wait do not meet the record.
-        if let Some(removal) = self.proofs.release_to(&self.server, mark) {
+        if let Some(removal) = self.proofs.release_to(&self.manager, mark) {
             Box::pin(removal.finish()).await;
         }
         self.release_here(mark);
         if self.has_claimed {
             self.has_claimed = !self.claims.is_empty();
-            Box::pin(self.server.announce_claims()).await;
+            Box::pin(self.manager.announce_claims()).await;
         }
     }
 
@@ -392,7 +399,7 @@ impl TableGuards {
         if self.held.len() <= mark {
             return;
         }
-        let locks = &self.server.table_locks;
+        let locks = &self.manager.table_locks;
         for (oid, mode) in self.held.drain_from(mark) {
             locks.with_table(oid, |table| {
                 if mode.keeps_writers_out() {
@@ -411,7 +418,7 @@ impl TableGuards {
     fn needs_claim(&self, table: u32, mode: TableLockMode) -> bool {
         // No other node can know a table that is not yet committed.
         let is_shared = || {
-            self.server.catalog.peek().is_none_or(|known| known.relation_by_oid(table).is_some())
+            self.manager.catalog.peek().is_none_or(|known| known.relation_by_oid(table).is_some())
         };
         mode.is_strong() && !is_temporary(table) && is_shared()
     }
@@ -421,20 +428,20 @@ impl TableGuards {
         &mut self,
         table: u32,
         mode: TableLockMode,
-        core: &SessionCore,
+        core: &dyn Client,
         limits: Limits,
         may_wait: bool,
     ) -> SqlResult<bool> {
-        let server = self.server.clone();
-        server.table_locks.peers.await_learning(core, limits).await?;
+        let manager = self.manager.clone();
+        manager.table_locks.peers.await_learning(core, limits).await?;
         let needs_claim = self.needs_claim(table, mode);
         self.has_claimed |= needs_claim;
         let request =
-            Request::new(&server, TableWait { table, owner: self.owner, mode }, needs_claim);
+            Request::new(&manager, TableWait { table, owner: self.owner, mode }, needs_claim);
         if may_wait {
             // No transaction waits for one that holds nothing.
             let is_waited_for =
-                !self.held.is_empty() || self.holds_catalog || core.advisory.is_in_use();
+                !self.held.is_empty() || self.holds_catalog || core.holds_advisory_locks();
             request.acquire(core, limits, is_waited_for).await?;
         } else if !request.try_acquire(core, limits).await? {
             return Ok(false);
@@ -445,7 +452,7 @@ impl TableGuards {
 
     fn keep(&mut self, request: Request<'_>, table: u32, mode: TableLockMode) {
         self.claims.extend(request.keep().map(|claim| (self.held.len(), claim)));
-        let changed = self.server.table_locks.with_table(table, |table| table.changed);
+        let changed = self.manager.table_locks.with_table(table, |table| table.changed);
         self.note_held(table, mode, changed);
     }
 
@@ -460,13 +467,13 @@ impl TableGuards {
 
 impl Drop for TableGuards {
     fn drop(&mut self) {
-        self.proofs.release_to(&self.server, 0);
+        self.proofs.release_to(&self.manager, 0);
         self.release_here(0);
     }
 }
 
 /// For a statement that has met another transaction's change of a relation that it holds.
-pub(crate) fn changed_despite_lock(relation: u32, catalog: &catalog::Catalog) -> SqlError {
+pub fn changed_despite_lock(relation: u32, catalog: &catalog::Catalog) -> SqlError {
     let name =
         catalog.relation_by_oid(relation).map_or_else(String::new, |own| own.name().to_owned());
     let mut error =

@@ -9,20 +9,20 @@
 //! A node without claims and waiters makes no call. Nodes that gossip takes for dead, or that have
 //! not answered for [`SILENCE_MAX`], are still told but not waited for.
 
-use super::table_claims::{Announcement, LEASE, Standing};
-use super::table_deadlocks::WaitList;
-use crate::server::Server;
-use crate::server::peers::{Question, decode, encode};
-use crate::session::SessionCore;
+use super::LockManager;
+use super::claims::{Announcement, LEASE, Standing};
+use super::deadlocks::WaitList;
+use crate::client::Client;
 use bytes::Bytes;
 use core_domain::fail_points::FailPoint;
-use core_domain::{ConsistencyLevel, NodeId, NodeState};
+use core_domain::{ConsistencyLevel, NodeId};
 use futures::future::join_all;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sql_base::SqlResult;
 use sql_base::limits::Limits;
+use sql_base::peer_messages::{decode, encode};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
@@ -41,7 +41,7 @@ const WEAK_LEARNING_MAX: Duration = Duration::from_secs(1);
 const LEARNING_INTERVAL: Duration = Duration::from_millis(25);
 
 #[derive(Serialize, Deserialize)]
-pub(crate) enum LockQuestion {
+pub enum LockQuestion {
     /// Answered by the [`Standing`] of each claim.
     Announce { told: Announcement, catalog_version: u64 },
     /// Answered by a [`Greeting`].
@@ -104,11 +104,11 @@ impl Peers {
 
     /// # Errors
     /// `limits` have ended the statement.
-    pub async fn await_learning(&self, core: &SessionCore, limits: Limits) -> SqlResult<()> {
+    pub async fn await_learning(&self, core: &dyn Client, limits: Limits) -> SqlResult<()> {
         let Some(since) = self.learning_since.get().filter(|_| self.is_learning()) else {
             return Ok(());
         };
-        let is_strong = core.effective().consistency == ConsistencyLevel::Strong;
+        let is_strong = core.consistency() == ConsistencyLevel::Strong;
         let learnt = async {
             while self.is_learning() && (is_strong || since.elapsed() < WEAK_LEARNING_MAX) {
                 sleep(LEARNING_INTERVAL).await;
@@ -117,7 +117,7 @@ impl Peers {
         tokio::select! {
             biased;
             () = learnt => Ok(()),
-            error = limits.reached(core) => Err(error),
+            error = core.limit_reached(limits) => Err(error),
         }
     }
 }
@@ -141,32 +141,32 @@ impl Answers {
     }
 }
 
-impl Server {
+impl LockManager {
     /// Asks the other nodes for the strong table locks in force. To be called once, before clients are
     /// served: their statements wait for the answers, for a few seconds at most.
-    pub fn learn_table_locks(self: &Arc<Self>) {
+    pub fn learn(self: &Arc<Self>) {
         // Every other node has joined an earlier one.
-        let is_alone = self.config.node == NodeId(1) && self.nodes_to_greet().is_empty();
+        let is_alone = self.node == NodeId(1) && self.nodes_to_greet().is_empty();
         if is_alone {
             return;
         }
         self.table_locks.peers.learning_since.get_or_init(Instant::now);
         self.table_locks.peers.is_learning.store(true, Ordering::Release);
-        let server = self.clone();
+        let manager = self.clone();
         tokio::spawn(async move {
-            if timeout(LEARNING_MAX, server.greet_all()).await.is_err() {
+            if timeout(LEARNING_MAX, manager.greet_all()).await.is_err() {
                 tracing::info!(
                     target: "sql::locks::table_peers",
                     "serving without the table locks of nodes that do not answer"
                 );
             }
-            server.table_locks.peers.is_learning.store(false, Ordering::Release);
+            manager.table_locks.peers.is_learning.store(false, Ordering::Release);
         });
     }
 
     /// Announces and renews this node's claims, and ends those of silent nodes. It goes on while the node
     /// drains, because open transactions do.
-    pub(crate) fn maintain_table_locks(self: &Arc<Self>) {
+    pub fn start(self: &Arc<Self>) {
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             let has_news = self.table_locks.peers.has_news.clone();
             runtime.spawn(maintain(Arc::downgrade(self), has_news));
@@ -174,11 +174,11 @@ impl Server {
     }
 
     /// Whether strong table locks are taken on other nodes, too.
-    pub(crate) fn shares_table_locks(&self) -> bool {
+    pub fn has_peers(&self) -> bool {
         !self.lock_peers().is_empty()
     }
 
-    pub(crate) fn answer_about_locks(&self, question: &LockQuestion) -> Bytes {
+    pub fn answer(&self, question: &LockQuestion) -> Bytes {
         let locks = &self.table_locks;
         match question {
             LockQuestion::Announce { told, catalog_version } => {
@@ -223,15 +223,12 @@ impl Server {
     }
 
     fn announcement(&self) -> Announcement {
-        self.table_locks.own.lock().announcement(self.config.node.0, self.started_at)
+        self.table_locks.own.lock().announcement(self.node.0, self.started_at)
     }
 
     /// The other nodes, and whether each is waited for.
     fn lock_peers(&self) -> BTreeMap<u64, bool> {
-        let gone = [NodeState::Dead, NodeState::Decommissioned].map(|state| state.to_string());
-        let members = self.other_nodes().into_iter();
-        let mut peers: BTreeMap<u64, bool> =
-            members.map(|node| (node.id, !gone.contains(&node.state))).collect();
+        let mut peers = self.cluster.members();
         for (node, peer) in self.table_locks.peers.known.lock().iter() {
             if peer.has_just_started() {
                 peers.insert(*node, true);
@@ -259,8 +256,8 @@ impl Server {
         node: u64,
         question: LockQuestion,
     ) -> Option<T> {
-        let (question, sent) = (encode(&Question::TableLocks(question)), Instant::now());
-        let answer = self.config.cluster_view.ask(NodeId(node), question, CALL_TIMEOUT).await;
+        let sent = Instant::now();
+        let answer = self.cluster.ask(NodeId(node), question, CALL_TIMEOUT).await;
         let answer: Result<T, String> = answer.and_then(|answer| decode(&answer));
         let mut known = self.table_locks.peers.known.lock();
         let peer = known.entry(node).or_default();
@@ -279,10 +276,7 @@ impl Server {
 
     /// Just after a start, gossip does not know all nodes yet, but the replicas here name some.
     fn nodes_to_greet(&self) -> BTreeSet<u64> {
-        let mut nodes = self.config.cluster_view.replica_holders();
-        for member in self.config.cluster_view.nodes() {
-            nodes.remove(&member.id);
-        }
+        let mut nodes = self.cluster.unheard_replica_holders();
         nodes.extend(self.awaited_nodes());
         nodes
     }
@@ -304,7 +298,7 @@ impl Server {
                 Some(claiming) => &self.awaited_nodes() | claiming,
                 None => self.nodes_to_greet(),
             };
-            needed.retain(|node| *node != self.config.node.0 && !answered.contains(node));
+            needed.retain(|node| *node != self.node.0 && !answered.contains(node));
             if needed.is_empty() && !answered.is_empty() {
                 return;
             }
@@ -327,28 +321,28 @@ impl Server {
     }
 }
 
-async fn maintain(server: Weak<Server>, has_news: Arc<Notify>) {
+async fn maintain(manager: Weak<LockManager>, has_news: Arc<Notify>) {
     // By then a node that has missed the last release has let the claims lapse.
     let mut repeat_until = Instant::now();
     loop {
         let is_news = timeout(RENEWAL_INTERVAL, has_news.notified()).await.is_ok();
-        let Some(server) = server.upgrade() else { return };
+        let Some(manager) = manager.upgrade() else { return };
         let now = Instant::now();
-        server.table_locks.expire_mirrors(now);
-        let told = Arc::new(server.announcement());
+        manager.table_locks.expire_mirrors(now);
+        let told = Arc::new(manager.announcement());
         if is_news || !told.claims.is_empty() {
             repeat_until = now + LEASE;
         }
         if now >= repeat_until {
             continue;
         }
-        for node in server.lock_peers().into_keys() {
-            let known = server.table_locks.peers.known.lock();
+        for node in manager.lock_peers().into_keys() {
+            let known = manager.table_locks.peers.known.lock();
             let is_current =
                 known.get(&node).is_some_and(|peer| peer.acknowledged == told.sequence);
             if !is_current || !told.claims.is_empty() {
-                let (server, told) = (server.clone(), told.clone());
-                tokio::spawn(async move { server.announce_to(node, &told).await });
+                let (manager, told) = (manager.clone(), told.clone());
+                tokio::spawn(async move { manager.announce_to(node, &told).await });
             }
         }
     }

@@ -1,16 +1,16 @@
 //! How a transaction proves at COMMIT that its table locks have held (rule 22).
 //!
 //! ```text
-//! strong lock   it is recorded, and the commit rests on the lock on the holder's key (`table_records.rs`)
+//! strong lock   it is recorded, and the commit rests on the lock on the holder's key (`records.rs`)
 //! weak lock     no conflicting lock was recorded between the first statement that relied on it and the commit
 //! ```
 //!
-//! Both only matter if a node has missed a message. Otherwise the waits in `table_queue.rs` have kept the two apart.
+//! Both only matter if a node has missed a message. Otherwise the waits in `queue.rs` have kept the two apart.
 
-use super::prepared;
-use super::table_records::{self, Grant, GrantId, Grants, TableLock};
-use crate::server::Server;
-use crate::session::SessionCore;
+use super::LockManager;
+use super::records::{self, Grant, GrantId, Grants};
+use crate::client::Client;
+use crate::prepared::{self, TableLock};
 use async_trait::async_trait;
 use catalog::temporary::is_temporary;
 use core_domain::{
@@ -53,27 +53,33 @@ impl Proofs {
 
     /// The transaction relies on its new locks from `at` on, when its catalog was current.
     pub fn rely(&mut self, held: &[TableLock], at: Timestamp) {
+        debug_assert!(self.since.len() <= held.len(), "a released lock is still relied on");
         self.since.resize(held.len(), at);
     }
 
     /// `None` if there is nothing to check.
     pub fn check(
         &self,
-        server: &Arc<Server>,
+        manager: &Arc<LockManager>,
         txn: TxnId,
         held: &[TableLock],
     ) -> Option<TableCheck> {
         let locks = held.iter().copied().zip(self.since.iter().copied());
         let locks = locks.filter(|((table, mode), _)| !mode.is_strong() && !is_temporary(*table));
         let locks: Vec<_> = locks.collect();
-        (!locks.is_empty()).then(|| TableCheck { server: server.clone(), txn, locks })
+        (!locks.is_empty()).then(|| TableCheck { manager: manager.clone(), txn, locks })
     }
 
     /// The grant for the strong locks that are new, to be [recorded](record). `None` if there are none.
-    pub fn next_grant(&mut self, server: &Server, txn: TxnId, held: &[TableLock]) -> Option<Grant> {
+    pub fn next_grant(
+        &mut self,
+        manager: &LockManager,
+        txn: TxnId,
+        held: &[TableLock],
+    ) -> Option<Grant> {
         let first = std::mem::replace(&mut self.recorded, held.len());
         // No other transaction can know a table that is temporary or not yet committed.
-        let catalog = server.catalog.peek();
+        let catalog = manager.catalog.peek();
         let is_shared =
             |oid| catalog.as_ref().is_none_or(|known| known.relation_by_oid(oid).is_some());
         let needs_record = |(table, mode): &TableLock| mode.is_strong() && is_shared(*table);
@@ -87,7 +93,7 @@ impl Proofs {
     }
 
     /// Forgets the locks from position `mark` on, and starts to remove their grants.
-    pub fn release_to(&mut self, server: &Arc<Server>, mark: usize) -> Option<Removal> {
+    pub fn release_to(&mut self, manager: &Arc<LockManager>, mark: usize) -> Option<Removal> {
         self.since.truncate(mark);
         self.recorded = self.recorded.min(mark);
         let kept = self.grants.partition_point(|(first, _)| *first < mark);
@@ -95,10 +101,10 @@ impl Proofs {
             return None;
         }
         let grants: Vec<GrantId> = self.grants.drain(kept..).map(|(_, id)| id).collect();
-        let kv = server.kv.clone();
+        let kv = manager.kv.clone();
         // Without a runtime the process is ending.
         let task = tokio::runtime::Handle::try_current().ok()?.spawn(async move {
-            if let Err(error) = table_records::remove(&*kv, &grants).await {
+            if let Err(error) = records::remove(&*kv, &grants).await {
                 tracing::debug!(
                     target: "sql::locks::table_proofs",
                     %error, "table locks stay recorded until a transaction meets them"
@@ -119,10 +125,10 @@ impl Removal {
 
 /// A transaction that deals with recorded locks, and what ends its waits.
 #[derive(Clone, Copy)]
-pub(crate) struct Requester<'a> {
-    pub server: &'a Server,
+pub struct Requester<'a> {
+    pub manager: &'a LockManager,
     pub txn: &'a dyn KvTransaction,
-    pub core: &'a SessionCore,
+    pub core: &'a dyn Client,
     pub limits: Limits,
     /// False for NOWAIT.
     pub may_wait: bool,
@@ -131,10 +137,10 @@ pub(crate) struct Requester<'a> {
 impl Requester<'_> {
     /// Returns false if it may not wait for a grant or a prepared transaction that is in the way.
     pub(super) async fn record(self, grant: &Grant) -> SqlResult<bool> {
-        let (keys, kv) = ([grant.id.key()], &*self.server.kv);
+        let (keys, kv) = ([grant.id.key()], &*self.manager.kv);
         let claimed = self.txn.claim(&keys, LockMode::Exclusive, WaitPolicy::Wait(None));
         self.limited(async { Ok(claimed.await?) }).await?;
-        while let Some(blocker) = self.limited(table_records::record(kv, grant)).await? {
+        while let Some(blocker) = self.limited(records::record(kv, grant)).await? {
             if !self.outwait(blocker).await? {
                 return Ok(false);
             }
@@ -144,7 +150,7 @@ impl Requester<'_> {
 
     /// Waits for the holder of `grant` as for a row, so that deadlocks are found, and removes the grant. Returns false if
     /// it may not wait.
-    pub async fn outwait(self, grant: GrantId) -> SqlResult<bool> {
+    pub(super) async fn outwait(self, grant: GrantId) -> SqlResult<bool> {
         let keys = [grant.key()];
         let wait =
             if self.may_wait { WaitPolicy::Wait(self.limits.lock) } else { WaitPolicy::NoWait };
@@ -152,21 +158,21 @@ impl Requester<'_> {
         let claimed = tokio::select! {
             biased;
             claimed = self.txn.claim(&keys, LockMode::Share, wait) => claimed,
-            error = self.limits.reached(self.core) => return Err(error),
+            error = self.core.limit_reached(self.limits) => return Err(error),
         };
         match claimed {
             Ok(_) => self.txn.unlock(&keys, Unlock::All).await?,
             Err(KvError::LockNotAvailable { .. }) => return Ok(false),
             Err(error) => return Err(error.into()),
         }
-        self.limited(table_records::remove(&*self.server.kv, &[grant])).await.map(|()| true)
+        self.limited(records::remove(&*self.manager.kv, &[grant])).await.map(|()| true)
     }
 
     pub async fn limited<T>(self, work: impl Future<Output = SqlResult<T>>) -> SqlResult<T> {
         tokio::select! {
             biased;
             done = work => done,
-            error = self.limits.reached(self.core) => Err(error),
+            error = self.core.limit_reached(self.limits) => Err(error),
         }
     }
 }
@@ -176,7 +182,7 @@ fn lock_lost(detail: String) -> KvError {
 }
 
 /// Says so if a commit has failed for the lock on a holder's key.
-pub(crate) fn explain_lost_grant(error: KvError) -> KvError {
+pub fn explain_lost_grant(error: KvError) -> KvError {
     match &error {
         KvError::LockLost { key } | KvError::Conflict { key, .. } if GrantId::is_key(key) => {
             lock_lost(
@@ -189,8 +195,8 @@ pub(crate) fn explain_lost_grant(error: KvError) -> KvError {
 }
 
 /// The weak locks of a committing transaction.
-pub(crate) struct TableCheck {
-    server: Arc<Server>,
+pub struct TableCheck {
+    manager: Arc<LockManager>,
     txn: TxnId,
     /// Each with the time since which the transaction has relied on it.
     locks: Vec<(TableLock, Timestamp)>,
@@ -215,7 +221,7 @@ impl TableCheck {
         let mut relied_on = self.locks.iter().filter(|(_, since)| *since < at);
         match relied_on.find(|(lock, _)| grants.against(self.txn, *lock).is_some()) {
             Some(((table, _), _)) => {
-                let table = self.server.describe_table(*table);
+                let table = self.manager.describe_table(*table);
                 Err(lock_lost(format!(
                     "{table} was locked or changed by a node that could not reach this one."
                 )))
@@ -228,11 +234,11 @@ impl TableCheck {
 #[async_trait]
 impl CommitCheck for TableCheck {
     async fn verify(&self, at: Timestamp) -> KvResult<()> {
-        let kv = &*self.server.kv;
+        let kv = &*self.manager.kv;
         // In this order: a grant that is not held any more has been released by then.
-        self.refuse(&*self.server.table_locks.records.held(kv, at).await?, Timestamp::MAX)?;
+        self.refuse(&*self.manager.table_locks.records.held(kv, at).await?, Timestamp::MAX)?;
         let oldest = self.locks.iter().map(|(_, since)| *since).min().unwrap_or(at);
-        let released = table_records::released_since(kv, oldest).await?;
+        let released = records::released_since(kv, oldest).await?;
         released.iter().try_for_each(|(at, grants)| self.refuse(grants, *at))
     }
 }

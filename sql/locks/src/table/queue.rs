@@ -22,7 +22,7 @@ const RANKS_PER_MICROSECOND: i64 = 1024;
 
 /// A lock on a table that a transaction has or waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) struct TableWait {
+pub struct TableWait {
     pub table: u32,
     pub owner: u64,
     pub mode: TableLockMode,
@@ -30,7 +30,7 @@ pub(crate) struct TableWait {
 
 /// A waiter, and the transactions that it waits for.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Blocked {
+pub struct Blocked {
     pub wait: TableWait,
     pub holders: Vec<u64>,
     /// Waiters before it.

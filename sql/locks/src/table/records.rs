@@ -12,6 +12,7 @@
 //! A grant is removed only under the lock on its holder's key. By then the holder has ended, or has lost that lock and cannot
 //! commit (rule 3). So any transaction may remove a grant, and the grants of a crashed node need no timer of their own.
 
+use crate::prepared::TableLock;
 use core_domain::hash::HashMap;
 use core_domain::history::{Export, Versions};
 use core_domain::key::EPOCH_PATH;
@@ -27,9 +28,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use syntax::locks::TableLockMode;
 
 const HOLDERS_PATH: &str = "lock_holder/";
-
-/// A table's OID, and a mode.
-pub(crate) type TableLock = (u32, TableLockMode);
 
 /// Names the locks that one statement has recorded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -132,7 +130,7 @@ impl LockRecords {
 }
 
 /// The grants that were released after `after`, each with the time of its release. It includes all that this node has heard of.
-pub(crate) async fn released_since(
+pub(super) async fn released_since(
     kv: &dyn KvStore,
     after: Timestamp,
 ) -> KvResult<Vec<(Timestamp, Grants)>> {

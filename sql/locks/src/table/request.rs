@@ -9,11 +9,12 @@
 //! A waiter is woken when the table is free on its own node. Only then does a strong request poll the
 //! others, so of many waiters for one table only the first makes calls.
 
-use super::table_claims::{Claim, Phase};
-use super::table_deadlocks::Finding;
-use super::table_queue::{TableWait, Waiter, front_rank};
-use crate::server::Server;
-use crate::session::{SessionCore, now_micros};
+use super::LockManager;
+use super::claims::{Claim, Phase};
+use super::deadlocks::Finding;
+use super::queue::{TableWait, Waiter, front_rank};
+use crate::client::Client;
+use core_domain::time::cluster_micros;
 use sql_base::limits::Limits;
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
@@ -30,7 +31,7 @@ const SEARCH_INTERVAL_MAX: Duration = Duration::from_secs(1);
 
 /// Withdrawn when dropped, unless it is kept.
 pub(super) struct Request<'a> {
-    server: &'a Server,
+    manager: &'a LockManager,
     wait: TableWait,
     since: i64,
     free: Arc<Notify>,
@@ -48,9 +49,9 @@ enum Attempt {
 }
 
 impl<'a> Request<'a> {
-    pub fn new(server: &'a Server, wait: TableWait, needs_claim: bool) -> Self {
-        let (locks, TableWait { table, owner, mode }) = (&server.table_locks, wait);
-        let (since, free) = (now_micros(), Arc::new(Notify::new()));
+    pub fn new(manager: &'a LockManager, wait: TableWait, needs_claim: bool) -> Self {
+        let (locks, TableWait { table, owner, mode }) = (&manager.table_locks, wait);
+        let (since, free) = (cluster_micros(), Arc::new(Notify::new()));
         let rank = locks.with_table(table, |table| {
             let rank = table.rank_for(owner, since);
             table.enqueue(Waiter { owner, mode, rank, since, free: Some(free.clone()) });
@@ -58,7 +59,7 @@ impl<'a> Request<'a> {
         });
         let claim = Claim { lock: wait, phase: Phase::Queued, rank, since };
         let claim = needs_claim.then(|| locks.own.lock().add(claim));
-        Self { server, wait, since, free, claim, is_kept: false }
+        Self { manager, wait, since, free, claim, is_kept: false }
     }
 
     /// `is_waited_for`: the transaction holds something, so it can be part of a cycle.
@@ -67,7 +68,7 @@ impl<'a> Request<'a> {
     /// What `limits` say; 40P01.
     pub async fn acquire(
         &self,
-        core: &SessionCore,
+        core: &dyn Client,
         limits: Limits,
         is_waited_for: bool,
     ) -> SqlResult<()> {
@@ -75,16 +76,16 @@ impl<'a> Request<'a> {
         let mut attempt = tokio::select! {
             biased;
             attempt = self.attempt() => attempt,
-            error = limits.reached(core) => return Err(error),
+            error = core.limit_reached(limits) => return Err(error),
         };
         if attempt == Attempt::Taken {
             return Ok(());
         }
-        if is_waited_for && let Some(cycle) = self.server.wait_list().cycle_closed_by(self.wait) {
-            return Err(self.server.deadlock(self.wait, cycle.holder(), core));
+        if is_waited_for && let Some(cycle) = self.manager.wait_list().cycle_closed_by(self.wait) {
+            return Err(self.manager.deadlock(self.wait, cycle.holder(), core));
         }
         let _span = telemetry::trace::span("table lock wait");
-        let _timer = self.server.monitor.metrics.table_wait_seconds.start_timer();
+        let _timer = self.manager.wait_seconds.start_timer();
         let acquired = async {
             while attempt != Attempt::Taken {
                 match attempt {
@@ -98,7 +99,7 @@ impl<'a> Request<'a> {
         tokio::select! {
             biased;
             () = acquired => Ok(()),
-            error = limits.lock_reached(core) => Err(error),
+            error = core.lock_limit_reached(limits) => Err(error),
             error = deadlocked, if is_waited_for => Err(error),
         }
     }
@@ -107,7 +108,7 @@ impl<'a> Request<'a> {
     ///
     /// # Errors
     /// `limits` have ended the statement.
-    pub async fn try_acquire(&self, core: &SessionCore, limits: Limits) -> SqlResult<bool> {
+    pub async fn try_acquire(&self, core: &dyn Client, limits: Limits) -> SqlResult<bool> {
         let answered = async {
             loop {
                 match self.attempt().await {
@@ -120,15 +121,15 @@ impl<'a> Request<'a> {
         tokio::select! {
             biased;
             is_taken = answered => Ok(is_taken),
-            error = limits.reached(core) => Err(error),
+            error = core.limit_reached(limits) => Err(error),
         }
     }
 
     /// One attempt for all of `requests`. Returns how many of the first ones have succeeded. The caller must drop the
     /// others before it waits.
-    pub async fn try_acquire_all(server: &Server, requests: &[Self]) -> usize {
+    pub async fn try_acquire_all(manager: &LockManager, requests: &[Self]) -> usize {
         let taken = requests.iter().take_while(|request| request.take_here()).count();
-        let answers = server.announce_claims().await;
+        let answers = manager.announce_claims().await;
         let is_granted = |request: &&Self| {
             !answers.is_incomplete && request.claim.is_none_or(|claim| !answers.is_blocked(claim))
         };
@@ -143,10 +144,10 @@ impl<'a> Request<'a> {
     }
 
     async fn attempt(&self) -> Attempt {
-        let (locks, TableWait { table, owner, mode }) = (&self.server.table_locks, self.wait);
+        let (locks, TableWait { table, owner, mode }) = (&self.manager.table_locks, self.wait);
         if self.take_here() {
             let Some(claim) = self.claim else { return Attempt::Taken };
-            let answers = self.server.announce_claims().await;
+            let answers = self.manager.announce_claims().await;
             if !answers.is_blocked(claim) {
                 return if answers.is_incomplete { Attempt::Unanswered } else { Attempt::Taken };
             }
@@ -158,7 +159,7 @@ impl<'a> Request<'a> {
 
     /// Takes the table on this node, if it is free. The next announcement then takes it on the others.
     fn take_here(&self) -> bool {
-        let (locks, TableWait { table, owner, mode }) = (&self.server.table_locks, self.wait);
+        let (locks, TableWait { table, owner, mode }) = (&self.manager.table_locks, self.wait);
         let is_taken = locks.with_table(table, |table| table.take(owner, mode));
         if let Some(claim) = self.claim.filter(|_| is_taken) {
             locks.own.lock().update(claim, |claim| claim.phase = Phase::Taking);
@@ -170,11 +171,11 @@ impl<'a> Request<'a> {
         let TableWait { table, owner, mode } = self.wait;
         let mut pause = POLL_INTERVAL_MIN;
         loop {
-            while !self.server.table_locks.with_table(table, |table| table.is_free(owner, mode)) {
+            while !self.manager.table_locks.with_table(table, |table| table.is_free(owner, mode)) {
                 self.free.notified().await;
             }
             let Some(claim) = self.claim else { return };
-            if !self.server.announce_claims().await.is_blocked(claim) {
+            if !self.manager.announce_claims().await.is_blocked(claim) {
                 return;
             }
             sleep(pause).await;
@@ -183,20 +184,20 @@ impl<'a> Request<'a> {
     }
 
     /// Returns when this request is the victim of a deadlock.
-    async fn search_cycles(&self, core: &SessionCore) -> SqlError {
-        let (server, mut pause) = (self.server, SEARCH_INTERVAL_MIN);
+    async fn search_cycles(&self, core: &dyn Client) -> SqlError {
+        let (manager, mut pause) = (self.manager, SEARCH_INTERVAL_MIN);
         loop {
             sleep(pause).await;
             pause = SEARCH_INTERVAL_MAX.min(pause * 2);
-            let (waits, rows) = tokio::join!(server.wait_list_of_all(), server.kv.lock_waits());
+            let (waits, rows) = tokio::join!(manager.wait_list_of_all(), manager.kv.lock_waits());
             let rows = rows.inspect_err(|error| tracing::debug!(target: "sql::locks::table_request", %error, "row waits are not known"));
             match waits.examine(self.wait, &rows.unwrap_or_default()) {
                 Finding::Nothing => {}
                 Finding::BehindItself => self.go_first(),
                 // The nodes answered at different moments. Waits that are in two lists existed together.
                 Finding::Deadlock(cycle) => {
-                    if server.wait_list_of_all().await.has(&cycle) {
-                        return server.deadlock(self.wait, cycle.holder(), core);
+                    if manager.wait_list_of_all().await.has(&cycle) {
+                        return manager.deadlock(self.wait, cycle.holder(), core);
                     }
                 }
             }
@@ -205,9 +206,9 @@ impl<'a> Request<'a> {
 
     fn go_first(&self) {
         let TableWait { table, owner, mode } = self.wait;
-        let rank = front_rank(now_micros());
+        let rank = front_rank(cluster_micros());
         let waiter = Waiter { owner, mode, rank, since: self.since, free: Some(self.free.clone()) };
-        self.server.table_locks.with_table(table, |table| table.enqueue(waiter));
+        self.manager.table_locks.with_table(table, |table| table.enqueue(waiter));
         self.announce(|claim| claim.rank = rank);
         self.free.notify_one();
     }
@@ -215,15 +216,15 @@ impl<'a> Request<'a> {
     /// Changes the claim, and tells the other nodes in the background.
     fn announce(&self, change: impl FnOnce(&mut Claim)) {
         if let Some(claim) = self.claim {
-            self.server.table_locks.own.lock().update(claim, change);
-            self.server.table_locks.peers.announce_soon();
+            self.manager.table_locks.own.lock().update(claim, change);
+            self.manager.table_locks.peers.announce_soon();
         }
     }
 }
 
 impl Drop for Request<'_> {
     fn drop(&mut self) {
-        let (locks, TableWait { table, owner, mode }) = (&self.server.table_locks, self.wait);
+        let (locks, TableWait { table, owner, mode }) = (&self.manager.table_locks, self.wait);
         locks.with_table(table, |table| {
             table.dequeue(owner, mode);
             if !self.is_kept {

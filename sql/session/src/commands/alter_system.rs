@@ -1,53 +1,36 @@
-//! ALTER SYSTEM, and how a session takes over what it has changed.
+//! ALTER SYSTEM.
 
-use super::Session;
 use super::command::setting_text;
-use super::transaction::Block;
+use crate::state::Session;
+use crate::state::transaction::Block;
 use settings::registry::SPECS;
 use settings::{Identity, system};
 use sql_base::{SqlError, SqlResult};
 use syntax::options::SettingValue;
 
-impl Session {
-    /// `name`: `None` resets all.
-    pub(super) async fn alter_system(
-        &mut self,
-        name: Option<&str>,
-        value: &SettingValue,
-    ) -> SqlResult<()> {
-        if self.txn.block != Block::None {
-            return Err(SqlError::new(
-                "25001",
-                "ALTER SYSTEM cannot run inside a transaction block",
-            ));
-        }
-        let Identity { user: role, actor, .. } = self.effective.identity.clone();
-        if !actor.is_superuser(&*self.catalog_for_checks().await?) {
-            return Err(SqlError::new("42501", "must be superuser to execute ALTER SYSTEM"));
-        }
-        let value = match (name, value) {
-            (Some(name), SettingValue::Values(values)) => {
-                Some(setting_text(SPECS[system::changeable(name)?].name, values)?)
-            }
-            _ => None,
-        };
-        let by = format!("role \"{role}\"");
-        for warning in self.server.alter_system(name, value.as_deref(), &by).await? {
-            self.core.warn_once(&warning);
-        }
-        self.follow_system_settings();
-        Ok(())
+/// `name`: `None` resets all.
+pub(super) async fn alter_system(
+    session: &mut Session,
+    name: Option<&str>,
+    value: &SettingValue,
+) -> SqlResult<()> {
+    if session.txn.block != Block::None {
+        return Err(SqlError::new("25001", "ALTER SYSTEM cannot run inside a transaction block"));
     }
-
-    /// Before a statement is planned, bound or executed: settings that the session has not set itself follow the node's.
-    /// A transaction keeps those that it began with.
-    #[inline]
-    pub fn follow_system_settings(&mut self) {
-        if self.system_version != self.server.settings.version() && self.txn.block == Block::None {
-            let system = self.server.settings.current();
-            self.system_version = system.cluster().version;
-            self.core.settings.lock().follow(system);
-            self.renew_effective();
-        }
+    let Identity { user: role, actor, .. } = session.effective.identity.clone();
+    if !actor.is_superuser(&*session.catalog_for_checks().await?) {
+        return Err(SqlError::new("42501", "must be superuser to execute ALTER SYSTEM"));
     }
+    let value = match (name, value) {
+        (Some(name), SettingValue::Values(values)) => {
+            Some(setting_text(SPECS[system::changeable(name)?].name, values)?)
+        }
+        _ => None,
+    };
+    let by = format!("role \"{role}\"");
+    for warning in session.server.alter_system(name, value.as_deref(), &by).await? {
+        session.core.warn_once(&warning);
+    }
+    session.follow_system_settings();
+    Ok(())
 }

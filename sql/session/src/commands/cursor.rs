@@ -3,12 +3,16 @@
 //! A cursor shows what there was when it was declared, as PostgreSQL's do; FOR UPDATE and its kin, what there is when
 //! it is fetched (found.rs). The receipt of a FETCH is that of DECLARE, grown older.
 
-use super::found::{Found, Next, Rows};
-use super::transaction::Block;
-use super::{Session, now_micros};
-use crate::session::prepared::{Prepared, VersionedPlan};
-use catalog::Oid;
+use super::portal;
+use crate::prepared::{Prepared, VersionedPlan};
+use crate::session_core::SessionCore;
+use crate::state::Session;
+use crate::state::found::{Found, Next, Rows};
+use crate::state::portals::{Cursor, Positions, no_cursor};
+use crate::state::transaction::Block;
+use crate::transaction::suspended;
 use core_domain::Guarantee;
+use core_domain::time::cluster_micros;
 use datum::Datum;
 use executor::current_rows::CurrentRow;
 use executor::statement::Outcome;
@@ -21,69 +25,22 @@ use std::time::Instant;
 use syntax::options::FetchDirection;
 use system_tables::CursorInfo;
 
-type Positions = Vec<(Oid, Option<Arc<CurrentRow>>)>;
-
-pub(super) struct Cursor {
-    columns: Arc<[ColumnDesc]>,
-    found: Found,
-    /// The tables that it locks, each with the row that it is positioned on. `None` if it locks no rows.
-    positions: Option<Positions>,
-    tables: Tables,
-    guarantee: Guarantee,
-    read: Instant,
-    hold: bool,
-    /// A held cursor of a transaction that has not committed yet goes if it rolls back.
-    committed: bool,
-    /// How many its transaction had declared before.
-    number: usize,
-    /// For pg_cursors.
-    pub info: CursorInfo,
-}
-
-impl Cursor {
-    pub fn is_held(&self) -> bool {
-        self.hold && self.committed
-    }
-
-    /// Whether it stays if its transaction goes back to where it had declared `count` cursors.
-    pub fn is_of_before(&self, count: usize) -> bool {
-        self.committed || self.number < count
-    }
-}
-
 impl Session {
-    pub(super) async fn declare_cursor(
-        &mut self,
-        plan: &CursorPlan,
-        outer: &Arc<VersionedPlan>,
-        prepared: &Arc<Prepared>,
-        params: Vec<Datum>,
-    ) -> SqlResult<Outcome> {
-        if self.txn.block == Block::None && !plan.hold {
-            return Err(SqlError::new(
-                "25P01",
-                "DECLARE CURSOR can only be used in transaction blocks",
-            ));
-        }
-        self.open_cursor(&plan.name, outer, prepared, params).await?;
-        Ok(Outcome::Complete { tag: "DECLARE CURSOR".to_owned() })
-    }
-
-    pub(super) async fn open_cursor(
+    pub(crate) async fn open_cursor(
         &mut self,
         name: &str,
         outer: &Arc<VersionedPlan>,
         prepared: &Arc<Prepared>,
         params: Vec<Datum>,
     ) -> SqlResult<()> {
-        self.check_new_portal(name)?;
+        self.portals.check_new(name)?;
         let alone = self.txn.block == Block::None;
         let (outer, ctx) = self.hold_and_begin(outer, prepared, &params.into()).await?;
         let Plan::DeclareCursor(plan) = &outer.planned.plan else {
             return Err(SqlError::internal("DECLARE CURSOR has become another statement"));
         };
         let (core, server) = (self.core.clone(), self.server.clone());
-        let limits = ctx.limits.reached(&core);
+        let limits = core.limit_reached(ctx.limits);
         let found = tokio::select! {
             biased;
             found = self.lending(Found::find(&server, plan, &ctx)) => found,
@@ -91,9 +48,9 @@ impl Session {
         };
         let (found, guarantee) = found?;
         let positions = match &found {
-            Found::Next(Some(next)) => self.positions(next)?,
+            Found::Next(Some(next)) => positions(&self.core, next)?,
             Found::Rows(Rows { rest: Some(query), .. }) => {
-                self.keep_suspended(query, &outer);
+                self.txn.keep_suspended(query, &outer);
                 if plan.hold {
                     query.hold();
                 }
@@ -115,7 +72,7 @@ impl Session {
             is_holdable: plan.hold,
             is_binary: plan.binary,
             is_scrollable: plan.scroll.unwrap_or(matches!(found, Found::Rows(_))),
-            declared: now_micros(),
+            declared: cluster_micros(),
         };
         let cursor = Cursor {
             columns: columns.collect(),
@@ -130,19 +87,19 @@ impl Session {
             info,
         };
         self.txn.cursors += 1;
-        self.cursors.insert(name.to_owned(), cursor);
+        self.portals.cursors.insert(name.to_owned(), cursor);
         if alone {
             self.commit().await?;
         }
         Ok(())
     }
 
-    pub(super) async fn fetch(&mut self, plan: &FetchPlan) -> SqlResult<Outcome> {
+    pub(crate) async fn fetch(&mut self, plan: &FetchPlan) -> SqlResult<Outcome> {
         let (core, limits) = (self.core.clone(), self.limits());
-        self.make_rows_for(plan).await?;
+        make_rows_for(self, plan).await?;
         let changed = self.changed_catalog();
-        let Some(cursor) = self.cursors.get_mut(&plan.cursor) else {
-            return self.fetch_from_portal(plan).await;
+        let Some(cursor) = self.portals.cursors.get_mut(&plan.cursor) else {
+            return portal::fetch_from_portal(self, plan).await;
         };
         cursor.tables.refuse_changed(&plan.cursor, changed.as_deref())?;
         let (kept, columns) = (Kept::new(), cursor.columns.clone());
@@ -161,14 +118,14 @@ impl Session {
                 let rows = tokio::select! {
                     biased;
                     rows = self.lending(found.fetch(plan, limits, &kept)) => rows?,
-                    error = tokio::task::coop::unconstrained(limits.reached(&core)) => {
+                    error = tokio::task::coop::unconstrained(core.limit_reached(limits)) => {
                         return Err(error);
                     }
                 };
                 let stays = matches!(plan.direction, FetchDirection::Forward(Some(0)));
-                let positions = self.positions(&found)?;
+                let positions = positions(&self.core, &found)?;
                 // A function of the cursor's query may have closed it.
-                if let Some(cursor) = self.cursors.get_mut(&plan.cursor)
+                if let Some(cursor) = self.portals.cursors.get_mut(&plan.cursor)
                     && let Found::Next(next @ None) = &mut cursor.found
                 {
                     *next = Some(found);
@@ -183,41 +140,16 @@ impl Session {
             return Ok(Outcome::Complete { tag: format!("MOVE {count}") });
         }
         let staleness = guarantee.staleness.saturating_add(read.elapsed());
-        *self.new_receipt() = Guarantee { staleness, ..guarantee };
+        *self.meter.new_receipt() = Guarantee { staleness, ..guarantee };
         let rows = RowStream::ready(rows).counted("FETCH ").keeping(kept);
         Ok(Outcome::Rows { columns, rows })
-    }
-
-    /// Has a cursor with volatile functions make the rows that `plan` moves over, if it has not made them yet.
-    async fn make_rows_for(&mut self, plan: &FetchPlan) -> SqlResult<()> {
-        let lacking = match self.cursors.get(&plan.cursor) {
-            Some(Cursor { found: Found::Rows(rows), number, .. }) => {
-                rows.lacking(plan.direction).map(|lacking| (lacking, *number))
-            }
-            _ => None,
-        };
-        let Some(((query, wanted), declared)) = lacking else { return Ok(()) };
-        let more = Box::pin(self.resume(&query, wanted, &Kept::new())).await?;
-        match self.cursors.get_mut(&plan.cursor) {
-            Some(Cursor { found: Found::Rows(rows), number, .. }) if *number == declared => {
-                rows.extend(more, wanted)
-            }
-            // A function of its query has closed it.
-            _ => Err(no_cursor(&plan.cursor)),
-        }
-    }
-
-    fn positions(&self, next: &Next) -> SqlResult<Option<Positions>> {
-        let follow = |key| self.core.current_rows.follow(key);
-        let keys = next.current_keys()?;
-        Ok(keys.map(|keys| keys.into_iter().map(|(table, key)| (table, key.map(follow))).collect()))
     }
 
     /// The row that `planned` names by WHERE CURRENT OF.
     ///
     /// # Errors
     /// 34000, 24000: there is none.
-    pub(super) fn current_row(
+    pub(crate) fn current_row(
         &self,
         planned: &plan::Planned,
         params: &[Datum],
@@ -234,12 +166,12 @@ impl Session {
             _ => name,
         };
         let refused = |what: &str| SqlError::new("24000", format!("cursor \"{name}\" {what}"));
-        let (positions, tables) = match self.cursors.get(name) {
+        let (positions, tables) = match self.portals.cursors.get(name) {
             Some(Cursor { found: Found::Next(None), .. }) => {
                 return Err(refused("is not positioned on a row"));
             }
             Some(Cursor { positions: Some(positions), tables, .. }) => (positions, tables),
-            None if self.portal(name).is_none() => return Err(no_cursor(name)),
+            None if self.portals.get(name).is_none() => return Err(no_cursor(name)),
             _ => return Err(SqlError::unsupported("WHERE CURRENT OF a cursor without FOR UPDATE")),
         };
         tables.refuse_changed(name, self.changed_catalog().as_deref())?;
@@ -260,45 +192,51 @@ impl Session {
     /// For Describe. Those of FETCH and EXECUTE are what they name has now.
     pub fn columns_of(&self, prepared: &Prepared) -> Option<Arc<[ColumnDesc]>> {
         match &prepared.plan().planned.plan {
-            Plan::Fetch(fetch) if !fetch.is_move => self.columns_of_cursor(&fetch.cursor),
-            Plan::Execute(execute) => self.prepared(&execute.name).ok()?.columns.clone(),
+            Plan::Fetch(fetch) if !fetch.is_move => self.portals.columns_of(&fetch.cursor),
+            Plan::Execute(execute) => self.prepared.get(&execute.name).ok()?.columns.clone(),
             _ => prepared.columns.clone(),
-        }
-    }
-
-    /// Also of a portal.
-    pub fn columns_of_cursor(&self, name: &str) -> Option<Arc<[ColumnDesc]>> {
-        match self.cursors.get(name) {
-            Some(cursor) => Some(cursor.columns.clone()),
-            None => self.portal(name)?.prepared.columns.clone(),
-        }
-    }
-
-    pub(super) fn close_cursor(&mut self, name: Option<&str>) -> SqlResult<Outcome> {
-        let tag = match name {
-            Some(name) if self.close_portal(name) => "CLOSE CURSOR",
-            Some(name) => return Err(no_cursor(name)),
-            None => {
-                self.cursors.clear();
-                self.forget_portals();
-                "CLOSE CURSOR ALL"
-            }
-        };
-        Ok(Outcome::Complete { tag: tag.to_owned() })
-    }
-
-    /// At commit: held cursors stay, the others are closed.
-    pub(super) fn hold_cursors(&mut self) {
-        if self.cursors.is_empty() {
-            return;
-        }
-        self.cursors.retain(|_, cursor| cursor.hold);
-        for cursor in self.cursors.values_mut() {
-            cursor.committed = true;
         }
     }
 }
 
-pub(super) fn no_cursor(name: &str) -> SqlError {
-    SqlError::new("34000", format!("cursor \"{name}\" does not exist"))
+pub(crate) async fn declare_cursor(
+    session: &mut Session,
+    plan: &CursorPlan,
+    outer: &Arc<VersionedPlan>,
+    prepared: &Arc<Prepared>,
+    params: Vec<Datum>,
+) -> SqlResult<Outcome> {
+    if session.txn.block == Block::None && !plan.hold {
+        return Err(SqlError::new(
+            "25P01",
+            "DECLARE CURSOR can only be used in transaction blocks",
+        ));
+    }
+    session.open_cursor(&plan.name, outer, prepared, params).await?;
+    Ok(Outcome::Complete { tag: "DECLARE CURSOR".to_owned() })
+}
+
+/// Has a cursor with volatile functions make the rows that `plan` moves over, if it has not made them yet.
+async fn make_rows_for(session: &mut Session, plan: &FetchPlan) -> SqlResult<()> {
+    let lacking = match session.portals.cursors.get(&plan.cursor) {
+        Some(Cursor { found: Found::Rows(rows), number, .. }) => {
+            rows.lacking(plan.direction).map(|lacking| (lacking, *number))
+        }
+        _ => None,
+    };
+    let Some(((query, wanted), declared)) = lacking else { return Ok(()) };
+    let more = Box::pin(suspended::resume(session, &query, wanted, &Kept::new())).await?;
+    match session.portals.cursors.get_mut(&plan.cursor) {
+        Some(Cursor { found: Found::Rows(rows), number, .. }) if *number == declared => {
+            rows.extend(more, wanted)
+        }
+        // A function of its query has closed it.
+        _ => Err(no_cursor(&plan.cursor)),
+    }
+}
+
+fn positions(core: &SessionCore, next: &Next) -> SqlResult<Option<Positions>> {
+    let follow = |key| core.current_rows.follow(key);
+    let keys = next.current_keys()?;
+    Ok(keys.map(|keys| keys.into_iter().map(|(table, key)| (table, key.map(follow))).collect()))
 }

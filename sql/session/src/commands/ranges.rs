@@ -1,39 +1,37 @@
 //! Statements that say where rows are kept: SPLIT, UNSPLIT, TRANSFER LEADER.
 
-use super::Session;
-use super::transaction::Block;
+use crate::state::Session;
+use crate::state::transaction::Block;
 use core_domain::RangeAdmin;
 use executor::statement::Outcome;
 use plan::{RangesPlan, Tag};
 use sql_base::{SqlError, SqlResult};
 
-impl Session {
-    /// Done at once, and not undone by anything: so not in a transaction block.
-    pub(super) async fn arrange_ranges(
-        &mut self,
-        plan: &RangesPlan,
-        tag: Tag,
-    ) -> SqlResult<Outcome> {
-        if self.txn.block != Block::None {
-            let what = match plan {
-                RangesPlan::SplitAt(_) | RangesPlan::SplitApart(_) => {
-                    format!("{} ... SPLIT", tag.0)
-                }
-                RangesPlan::Unsplit(_) => format!("{} ... UNSPLIT", tag.0),
-                RangesPlan::TransferLeader { .. } => "ALTER RANGE".to_owned(),
-            };
-            let message = format!("{what} cannot run inside a transaction block");
-            return Err(SqlError::new("25001", message));
-        }
-        let kv = self.server.kv.clone();
-        let (core, limits) = (self.core.clone(), self.limits());
-        tokio::select! {
-            biased;
-            done = carry_out(&*kv, plan) => done?,
-            error = limits.reached(&core) => return Err(error),
-        }
-        Ok(Outcome::Complete { tag: tag.0.to_owned() })
+/// Done at once, and not undone by anything: so not in a transaction block.
+pub(crate) async fn arrange_ranges(
+    session: &mut Session,
+    plan: &RangesPlan,
+    tag: Tag,
+) -> SqlResult<Outcome> {
+    if session.txn.block != Block::None {
+        let what = match plan {
+            RangesPlan::SplitAt(_) | RangesPlan::SplitApart(_) => {
+                format!("{} ... SPLIT", tag.0)
+            }
+            RangesPlan::Unsplit(_) => format!("{} ... UNSPLIT", tag.0),
+            RangesPlan::TransferLeader { .. } => "ALTER RANGE".to_owned(),
+        };
+        let message = format!("{what} cannot run inside a transaction block");
+        return Err(SqlError::new("25001", message));
     }
+    let kv = session.server.kv.clone();
+    let (core, limits) = (session.core.clone(), session.limits());
+    tokio::select! {
+        biased;
+        done = carry_out(&*kv, plan) => done?,
+        error = core.limit_reached(limits) => return Err(error),
+    }
+    Ok(Outcome::Complete { tag: tag.0.to_owned() })
 }
 
 async fn carry_out(kv: &dyn RangeAdmin, plan: &RangesPlan) -> SqlResult<()> {

@@ -1,11 +1,14 @@
 //! Sessions in which a job works on a role's behalf.
 
-use super::Session;
-use crate::Outcome;
+use super::{InternalRole, InternalSession};
 use crate::server::Server;
-use crate::server::connect::{InternalRole, InternalSession};
-use catalog::Oid;
+use crate::state::Session;
+use catalog::builtin::BOOTSTRAP_ROLE;
+use catalog::{Oid, bootstrap};
 use datum::Datum;
+use datum::keywords::quote_identifier;
+use executor::ddl::role::verifier;
+use executor::statement::Outcome;
 use futures::future::BoxFuture;
 use sql_base::{Row, SqlError, SqlResult};
 use std::sync::Arc;
@@ -21,7 +24,7 @@ const SETTINGS: [(&str, &str); 5] = [
 
 impl Session {
     /// `settings` come on top of those that every job has.
-    pub(crate) fn for_job<'a>(
+    pub fn for_job<'a>(
         server: &'a Arc<Server>,
         role: Oid,
         database: Oid,
@@ -50,12 +53,12 @@ impl Session {
     }
 
     /// Runs one statement, and returns its rows. No client reads its notices.
-    pub(crate) fn query<'a>(
+    pub fn query<'a>(
         &'a mut self,
         sql: &'a str,
         params: Vec<Datum>,
     ) -> BoxFuture<'a, SqlResult<Vec<Row>>> {
-        Box::pin(crate::supervised(Box::pin(async move {
+        Box::pin(sql_base::cpu::supervised(Box::pin(async move {
             self.take_notices();
             let prepared = self.prepare(sql, &[]).await?;
             match self.execute(&prepared, params).await? {
@@ -63,5 +66,46 @@ impl Session {
                 _ => Ok(Vec::new()),
             }
         })))
+    }
+}
+
+impl Server {
+    /// Gives the bootstrap role its password, unless the catalog has ever been changed. Returns whether the role has a
+    /// password afterwards.
+    ///
+    /// # Errors
+    /// The cluster is unavailable.
+    pub fn set_initial_password<'a>(
+        self: &'a Arc<Self>,
+        password: &'a str,
+    ) -> BoxFuture<'a, SqlResult<bool>> {
+        Box::pin(async move {
+            let catalog = self.catalog.refresh().await?;
+            let Some(role) = catalog.role(BOOTSTRAP_ROLE) else { return Ok(false) };
+            if catalog.version() != bootstrap::catalog().version() {
+                return Ok(role.password.is_some());
+            }
+            let (_, database) = self.find_database(&role.name).await?;
+            let internal = InternalSession {
+                role: InternalRole::Role(role),
+                database: &database,
+                name: "initial password",
+                settings: &[],
+                version: Some(datum::PgVersion::V15),
+            };
+            let mut session = self.open_internal(internal, &catalog).await?;
+            let text = format!(
+                "ALTER ROLE {} PASSWORD '{}'",
+                quote_identifier(&role.name),
+                verifier(password)?.replace('\'', "''")
+            );
+            let altered = async {
+                let prepared = session.prepare(&text, &[]).await?;
+                session.execute(&prepared, Vec::new()).await.map(|_| true)
+            };
+            let altered = sql_base::cpu::supervised(Box::pin(altered)).await;
+            session.close().await;
+            altered
+        })
     }
 }

@@ -3,10 +3,18 @@
 //! An internal session has one role, which it cannot leave, and is security-restricted from its start. No caller can choose
 //! otherwise. `exec/roles.rs` decides which user code runs in it.
 
-use super::{ConnectParams, Server, login};
-use crate::session::{Session, SessionCore};
+mod background;
+mod internal;
+
+use crate::server::{Server, login};
+use crate::session_core::{ConnectParams, SessionCore, identity};
+use crate::state::Session;
+use crate::state::transaction::Block;
+use crate::transaction::notifications;
 use catalog::{Catalog, DatabaseDescriptor, RoleDescriptor};
+use core_domain::time::cluster_micros;
 use datum::PgVersion;
+use futures::future::BoxFuture;
 use settings::registry::{at, position};
 use settings::{Settings, UNPRIVILEGED};
 use sql_base::{SqlError, SqlResult};
@@ -22,7 +30,7 @@ const INTERNAL_SETTINGS: [(&str, &str); 5] = [
 ];
 
 /// A session that no client drives. It needs neither LOGIN nor CONNECT.
-pub(crate) struct InternalSession<'a> {
+pub struct InternalSession<'a> {
     pub role: InternalRole<'a>,
     pub database: &'a Arc<DatabaseDescriptor>,
     /// Its `application_name`.
@@ -34,14 +42,11 @@ pub(crate) struct InternalSession<'a> {
 }
 
 #[derive(Clone, Copy)]
-pub(crate) enum InternalRole<'a> {
+pub enum InternalRole<'a> {
     Role(&'a RoleDescriptor),
     /// Has only the privileges of PUBLIC.
     Unprivileged,
 }
-
-/// [`Session::open`] takes one, and only this module can make one.
-pub(crate) struct Admitted(());
 
 impl Server {
     /// Opens a client's session.
@@ -68,8 +73,7 @@ impl Server {
         login::authorize(&params, actor, &database, &catalog)?;
         if params.is_for_replication {
             let rights = actor.rights(database.oid, &catalog);
-            crate::session::replication::require_replication(&rights, &catalog, "start WAL sender")
-                .map_err(fatal)?;
+            identity::require_replication(&rights, &catalog, "start WAL sender").map_err(fatal)?;
         }
         apply_stored_settings(&core, &catalog);
         for (name, value) in options(&params.options)?.iter().chain(&params.settings) {
@@ -81,15 +85,15 @@ impl Server {
         if params.is_client() {
             self.logins.enter(core.pid, role, &database, &self.settings.current())?;
         }
-        self.sessions.lock().insert(core.pid, core.clone());
-        Session::open(self.clone(), core, database, Admitted(())).await
+        self.sessions.insert(core.clone());
+        Session::open(self.clone(), core, database).await
     }
 
     /// `catalog` has the session's role and database.
     ///
     /// # Errors
     /// 57P03 shutting down.
-    pub(crate) async fn open_internal(
+    pub async fn open_internal(
         self: &Arc<Self>,
         internal: InternalSession<'_>,
         catalog: &Catalog,
@@ -105,8 +109,8 @@ impl Server {
         core.settings.lock().make_internal();
         apply_stored_settings(&core, catalog);
         internal.apply(&mut core.settings.lock())?;
-        self.sessions.lock().insert(core.pid, core.clone());
-        Session::open(self.clone(), core, internal.database.clone(), Admitted(())).await
+        self.sessions.insert(core.clone());
+        Session::open(self.clone(), core, internal.database.clone()).await
     }
 
     fn refuse_sessions_in_shutdown(&self) -> SqlResult<()> {
@@ -136,10 +140,17 @@ impl Server {
             }
         }
         let role = settings.effective().identity.actor.role;
-        Arc::new(SessionCore::new(self.new_pid(), rand_secret(), params, role, database, settings))
+        Arc::new(SessionCore::new(
+            self.sessions.new_pid(),
+            rand_secret(),
+            params,
+            role,
+            database,
+            settings,
+        ))
     }
 
-    pub(super) async fn find_database(
+    pub async fn find_database(
         self: &Arc<Self>,
         name: &str,
     ) -> SqlResult<(Arc<Catalog>, Arc<DatabaseDescriptor>)> {
@@ -191,7 +202,7 @@ fn fatal(mut error: SqlError) -> SqlError {
 /// A secret that others cannot guess from the sessions before: seeded by the system once per use.
 fn rand_secret() -> i32 {
     use std::hash::{BuildHasher, RandomState};
-    RandomState::new().hash_one(crate::session::now_micros()) as i32
+    RandomState::new().hash_one(cluster_micros()) as i32
 }
 
 /// Splits `-c a=b --c-d=e` as PostgreSQL does: blanks separate, a backslash keeps the next character.
@@ -234,6 +245,47 @@ fn options(text: &str) -> SqlResult<Vec<(String, String)>> {
         list.push((name.replace('-', "_"), value.to_owned()));
     }
     Ok(list)
+}
+
+impl Session {
+    pub(crate) async fn open(
+        server: Arc<Server>,
+        core: Arc<SessionCore>,
+        database: Arc<DatabaseDescriptor>,
+    ) -> SqlResult<Self> {
+        let counters = server.monitor.databases.of(database.oid);
+        counters.lock().sessions += u64::from(core.is_client);
+        let mut session = Self::new(server, core, database, counters, false);
+        // A token given as a connection option is checked like one given by SET.
+        let token = session.core.settings.lock().get(at::CAUSAL_TOKEN).to_string();
+        if !token.is_empty() {
+            session.accept_token(&token).await?;
+        }
+        session.core.settings.lock().take_changes();
+        Ok(session)
+    }
+
+    /// Rolls back; the connection is gone.
+    pub fn close(mut self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            self.meter.counters.lock().rollbacks += u64::from(self.txn.block != Block::None);
+            self.abort().await;
+            self.core.advisory.close().await;
+        })
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        if self.is_stand_in {
+            return;
+        }
+        notifications::stop_listening(self);
+        self.core.temporary_slots.lock().clear();
+        self.temporary.committed = None;
+        self.temporary.free(&self.server);
+        self.server.forget(self.core.pid);
+    }
 }
 
 #[cfg(test)]

@@ -1,15 +1,18 @@
 //! The session's part in a schema change whose locks are held (`schema_locks.rs`). `exec::ddl` does the work.
 
-use super::Session;
-use super::own_catalog::OwnCatalog;
-use super::schema_locks::{BegunDdl, LockedChange};
-use super::transaction::Block;
+use super::online_index;
+use super::schema_locks::{self, BegunDdl, LockedChange, Source};
+use crate::prepared::Prepared;
+use crate::routines;
 use crate::server::Server;
 use crate::server::audit::audit_kind;
 use crate::server::peers::{Signal, authorize_signal_to};
-use crate::session::prepared::Prepared;
+use crate::session_core::SessionCore;
+use crate::state::Session;
+use crate::state::own_catalog::OwnCatalog;
+use crate::state::transaction::Block;
+use crate::transaction::begin::snapshot_schema;
 use catalog::{Catalog, TableDescriptor, difference};
-use core_domain::Key;
 use executor::ddl::{self, SchemaChange};
 use executor::execution::ExecContext;
 use executor::write::fire_truncate;
@@ -53,7 +56,7 @@ pub(super) async fn execute(
     truncated.iter_mut().for_each(|table| table.is_trusted &= !session.is_subscriber);
     let updated_rows = change.updated_rows();
     let (created_routine, job_index) = (change.created_routine(), change.job_index());
-    let work = session.carry_out(change, &truncated, ctx).await?;
+    let work = carry_out(session, change, &truncated, ctx).await?;
     executor::change_log::log_schema_change(plan, &changed, ctx)?;
     ctx.warn_of_ignored(planned);
     session.txn.at_commit.append(work);
@@ -62,14 +65,14 @@ pub(super) async fn execute(
         session.txn.catalog = Some(OwnCatalog::new(base.with_change(shared, &keys)));
     }
     if let Some(index) = job_index {
-        Box::pin(session.start_index_job(plan, index, &changed, ctx)).await?;
+        Box::pin(online_index::start_index_job(session, plan, index, &changed, ctx)).await?;
     }
     if !truncated.is_empty() {
         let ctx = Arc::new(ctx.with_catalog(changed.clone(), &[]));
         session.lending(fire_all(&truncated, TriggerTiming::After, &ctx)).await?;
     }
     if let Some(routine) = created_routine {
-        Box::pin(session.validate_routine(routine)).await?;
+        Box::pin(routines::validate_routine(session, routine)).await?;
     }
     match plan {
         DdlPlan::CreateTableAs { table, query, with_data, .. } => {
@@ -95,7 +98,7 @@ pub(super) async fn execute(
         }
         DdlPlan::InvalidateConstraints { .. } => Ok(format!("UPDATE {updated_rows}")),
         DdlPlan::Refresh { table, query: Some(_) } => {
-            session.refresh_as_owner(*table, &changed, ctx).await?;
+            refresh_as_owner(session, *table, &changed, ctx).await?;
             Ok(planned.tag.0.to_owned())
         }
         DdlPlan::CreateSchema { name, elements, owner, if_not_exists } => {
@@ -109,7 +112,7 @@ pub(super) async fn execute(
                 ));
             }
             for element in elements {
-                Box::pin(session.execute_in_schema(element, name, owner.is_some())).await?;
+                Box::pin(execute_in_schema(session, element, name, owner.is_some())).await?;
             }
             Ok(planned.tag.0.to_owned())
         }
@@ -179,135 +182,138 @@ fn refuse_pending_events(command: &str, after: &Catalog, ctx: &ExecContext) -> S
     ))
 }
 
-impl Session {
-    /// Fires BEFORE TRUNCATE triggers and carries out the change.
-    ///
-    /// # Errors
-    /// 0A000 if a routine changes the schema meanwhile: `change` would undo that.
-    async fn carry_out(
-        &mut self,
-        change: SchemaChange,
-        truncated: &[Truncated],
-        ctx: &Arc<ExecContext>,
-    ) -> SqlResult<ddl::AtCommit> {
-        fn is_same<T>(old: Option<Arc<T>>, new: Option<&Arc<T>>) -> bool {
-            old.as_ref().map(Arc::as_ptr) == new.map(Arc::as_ptr)
-        }
-        let (shared, temporary) = (self.txn.catalog.clone(), self.txn.temporary.clone().flatten());
-        let work = async {
-            fire_all(truncated, TriggerTiming::Before, ctx).await?;
-            change.carry_out(ctx).await
-        };
-        let work = self.lending(work).await?;
-        if is_same(shared, self.txn.catalog.as_ref())
-            && is_same(temporary, self.txn.temporary.iter().flatten().next())
-        {
-            return Ok(work);
-        }
-        Err(SqlError::unsupported("a schema change in a function that another schema change calls"))
+/// Fires BEFORE TRUNCATE triggers and carries out the change.
+///
+/// # Errors
+/// 0A000 if a routine changes the schema meanwhile: `change` would undo that.
+async fn carry_out(
+    session: &mut Session,
+    change: SchemaChange,
+    truncated: &[Truncated],
+    ctx: &Arc<ExecContext>,
+) -> SqlResult<ddl::AtCommit> {
+    fn is_same<T>(old: Option<Arc<T>>, new: Option<&Arc<T>>) -> bool {
+        old.as_ref().map(Arc::as_ptr) == new.map(Arc::as_ptr)
     }
-
-    /// Before DROP DATABASE: waits for the sessions in it to leave. With FORCE, returns those of other nodes instead.
-    ///
-    /// # Errors
-    /// 42501 if the role of `ctx` may not end one of them.
-    pub(super) async fn await_sessions_of_dropped(
-        &self,
-        plan: &DdlPlan,
-        ctx: &ExecContext,
-    ) -> SqlResult<Vec<i32>> {
-        match plan {
-            DdlPlan::DropDatabase { name, force: true, .. } => {
-                return Box::pin(self.remote_sessions_in(name, ctx)).await;
-            }
-            DdlPlan::DropDatabase { name, .. } => self.await_departures(name).await,
-            _ => {}
-        }
-        Ok(Vec::new())
+    let (shared, temporary) =
+        (session.txn.catalog.clone(), session.txn.temporary.clone().flatten());
+    let work = async {
+        fire_all(truncated, TriggerTiming::Before, ctx).await?;
+        change.carry_out(ctx).await
+    };
+    let work = session.lending(work).await?;
+    if is_same(shared, session.txn.catalog.as_ref())
+        && is_same(temporary, session.txn.temporary.iter().flatten().next())
+    {
+        return Ok(work);
     }
+    Err(SqlError::unsupported("a schema change in a function that another schema change calls"))
+}
 
-    pub(super) async fn terminate_all(&self, pids: Vec<i32>) {
-        for pid in pids {
-            if let Err(reason) = Box::pin(self.server.signal(pid, Signal::Terminate)).await {
-                let text = format!("session {pid} may not have ended: {reason}");
-                self.core.notice(SqlError::warning("01000", text));
-            }
+/// Before DROP DATABASE: waits for the sessions in it to leave. With FORCE, returns those of other nodes instead.
+///
+/// # Errors
+/// 42501 if the role of `ctx` may not end one of them.
+pub(super) async fn await_sessions_of_dropped(
+    server: &Server,
+    core: &SessionCore,
+    plan: &DdlPlan,
+    ctx: &ExecContext,
+) -> SqlResult<Vec<i32>> {
+    match plan {
+        DdlPlan::DropDatabase { name, force: true, .. } => {
+            return Box::pin(remote_sessions_in(server, core, name, ctx)).await;
         }
+        DdlPlan::DropDatabase { name, .. } => await_departures(server, core, name).await,
+        _ => {}
     }
+    Ok(Vec::new())
+}
 
-    /// The process ids of the sessions in `database` on other nodes.
-    ///
-    /// # Errors
-    /// 42501 if the role of `ctx` may not end one of them.
-    async fn remote_sessions_in(&self, database: &str, ctx: &ExecContext) -> SqlResult<Vec<i32>> {
-        let (report, unheard) = self.server.report_of_all().await;
-        unheard.warn(&self.core, "sessions", "ended");
-        let mut sessions = report.sessions;
-        sessions.retain(|own| own.database == database && own.node != self.server.config.node.0);
-        // The server's own sessions have no role.
-        for session in sessions.iter().filter(|session| session.role != 0) {
-            authorize_signal_to(session.role, true, ctx.host.rights(), &ctx.catalog)?;
-        }
-        Ok(sessions.iter().map(|session| session.pid).collect())
-    }
-
-    /// A client's close returns before its session has ended here.
-    async fn await_departures(&self, database: &str) {
-        let began = Instant::now();
-        while database != self.core.database
-            && began.elapsed() < DEPARTURE_TIMEOUT
-            && self.server.sessions().iter().any(|session| session.database == database)
-        {
-            tokio::time::sleep(DEPARTURE_INTERVAL).await;
+pub(super) async fn terminate_all(server: &Server, core: &SessionCore, pids: Vec<i32>) {
+    for pid in pids {
+        if let Err(reason) = Box::pin(server.signal(pid, Signal::Terminate)).await {
+            let text = format!("session {pid} may not have ended: {reason}");
+            core.notice(SqlError::warning("01000", text));
         }
     }
+}
 
-    /// The owner wrote the query, so it must not run with the privileges of the role that refreshes it.
-    async fn refresh_as_owner(
-        &mut self,
-        table: u32,
-        changed: &Arc<Catalog>,
-        ctx: &Arc<ExecContext>,
-    ) -> SqlResult<()> {
-        let view = ctx
-            .catalog
-            .table(table)
-            .ok_or_else(|| SqlError::internal("the materialized view is gone"))?;
-        let name = catalog::deparse::qualified(&ctx.catalog, view.schema, &view.name);
-        let statement = syntax::parse_one(
-            &format!("REFRESH MATERIALIZED VIEW {name}"),
-            catalog::TABLE_OPTIONS,
-        )?;
-        let mut as_owner = Effective::clone(&self.effective);
-        as_owner.identity.actor.role = view.owner;
-        let own = std::mem::replace(&mut self.effective, Arc::new(as_owner));
-        let planned = self.bind_at_snapshot(&ctx.catalog, &statement, &[]);
-        self.effective = own;
-        let Plan::Ddl(plan) = planned?.plan else {
-            return Err(SqlError::internal("REFRESH is no schema change"));
-        };
-        let DdlPlan::Refresh { query: Some(query), .. } = *plan else {
-            return Err(SqlError::internal("REFRESH has no query"));
-        };
-        let ctx = ctx.maintaining(table);
-        self.lending(ddl::fill_table(table, &query, changed, &ctx)).await.map(drop)
+/// The process ids of the sessions in `database` on other nodes.
+///
+/// # Errors
+/// 42501 if the role of `ctx` may not end one of them.
+async fn remote_sessions_in(
+    server: &Server,
+    core: &SessionCore,
+    database: &str,
+    ctx: &ExecContext,
+) -> SqlResult<Vec<i32>> {
+    let (report, unheard) = server.report_of_all().await;
+    unheard.warn(core, "sessions", "ended");
+    let mut sessions = report.sessions;
+    sessions.retain(|own| own.database == database && own.node != server.config.node.0);
+    // The server's own sessions have no role.
+    for session in sessions.iter().filter(|session| session.role != 0) {
+        authorize_signal_to(session.role, true, ctx.host.rights(), &ctx.catalog)?;
     }
+    Ok(sessions.iter().map(|session| session.pid).collect())
+}
 
-    /// The event has the statement without its literals, so it never shows a password.
-    pub(super) fn audit_at_commit(&mut self, plan: &DdlPlan, prepared: &Prepared) {
-        let (Some(kind), Some(parsed)) = (audit_kind(plan), &prepared.parsed) else { return };
-        let current = &self.effective.identity.user;
-        let acting = if *current == self.core.user {
-            String::new()
-        } else {
-            format!("as role \"{current}\" ")
-        };
-        let description = format!(
-            "{acting}in database \"{}\" ran {}",
-            self.core.database, parsed.fingerprint.text
-        );
-        self.txn.at_commit.audit.push((kind, description));
+/// A client's close returns before its session has ended here.
+async fn await_departures(server: &Server, core: &SessionCore, database: &str) {
+    let began = Instant::now();
+    while database != core.database
+        && began.elapsed() < DEPARTURE_TIMEOUT
+        && server.sessions().iter().any(|session| session.database == database)
+    {
+        tokio::time::sleep(DEPARTURE_INTERVAL).await;
     }
+}
+
+/// The owner wrote the query, so it must not run with the privileges of the role that refreshes it.
+async fn refresh_as_owner(
+    session: &mut Session,
+    table: u32,
+    changed: &Arc<Catalog>,
+    ctx: &Arc<ExecContext>,
+) -> SqlResult<()> {
+    let view = ctx
+        .catalog
+        .table(table)
+        .ok_or_else(|| SqlError::internal("the materialized view is gone"))?;
+    let name = catalog::deparse::qualified(&ctx.catalog, view.schema, &view.name);
+    let statement =
+        syntax::parse_one(&format!("REFRESH MATERIALIZED VIEW {name}"), catalog::TABLE_OPTIONS)?;
+    let mut as_owner = Effective::clone(&session.effective);
+    as_owner.identity.actor.role = view.owner;
+    let own = std::mem::replace(&mut session.effective, Arc::new(as_owner));
+    let planned = snapshot_schema::bind_at_snapshot(session, &ctx.catalog, &statement, &[]);
+    session.effective = own;
+    let Plan::Ddl(plan) = planned?.plan else {
+        return Err(SqlError::internal("REFRESH is no schema change"));
+    };
+    let DdlPlan::Refresh { query: Some(query), .. } = *plan else {
+        return Err(SqlError::internal("REFRESH has no query"));
+    };
+    let ctx = ctx.maintaining(table);
+    session.lending(ddl::fill_table(table, &query, changed, &ctx)).await.map(drop)
+}
+
+/// The event has the statement without its literals, so it never shows a password.
+pub(crate) fn audit_at_commit(session: &mut Session, plan: &DdlPlan, prepared: &Prepared) {
+    let (Some(kind), Some(parsed)) = (audit_kind(plan), &prepared.parsed) else { return };
+    let current = &session.effective.identity.user;
+    let acting = if *current == session.core.user {
+        String::new()
+    } else {
+        format!("as role \"{current}\" ")
+    };
+    let description = format!(
+        "{acting}in database \"{}\" ran {}",
+        session.core.database, parsed.fingerprint.text
+    );
+    session.txn.at_commit.audit.push((kind, description));
 }
 
 fn refuse_in_block(session: &Session, plan: &DdlPlan) -> SqlResult<()> {
@@ -318,7 +324,7 @@ fn refuse_in_block(session: &Session, plan: &DdlPlan) -> SqlResult<()> {
         DdlPlan::Drop { concurrently: true, .. } => "DROP INDEX CONCURRENTLY",
         _ => return Ok(()),
     };
-    if session.is_nested() {
+    if session.routines.is_nested() {
         return Err(SqlError::new("25001", format!("{what} cannot be executed from a function")));
     }
     if session.txn.block == Block::None {
@@ -327,14 +333,32 @@ fn refuse_in_block(session: &Session, plan: &DdlPlan) -> SqlResult<()> {
     Err(SqlError::new("25001", format!("{what} cannot run inside a transaction block")))
 }
 
-/// Gives committed table groups ranges of their own. One that gets none shares its neighbour's.
-pub(super) async fn split_off(server: Arc<Server>, groups: Vec<u32>) {
-    for group in groups {
-        if let Err(error) = server.kv.split_at(&Key::group_start(group)).await {
-            tracing::warn!(
-                target: "sql::session::schema",
-                %error, group, "failed to split off a new database's range"
-            );
-        }
+/// CREATE SCHEMA's elements: DDL with the new schema first in the search path, `as_owner` after AUTHORIZATION.
+async fn execute_in_schema(
+    session: &mut Session,
+    statement: &syntax::Statement,
+    schema: &str,
+    as_owner: bool,
+) -> SqlResult<()> {
+    let catalog = session.catalog().await?;
+    let mut schemas = vec![schema.to_owned()];
+    schemas.extend(session.effective.schemas.iter().cloned());
+    let before = session.effective.clone();
+    let mut changed = Effective { schemas: schemas.into(), ..(*before).clone() };
+    if let Some(schema) = catalog.schema_named(session.database.oid, schema).filter(|_| as_owner) {
+        changed.identity.actor.role = schema.owner;
     }
+    session.effective = Arc::new(changed);
+    let result = execute_element(session, statement).await;
+    session.effective = before;
+    result
+}
+
+async fn execute_element(session: &mut Session, parsed: &syntax::Statement) -> SqlResult<()> {
+    let source = Source { parsed, prepared: None };
+    let begun = schema_locks::plan_ddl(session, source, &Arc::from([])).await?;
+    if !matches!(begun.plan.planned.plan, Plan::Ddl(_)) {
+        return Err(SqlError::unsupported("this statement in CREATE SCHEMA"));
+    }
+    schema_locks::run_ddl(session, begun, source).await.map(drop)
 }

@@ -11,17 +11,23 @@
 
 mod job;
 
-use super::prepared::{Prepared, VersionedPlan};
-use super::tables::mode_of_reading;
-use super::transaction::Block;
-use super::{Session, now_micros, schema};
-use crate::locks::table_locks::{TableGuards, changed_despite_lock};
-use crate::server::catalog_commit;
+use super::{online_index, schema};
+use crate::planning;
+use crate::prepared::tables::mode_of_reading;
+use crate::prepared::{Prepared, VersionedPlan};
+use crate::server::{Server, catalog_commit};
+use crate::state::Session;
+use crate::state::transaction::{Block, Transaction};
+use crate::transaction::begin::{self, snapshot_schema};
+use crate::transaction::{commit_check, lock_table, two_phase};
 use catalog::{Catalog, difference};
+use core_domain::time::cluster_micros;
 use core_domain::{Feature, KvTransaction, LockMode, StatementMode, Timestamp};
 use datum::Datum;
-use executor::ddl::{self, SchemaChange};
+use executor::ddl;
+use executor::ddl::SchemaChange;
 use executor::execution::ExecContext;
+use locks::changed_despite_lock;
 use plan::{DdlPlan, Plan};
 use schema_changes::private::{PrivateCatalog, SchemaLocks};
 use sql_base::{SqlError, SqlResult};
@@ -30,14 +36,14 @@ use syntax::locks::TableLockMode;
 
 /// What a DDL statement is planned from.
 #[derive(Clone, Copy)]
-pub(super) struct Source<'a> {
+pub(crate) struct Source<'a> {
     pub parsed: &'a syntax::Statement,
     /// `None` for an element of CREATE SCHEMA.
     pub prepared: Option<&'a Prepared>,
 }
 
 /// A DDL statement that has begun.
-pub(super) struct BegunDdl {
+pub(crate) struct BegunDdl {
     pub plan: Arc<VersionedPlan>,
     pub ctx: Arc<ExecContext>,
     /// What it was planned on. `None` if it changes only temporary objects.
@@ -45,7 +51,7 @@ pub(super) struct BegunDdl {
 }
 
 /// A change whose locks are held.
-pub(super) struct LockedChange {
+pub(crate) struct LockedChange {
     pub change: SchemaChange,
     /// The tables that the statement names.
     pub named: Vec<(u32, TableLockMode)>,
@@ -78,248 +84,268 @@ impl BegunDdl {
     }
 }
 
-impl Session {
-    /// A change of temporary objects begins like any other statement that writes.
-    pub(super) async fn begin_ddl(
-        &mut self,
-        plan: &Arc<VersionedPlan>,
-        prepared: &Arc<Prepared>,
-        params: &Arc<[Datum]>,
-    ) -> SqlResult<BegunDdl> {
-        if plan.planned.is_late {
-            self.server.require_feature(Feature::LateSql)?;
+/// A change of temporary objects begins like any other statement that writes.
+pub(crate) async fn begin_ddl(
+    session: &mut Session,
+    plan: &Arc<VersionedPlan>,
+    prepared: &Arc<Prepared>,
+    params: &Arc<[Datum]>,
+) -> SqlResult<BegunDdl> {
+    if plan.planned.is_late {
+        session.server.require_feature(Feature::LateSql)?;
+    }
+    let is_local =
+        |plan: &VersionedPlan| matches!(&plan.planned.plan, Plan::Ddl(ddl) if ddl.is_local());
+    if is_local(plan) {
+        let (plan, ctx) = session.hold_and_begin(plan, prepared, params).await?;
+        // On a newer catalog, DROP ... IF EXISTS may have found a permanent table.
+        if is_local(&plan) {
+            return Ok(BegunDdl { plan, ctx, base: None });
         }
-        let is_local =
-            |plan: &VersionedPlan| matches!(&plan.planned.plan, Plan::Ddl(ddl) if ddl.is_local());
-        if is_local(plan) {
-            let (plan, ctx) = self.hold_and_begin(plan, prepared, params).await?;
-            // On a newer catalog, DROP ... IF EXISTS may have found a permanent table.
-            if is_local(&plan) {
-                return Ok(BegunDdl { plan, ctx, base: None });
+    }
+    if session.txn.block == Block::None && session.txn.kv.is_none() {
+        session.start_transaction(cluster_micros());
+    }
+    if session.txn.as_of.is_some() {
+        let tag = plan.planned.tag.0;
+        let message = format!("cannot execute {tag} in a read-only transaction");
+        return Err(SqlError::new("25006", message));
+    }
+    if !session.causal.dots.is_empty() {
+        // It may drop, rewrite or check the rows that they change. Before anything is held that merging needs.
+        begin::await_own_hints(session).await?;
+    }
+    plan_ddl(session, Source::of(prepared)?, params).await
+}
+
+/// Binds a statement on the newest catalog, and begins it.
+pub(super) async fn plan_ddl(
+    session: &mut Session,
+    source: Source<'_>,
+    params: &Arc<[Datum]>,
+) -> SqlResult<BegunDdl> {
+    let kv = session.txn.open(&session.server).await?;
+    let (core, limits) = (session.core.clone(), session.limits());
+    let newest = tokio::select! {
+        biased;
+        newest = catalog_for_ddl(session, &*kv) => newest?,
+        error = core.limit_reached(limits) => return Err(error),
+    };
+    let base = session.txn.private_catalog(newest)?;
+    let catalog = session.with_temporary(base.catalog().clone())?;
+    let types = source.prepared.map_or(&[][..], |prepared| &prepared.param_types);
+    let planned = session.bind_on(&catalog, source.parsed, types)?;
+    if planned.is_late {
+        session.server.require_feature(Feature::LateSql)?;
+    }
+    let mut plan = Arc::new(planning::versioned(session, &catalog, planned));
+    let ctx = begin::begin_statement(session, &plan, params.clone()).await?;
+    if let Some(prepared) = source.prepared {
+        plan = snapshot_schema::fit_to_snapshot(session, plan, prepared)?;
+    }
+    Ok(BegunDdl { plan, ctx, base: Some(base) })
+}
+
+async fn catalog_for_ddl(session: &mut Session, kv: &dyn KvTransaction) -> SqlResult<Arc<Catalog>> {
+    let first_snapshot = match session.txn.snapshot_catalog {
+        None => Some(kv.begin_statement(StatementMode::Write).await?),
+        Some(_) => kv.assign_id().await.map(|_| None)?,
+    };
+    session.txn.go_by(&session.core, kv.id());
+    session.txn.guards(&session.server, kv.id().0).note_catalog_lock();
+    session
+        .txn
+        .newest_catalog(
+            &session.server,
+            first_snapshot.filter(|_| !session.txn.isolation.keeps_snapshot()),
+        )
+        .await
+}
+
+/// Runs a statement, which is planned again while its locks require that. Returns its tag.
+pub(crate) async fn run_ddl(
+    session: &mut Session,
+    mut begun: BegunDdl,
+    source: Source<'_>,
+) -> SqlResult<String> {
+    let mut earlier = EarlierRounds::default();
+    session.index_job = None;
+    loop {
+        schema::refuse_unless_allowed(session, &begun)?;
+        if let Some(locked) = Box::pin(lock_change(session, &begun, &mut earlier)).await? {
+            let indexed = locked.change.indexed_tables();
+            return match Box::pin(schema::execute(session, &begun, locked)).await {
+                Err(error) if error.sqlstate.starts_with("23") => {
+                    let lost = Box::pin(find_taken_index_id(session, &begun, &indexed)).await;
+                    Err(lost.unwrap_or(error))
+                }
+                result => result,
+            };
+        }
+        begun = Box::pin(plan_ddl(session, source, &begun.ctx.params)).await?;
+    }
+}
+
+/// After a lost lock, another transaction may have given its own index the id of a new one. The build then meets that
+/// index's entries, and must not blame the rows.
+async fn find_taken_index_id(
+    session: &mut Session,
+    begun: &BegunDdl,
+    tables: &[u32],
+) -> Option<SqlError> {
+    let before = begun.base.as_ref().filter(|_| !tables.is_empty())?.committed();
+    let (core, limits) = (session.core.clone(), session.limits());
+    let newest = tokio::select! {
+        biased;
+        newest = session.txn.newest_catalog(&session.server, None) => newest.ok()?,
+        _ = core.limit_reached(limits) => return None,
+    };
+    let next_id = |catalog: &Catalog, table: u32| catalog.table(table).map(|own| own.next_index);
+    let table =
+        tables.iter().find(|table| next_id(before, **table) != next_id(&newest, **table))?;
+    Some(changed_despite_lock(*table, before))
+}
+
+/// `None` if the statement must be planned again.
+async fn lock_change(
+    session: &mut Session,
+    begun: &BegunDdl,
+    earlier: &mut EarlierRounds,
+) -> SqlResult<Option<LockedChange>> {
+    let (statement, ctx) = (begun.statement()?, &begun.ctx);
+    let tables_held = session.txn.tables_held();
+    let online = online_index::online_table(&session.core, statement, ctx)?;
+    let named = match online {
+        Some(table) => vec![(table, TableLockMode::ShareUpdateExclusive)],
+        None => ddl::tables_of(statement, &ctx.catalog),
+    };
+    lock_table::hold_strongly(session, &named, ctx).await?;
+    let ids = match statement.is_local() && !matches!(statement, DdlPlan::Drop { .. }) {
+        true => Some(session.server.temporary_ids().await?),
+        false => None,
+    };
+    let work_out = |first_oid| match online {
+        Some(_) => SchemaChange::first_step(statement, first_oid, ctx),
+        None => SchemaChange::new(statement, ids.clone(), first_oid, ctx),
+    };
+    let Some(base) = &begun.base else {
+        let change = work_out(ctx.catalog.next_oid())?;
+        return Ok(Some(LockedChange { change, named, keys: SchemaLocks::default() }));
+    };
+    if !hold_sources(session, begun).await? {
+        return Ok(None);
+    }
+    let first_oid = session.server.expected_oid(base.committed());
+    session
+        .server
+        .services
+        .subscriptions
+        .get()?
+        .refuse_drop(&*session.server.kv, statement, ctx)
+        .await?;
+    let to_terminate =
+        schema::await_sessions_of_dropped(&session.server, &session.core, statement, ctx).await?;
+    two_phase::refuse_drop_of_database(&*session.server.kv, statement, ctx).await?;
+    let mut change = match work_out(first_oid) {
+        Ok(change) => change,
+        Err(error) => {
+            let is_refused_drop = error.sqlstate == "2BP01" && !earlier.awaited_dependents;
+            if is_refused_drop {
+                earlier.awaited_dependents = true;
+                await_dependents(statement, base, first_oid, ctx).await?;
             }
+            let has_waited = is_refused_drop || session.txn.tables_held() > tables_held;
+            return if has_waited && session.txn.has_moved(&session.server, base).await? {
+                Ok(None)
+            } else {
+                Err(error)
+            };
         }
-        if self.txn.block == Block::None && self.txn.kv.is_none() {
-            self.start_transaction(now_micros());
-        }
-        if self.txn.as_of.is_some() {
-            let tag = plan.planned.tag.0;
-            let message = format!("cannot execute {tag} in a read-only transaction");
-            return Err(SqlError::new("25006", message));
-        }
-        if !self.dots.is_empty() {
-            // It may drop, rewrite or check the rows that they change. Before anything is held that merging needs.
-            self.await_own_hints().await?;
-        }
-        self.plan_ddl(Source::of(prepared)?, params).await
+    };
+    schema::terminate_all(&session.server, &session.core, to_terminate).await;
+    if online.is_none() {
+        lock_table::hold_strongly(session, &change.tables_reached(&named, &ctx.catalog), ctx)
+            .await?;
     }
-
-    /// Binds a statement on the newest catalog, and begins it.
-    pub(super) async fn plan_ddl(
-        &mut self,
-        source: Source<'_>,
-        params: &Arc<[Datum]>,
-    ) -> SqlResult<BegunDdl> {
-        let kv = self.txn.open(&self.server).await?;
-        let (core, limits) = (self.core.clone(), self.limits());
-        let newest = tokio::select! {
-            biased;
-            newest = self.catalog_for_ddl(&*kv) => newest?,
-            error = limits.reached(&core) => return Err(error),
+    let keys = change.key_locks(base.catalog(), first_oid);
+    let mut is_new = session.txn.tables_held() > tables_held;
+    let missing = keys.without(base.locks()).without(&earlier.keys);
+    catalog_commit::acquire(&*ctx.txn, &missing, ctx.wait()).await?;
+    earlier.keys.extend(&missing);
+    is_new |= !missing.is_empty();
+    if is_new && session.txn.has_moved(&session.server, base).await?
+        || !commit_check::rely_on_tables(session, &begun.plan, ctx).await?
+    {
+        return Ok(None);
+    }
+    let count = change.catalog().next_oid() - first_oid;
+    if count > 0 {
+        let first =
+            session.server.take_oids(count, base.committed(), &*ctx.txn, ctx.wait()).await?;
+        if first != first_oid {
+            change = work_out(first)?;
+        }
+    }
+    if let Some(template) = statement.template() {
+        let Some(at) = session.txn.unchanged_until(&session.server, template, base).await? else {
+            return Ok(None);
         };
-        let base = self.private_catalog(newest)?;
-        let catalog = self.with_temporary(base.catalog().clone())?;
-        let types = source.prepared.map_or(&[][..], |prepared| &prepared.param_types);
-        let planned = self.bind_on(&catalog, source.parsed, types)?;
-        if planned.is_late {
-            self.server.require_feature(Feature::LateSql)?;
-        }
-        let mut plan = Arc::new(self.versioned(&catalog, planned));
-        let ctx = self.begin_statement(&plan, params.clone()).await?;
-        if let Some(prepared) = source.prepared {
-            plan = self.fit_to_snapshot(plan, prepared)?;
-        }
-        Ok(BegunDdl { plan, ctx, base: Some(base) })
+        change.copy_as_of(at);
     }
+    Ok(Some(LockedChange { change, named, keys }))
+}
 
-    async fn catalog_for_ddl(&mut self, kv: &dyn KvTransaction) -> SqlResult<Arc<Catalog>> {
-        let first_snapshot = match self.txn.snapshot_catalog {
-            None => Some(kv.begin_statement(StatementMode::Write).await?),
-            Some(_) => kv.assign_id().await.map(|_| None)?,
-        };
-        self.go_by(kv.id());
-        self.txn.guards(&self.server, kv.id().0).note_catalog_lock();
-        self.newest_catalog(first_snapshot.filter(|_| !self.txn.isolation.keeps_snapshot())).await
+/// Takes the weak locks on the tables that the statement reads. False if one is new, and so later than the snapshot.
+async fn hold_sources(session: &mut Session, begun: &BegunDdl) -> SqlResult<bool> {
+    let (plan, ctx, before) = (&begun.plan, &begun.ctx, session.txn.tables_held());
+    let statement = begun.statement()?;
+    let mode = statement.query().map_or(TableLockMode::AccessShare, |it| mode_of_reading(&it.plan));
+    let read = plan.read_tables.iter().map(|table| (*table, mode));
+    let others = ddl::sources_of(statement, &plan.planned, &ctx.catalog);
+    if !plan.exclusive_tables.is_empty() {
+        lock_table::hold_read_mostly(session, plan, &*ctx.txn).await?;
     }
+    for (table, mode) in plan.shared_tables.iter().copied().chain(read).chain(others) {
+        let guards = session.txn.guards(&session.server, ctx.txn.id().0);
+        guards.hold(table, mode, &*session.core, ctx.limits).await?;
+    }
+    Ok(session.txn.tables_held() == before)
+}
 
+impl Transaction {
     /// The committed catalog as of now. `now` is a timestamp that has just been allocated, if there is one.
-    async fn newest_catalog(&mut self, now: Option<Timestamp>) -> SqlResult<Arc<Catalog>> {
+    async fn newest_catalog(
+        &mut self,
+        server: &Server,
+        now: Option<Timestamp>,
+    ) -> SqlResult<Arc<Catalog>> {
         let now = match now {
             Some(now) => now,
-            None => self.server.kv.now().await?,
+            None => server.kv.now().await?,
         };
-        self.server.catalog.current().await?;
-        self.server.catalog.catch_up().await?;
-        self.txn.schema_at = now;
-        self.server.catalog.current().await
-    }
-
-    /// Runs a statement, which is planned again while its locks require that. Returns its tag.
-    pub(super) async fn run_ddl(
-        &mut self,
-        mut begun: BegunDdl,
-        source: Source<'_>,
-    ) -> SqlResult<String> {
-        let mut earlier = EarlierRounds::default();
-        self.index_job = None;
-        loop {
-            schema::refuse_unless_allowed(self, &begun)?;
-            if let Some(locked) = Box::pin(self.lock_change(&begun, &mut earlier)).await? {
-                let indexed = locked.change.indexed_tables();
-                return match Box::pin(schema::execute(self, &begun, locked)).await {
-                    Err(error) if error.sqlstate.starts_with("23") => {
-                        let lost = Box::pin(self.find_taken_index_id(&begun, &indexed)).await;
-                        Err(lost.unwrap_or(error))
-                    }
-                    result => result,
-                };
-            }
-            begun = Box::pin(self.plan_ddl(source, &begun.ctx.params)).await?;
-        }
-    }
-
-    /// After a lost lock, another transaction may have given its own index the id of a new one. The build then meets that
-    /// index's entries, and must not blame the rows.
-    async fn find_taken_index_id(&mut self, begun: &BegunDdl, tables: &[u32]) -> Option<SqlError> {
-        let before = begun.base.as_ref().filter(|_| !tables.is_empty())?.committed();
-        let (core, limits) = (self.core.clone(), self.limits());
-        let newest = tokio::select! {
-            biased;
-            newest = self.newest_catalog(None) => newest.ok()?,
-            _ = limits.reached(&core) => return None,
-        };
-        let next_id =
-            |catalog: &Catalog, table: u32| catalog.table(table).map(|own| own.next_index);
-        let table =
-            tables.iter().find(|table| next_id(before, **table) != next_id(&newest, **table))?;
-        Some(changed_despite_lock(*table, before))
-    }
-
-    /// `None` if the statement must be planned again.
-    async fn lock_change(
-        &mut self,
-        begun: &BegunDdl,
-        earlier: &mut EarlierRounds,
-    ) -> SqlResult<Option<LockedChange>> {
-        let (statement, ctx) = (begun.statement()?, &begun.ctx);
-        let tables_held = self.tables_held();
-        let online = self.online_table(statement, ctx)?;
-        let named = match online {
-            Some(table) => vec![(table, TableLockMode::ShareUpdateExclusive)],
-            None => ddl::tables_of(statement, &ctx.catalog),
-        };
-        self.hold_strongly(&named, ctx).await?;
-        let ids = match statement.is_local() && !matches!(statement, DdlPlan::Drop { .. }) {
-            true => Some(self.server.temporary_ids().await?),
-            false => None,
-        };
-        let work_out = |first_oid| match online {
-            Some(_) => SchemaChange::first_step(statement, first_oid, ctx),
-            None => SchemaChange::new(statement, ids.clone(), first_oid, ctx),
-        };
-        let Some(base) = &begun.base else {
-            let change = work_out(ctx.catalog.next_oid())?;
-            return Ok(Some(LockedChange { change, named, keys: SchemaLocks::default() }));
-        };
-        if !self.hold_sources(begun).await? {
-            return Ok(None);
-        }
-        let first_oid = self.server.expected_oid(base.committed());
-        Box::pin(crate::subscriptions::store::refuse_drop(&*self.server.kv, statement, ctx))
-            .await?;
-        let to_terminate = self.await_sessions_of_dropped(statement, ctx).await?;
-        super::two_phase::refuse_drop_of_database(&*self.server.kv, statement, ctx).await?;
-        let mut change = match work_out(first_oid) {
-            Ok(change) => change,
-            Err(error) => {
-                let is_refused_drop = error.sqlstate == "2BP01" && !earlier.awaited_dependents;
-                if is_refused_drop {
-                    earlier.awaited_dependents = true;
-                    await_dependents(statement, base, first_oid, ctx).await?;
-                }
-                let has_waited = is_refused_drop || self.tables_held() > tables_held;
-                return if has_waited && self.has_moved(base).await? {
-                    Ok(None)
-                } else {
-                    Err(error)
-                };
-            }
-        };
-        self.terminate_all(to_terminate).await;
-        if online.is_none() {
-            self.hold_strongly(&change.tables_reached(&named, &ctx.catalog), ctx).await?;
-        }
-        let keys = change.key_locks(base.catalog(), first_oid);
-        let mut is_new = self.tables_held() > tables_held;
-        let missing = keys.without(base.locks()).without(&earlier.keys);
-        catalog_commit::acquire(&*ctx.txn, &missing, ctx.wait()).await?;
-        earlier.keys.extend(&missing);
-        is_new |= !missing.is_empty();
-        if is_new && self.has_moved(base).await? || !self.rely_on_tables(&begun.plan, ctx).await? {
-            return Ok(None);
-        }
-        let count = change.catalog().next_oid() - first_oid;
-        if count > 0 {
-            let first =
-                self.server.take_oids(count, base.committed(), &*ctx.txn, ctx.wait()).await?;
-            if first != first_oid {
-                change = work_out(first)?;
-            }
-        }
-        if let Some(template) = statement.template() {
-            let Some(at) = self.unchanged_until(template, base).await? else { return Ok(None) };
-            change.copy_as_of(at);
-        }
-        Ok(Some(LockedChange { change, named, keys }))
+        server.catalog.current().await?;
+        server.catalog.catch_up().await?;
+        self.schema_at = now;
+        server.catalog.current().await
     }
 
     /// A new timestamp, if the tables of `database` are then still as `base` has them.
     async fn unchanged_until(
         &mut self,
+        server: &Server,
         database: u32,
         base: &PrivateCatalog,
     ) -> SqlResult<Option<Timestamp>> {
-        let now = self.server.kv.now().await?;
-        let newest = self.newest_catalog(Some(now)).await?;
+        let now = server.kv.now().await?;
+        let newest = self.newest_catalog(server, Some(now)).await?;
         let mut changed =
             difference::changed_tables(base.committed(), &newest).filter_map(|(a, b)| a.or(b));
         Ok(changed.all(|table| table.database != database).then_some(now))
     }
 
-    /// Takes the weak locks on the tables that the statement reads. False if one is new, and so later than the snapshot.
-    async fn hold_sources(&mut self, begun: &BegunDdl) -> SqlResult<bool> {
-        let (plan, ctx, before) = (&begun.plan, &begun.ctx, self.tables_held());
-        let statement = begun.statement()?;
-        let mode =
-            statement.query().map_or(TableLockMode::AccessShare, |it| mode_of_reading(&it.plan));
-        let read = plan.read_tables.iter().map(|table| (*table, mode));
-        let others = ddl::sources_of(statement, &plan.planned, &ctx.catalog);
-        if !plan.exclusive_tables.is_empty() {
-            self.hold_read_mostly(plan, &*ctx.txn).await?;
-        }
-        for (table, mode) in plan.shared_tables.iter().copied().chain(read).chain(others) {
-            let guards = self.txn.guards(&self.server, ctx.txn.id().0);
-            guards.hold(table, mode, &self.core, ctx.limits).await?;
-        }
-        Ok(self.tables_held() == before)
-    }
-
-    fn tables_held(&self) -> usize {
-        self.txn.guards.as_ref().map_or(0, TableGuards::mark)
-    }
-
     /// Whether a schema change has committed since the catalog below `base` was the newest.
-    async fn has_moved(&mut self, base: &PrivateCatalog) -> SqlResult<bool> {
-        Ok(self.newest_catalog(None).await?.version() != base.committed().version())
+    async fn has_moved(&mut self, server: &Server, base: &PrivateCatalog) -> SqlResult<bool> {
+        Ok(self.newest_catalog(server, None).await?.version() != base.committed().version())
     }
 }
 

@@ -58,7 +58,7 @@ fn operator(def: FuncRef) -> OperatorInfo {
 }
 
 /// Whether pg_proc has a row with this oid.
-pub(crate) fn has_function(oid: u32) -> bool {
+pub(super) fn has_function(oid: u32) -> bool {
     functions().iter().any(|function| function.oid == oid)
 }
 

@@ -1,6 +1,6 @@
 //! Catalog objects as a session sees them: their definitions, their comments, and whether its search path finds them.
 
-use super::facts::Facts;
+use super::Facts;
 use catalog::deparse::{partition, routine, statistics, trigger};
 use datum::TypeContext;
 use expr::session_facts::{DefinitionOf, ObjectKind, ObjectNames};
@@ -8,7 +8,7 @@ use sql_base::SqlResult;
 
 impl Facts {
     /// `None` if the catalog has no such object, or the object has no such part.
-    pub(super) fn print_definition(
+    pub(crate) fn print_definition(
         &self,
         of: DefinitionOf,
         oid: u32,
@@ -41,7 +41,7 @@ impl Facts {
     }
 
     /// `catalog` names the system relation that lists the object, or is empty.
-    pub(super) fn comment_on(&self, object: u32, catalog: &str) -> Option<String> {
+    pub(crate) fn comment_on(&self, object: u32, catalog: &str) -> Option<String> {
         let class = match catalog {
             "" => None,
             name => Some(self.relation_oid(&format!("pg_catalog.{name}"))?),
@@ -61,7 +61,7 @@ impl Facts {
     }
 
     /// `None` if there is no such object.
-    pub(super) fn is_on_search_path(&self, kind: ObjectKind, oid: u32) -> Option<bool> {
+    pub(crate) fn is_on_search_path(&self, kind: ObjectKind, oid: u32) -> Option<bool> {
         match kind {
             ObjectKind::Table | ObjectKind::Sequence => {
                 if self.catalog.defined_type(oid).is_some() {

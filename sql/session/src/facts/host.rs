@@ -1,8 +1,8 @@
 //! The session's answers to what execution asks of it.
 
-use super::facts::Facts;
-use super::identity::{Authority, authorize_setting};
+use super::Facts;
 use crate::server::peers::authorize_signal_to;
+use crate::session_core::identity::{Authority, authorize_setting};
 use async_trait::async_trait;
 use catalog::{Catalog, Rights, TableDescriptor, VirtualTable};
 use core_domain::{Feature, KvTransaction, NodeId};
@@ -17,7 +17,7 @@ use executor::statistics::uncommitted::Uncommitted;
 use expr::BoundRoutine;
 use parking_lot::Mutex;
 use settings::registry::position;
-use settings::{Delegate, Restriction, Settings};
+use settings::{Actor, Delegate, Restriction, Settings};
 use sql_base::limits::{Deadline, Limits};
 use sql_base::{Notice, Row, SqlResult};
 use std::sync::Arc;
@@ -178,5 +178,37 @@ impl RoutineHost for Facts {
 
     fn nested_writes(&self) -> u64 {
         self.core.nested_writes.load(Ordering::Relaxed)
+    }
+}
+
+impl Facts {
+    /// The role that its expressions run as, unless that is the session's current one.
+    pub(crate) fn delegate(&self) -> Option<Delegate> {
+        let Authority { rights, delegate, keeps_role, .. } = &*self.authority;
+        let role = rights.role();
+        if delegate.is_none() && *keeps_role && role != self.core.effective().identity.actor.role {
+            return Some(Delegate { role, restriction: Restriction::AllowsDeferral, schema: None });
+        }
+        *delegate
+    }
+
+    pub(crate) fn actor(&self) -> Actor {
+        let current = self.core.effective().identity.actor;
+        self.delegate().map_or(current, |own| Actor { role: own.role, ..current })
+    }
+
+    pub(crate) fn authority_of(&self, delegate: Delegate) -> Authority {
+        let (effective, catalog) = (self.core.effective(), &self.catalog);
+        let actor = Actor { role: delegate.role, ..effective.identity.actor };
+        let path = self.core.path_for(delegate, catalog);
+        let path = path.map_or_else(|| effective.schemas.clone(), Arc::from);
+        let inherited = self.delegate().map_or(Restriction::None, |own| own.restriction);
+        let restriction = delegate.restriction.max(inherited);
+        Authority {
+            delegate: Some(Delegate { restriction, ..delegate }),
+            tables: self.authority.tables.clone(),
+            changes_schema: self.authority.changes_schema,
+            ..Authority::with(actor.rights(self.database, catalog), &path, self.database, catalog)
+        }
     }
 }

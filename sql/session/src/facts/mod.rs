@@ -1,19 +1,27 @@
 //! What SQL functions may ask of the session: current_user, settings, sequences, names of objects.
 
-use super::core::SessionCore;
-use super::identity::{Authority, role_name};
-use super::limits::{cancelled, timed_out, transaction_timed_out};
-use super::lost_race::describe;
-use super::privileges::PG_GLOBAL;
-use crate::locks::advisory::Wanted;
-use crate::locks::lock_view::LocksSeen;
+mod built_ins;
+mod definitions;
+mod host;
+mod privileges;
+mod replication_functions;
+mod sequence_values;
+pub(crate) mod set_config;
+mod virtual_context;
+
+use crate::conflict_details::describe;
 use crate::monitor::statements::StatementKey;
 use crate::server::Server;
+use crate::server::lock_view::LocksSeen;
 use crate::server::peers::{Question, Signal};
 use crate::server::sizes::Sizes;
+use crate::session_core::SessionCore;
+use crate::session_core::identity::{Authority, role_name};
+use crate::session_core::limits::{cancelled, timed_out, transaction_timed_out};
 use catalog::builtin::roles::READ_ALL_STATS;
 use catalog::keys::SequenceState;
 use catalog::{Catalog, CommentKey, Privileges, Relation, Securable, deparse};
+use core_domain::time::cluster_micros;
 use core_domain::{ConsistencyLevel, KvTransaction, TxnId, TxnStatus, WaitPolicy};
 use datum::{Datum, TypeContext};
 use executor::sequence;
@@ -23,6 +31,8 @@ use expr::session_facts::{
     RelationSize, SequenceAccess, StatisticsReset, TransactionInfo,
 };
 use expr::{ExprError, SessionFacts};
+use locks::advisory::Wanted;
+use privileges::PG_GLOBAL;
 use settings::registry::{at, position};
 use sql_base::limits::{Deadline, Limits};
 use sql_base::{About, SqlError, SqlResult};
@@ -51,7 +61,7 @@ pub(crate) struct Facts {
 }
 
 /// Runs a future to its end on this worker thread, which the runtime replaces meanwhile.
-pub(super) fn block_on<T>(future: impl Future<Output = T>) -> T {
+pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
     let output = core_domain::blocking::block_on(future);
     sql_base::cpu::end_wait();
     output
@@ -67,10 +77,10 @@ impl Facts {
     /// Returns when the statement is to end, and says why.
     async fn interrupted(&self) -> SqlError {
         let limits = Limits { statement: self.deadline.get(), ..self.limits };
-        limits.reached(&self.core).await
+        self.core.limit_reached(limits).await
     }
 
-    pub(super) fn refuse_if_read_only(&self, function: &str) -> expr::Result<()> {
+    pub(crate) fn refuse_if_read_only(&self, function: &str) -> expr::Result<()> {
         match self.txn.options().read_only {
             true => {
                 let message = format!("cannot execute {function} in a read-only transaction");
@@ -81,7 +91,7 @@ impl Facts {
     }
 
     /// Waits as long as the statement may.
-    pub(super) fn wait_for<T>(&self, work: impl Future<Output = SqlResult<T>>) -> SqlResult<T> {
+    pub(crate) fn wait_for<T>(&self, work: impl Future<Output = SqlResult<T>>) -> SqlResult<T> {
         block_on(async {
             tokio::select! {
                 biased;
@@ -96,7 +106,7 @@ impl Facts {
     }
 
     /// How this session spells names of relations.
-    pub(super) fn spelling(&self) -> deparse::Names<'_> {
+    pub(crate) fn spelling(&self) -> deparse::Names<'_> {
         deparse::Names {
             database: self.database,
             search_path: &self.authority.schemas,
@@ -106,14 +116,14 @@ impl Facts {
     }
 
     /// The same for definitions, whose constants are printed as `types` says.
-    pub(super) fn printing<'a>(&'a self, types: &'a TypeContext) -> deparse::Names<'a> {
+    pub(crate) fn printing<'a>(&'a self, types: &'a TypeContext) -> deparse::Names<'a> {
         deparse::Names { types: Some(types), ..self.spelling() }
     }
 }
 
 impl SessionFacts for Facts {
     fn clock_timestamp(&self) -> i64 {
-        super::now_micros()
+        cluster_micros()
     }
 
     fn warn(&self, message: &str) {
@@ -768,11 +778,12 @@ impl Administration for Facts {
             let message = "resolve_conflict() cannot run inside a transaction block";
             return Err(ExprError::new("25001", message));
         }
+        let hand_off = self.server.services.hand_off.get()?;
         let asker = Some(self.database);
         Ok(block_on(async {
             tokio::select! {
                 biased;
-                resolved = self.server.resolve_conflict(asker, self.actor(), id, choice) => resolved.map(|(row, at)| {
+                resolved = hand_off.resolve(&self.server, asker, self.actor(), id, choice) => resolved.map(|(row, at)| {
                     self.core.saw_beside(at);
                     row
                 }),

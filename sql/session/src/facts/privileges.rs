@@ -2,7 +2,7 @@
 //!
 //! They say what would be allowed, so while privileges are open every role has every privilege on every object.
 
-use super::facts::Facts;
+use super::{Facts, built_ins};
 use catalog::{Oid, Privileges, Relation, Rights, Securable};
 use datum::blanks::TrimBlanks;
 use expr::session_facts::{ConnectionInfo, ObjectKind, ObjectName, ObjectNames};
@@ -15,7 +15,7 @@ const TABLESPACES: [(Oid, &str); 2] = [(1663, "pg_default"), (PG_GLOBAL, "pg_glo
 
 impl Facts {
     /// `None` if no object has that oid.
-    pub(super) fn privilege(
+    pub(crate) fn privilege(
         &self,
         kind: ObjectKind,
         user: Option<&str>,
@@ -98,11 +98,11 @@ impl Facts {
 
     /// # Errors
     /// 42501 unless the statement's role has at least one of `wanted`.
-    pub(super) fn require(&self, wanted: Privileges, object: Securable) -> SqlResult<()> {
+    pub(crate) fn require(&self, wanted: Privileges, object: Securable) -> SqlResult<()> {
         Ok(self.authority.rights.require(wanted, object, &self.catalog)?)
     }
 
-    pub(super) fn membership(
+    pub(crate) fn membership(
         &self,
         user: Option<&str>,
         role: &ObjectName<'_>,
@@ -141,7 +141,7 @@ impl Facts {
     ///
     /// # Errors
     /// None has that name.
-    pub(super) fn find(&self, kind: ObjectKind, object: &ObjectName<'_>) -> SqlResult<Option<Oid>> {
+    pub(crate) fn find(&self, kind: ObjectKind, object: &ObjectName<'_>) -> SqlResult<Option<Oid>> {
         match *object {
             ObjectName::Oid(oid) => Ok(self.has_oid(kind, oid).then_some(oid)),
             ObjectName::Name(name) => self.oid_of(kind, name).map(Some),
@@ -167,12 +167,12 @@ impl Facts {
         }
     }
 
-    pub(super) fn has_oid(&self, kind: ObjectKind, oid: Oid) -> bool {
+    pub(crate) fn has_oid(&self, kind: ObjectKind, oid: Oid) -> bool {
         match kind {
             ObjectKind::Schema => self.catalog.schema_name(oid).is_some(),
             ObjectKind::Database => self.catalog.database(oid).is_some(),
             ObjectKind::Function => {
-                self.catalog.routine(oid).is_some() || crate::session::built_ins::has_function(oid)
+                self.catalog.routine(oid).is_some() || built_ins::has_function(oid)
             }
             ObjectKind::Type => {
                 catalog::builtin::types::by_oid(oid).is_some()

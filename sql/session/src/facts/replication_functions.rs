@@ -1,20 +1,15 @@
 //! The SQL functions of logical replication. As in PostgreSQL, those on slots take effect at once, whatever becomes of the
 //! caller's transaction.
 
-use super::facts::Facts;
-use super::replication::require_replication;
-use crate::feeds::claim::Claim;
-use crate::feeds::decoder::{Batch, Decoder, Step};
-use crate::feeds::options::StreamOptions;
-use crate::feeds::{creation, position};
-use crate::jobs::store;
+use super::Facts;
+use crate::server::services::SlotRead;
+use crate::session_core::identity::require_replication;
 use catalog::publishing;
 use core_domain::Timestamp;
 use datum::{Datum, Lsn};
 use executor::change_log::{Record, log_of};
 use expr::{ReplicationCall, SessionFacts};
-use sql_base::memory::Kept;
-use sql_base::{Row, SqlError, SqlResult};
+use sql_base::{Row, SqlError, SqlResult, records};
 use std::sync::atomic::Ordering;
 use system_tables::column_numbers;
 
@@ -22,7 +17,8 @@ use system_tables::column_numbers;
 const MESSAGE_BYTES_MAX: usize = 3 << 20;
 
 impl Facts {
-    pub(super) fn call_replication(&self, call: ReplicationCall<'_>) -> SqlResult<Vec<Row>> {
+    pub(crate) fn call_replication(&self, call: ReplicationCall<'_>) -> SqlResult<Vec<Row>> {
+        use ReplicationCall as C;
         let (server, core, catalog) = (&self.server, &self.core, &self.catalog);
         if matches!(
             call,
@@ -30,10 +26,13 @@ impl Facts {
         ) {
             require_replication(&self.authority.rights, catalog, "use replication slots")?;
         }
+        let feeds = server.services.feeds.get()?;
         let row = match call {
             C::PublishedTables(names) => return self.published_tables(names),
             C::Changes { slot, upto, count, options, consumes } => {
-                return self.wait_for(self.slot_changes(slot, upto, count, &options, consumes));
+                let request = SlotRead { slot, upto, count, options: &options, consumes };
+                let check_cancel = || Ok(self.check_cancel()?);
+                return self.wait_for(feeds.read_slot(server, core, request, &check_cancel));
             }
             C::IsPublishable(oid) => {
                 vec![
@@ -51,7 +50,7 @@ impl Facts {
                 catalog.table(oid).and_then(|own| Some(own.replica_identity_index()?.oid)).into(),
             ],
             C::CurrentPosition => {
-                vec![position::after(self.wait_for(position::next_boundary(&*server.kv))?).into()]
+                vec![self.wait_for(feeds.current_position(&*server.kv))?.into()]
             }
             // It waits for all transactions that have an id, so two such callers would wait for each other. Virtual ids are higher.
             C::CreateSlot { .. }
@@ -63,16 +62,16 @@ impl Facts {
                 ));
             }
             C::CreateSlot { name, plugin, is_temporary } => {
-                let start =
-                    self.wait_for(creation::create(server, core, name, plugin, is_temporary))?;
+                let (start, position) =
+                    self.wait_for(feeds.create_slot(server, core, name, plugin, is_temporary))?;
                 core.saw_beside(start);
-                vec![name.into(), position::after(start).into()]
+                vec![name.into(), position.into()]
             }
             C::DropSlot(name) => {
-                self.wait_for(Claim::drop_slot(server, core, name, false)).map(|()| Row::new())?
+                self.wait_for(feeds.drop_slot(server, core, name)).map(|()| Row::new())?
             }
             C::AdvanceSlot(name, to) => {
-                vec![name.into(), self.wait_for(self.advance_slot(name, to))?.into()]
+                vec![name.into(), self.wait_for(feeds.advance_slot(server, core, name, to))?.into()]
             }
             C::Emit { is_transactional, prefix, content } => {
                 vec![self.wait_for(self.emit(is_transactional, prefix, content))?.into()]
@@ -103,63 +102,6 @@ impl Facts {
         Ok(rows.collect())
     }
 
-    async fn advance_slot(&self, name: &str, to: Lsn) -> SqlResult<Lsn> {
-        let claim = Claim::take_to_read(&self.server, &self.core, name).await?;
-        let (_, confirmed, _) = claim.start().await?;
-        if to < confirmed {
-            return Err(SqlError::new(
-                "55000",
-                format!("cannot advance replication slot to {to}, minimum is {confirmed}"),
-            ));
-        }
-        let to = to.min(position::after(position::next_boundary(&*self.server.kv).await?));
-        claim.progress().confirmed = Some(to);
-        claim.finish().await.map(|()| to)
-    }
-
-    async fn slot_changes(
-        &self,
-        slot: &str,
-        upto: Option<Lsn>,
-        count: Option<i64>,
-        options: &[(String, String)],
-        consumes: bool,
-    ) -> SqlResult<Vec<Row>> {
-        let claim = Claim::take_to_read(&self.server, &self.core, slot).await?;
-        let mut decoder =
-            Decoder::open(&claim, Lsn(0), StreamOptions::parse(options)?, &self.core).await?;
-        decoder.limit = upto.unwrap_or(decoder.limit);
-        decoder.extend(position::next_boundary(&*self.server.kv).await?).await?;
-        let (mut rows, kept) = (Vec::new(), Kept::new());
-        loop {
-            self.check_cancel()?;
-            let mut batch = Batch::default();
-            let step = decoder.step(&mut batch).await?;
-            // A description has the position of the change that it precedes.
-            for at in (1..batch.messages.len()).rev() {
-                if batch.messages[at - 1].at == Lsn(0) {
-                    batch.messages[at - 1].at = batch.messages[at].at;
-                }
-            }
-            // The caller copies the rows, and must not run out of memory once they are consumed.
-            kept.bytes(2 * (batch.bytes + batch.messages.len() * size_of::<(Row, [Datum; 3])>()))?;
-            rows.extend(batch.messages.iter().map(|own| {
-                vec![own.at.into(), Datum::Oid(own.xid), Datum::Bytea(own.message.to_vec().into())]
-            }));
-            if step == Step::End
-                || step == Step::AfterTransaction
-                    && count.is_some_and(|count| rows.len() as i64 >= count)
-            {
-                break;
-            }
-        }
-        if consumes {
-            self.core.forbid_retry();
-            claim.progress().confirmed = Some(decoder.position);
-        }
-        claim.finish().await.map(|()| rows)
-    }
-
     /// Returns a position above the message. That of a transactional one is unknown until the commit, so it returns one below.
     async fn emit(&self, is_transactional: bool, prefix: &str, content: &[u8]) -> SqlResult<Lsn> {
         if prefix.len() + content.len() > MESSAGE_BYTES_MAX {
@@ -176,7 +118,7 @@ impl Facts {
             self.txn.clone()
         } else {
             self.core.forbid_retry();
-            store::begin(&*self.server.kv).await?
+            records::begin(&*self.server.kv).await?
         };
         // The id has come with the schema epoch, and the statement's catalog may be older.
         if self.server.catalog.is_outdated() {
@@ -190,11 +132,12 @@ impl Facts {
             }
             .append_to(log, &*txn)?;
         }
+        let feeds = self.server.services.feeds.get()?;
         if is_transactional {
             txn.spill().await?;
-            return Ok(position::after(position::boundary_before(Timestamp(txn.id().0))));
+            return Ok(feeds.position_before(Timestamp(txn.id().0)));
         }
         txn.commit().await?;
-        Ok(position::after(position::next_boundary(&*self.server.kv).await?))
+        feeds.current_position(&*self.server.kv).await
     }
 }

@@ -1,18 +1,18 @@
 //! What `pg_catalog` and `shanghai` show beyond the catalog: settings, sessions, functions.
 
-use super::built_ins;
-use super::facts::Facts;
-use crate::handoff::record::conflicts;
-use crate::locks::lock_view::Locks;
-use crate::locks::prepared;
+use super::Facts;
+use super::built_ins::{self, CASTS, OPERATORS};
 use crate::monitor::span_infos;
+use crate::server::lock_view::Locks;
 use crate::server::peers::Unheard;
-use crate::subscriptions;
+use crate::session_core;
 use catalog::VirtualTable;
 use catalog::feeds::SubscriptionInfo;
 use catalog::keys::SequenceState;
 use catalog::statistics::Analysis;
 use executor::execution::ExecContext;
+use jobs::store;
+use locks::prepared;
 use sql_base::SqlResult;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ impl Facts {
     ///
     /// # Errors
     /// Whoever knows the waits of the cluster does not answer.
-    pub(super) async fn gather_virtual_context(
+    pub(crate) async fn gather_virtual_context(
         &self,
         ctx: &ExecContext,
         table: &VirtualTable,
@@ -43,7 +43,7 @@ impl Facts {
             self.core.warn_once("prepared transactions are not shown: their list is unavailable");
         }
         let conflicts = match table.name {
-            "conflicts" => conflicts(&*ctx.txn).await?,
+            "conflicts" => self.server.services.hand_off.get()?.conflicts(&*ctx.txn).await?,
             _ => Vec::new(),
         };
         let provisional_writes = match table.name {
@@ -60,8 +60,7 @@ impl Facts {
         };
         let jobs = match table.name {
             "jobs" => {
-                crate::jobs::infos(&*ctx.txn, &self.authority.rights, &self.server.timeline())
-                    .await?
+                store::infos(&*ctx.txn, &self.authority.rights, &self.server.timeline()).await?
             }
             _ => Vec::new(),
         };
@@ -70,7 +69,7 @@ impl Facts {
             _ => Vec::new(),
         };
         let slots = if system_tables::shows_slots(table) {
-            self.server.slot_infos().await?
+            self.server.services.feeds.get()?.slots(&self.server).await?
         } else {
             Vec::new()
         };
@@ -162,8 +161,8 @@ impl Facts {
             now: ctx.types.now,
             sequences,
             functions: built_ins::functions(),
-            operators: built_ins::OPERATORS.clone(),
-            casts: built_ins::CASTS.clone(),
+            operators: OPERATORS.clone(),
+            casts: CASTS.clone(),
             sought,
             settings,
             sessions: locks.map(|locks| self.session_infos(locks)).unwrap_or_default(),
@@ -186,7 +185,8 @@ impl Facts {
     /// Only its author sees a subscription's password, and only superusers the rest of its connection string.
     async fn subscriptions(&self, table: &VirtualTable) -> SqlResult<Vec<SubscriptionInfo>> {
         let (rights, mut infos) = (&self.authority.rights, Vec::new());
-        for mut subscription in subscriptions::store::all(&*self.txn).await? {
+        let service = self.server.services.subscriptions.get()?;
+        for mut subscription in service.list(&*self.txn).await? {
             let connection = &mut subscription.connection.0;
             match connection.parse::<pgstream::ConnInfo>() {
                 _ if rights.role() != 0 && rights.role() == subscription.connection_author => {}
@@ -197,12 +197,13 @@ impl Facts {
                 }
                 _ => system_tables::HIDDEN_TEXT.clone_into(connection),
             }
-            let mut tables = subscriptions::store::tables(&*self.txn, subscription.oid).await?;
+            let mut tables = service.tables(&*self.txn, subscription.oid).await?;
             tables.retain(|own| self.catalog.table(own.table).is_some());
             infos.push(SubscriptionInfo { subscription, tables });
         }
         Ok(infos)
     }
+
     async fn prepared_transactions(&self) -> SqlResult<Vec<PreparedTransactionInfo>> {
         let listed = prepared::list(&*self.server.kv).await?;
         let infos = listed.into_iter().map(|own| PreparedTransactionInfo {
@@ -251,7 +252,7 @@ impl Facts {
         let known = |micros: i64| (micros != 0).then_some(micros);
         let infos = locks.sessions().iter().map(|session| {
             let idle = session.state.starts_with("idle").then_some(("Client", "ClientRead"));
-            let (state, queued) = super::shown_state(&session.state);
+            let (state, queued) = session_core::shown_state(&session.state);
             // A statement on its own began its transaction.
             let begun = match (session.transaction_start, session.state.as_str()) {
                 (0, "active") => session.query_start,

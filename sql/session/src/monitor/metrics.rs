@@ -10,7 +10,7 @@ use telemetry::metrics::{
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum StatementKind {
+pub enum StatementKind {
     Select,
     Insert,
     Update,
@@ -47,7 +47,7 @@ impl StatementKind {
         }
     }
 
-    pub fn can_be_explained(self) -> bool {
+    pub(crate) fn can_be_explained(self) -> bool {
         matches!(self, Self::Select | Self::Insert | Self::Update | Self::Delete)
     }
 }
@@ -61,7 +61,7 @@ pub struct Metrics {
     all_errors: IntCounter,
     pub(crate) commit_seconds: Histogram,
     pub(crate) table_wait_seconds: Histogram,
-    pub(crate) retries: IntCounter,
+    pub retries: IntCounter,
     pub(crate) distributed_runs: IntCounterVec,
     pub(crate) rows_returned: IntCounter,
     pub(crate) rows_changed: IntCounter,

@@ -11,14 +11,15 @@
 //! `session/measure.rs` feeds it, and `server/peers.rs` sums it over the nodes.
 
 pub(crate) mod databases;
-mod metrics;
-pub(crate) mod samples;
-pub(crate) mod statements;
+pub(crate) mod metrics;
+pub mod samples;
+pub mod statements;
 mod times;
 
-pub(crate) use metrics::StatementKind;
-pub use metrics::{Metrics, Totals};
-
+use databases::Databases;
+use metrics::Metrics;
+use samples::Samples;
+use statements::Statements;
 use std::sync::Arc;
 use std::time::Duration;
 use system_tables::SpanInfo;
@@ -27,11 +28,11 @@ use telemetry::trace::Trace;
 /// Takes finished traces to a collector. It must not wait.
 pub type TraceSink = Arc<dyn Fn(Arc<Trace>) + Send + Sync>;
 
-pub(crate) struct Monitor {
-    pub metrics: Arc<Metrics>,
-    pub statements: statements::Statements,
-    pub samples: samples::Samples,
-    pub databases: databases::Databases,
+pub struct Monitor {
+    pub(crate) metrics: Arc<Metrics>,
+    pub statements: Statements,
+    pub samples: Samples,
+    pub(crate) databases: Databases,
 }
 
 impl Monitor {
@@ -39,20 +40,20 @@ impl Monitor {
     pub fn new(now: i64) -> Self {
         Self {
             metrics: Arc::default(),
-            statements: statements::Statements::new(now),
-            samples: samples::Samples::default(),
-            databases: databases::Databases::default(),
+            statements: Statements::new(now),
+            samples: Samples::default(),
+            databases: Databases::default(),
         }
     }
 }
 
 /// To the microsecond.
-pub(crate) fn milliseconds(duration: Duration) -> f64 {
+pub fn milliseconds(duration: Duration) -> f64 {
     duration.as_micros() as f64 / 1000.0
 }
 
 /// The spans of `trace`, depth first.
-pub(crate) fn span_infos(trace: &Trace) -> Vec<SpanInfo> {
+pub fn span_infos(trace: &Trace) -> Vec<SpanInfo> {
     let info = |(position, depth): (usize, usize)| {
         let span = &trace.spans[position];
         let parent = span.parent.map(|parent| trace.span_id(parent)).or(trace.remote_parent);

@@ -13,7 +13,7 @@ const SAMPLES_MAX: usize = 200;
 const SAMPLE_AGE_MAX: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Sample {
+pub struct Sample {
     pub trace: Arc<Trace>,
     /// `None` if the statement has no plan, or is too large to keep.
     pub example: Option<Example>,
@@ -21,7 +21,7 @@ pub(crate) struct Sample {
 
 /// A statement with its values.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Example {
+pub struct Example {
     pub text: Arc<str>,
     pub user: Arc<str>,
     pub search_path: Arc<str>,
@@ -37,11 +37,11 @@ struct Kept {
 }
 
 #[derive(Default)]
-pub(crate) struct Samples(Mutex<HashMap<StatementKey, Kept>>);
+pub struct Samples(Mutex<HashMap<StatementKey, Kept>>);
 
 impl Samples {
     /// Keeps `trace` unless a recent one was slower, or the other recent samples are all heavier than `weight`.
-    pub fn offer(
+    pub(crate) fn offer(
         &self,
         key: StatementKey,
         weight: Duration,

@@ -2,13 +2,15 @@
 //!
 //! When a shard is full, the tenth of its entries that have lately taken the least time is evicted.
 
+use super::milliseconds;
 use super::times::{Distribution, Times};
 use catalog::Oid;
 use core_domain::ConsistencyLevel;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicI64, AtomicU64};
 use std::time::Duration;
 use system_tables::{StatementInfo, StatementsInfo};
 
@@ -17,7 +19,7 @@ const SHARDS: usize = 20;
 const SHARD_ENTRIES_MAX: usize = 250;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) struct StatementKey {
+pub struct StatementKey {
     pub role: Oid,
     pub database: Oid,
     pub id: i64,
@@ -25,7 +27,7 @@ pub(crate) struct StatementKey {
 
 impl StatementKey {
     /// Zero in `pattern` matches anything, as in `pg_stat_statements_reset`.
-    pub fn matches(&self, pattern: &Self) -> bool {
+    pub(crate) fn matches(&self, pattern: &Self) -> bool {
         [0, self.role].contains(&pattern.role)
             && [0, self.database].contains(&pattern.database)
             && [0, self.id].contains(&pattern.id)
@@ -68,7 +70,7 @@ struct Entry {
     untraced: Duration,
 }
 
-pub(crate) struct Statements {
+pub struct Statements {
     shards: [Mutex<core_domain::hash::HashMap<StatementKey, Entry>>; SHARDS],
     evictions: AtomicU64,
     reset_at: AtomicI64,
@@ -76,7 +78,7 @@ pub(crate) struct Statements {
 
 /// The entries of one node.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct StatementsReport {
+pub struct StatementsReport {
     entries: Vec<(StatementKey, Arc<str>, Counts)>,
     evictions: u64,
     reset_at: i64,
@@ -98,12 +100,17 @@ impl Statements {
     }
 
     /// Whether the statement is new, or has run for `interval` since it was last traced.
-    pub fn is_due_for_trace(&self, key: &StatementKey, interval: Duration) -> bool {
+    pub(crate) fn is_due_for_trace(&self, key: &StatementKey, interval: Duration) -> bool {
         self.shard(key).lock().get(key).is_none_or(|entry| entry.untraced >= interval)
     }
 
     /// Returns the entry's weight.
-    pub fn record(&self, key: StatementKey, text: &Arc<str>, execution: &Execution) -> Duration {
+    pub(crate) fn record(
+        &self,
+        key: StatementKey,
+        text: &Arc<str>,
+        execution: &Execution,
+    ) -> Duration {
         let mut shard = self.shard(&key).lock();
         if shard.len() >= SHARD_ENTRIES_MAX && !shard.contains_key(&key) {
             evict(&mut shard);
@@ -208,11 +215,11 @@ pub(crate) fn merge(reports: Vec<StatementsReport>) -> StatementsInfo {
             planning: counts.planning.info(),
             execution,
             p99_ms: counts.distribution.percentile_ms(0.99).min(execution.max_ms),
-            wait_ms: super::milliseconds(counts.waited),
+            wait_ms: milliseconds(counts.waited),
             rows: counts.rows,
             retries: counts.retries,
             errors: counts.errors,
-            error_ms: super::milliseconds(counts.error_time),
+            error_ms: milliseconds(counts.error_time),
             served: counts.served,
         }
     });

@@ -62,10 +62,10 @@ pub(crate) fn message(seen: &SeenEvent) -> Option<Message> {
 /// The latest events that this node has seen or heard of. Each group has a list of its own, so that a flood of logins
 /// displaces nothing else.
 #[derive(Default)]
-pub(crate) struct EventLog(Mutex<[VecDeque<SeenEvent>; 4]>);
+pub struct EventLog(Mutex<[VecDeque<SeenEvent>; 4]>);
 
 impl EventLog {
-    pub fn keep(&self, seen: SeenEvent) {
+    pub(crate) fn keep(&self, seen: SeenEvent) {
         let group = match seen.event {
             DomainEvent::Audit { kind: AuditKind::Login, .. } => 3,
             DomainEvent::Audit { kind: AuditKind::FailedLogin, .. } => 2,

@@ -4,7 +4,7 @@
 //! NOTIFY a, 'x'          kept with the session's transaction                        pending.rs
 //! COMMIT                 written by that transaction, as the queue's next entry     queue.rs
 //!                        "there is something new" to every node                     core_domain::EventBus
-//! a node with listeners  reads on from where it was, hands out to its sessions      listeners.rs
+//! a node with listeners  reads on from where it was, hands out to its sessions      server/listeners.rs
 //!                        records how far it has read; the rest is deleted           readers.rs
 //! a session              tells its client between transactions, at once if idle     mailbox.rs
 //! ```
@@ -14,31 +14,27 @@
 //!
 //! Invariants, as absences: no notification is heard whose transaction did not commit; a listener that has
 //! missed one is not kept in the dark, its session ends.
-//!
-//! Of the rest of this crate it imports `error`, and `SessionCore` to wake a listener.
 
 pub(crate) mod events;
-pub(crate) mod listeners;
 pub(crate) mod mailbox;
 pub(crate) mod pending;
-mod queue;
+pub(crate) mod queue;
 pub(crate) mod readers;
 
 use core_domain::Timestamp;
-pub(crate) use queue::Sender;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 /// What one NOTIFY says.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) struct Message {
-    pub channel: String,
-    pub payload: String,
+pub struct Message {
+    pub(crate) channel: String,
+    pub(crate) payload: String,
 }
 
 impl Message {
     /// In memory and in the queue, about.
-    fn bytes(&self) -> usize {
+    pub fn bytes(&self) -> usize {
         const OVERHEAD: usize = 64;
         self.channel.len() + self.payload.len() + OVERHEAD
     }
@@ -49,13 +45,13 @@ impl Message {
 pub struct Notification {
     /// Process id of the session that sent it; zero: the cluster itself.
     pub pid: i32,
-    pub(crate) message: Message,
+    pub message: Message,
     /// A snapshot that has its transaction; zero: there was none.
     pub(crate) read_at: Timestamp,
 }
 
 impl Notification {
-    pub(crate) fn new(pid: i32, message: Message, read_at: Timestamp) -> Arc<Self> {
+    pub fn new(pid: i32, message: Message, read_at: Timestamp) -> Arc<Self> {
         Arc::new(Self { pid, message, read_at })
     }
 

@@ -38,7 +38,7 @@ const DELETED_AT_ONCE: usize = 1000;
 
 /// What one transaction has sent, or a part of it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Entry {
+pub(crate) struct Entry {
     written: Timestamp,
     /// Of all entries until here, the first ever included.
     bytes_total: u64,
@@ -70,7 +70,7 @@ impl Entry {
     }
 }
 
-pub(super) fn bytes(messages: &[Message]) -> u64 {
+pub(crate) fn bytes(messages: &[Message]) -> u64 {
     messages.iter().map(Message::bytes).sum::<usize>() as u64
 }
 
@@ -102,7 +102,7 @@ fn sequence_of(key: &Key) -> SqlResult<u64> {
     sequence.ok_or_else(|| SqlError::new("XX001", format!("{key} is no entry of the queue")))
 }
 
-pub(super) struct Queue {
+pub(crate) struct Queue {
     kv: Arc<dyn KvStore>,
     pub readers: Readers,
     /// `bytes_total` of an entry that is deleted, with all before it.

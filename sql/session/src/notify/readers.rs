@@ -25,7 +25,7 @@ use std::time::Duration;
 
 const READERS: &str = "notify/readers/";
 /// How often a node writes its record at least.
-pub(super) const RENEWAL_INTERVAL: Duration = Duration::from_secs(60);
+pub(crate) const RENEWAL_INTERVAL: Duration = Duration::from_secs(60);
 /// A write may meet a change of the leader, and can safely be repeated.
 const ATTEMPTS_MAX: u32 = 3;
 
@@ -54,7 +54,7 @@ impl Readers {
     ///
     /// # Errors
     /// 58030.
-    pub(super) async fn publish(&self, position: Option<u64>) -> SqlResult<()> {
+    pub(crate) async fn publish(&self, position: Option<u64>) -> SqlResult<()> {
         let mut attempt = 1;
         loop {
             match self.write(&self.own, position).await.map_err(SqlError::from) {
@@ -74,7 +74,7 @@ impl Readers {
     ///
     /// # Errors
     /// Of the store.
-    pub(super) async fn forget_earlier_processes(&self) -> SqlResult<()> {
+    pub(crate) async fn forget_earlier_processes(&self) -> SqlResult<()> {
         self.forget_processes_of(self.node).await
     }
 
@@ -82,7 +82,7 @@ impl Readers {
     ///
     /// # Errors
     /// Of the store.
-    pub(super) async fn forget_processes_of(&self, node: NodeId) -> SqlResult<()> {
+    pub(crate) async fn forget_processes_of(&self, node: NodeId) -> SqlResult<()> {
         let txn = self.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
         txn.begin_statement(StatementMode::Strong).await?;
         for (key, reader) in all(&*txn).await? {

@@ -1,8 +1,10 @@
 //! What ends work that runs before a statement has its `ExecContext`: parsing, binding, the arguments of EXECUTE, and
 //! the shortest path of a write.
 
-use super::limits::{cancelled, timed_out};
-use super::{Session, SessionCore};
+use crate::session_core::SessionCore;
+use crate::session_core::limits::{cancelled, timed_out};
+use crate::state::Session;
+use core_domain::time::cluster_micros;
 use expr::{ExprError, SessionFacts};
 use sql_base::{SqlError, cpu};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,7 +14,7 @@ use syntax::PlanError;
 /// Texts of this size take milliseconds to scan, in passes that do not check for interrupts.
 const LONG_TEXT_BYTES: usize = 32 << 10;
 
-pub(super) struct PlanningLimits<'a> {
+pub(crate) struct PlanningLimits<'a> {
     core: &'a SessionCore,
     deadline: Option<Instant>,
     /// A cancel request from before is meant for an earlier statement.
@@ -22,7 +24,7 @@ pub(super) struct PlanningLimits<'a> {
 impl PlanningLimits<'_> {
     /// # Errors
     /// 53200, 57014, or 57P01 if the session is terminated.
-    pub(super) fn check(&self) -> syntax::Result<()> {
+    pub(crate) fn check(&self) -> syntax::Result<()> {
         let now = Instant::now();
         self.check_at(now)?;
         metering::check()
@@ -58,14 +60,14 @@ impl SessionFacts for PlanningLimits<'_> {
 
 /// Fails an evaluation that turns out to be long, so that its caller falls back on the path that can be cancelled.
 #[derive(Default)]
-pub(super) struct ShortWorkOnly {
+pub(crate) struct ShortWorkOnly {
     /// The first check may come at once, for work that the thread has done before.
     has_checked: AtomicBool,
 }
 
 impl SessionFacts for ShortWorkOnly {
     fn clock_timestamp(&self) -> i64 {
-        super::now_micros()
+        cluster_micros()
     }
 
     fn expect_long_computation(&self) {
@@ -89,18 +91,18 @@ pub(super) fn before_scanning(sql: &str) {
 
 impl Session {
     /// For parsing or binding that begins now.
-    pub(super) fn planning_limits(&self) -> PlanningLimits<'_> {
+    pub(crate) fn planning_limits(&self) -> PlanningLimits<'_> {
         PlanningLimits {
             core: &self.core,
             deadline: self.effective.statement_timeout.map(|limit| Instant::now() + limit),
             was_cancelled: self.core.is_cancelled(),
         }
     }
+}
 
-    /// Parses a query string that has just come from the client.
-    pub(super) fn parse(&self, sql: &str) -> syntax::Result<Vec<syntax::Statement>> {
-        self.core.clear_cancel();
-        let limits = self.planning_limits();
-        syntax::parse_interruptible(sql, catalog::TABLE_OPTIONS, &|| limits.check())
-    }
+/// Parses a query string that has just come from the client.
+pub(super) fn parse(session: &Session, sql: &str) -> syntax::Result<Vec<syntax::Statement>> {
+    session.core.clear_cancel();
+    let limits = session.planning_limits();
+    syntax::parse_interruptible(sql, catalog::TABLE_OPTIONS, &|| limits.check())
 }

@@ -3,9 +3,8 @@
 //! A trigger may write to another role's table or read its view, and a check may use its domain. That role can change
 //! their expressions at any time, and these run as part of the statement that uses them.
 
-use crate::session::Session;
-use crate::session::tables::written_tables;
-use crate::session::used_definitions::name_of;
+use crate::prepared::tables::written_tables;
+use crate::state::Session;
 use binder::Borrower;
 use catalog::definitions::Context;
 use catalog::{
@@ -36,48 +35,48 @@ struct Lender<'a> {
     catalog: &'a Catalog,
 }
 
-impl Session {
-    /// # Errors
-    /// 42501.
-    pub(in crate::session) fn refuse_lending_plan(
-        &self,
-        planned: &Planned,
-        catalog: &Catalog,
-    ) -> Result<()> {
-        if !self.effective.identity.is_confined() {
-            return Ok(());
-        }
-        let lender = self.lender(catalog);
-        let locked = written_tables(&planned.plan, catalog).0.into_iter();
-        let mut tables: BTreeSet<Oid> = locked
-            .filter(|(_, mode)| *mode == TableLockMode::RowExclusive)
-            .map(|(oid, _)| oid)
-            .collect();
-        if self.is_nested() {
-            lender.check_statement(planned, &tables)?;
-        } else if !matches!(planned.plan, Plan::Ddl(_)) {
-            tables.extend(planned.uses.iter().map(|used| used.relation));
-        }
-        // The job's own statements and all cascades run a table's definitions as its owner.
-        let mut tables = tables.into_iter().filter_map(|oid| catalog.table(oid));
-        tables.try_for_each(|table| {
-            Lender { role: table.owner, ..lender }.check_objects_within(table)
-        })
+/// # Errors
+/// 42501.
+pub(super) fn refuse_lending_plan(
+    session: &Session,
+    planned: &Planned,
+    catalog: &Catalog,
+) -> Result<()> {
+    if !session.effective.identity.is_confined() {
+        return Ok(());
     }
+    let lender = lender(session, catalog);
+    let locked = written_tables(&planned.plan, catalog).0.into_iter();
+    let mut tables: BTreeSet<Oid> = locked
+        .filter(|(_, mode)| *mode == TableLockMode::RowExclusive)
+        .map(|(oid, _)| oid)
+        .collect();
+    if session.routines.is_nested() {
+        lender.check_statement(planned, &tables)?;
+    } else if !matches!(planned.plan, Plan::Ddl(_)) {
+        tables.extend(planned.uses.iter().map(|used| used.relation));
+    }
+    // The job's own statements and all cascades run a table's definitions as its owner.
+    let mut tables = tables.into_iter().filter_map(|oid| catalog.table(oid));
+    tables.try_for_each(|table| Lender { role: table.owner, ..lender }.check_objects_within(table))
+}
 
-    /// For the domains that a value of `ty` consists of.
-    ///
-    /// # Errors
-    /// 42501.
-    pub(super) fn refuse_lending_type(&self, ty: &ColumnType, catalog: &Catalog) -> Result<()> {
-        let lender = self.lender(catalog);
-        catalog.types_within([ty]).iter().try_for_each(|own| lender.check(own.oid, Part::All))
-    }
+/// For the domains that a value of `ty` consists of.
+///
+/// # Errors
+/// 42501.
+pub(crate) fn refuse_lending_type(
+    session: &Session,
+    ty: &ColumnType,
+    catalog: &Catalog,
+) -> Result<()> {
+    let lender = lender(session, catalog);
+    catalog.types_within([ty]).iter().try_for_each(|own| lender.check(own.oid, Part::All))
+}
 
-    fn lender<'a>(&'a self, catalog: &'a Catalog) -> Lender<'a> {
-        let identity = &self.effective.identity;
-        Lender { role: identity.actor.role, identity, database: self.database.oid, catalog }
-    }
+fn lender<'a>(session: &'a Session, catalog: &'a Catalog) -> Lender<'a> {
+    let identity = &session.effective.identity;
+    Lender { role: identity.actor.role, identity, database: session.database.oid, catalog }
 }
 
 impl Lender<'_> {
@@ -184,4 +183,12 @@ impl Lender<'_> {
         let hint = "Give the object to the second role, or have a superuser set trusted_owner for the first.";
         PlanError::new("42501", message).hint(hint)
     }
+}
+
+/// `None` unless `oid` is a table, a view, a routine or a defined type.
+pub(crate) fn name_of(catalog: &Catalog, oid: Oid) -> Option<(&'static str, &str)> {
+    let view = catalog.view(oid).map(|view| ("View", view.name.as_str()));
+    view.or_else(|| Some(("Table", catalog.table(oid)?.name.as_str())))
+        .or_else(|| Some(("Routine", catalog.routine(oid)?.name.as_str())))
+        .or_else(|| Some(("Type", catalog.defined_type(oid)?.name.as_str())))
 }

@@ -44,7 +44,7 @@ pub(crate) enum Strings {
 }
 
 /// `None` if there is nothing to lift, or doubt.
-pub(crate) fn lift(sql: &str, strings: Strings) -> Option<Lifted<'_>> {
+pub(super) fn lift(sql: &str, strings: Strings) -> Option<Lifted<'_>> {
     let sql = sql.trim_matches(|c: char| c.is_ascii_whitespace() || c == ';');
     let bytes = sql.as_bytes();
     if bytes.len() > TEXT_BYTES_MAX || !begins_well(bytes) {

@@ -8,11 +8,11 @@
 //!
 //! The cache also remembers the texts of which no template can be made.
 
-use super::Session;
 use super::interrupt::before_scanning;
 use super::literals::{Lifted, Literal, Strings, lift};
-use super::planning::describe;
-use super::prepared::{Prepared, VersionedPlan};
+use super::{cache_key, describe, is_current, versioned};
+use crate::prepared::{Prepared, VersionedPlan};
+use crate::state::Session;
 use catalog::{Catalog, TableDescriptor};
 use datum::{ColumnType, Datum, SqlType};
 use expr::ParamModifier;
@@ -35,9 +35,9 @@ impl Session {
         self.follow_system_settings();
         before_scanning(sql);
         let find = |lifted: Lifted<'_>| {
-            let key = self.cache_key(lifted.text.as_str().into(), &lifted.types());
+            let key = cache_key(self, lifted.text.as_str().into(), &lifted.types());
             let template = self.server.templates.get(&key)??;
-            Some((self.values_of(&lifted, &template)?, template, lifted.has_strings()))
+            Some((values_of(self, &lifted, &template)?, template, lifted.has_strings()))
         };
         let Some((values, template, has_strings)) = liftings(sql).find_map(find) else {
             return Ok(None);
@@ -46,7 +46,7 @@ impl Session {
         let is_known_current = version.is_some_and(|version| {
             template.plan().is_for((version, 0), self.database.oid, &self.effective)
         });
-        if !is_known_current && !matches!(self.is_current(&template).await, Ok(true)) {
+        if !is_known_current && !matches!(is_current(self, &template).await, Ok(true)) {
             return Ok(None);
         }
         // A template is planned again if the schema changes while it runs.
@@ -58,80 +58,79 @@ impl Session {
             if has_strings { Arc::new(template.standing_for(sql.clone())) } else { template };
         Ok(Some((prepared, values)))
     }
+}
 
-    /// `None` if a string is no value of its type, or too long for it. Planning the text then reports that, even if no row
-    /// would have got the value.
-    fn values_of(&self, lifted: &Lifted<'_>, template: &Prepared) -> Option<Vec<Datum>> {
-        let types = &template.param_types;
-        let context = self.input_context(types);
-        let value = |(literal, ty): (&Literal<'_>, &SqlType)| match literal {
-            Literal::Integer(value) => Some(value.clone()),
-            Literal::String(text) if is_temporal(ty) && may_read_clock(text) => None,
-            Literal::String(text) => {
-                datum::text::parse(&ColumnType::plain(ty.clone()), text, &context).ok()
-            }
-        };
-        let values: Vec<Datum> =
-            lifted.literals.iter().zip(types).map(value).collect::<Option<_>>()?;
-        let fits = |modifier: &ParamModifier| {
-            values.get(modifier.index).is_none_or(|value| {
-                datum::typmod::apply(value.clone(), &modifier.to, modifier.is_explicit).is_ok()
-            })
-        };
-        let all_fit = template.plan().planned.param_modifiers.iter().all(fits);
-        all_fit.then_some(values)
+/// `None` if a string is no value of its type, or too long for it. Planning the text then reports that, even if no row
+/// would have got the value.
+fn values_of(session: &Session, lifted: &Lifted<'_>, template: &Prepared) -> Option<Vec<Datum>> {
+    let types = &template.param_types;
+    let context = session.input_context(types);
+    let value = |(literal, ty): (&Literal<'_>, &SqlType)| match literal {
+        Literal::Integer(value) => Some(value.clone()),
+        Literal::String(text) if is_temporal(ty) && may_read_clock(text) => None,
+        Literal::String(text) => {
+            datum::text::parse(&ColumnType::plain(ty.clone()), text, &context).ok()
+        }
+    };
+    let values: Vec<Datum> = lifted.literals.iter().zip(types).map(value).collect::<Option<_>>()?;
+    let fits = |modifier: &ParamModifier| {
+        values.get(modifier.index).is_none_or(|value| {
+            datum::typmod::apply(value.clone(), &modifier.to, modifier.is_explicit).is_ok()
+        })
+    };
+    let all_fit = template.plan().planned.param_modifiers.iter().all(fits);
+    all_fit.then_some(values)
+}
+
+/// Makes a template of `sql`, if `planned`, its plan, is of a kind that comes often, and parameters change nothing but the values.
+pub(super) fn learn_template(session: &mut Session, sql: &str, planned: &Prepared) {
+    let plan = planned.plan();
+    if !matches!(plan.planned.plan, Plan::Oltp(_) | Plan::Query(_) | Plan::Write(_))
+        || !plan.planned.cacheable
+        || plan.planned.depends_on_literals
+        || needs_integers(&plan)
+    {
+        return;
     }
-
-    /// Makes a template of `sql`, if `planned`, its plan, is of a kind that comes often, and parameters change nothing but the values.
-    pub(super) fn learn_template(&mut self, sql: &str, planned: &Prepared) {
-        let plan = planned.plan();
-        if !matches!(plan.planned.plan, Plan::Oltp(_) | Plan::Query(_) | Plan::Write(_))
-            || !plan.planned.cacheable
-            || plan.planned.depends_on_literals
-            || needs_integers(&plan)
-        {
+    for lifted in liftings(sql).filter(|it| !it.has_strings() || !needs_strings(&plan)) {
+        let (text, types): (Arc<str>, _) = (lifted.text.as_str().into(), lifted.types());
+        let key = cache_key(session, text.clone(), &types);
+        let is_outdated =
+            |known: &Arc<Prepared>| known.plan().made_for.catalog < plan.made_for.catalog;
+        let known = session.server.templates.get(&key);
+        let known = known.filter(|known| !known.as_ref().is_some_and(is_outdated));
+        let template = known.unwrap_or_else(|| {
+            let template = bind_template(session, &plan.catalog, &text, &types, planned);
+            session.server.templates.put(key, template.clone());
+            template
+        });
+        if template.is_some() {
             return;
         }
-        for lifted in liftings(sql).filter(|it| !it.has_strings() || !needs_strings(&plan)) {
-            let (text, types): (Arc<str>, _) = (lifted.text.as_str().into(), lifted.types());
-            let key = self.cache_key(text.clone(), &types);
-            let is_outdated =
-                |known: &Arc<Prepared>| known.plan().made_for.catalog < plan.made_for.catalog;
-            let known = self.server.templates.get(&key);
-            let known = known.filter(|known| !known.as_ref().is_some_and(is_outdated));
-            let template = known.unwrap_or_else(|| {
-                let template = self.bind_template(&plan.catalog, &text, &types, planned);
-                self.server.templates.put(key, template.clone());
-                template
-            });
-            if template.is_some() {
-                return;
-            }
-        }
     }
+}
 
-    fn bind_template(
-        &self,
-        catalog: &Arc<Catalog>,
-        text: &Arc<str>,
-        types: &[SqlType],
-        like: &Prepared,
-    ) -> Option<Arc<Prepared>> {
-        let parsed = Arc::new(syntax::parse_one(text, catalog::TABLE_OPTIONS).ok()?);
-        let planned = self.bind_on(catalog, &parsed, types).ok()?;
-        let columns = planned.columns.as_deref().map(describe);
-        let fits = |(lifted, inferred): (&SqlType, &SqlType)| match lifted {
-            SqlType::Unknown => is_read_as_parameter(inferred),
-            _ => lifted == inferred,
-        };
-        let is_same = is_same_kind(&planned.plan, &like.plan().planned.plan)
-            && planned.params.len() == types.len()
-            && types.iter().zip(&planned.params).all(fits)
-            && planned.cacheable
-            && columns == like.columns;
-        let plan = self.versioned(catalog, planned);
-        is_same.then(|| Arc::new(Prepared::new(text.clone(), 0, parsed, columns, plan)))
-    }
+fn bind_template(
+    session: &Session,
+    catalog: &Arc<Catalog>,
+    text: &Arc<str>,
+    types: &[SqlType],
+    like: &Prepared,
+) -> Option<Arc<Prepared>> {
+    let parsed = Arc::new(syntax::parse_one(text, catalog::TABLE_OPTIONS).ok()?);
+    let planned = session.bind_on(catalog, &parsed, types).ok()?;
+    let columns = planned.columns.as_deref().map(describe);
+    let fits = |(lifted, inferred): (&SqlType, &SqlType)| match lifted {
+        SqlType::Unknown => is_read_as_parameter(inferred),
+        _ => lifted == inferred,
+    };
+    let is_same = is_same_kind(&planned.plan, &like.plan().planned.plan)
+        && planned.params.len() == types.len()
+        && types.iter().zip(&planned.params).all(fits)
+        && planned.cacheable
+        && columns == like.columns;
+    let plan = versioned(session, catalog, planned);
+    is_same.then(|| Arc::new(Prepared::new(text.clone(), 0, parsed, columns, plan)))
 }
 
 /// The templates that `sql` may have, the more general one first.

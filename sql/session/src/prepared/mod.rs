@@ -4,9 +4,11 @@
 //! plans the text again and swaps the plan inside; if the columns then differ from those that the
 //! client was told, it is 0A000, as in PostgreSQL.
 
-use crate::monitor::StatementKind;
-use crate::session::identity::Authority;
-use crate::session::{PointPlan, PointWrite, RecentPlan};
+pub(crate) mod short_paths;
+pub(crate) mod tables;
+
+use crate::monitor::metrics::StatementKind;
+use crate::session_core::identity::Authority;
 use catalog::Catalog;
 use core_domain::Timestamp;
 use datum::SqlType;
@@ -14,6 +16,7 @@ use executor::stream::ColumnDesc;
 use parking_lot::RwLock;
 use plan::{Plan, Planned, Tag};
 use settings::{Actor, Effective};
+use short_paths::{PointPlan, PointWrite, RecentPlan};
 use std::sync::{Arc, OnceLock};
 use syntax::locks::TableLockMode;
 
@@ -37,7 +40,7 @@ pub struct Prepared {
     pub(crate) parsed: Option<Arc<syntax::Statement>>,
     /// Characters before it in a simple query's text.
     pub(crate) offset: u32,
-    pub(crate) kind: StatementKind,
+    pub kind: StatementKind,
     pub(crate) writes: bool,
     /// Its execution sets `last_guarantee`.
     pub(crate) has_receipt: bool,
@@ -49,32 +52,32 @@ pub struct Prepared {
 }
 
 /// A plan and what it was made for.
-pub(crate) struct VersionedPlan {
+pub struct VersionedPlan {
     pub planned: Planned,
-    pub made_for: PlanKey,
+    pub(crate) made_for: PlanKey,
     pub catalog: Arc<Catalog>,
-    pub authority: Arc<Authority>,
+    pub(crate) authority: Arc<Authority>,
     /// What the transaction that runs it holds: no schema change may come between.
-    pub shared_tables: Box<[(u32, TableLockMode)]>,
+    pub(crate) shared_tables: Box<[(u32, TableLockMode)]>,
     /// Read-mostly tables from which it may take a referenced key. It locks them against the foreign keys that take no row locks.
-    pub exclusive_tables: Box<[u32]>,
+    pub(crate) exclusive_tables: Box<[u32]>,
     /// Other tables that it reads.
-    pub read_tables: Box<[u32]>,
+    pub(crate) read_tables: Box<[u32]>,
     /// It may call routines, triggers included.
-    pub calls_routines: bool,
+    pub(crate) calls_routines: bool,
     /// If it is one read by key.
-    pub point: Option<PointPlan>,
+    pub(crate) point: Option<PointPlan>,
     /// If it locks or writes one row and nothing else.
-    pub point_write: Option<PointWrite>,
+    pub(crate) point_write: Option<PointWrite>,
     /// If it can run at a recent snapshot.
-    pub recent: Option<RecentPlan>,
+    pub(crate) recent: Option<RecentPlan>,
     /// `Session::schema_since`.
-    pub since: OnceLock<Timestamp>,
+    pub(crate) since: OnceLock<Timestamp>,
 }
 
 impl VersionedPlan {
     /// The versions are those of the shared catalog and of the session's temporary objects.
-    pub fn is_for(
+    pub(crate) fn is_for(
         &self,
         (catalog, temporary): (u64, u64),
         database: u32,
@@ -86,7 +89,7 @@ impl VersionedPlan {
             && self.fits_settings(effective)
     }
 
-    pub fn fits_settings(&self, effective: &Effective) -> bool {
+    pub(crate) fn fits_settings(&self, effective: &Effective) -> bool {
         let (made, search_path) = (&self.made_for, &effective.search_path);
         made.actor == effective.identity.actor
             && made.row_security == effective.row_security
@@ -114,7 +117,7 @@ impl Prepared {
         plan.calls_routines || matches!(plan.planned.plan, Plan::Job(_))
     }
 
-    pub(crate) fn new(
+    pub fn new(
         text: Arc<str>,
         offset: u32,
         parsed: Arc<syntax::Statement>,

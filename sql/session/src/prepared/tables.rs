@@ -1,4 +1,4 @@
-//! Which tables a plan holds while it runs, and in which of PostgreSQL's modes (`table_locks.rs`).
+//! Which tables a plan holds while it runs, and in which of PostgreSQL's modes (`sql/locks/src/table/locks.rs`).
 //!
 //! ```text
 //! Exclusive      read-mostly tables that may lose a referenced key
@@ -10,7 +10,7 @@
 //! All are held before the statement's snapshot, so relatives also where no row turns out to need them. A partitioned
 //! table is held with all its partitions.
 
-use catalog::{Catalog, TableDescriptor};
+use catalog::{BoundSql, Catalog, Oid, TableDescriptor};
 use core_domain::planted::{PlantedBug, is_planted};
 use expr::Expr;
 use plan::{ConflictAction, CopyDirection, MergeAction, Plan, Planned, WriteOp, WritePlan};
@@ -23,7 +23,7 @@ use syntax::schema::{ForeignKeyAction, TriggerTiming};
 type Shared = (u32, TableLockMode);
 
 /// How the tables are held that `plan` only reads.
-pub(super) fn mode_of_reading(plan: &Plan) -> TableLockMode {
+pub(crate) fn mode_of_reading(plan: &Plan) -> TableLockMode {
     match plan {
         Plan::WithValues { body, .. } => mode_of_reading(body),
         // FOR UPDATE and its kin.
@@ -37,7 +37,7 @@ pub(super) fn mode_of_reading(plan: &Plan) -> TableLockMode {
 
 /// The tables that running `plan` writes, and those whose keys that looks up: parents of what is
 /// written, and children of what is changed. Then those of them that it also holds in Exclusive mode.
-pub(super) fn written_tables(plan: &Plan, catalog: &Catalog) -> (Box<[Shared]>, Box<[u32]>) {
+pub(crate) fn written_tables(plan: &Plan, catalog: &Catalog) -> (Box<[Shared]>, Box<[u32]>) {
     let mut shared = Vec::new();
     add_plan(plan, catalog, &mut shared);
     shared.sort_unstable_by_key(|(table, mode)| (*table, Reverse(*mode)));
@@ -96,7 +96,7 @@ fn add_plan(plan: &Plan, catalog: &Catalog, shared: &mut Vec<Shared>) {
 }
 
 /// The tables and views that running `planned` reads, those left out that it has `shared`.
-pub(super) fn read_tables(planned: &Planned, shared: &[Shared], catalog: &Catalog) -> Box<[u32]> {
+pub(crate) fn read_tables(planned: &Planned, shared: &[Shared], catalog: &Catalog) -> Box<[u32]> {
     if matches!(&planned.plan, Plan::Ddl(ddl) if !ddl.is_local() && ddl.query().is_none()) {
         return Box::default();
     }
@@ -198,4 +198,49 @@ fn add_children(
             add_children(child, &|_| true, catalog, followed, shared);
         }
     }
+}
+
+/// Whether running `planned`, which holds `tables`, may call a routine. It errs on the side of yes.
+pub(crate) fn may_call(
+    planned: &Planned,
+    tables: &[(Oid, TableLockMode)],
+    database: Oid,
+    catalog: &Catalog,
+) -> bool {
+    if planned.calls_routines
+        || !planned.plan.writes()
+        || catalog.routines_of(database).next().is_none()
+    {
+        return planned.calls_routines;
+    }
+    let written = tables.iter().filter(|(_, mode)| *mode == TableLockMode::RowExclusive);
+    let mut views = planned.uses.iter().filter_map(|used| catalog.view(used.relation));
+    matches!(planned.plan, Plan::Ddl(_))
+        || views.any(|view| !view.triggers.is_empty())
+        || written.filter_map(|(oid, _)| catalog.table(*oid)).any(|table| writes_may_call(table))
+}
+
+/// By the parts of a table that a plan does not contain.
+fn writes_may_call(table: &TableDescriptor) -> bool {
+    // Stored text qualifies every routine with its schema.
+    let may_name_routine = |sql: &BoundSql| sql.contains('.');
+    let mut index_texts = table.indexes.iter().flat_map(|index| {
+        index.predicate.iter().chain(index.expressions.iter().map(|key| &key.sql))
+    });
+    // The action of a foreign key evaluates the checks, defaults and generated columns of its table.
+    let is_updated_by_key = table.foreign_keys().any(|(_, key)| {
+        !matches!(key.on_update, ForeignKeyAction::NoAction | ForeignKeyAction::Restrict)
+            || matches!(key.on_delete, ForeignKeyAction::SetNull | ForeignKeyAction::SetDefault)
+    });
+    let has_expressions = table.checks().any(|(_, check)| may_name_routine(&check.sql))
+        || table.columns.iter().any(|own| {
+            own.generated.is_some()
+                || own.ty.domain.is_some()
+                || own.default.as_ref().is_some_and(may_name_routine)
+        });
+    !table.triggers.is_empty()
+        || table.partition_of.is_some()
+        || table.covers_others()
+        || index_texts.any(may_name_routine)
+        || (is_updated_by_key && has_expressions)
 }

@@ -7,25 +7,21 @@
 //!
 //! The calling statement goes on at its own snapshot afterwards, and does not see what the routine has written.
 
-use super::restricted::Hidden;
-use crate::locks::table_locks::changed_despite_lock;
-use crate::session::Session;
-use crate::session::facts::Facts;
-use crate::session::identity::Authority;
-use crate::session::transaction::Block;
+use super::restricted::{self, Hidden};
+use crate::facts::Facts;
+use crate::session_core::identity::Authority;
+use crate::state::Session;
+use crate::state::calls::{CallingStatement, Frame, Transition};
+use crate::state::transaction::Block;
 use catalog::routine::{Language, RoutineDescriptor};
 use catalog::{Catalog, Oid};
-use core_domain::{KvStatements, StatementState};
 use datum::TypeContext;
 use executor::execution::TriggerCall;
-use plan::CteId;
 use settings::{Actor, Delegate, Effective, Restriction, RoutineSettings, join_values};
 use sql_base::limits::Deadline;
-use sql_base::{Row, SqlError, SqlResult};
-use std::collections::HashMap;
+use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use syntax::Variables;
 use syntax::schema::Volatility;
 use tokio::time::Instant;
 
@@ -40,44 +36,6 @@ pub(super) enum Origin<'a> {
     Expression(&'a Facts),
     /// CALL or DO.
     Command { deadline: Option<Instant>, may_end_transaction: bool },
-}
-
-pub(super) struct Frame {
-    pub is_read_only: bool,
-    pub may_end_transaction: bool,
-    pub collation: Option<Oid>,
-    /// When `statement_timeout` ends the client's statement.
-    deadline: Option<Instant>,
-    caller: Option<CallingStatement>,
-    /// What all statements of a read-only routine read by, if that is not the calling statement's snapshot.
-    own_view: Option<View>,
-    trigger: Option<Transition>,
-}
-
-struct CallingStatement {
-    authority: Arc<Authority>,
-    catalog: Arc<Catalog>,
-    /// Saved before the first nested statement.
-    state: Option<StatementState>,
-}
-
-/// A snapshot, with the catalog that fits it.
-type View = (StatementState, Arc<Catalog>);
-
-struct Transition {
-    relation: Oid,
-    made_by: Arc<Catalog>,
-    tables: Vec<(String, Arc<Vec<Row>>)>,
-}
-
-impl Transition {
-    /// A body is compiled and planned on the newest catalog. The relation differs there only if a table lock was lost.
-    fn check_row_types(&self, newest: &Catalog) -> SqlResult<()> {
-        match self.made_by.has_same_row_types(newest, self.relation) {
-            true => Ok(()),
-            false => Err(changed_despite_lock(self.relation, &self.made_by)),
-        }
-    }
 }
 
 /// The session within a call. Dropping it ends the call.
@@ -128,7 +86,7 @@ impl<'s> Body<'s> {
             (None, _) => {}
         }
         session.renew_effective();
-        let facts = session.body_facts()?;
+        let facts = body_facts(&session)?;
         let (types, effective) = (session.transaction_types(), session.effective.clone());
         Ok(Self { session, facts, types, effective })
     }
@@ -167,7 +125,7 @@ impl<'s> Body<'s> {
             && session.known_catalog().is_some_and(|own| Arc::ptr_eq(&own, &self.facts.catalog))
             && session.txn.kv.as_ref().is_some_and(|own| Arc::ptr_eq(own, &self.facts.txn));
         if !is_current {
-            self.facts = session.body_facts()?;
+            self.facts = body_facts(session)?;
             (self.types, self.effective) = (session.transaction_types(), session.effective.clone());
         }
         Ok(())
@@ -259,7 +217,7 @@ impl<'s> Entered<'s> {
         let path = delegate.and_then(|own| core.path_for(own, &catalog));
         let restriction = delegate.map_or(Restriction::None, |own| own.restriction);
         if restriction != Restriction::None {
-            self.hidden = Some(Box::new(self.session.hide_state()));
+            self.hidden = Some(Box::new(restricted::hide_state(&mut self.session)));
         }
         let saved =
             self.settings.insert(core.settings.lock().enter_routine(actor, restriction, &catalog));
@@ -290,7 +248,7 @@ impl Drop for Entered<'_> {
         if let Some(saved) = self.settings.take() {
             session.core.settings.lock().leave_routine(saved);
             if let Some(hidden) = self.hidden.take() {
-                session.restore_state(*hidden);
+                restricted::restore_state(session, *hidden);
             }
             session.renew_effective();
         }
@@ -325,34 +283,6 @@ impl Session {
         self.known_catalog().ok_or_else(|| SqlError::internal("a routine runs without a catalog"))
     }
 
-    fn body_facts(&self) -> SqlResult<Facts> {
-        let txn = self
-            .txn
-            .kv
-            .clone()
-            .ok_or_else(|| SqlError::internal("a routine runs without a transaction"))?;
-        let (catalog, limits) = (self.loaded_catalog()?, self.limits());
-        Ok(Facts {
-            server: self.server.clone(),
-            core: self.core.clone(),
-            database: self.database.oid,
-            authority: Arc::new(Authority::new(&self.effective, self.database.oid, &catalog)),
-            catalog,
-            txn,
-            snapshot: None,
-            deadline: Arc::new(Deadline::at(limits.statement)),
-            limits,
-            locks: Arc::default(),
-            in_block: true,
-            changed_sequences: self.txn.at_commit.changed_sequences.clone(),
-        })
-    }
-
-    /// Within a routine, the time limit of the client's statement.
-    pub(in crate::session) fn outer_deadline(&self) -> Option<Option<Instant>> {
-        self.routines.frames.last().map(|frame| frame.deadline)
-    }
-
     /// Keeps the statement that is about to begin from changing what the calling statement reads.
     pub(super) fn suspend_caller(&mut self) {
         let caller = self.routines.frames.iter_mut().rev().find_map(|frame| frame.caller.as_mut());
@@ -363,85 +293,62 @@ impl Session {
             *state = Some(kv.statement());
         }
     }
+}
 
-    /// The snapshot and the catalog that a statement of a read-only routine has to use.
-    pub(in crate::session) fn fixed_view(&self) -> Option<(&StatementState, &Arc<Catalog>)> {
-        let frame = &self.routines.frames[self.outermost_read_only()?];
-        match &frame.caller {
-            Some(caller) => Some((caller.state.as_ref()?, &caller.catalog)),
-            None => frame.own_view.as_ref().map(|(state, catalog)| (state, catalog)),
+fn body_facts(session: &Session) -> SqlResult<Facts> {
+    let txn = session
+        .txn
+        .kv
+        .clone()
+        .ok_or_else(|| SqlError::internal("a routine runs without a transaction"))?;
+    let (catalog, limits) = (session.loaded_catalog()?, session.limits());
+    Ok(Facts {
+        server: session.server.clone(),
+        core: session.core.clone(),
+        database: session.database.oid,
+        authority: Arc::new(Authority::new(&session.effective, session.database.oid, &catalog)),
+        catalog,
+        txn,
+        snapshot: None,
+        deadline: Arc::new(Deadline::at(limits.statement)),
+        limits,
+        locks: Arc::default(),
+        in_block: true,
+        changed_sequences: session.txn.at_commit.changed_sequences.clone(),
+    })
+}
+
+/// After a nested schema change, `command`: the suspended statements must still fit their tables.
+///
+/// # Errors
+/// 55006.
+pub(super) fn check_suspended_statements(
+    session: &Session,
+    command: &str,
+    before: &Catalog,
+) -> SqlResult<()> {
+    let after = session.loaded_catalog()?;
+    for caller in session.routines.frames.iter().filter_map(|frame| frame.caller.as_ref()) {
+        if caller.authority.changes_schema {
+            return Err(SqlError::unsupported(format!(
+                "{command} in a function that a schema change calls"
+            )));
         }
-    }
-
-    /// A statement has taken a snapshot. In a read-only routine, the later ones keep it.
-    pub(in crate::session) fn fix_view(&mut self, kv: &dyn KvStatements, catalog: &Arc<Catalog>) {
-        if let Some(at) = self.outermost_read_only() {
-            self.routines.frames[at]
-                .own_view
-                .get_or_insert_with(|| (kv.statement(), catalog.clone()));
-        }
-    }
-
-    /// The first of the read-only routines that have called each other, up to the running one, without a statement.
-    pub(in crate::session) fn outermost_read_only(&self) -> Option<usize> {
-        let frames = &self.routines.frames;
-        let mut at = frames.len().checked_sub(1).filter(|last| frames[*last].is_read_only)?;
-        while at > 0 && frames[at].caller.is_none() && frames[at - 1].is_read_only {
-            at -= 1;
-        }
-        Some(at)
-    }
-
-    /// The transition tables of the running trigger, for `ExecContext::cte_rows`.
-    ///
-    /// # Errors
-    /// 40001 if they do not fit a plan that was made on `catalog`.
-    pub(in crate::session) fn transition_rows(
-        &self,
-        catalog: &Catalog,
-    ) -> SqlResult<HashMap<CteId, Arc<Vec<Row>>>> {
-        let trigger = self.routines.frames.last().and_then(|frame| frame.trigger.as_ref());
-        let trigger = trigger.filter(|own| !own.tables.is_empty());
-        trigger.map_or(Ok(()), |own| own.check_row_types(catalog))?;
-        let tables = trigger.iter().flat_map(|own| &own.tables).enumerate();
-        Ok(tables
-            .map(|(at, (_, rows))| (plan::CteId::of_transition_table(at), rows.clone()))
-            .collect())
-    }
-
-    /// After a nested schema change, `command`: the suspended statements must still fit their tables.
-    ///
-    /// # Errors
-    /// 55006.
-    pub(super) fn check_suspended_statements(
-        &self,
-        command: &str,
-        before: &Catalog,
-    ) -> SqlResult<()> {
-        let after = self.loaded_catalog()?;
-        for caller in self.routines.frames.iter().filter_map(|frame| frame.caller.as_ref()) {
-            if caller.authority.changes_schema {
-                return Err(SqlError::unsupported(format!(
-                    "{command} in a function that a schema change calls"
-                )));
-            }
-            for old in caller.authority.tables.iter().filter_map(|oid| before.table(*oid)) {
-                let fits = after.table(old.oid).is_some_and(|new| {
-                    (new.id, &new.columns, &new.indexes, &new.constraints, &new.partition_of)
-                        == (old.id, &old.columns, &old.indexes, &old.constraints, &old.partition_of)
-                        && new.inheritance == old.inheritance
-                        && after.partitions_of(old.oid).count()
-                            == before.partitions_of(old.oid).count()
-                });
-                if !fits {
-                    let name = &old.name;
-                    let message = format!(
-                        "cannot {command} \"{name}\" because it is being used by active queries in this session"
-                    );
-                    return Err(SqlError::new("55006", message));
-                }
+        for old in caller.authority.tables.iter().filter_map(|oid| before.table(*oid)) {
+            let fits = after.table(old.oid).is_some_and(|new| {
+                (new.id, &new.columns, &new.indexes, &new.constraints, &new.partition_of)
+                    == (old.id, &old.columns, &old.indexes, &old.constraints, &old.partition_of)
+                    && new.inheritance == old.inheritance
+                    && after.partitions_of(old.oid).count() == before.partitions_of(old.oid).count()
+            });
+            if !fits {
+                let name = &old.name;
+                let message = format!(
+                    "cannot {command} \"{name}\" because it is being used by active queries in this session"
+                );
+                return Err(SqlError::new("55006", message));
             }
         }
-        Ok(())
     }
+    Ok(())
 }

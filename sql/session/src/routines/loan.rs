@@ -11,8 +11,9 @@
 //! called one at a time, from the statement's own task.
 
 use super::frame::Origin;
-use crate::session::facts::{Facts, block_on};
-use crate::session::{Session, SessionCore};
+use crate::facts::{Facts, block_on};
+use crate::session_core::SessionCore;
+use crate::state::Session;
 use datum::Datum;
 use executor::execution::TriggerCall;
 use expr::{BoundRoutine, ExprError};
@@ -23,7 +24,7 @@ use std::sync::Arc;
 use tokio::task::coop::unconstrained;
 
 /// Takes the session back when it is dropped.
-pub(in crate::session) struct Loan<'s>(&'s mut Session);
+pub(crate) struct Loan<'s>(&'s mut Session);
 
 /// Returns the session to the statement when it is dropped.
 struct Borrowed<'c> {
@@ -33,12 +34,12 @@ struct Borrowed<'c> {
 
 impl Session {
     /// Runs `work`, which may call routines.
-    pub(crate) async fn lending<T>(&mut self, work: impl Future<Output = T>) -> T {
+    pub async fn lending<T>(&mut self, work: impl Future<Output = T>) -> T {
         let _loan = self.lend();
         work.await
     }
 
-    pub(in crate::session) fn lend(&mut self) -> Loan<'_> {
+    pub(crate) fn lend(&mut self) -> Loan<'_> {
         let mut lent = self.stand_in.take().unwrap_or_else(|| Box::new(self.new_stand_in()));
         std::mem::swap(self, &mut *lent);
         *self.core.lent.lock() = Some(lent);
@@ -86,7 +87,7 @@ impl Drop for Borrowed<'_> {
 }
 
 impl Facts {
-    pub(in crate::session) fn run_function<'a>(
+    pub(crate) fn run_function<'a>(
         &'a self,
         routine: &'a Arc<BoundRoutine>,
         args: &'a [Datum],
@@ -97,10 +98,7 @@ impl Facts {
         })
     }
 
-    pub(in crate::session) fn run_trigger(
-        &self,
-        call: TriggerCall,
-    ) -> BoxFuture<'_, SqlResult<Option<Row>>> {
+    pub(crate) fn run_trigger(&self, call: TriggerCall) -> BoxFuture<'_, SqlResult<Option<Row>>> {
         Box::pin(async move {
             let mut borrowed = Borrowed::from(&self.core);
             borrowed.session()?.fire(&self.catalog, call, Origin::Statement(self)).await
@@ -108,7 +106,7 @@ impl Facts {
     }
 
     /// For callers that cannot await. It gives up the runtime's worker only if the routine has to wait.
-    pub(in crate::session) fn call_blocking(
+    pub(crate) fn call_blocking(
         &self,
         routine: &Arc<BoundRoutine>,
         args: &[Datum],

@@ -1,7 +1,8 @@
 //! Routines in language SQL: a list of statements, of which the last one gives the result.
 
 use super::frame::Body;
-use crate::session::planning::describe;
+use crate::planning::describe;
+use crate::state::calls::SqlBody;
 use catalog::routine::RoutineDescriptor;
 use datum::{ColumnType, Datum, SqlType};
 use executor::nested::{Executed, Nested, NestedPlan};
@@ -10,16 +11,11 @@ use expr::{BoundCast, BoundRoutine, CoercionContext};
 use sql_base::{Row, SqlError, SqlResult};
 use std::sync::{Arc, OnceLock};
 
-pub(super) struct SqlBody {
-    routine: Arc<RoutineDescriptor>,
-    bound: Arc<BoundRoutine>,
-    statements: Vec<(syntax::Statement, OnceLock<NestedPlan>)>,
-    /// The fields of the result, if it is a row of a known shape.
-    fields: Option<Vec<(Arc<str>, ColumnType)>>,
-}
-
 impl SqlBody {
-    pub fn parse(routine: &Arc<RoutineDescriptor>, bound: Arc<BoundRoutine>) -> SqlResult<Self> {
+    pub(super) fn parse(
+        routine: &Arc<RoutineDescriptor>,
+        bound: Arc<BoundRoutine>,
+    ) -> SqlResult<Self> {
         let statements = binder::body_statements(routine)
             .map_err(|error| SqlError::from(error).within(&routine.body))?;
         let statements =
@@ -32,7 +28,7 @@ impl SqlBody {
     }
 
     /// Plans the statements, and checks the type of the result. Schema changes are planned only when they run.
-    pub async fn validate(&self, body: &mut Body<'_>) -> SqlResult<()> {
+    pub(super) async fn validate(&self, body: &mut Body<'_>) -> SqlResult<()> {
         let mut columns = None;
         for (at, (statement, _)) in self.statements.iter().enumerate() {
             columns = None;
@@ -55,7 +51,7 @@ impl SqlBody {
     }
 
     /// Returns one value for each row.
-    pub async fn call(&self, args: &[Datum], body: &mut Body<'_>) -> SqlResult<Vec<Datum>> {
+    pub(super) async fn call(&self, args: &[Datum], body: &mut Body<'_>) -> SqlResult<Vec<Datum>> {
         let returns_void = self.bound.result.ty == SqlType::Void;
         let mut last = Executed::default();
         for at in 0..self.statements.len() {

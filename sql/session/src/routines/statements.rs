@@ -1,9 +1,11 @@
 //! The statements of a routine's body. They take the same path through the session as those of a client.
 
-use super::frame::{Body, Origin};
-use crate::session::Answer;
-use crate::session::planning::describe;
-use crate::session::prepared::{Prepared, VersionedPlan};
+use super::frame::{self, Body, Origin};
+use super::{may_end_transaction, restricted};
+use crate::planning::{describe, lending};
+use crate::prepared::short_paths::Answer;
+use crate::prepared::{Prepared, VersionedPlan};
+use crate::transaction::suspended;
 use catalog::Catalog;
 use datum::{ColumnType, Datum, SqlType};
 use executor::calls::{Caller, evaluate_all_in};
@@ -156,7 +158,7 @@ impl Body<'_> {
     /// Checks that the routine may run a statement, and gets the session ready for it.
     fn begin(&mut self, planned: &Planned) -> SqlResult<()> {
         self.facts.check_cancel()?;
-        self.session.refuse_restricted(planned)?;
+        restricted::refuse_restricted(&self.session.effective, planned)?;
         let tag = planned.tag.0;
         let only_reads = match &planned.plan {
             Plan::Txn(TxnPlan::SetTransaction(_)) => {
@@ -204,7 +206,7 @@ impl Body<'_> {
         }
         self.session.suspend_caller();
         (self.session.tells_columns, self.session.first_part) = (true, None);
-        *self.session.last_guarantee.lock() = None;
+        *self.session.meter.last_guarantee.lock() = None;
         Ok(())
     }
 
@@ -213,7 +215,7 @@ impl Body<'_> {
         let session = &mut *self.session;
         session.open_stream = None;
         session.carry_out_setting_requests();
-        match (session.last_guarantee.lock().take(), &mut session.routines.served) {
+        match (session.meter.last_guarantee.lock().take(), &mut session.routines.served) {
             (Some(own), Some(all)) => all.cover(&own),
             (own, all @ None) => *all = own,
             (None, Some(_)) => {}
@@ -244,7 +246,7 @@ impl Body<'_> {
         session.txn.open(&session.server).await?;
         let outcome = outcome?;
         if let Plan::Ddl(_) = plan.planned.plan {
-            session.check_suspended_statements(plan.planned.tag.0, &plan.catalog)?;
+            frame::check_suspended_statements(session, plan.planned.tag.0, &plan.catalog)?;
         }
         self.collect(outcome, rows_max).await
     }
@@ -266,7 +268,7 @@ impl Body<'_> {
             let batch = tokio::select! {
                 biased;
                 batch = stream.next(rows_max - executed.rows.len()) => batch?,
-                error = unconstrained(self.facts.limits.reached(&self.facts.core)) => return Err(error),
+                error = unconstrained(self.facts.core.limit_reached(self.facts.limits)) => return Err(error),
             };
             let Some(mut rows) = batch else { break };
             executed.kept.rows_once(&rows)?;
@@ -277,7 +279,7 @@ impl Body<'_> {
     }
 
     fn loop_rows(&self, usual: usize) -> usize {
-        if self.session.may_end_transaction() { 1 } else { usual }
+        if may_end_transaction(&self.session) { 1 } else { usual }
     }
 
     /// The short paths for one row. They take a new snapshot.
@@ -389,7 +391,7 @@ impl Nested for Body<'_> {
             let wanted = self.loop_rows(LOOP_NEXT_ROWS);
             result.kept.give_back();
             self.session.suspend_caller();
-            let rows = self.session.resume(&query, wanted, &result.kept).await;
+            let rows = suspended::resume(&mut self.session, &query, wanted, &result.kept).await;
             result.rows = self.end(rows)?;
             result.rest = (result.rows.len() == wanted).then_some(query);
             Ok(())
@@ -436,7 +438,7 @@ impl Nested for Body<'_> {
             let from =
                 if from.ty == SqlType::Unknown { SqlType::Text.into() } else { from.clone() };
             if self.session.effective.identity.is_confined() {
-                self.session.refuse_lending_type(to, &self.facts.catalog)?;
+                lending::refuse_lending_type(&self.session, to, &self.facts.catalog)?;
             }
             let key = (from, to.clone());
             let conversion = match self.cache().conversions.get(&key) {
@@ -478,7 +480,7 @@ impl Nested for Body<'_> {
                 self.session.routines.unnamed_cursors += 1;
                 format!("<unnamed portal {}>", self.session.routines.unnamed_cursors)
             });
-            if self.session.cursors.contains_key(&name) {
+            if self.session.portals.cursors.contains_key(&name) {
                 return Err(SqlError::new("42P03", format!("cursor \"{name}\" already in use")));
             }
             self.begin(&current.plan.planned)?;
@@ -502,7 +504,7 @@ impl Nested for Body<'_> {
     }
 
     fn close_cursor(&mut self, name: &str) -> SqlResult<()> {
-        self.session.close_cursor(Some(name)).map(drop)
+        self.session.portals.close_cursor(Some(name)).map(drop)
     }
 
     fn begin_subtransaction(&mut self) {
@@ -539,8 +541,8 @@ impl Nested for Body<'_> {
                     format!("cannot {verb} while a subtransaction is active"),
                 ));
             }
-            session.finish_held_queries().await?;
-            let modes = session.modes();
+            suspended::finish_held_queries(session).await?;
+            let modes = session.txn.modes(&session.core);
             match commits {
                 true => session.commit().await?,
                 false => session.abort().await,
@@ -549,7 +551,7 @@ impl Nested for Body<'_> {
             session.refuse_if_shut_down()?;
             session.begin_implicit();
             if chain {
-                session.set_modes(&modes)?;
+                session.txn.set_modes(&session.core, &modes)?;
             }
             session.txn.open(&session.server).await?;
             self.refresh()

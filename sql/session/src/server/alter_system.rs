@@ -1,6 +1,6 @@
 //! Changes a cluster setting, for ALTER SYSTEM and the dashboard.
 
-use super::Server;
+use super::{Server, login_rules};
 use core_domain::{DomainEvent, Feature};
 use settings::registry::{SPECS, position};
 use settings::system::{self, ClusterSettings, Source, SystemSettings};
@@ -60,7 +60,7 @@ impl Server {
                 (Some(name), None) => drop(values.remove(name)),
                 (None, _) => values.retain(|name, _| survives_reset_all(name)),
             }
-            roles.map_or(Ok(()), |catalog| super::login_rules::check_access(self, values, &catalog))
+            roles.map_or(Ok(()), |catalog| login_rules::check_access(self, values, &catalog))
         });
         let mut before = changed.await?;
         before.retain(|name, _| !survives_reset_all(name));

@@ -39,7 +39,7 @@ impl Server {
         self.audit(kind, role, description);
     }
 
-    pub(crate) fn audit(&self, kind: AuditKind, role: String, description: String) {
+    pub fn audit(&self, kind: AuditKind, role: String, description: String) {
         match kind {
             AuditKind::FailedLogin => {
                 tracing::warn!(target: "audit", kind = kind.as_str(), role, description)

@@ -4,40 +4,18 @@
 //! the data behind `pg_locks`. Work that goes on costs no request.
 
 use super::Server;
-use crate::locks::lock_view::Locks;
-use crate::session::{Session, SessionCore};
+use super::lock_view::Locks;
+use crate::session_core::SessionCore;
 use core_domain::KvTransaction;
-use core_domain::services::{Blocker, ToBlocker, Tracker};
+use core_domain::services::{Blocker, Tracker};
 use parking_lot::Mutex;
-use sql_base::{About, SqlError};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
-impl ToBlocker for SqlError {
-    fn to_blocker(&self) -> Blocker {
-        match self.sqlstate.as_str() {
-            _ if matches!(self.about, Some(About::Range(_))) => Blocker::UnavailableRange,
-            sqlstate => of_sqlstate(sqlstate),
-        }
-    }
-}
-
-fn of_sqlstate(sqlstate: &str) -> Blocker {
-    match sqlstate {
-        "55P03" | "40P01" => Blocker::Lock,
-        "53100" => Blocker::FullDisk,
-        // A publisher can send any text as its SQLSTATE.
-        _ if sqlstate.len() == 5 && sqlstate.bytes().all(|byte| byte.is_ascii_alphanumeric()) => {
-            Blocker::Error(Some(sqlstate.to_owned()))
-        }
-        _ => Blocker::Error(None),
-    }
-}
-
 #[derive(Default)]
-pub(crate) struct Waiters(Mutex<Vec<(Waiter, Tracker)>>);
+pub struct Waiters(Mutex<Vec<(Waiter, Tracker)>>);
 
 #[derive(Clone)]
 enum Waiter {
@@ -47,8 +25,8 @@ enum Waiter {
 
 impl Waiters {
     /// `tracker` names the holders of the locks that `session` waits for.
-    pub fn add_session(&self, session: &Session, tracker: &Tracker) {
-        self.0.lock().push((Waiter::Session(Arc::downgrade(session.core())), tracker.clone()));
+    pub fn add_session(&self, core: &Arc<SessionCore>, tracker: &Tracker) {
+        self.0.lock().push((Waiter::Session(Arc::downgrade(core)), tracker.clone()));
     }
 
     pub fn add_transaction(&self, txn: &Arc<dyn KvTransaction>, tracker: &Tracker) {

@@ -14,8 +14,8 @@
 //! A catalog that only replicas vouch for is good enough to read what they have. Whoever asks leaders by it has drawn a
 //! timestamp first, and so looks again.
 
-use crate::server::catalog_copy::CatalogCopy;
-use crate::server::change_times::ChangeTimes;
+use super::catalog_copy::CatalogCopy;
+use super::change_times::ChangeTimes;
 use catalog::{Catalog, Oid, bootstrap, persistence};
 use core_domain::history::{Export, Versions};
 use core_domain::{
@@ -40,7 +40,7 @@ const ANNOUNCED_WAIT_MAX: Duration = Duration::from_secs(1);
 /// After a glance in vain, nobody else tries for so long.
 const GLANCE_INTERVAL: Duration = Duration::from_secs(2);
 
-pub(crate) struct CatalogCache {
+pub struct CatalogCache {
     kv: Arc<dyn KvStore>,
     current: RwLock<Option<Arc<Catalog>>>,
     start: Instant,
@@ -83,7 +83,7 @@ impl CatalogCache {
         }
     }
 
-    pub fn fall_back_on(&self, copy: CatalogCopy, newest_at: Timestamp) {
+    pub(crate) fn fall_back_on(&self, copy: CatalogCopy, newest_at: Timestamp) {
         *self.copy.lock() = Some((copy, newest_at));
     }
 
@@ -115,7 +115,7 @@ impl CatalogCache {
 
     /// Another node knows this version. Parameter types are inferred before a statement has a timestamp,
     /// so they would otherwise follow the old schema for a moment after a table's lock is released.
-    pub fn hear_of(&self, version: u64) {
+    pub(crate) fn hear_of(&self, version: u64) {
         self.announced.fetch_max(version, Ordering::AcqRel);
     }
 
@@ -172,7 +172,7 @@ impl CatalogCache {
     }
 
     /// The version of [`known`](Self::known).
-    pub fn known_version(self: &Arc<Self>) -> Option<u64> {
+    pub(crate) fn known_version(self: &Arc<Self>) -> Option<u64> {
         self.look_if_due();
         self.current.read().as_ref().map(|known| known.version())
     }
@@ -186,12 +186,12 @@ impl CatalogCache {
     }
 
     /// Whether it is the right one for a snapshot at `at`, by what is known here.
-    pub fn is_right_at(&self, at: Timestamp) -> bool {
+    pub(crate) fn is_right_at(&self, at: Timestamp) -> bool {
         !self.is_outdated() || at.0 <= self.newest_at.load(Ordering::Acquire)
     }
 
     /// Up to where it is right, while there is a newer one that no leader tells.
-    pub fn ceiling(&self) -> Option<Timestamp> {
+    pub(crate) fn ceiling(&self) -> Option<Timestamp> {
         let is_cut_off = || {
             let now = self.start.elapsed().as_millis() as u64;
             now < self.glance_at_ms.load(Ordering::Relaxed)
@@ -211,7 +211,7 @@ impl CatalogCache {
 
     /// As `catch_up` if leaders answer at once. False: this node may be cut off, and follows what its
     /// replicas have of the catalog.
-    pub async fn glance(&self) -> bool {
+    pub(crate) async fn glance(&self) -> bool {
         let now = || self.start.elapsed().as_millis() as u64;
         if now() < self.glance_at_ms.load(Ordering::Relaxed) {
             return !self.is_outdated();
@@ -226,7 +226,7 @@ impl CatalogCache {
     }
 
     /// Catches up, and so ends the [`ceiling`](Self::ceiling). Returns false if the leaders have not answered by `deadline`.
-    pub async fn lift_ceiling(&self, deadline: tokio::time::Instant) -> bool {
+    pub(crate) async fn lift_ceiling(&self, deadline: tokio::time::Instant) -> bool {
         let Ok(Ok(())) = tokio::time::timeout_at(deadline, self.catch_up()).await else {
             return false;
         };
@@ -254,12 +254,12 @@ impl CatalogCache {
     }
 
     /// A statement that follows the current catalog and depends on these objects must not read below this timestamp.
-    pub fn last_change_of(&self, objects: impl Iterator<Item = Oid>) -> Timestamp {
+    pub(crate) fn last_change_of(&self, objects: impl Iterator<Item = Oid>) -> Timestamp {
         self.changes.read().last_of(objects)
     }
 
     /// The same for all objects.
-    pub fn last_change(&self) -> Timestamp {
+    pub(crate) fn last_change(&self) -> Timestamp {
         self.changes.read().last()
     }
 
@@ -292,7 +292,7 @@ impl CatalogCache {
     }
 
     /// The same, or what the replicas here have if leaders take longer than `patience`.
-    pub async fn refresh_or_recall(&self, patience: Duration) -> Option<Arc<Catalog>> {
+    pub(crate) async fn refresh_or_recall(&self, patience: Duration) -> Option<Arc<Catalog>> {
         match tokio::time::timeout(patience, self.refresh()).await {
             Ok(Ok(newest)) => Some(newest),
             Ok(Err(_)) | Err(_) => self.recall().await,
@@ -429,7 +429,7 @@ impl CatalogCache {
 }
 
 /// Makes this transaction the only one that changes the catalog; answers the catalog's version.
-pub(crate) async fn lock(txn: &dyn KvLocks, wait: WaitPolicy) -> SqlResult<u64> {
+pub(super) async fn lock(txn: &dyn KvLocks, wait: WaitPolicy) -> SqlResult<u64> {
     let key = persistence::version_key();
     let locked = txn.lock(std::slice::from_ref(&key), LockMode::Exclusive, wait).await?;
     match locked.first() {
@@ -443,7 +443,7 @@ pub(crate) async fn lock(txn: &dyn KvLocks, wait: WaitPolicy) -> SqlResult<u64> 
 }
 
 /// Everything under /system/catalog, as the transaction sees it.
-pub(crate) async fn load(txn: &dyn KvReads, read_at: ReadAt) -> SqlResult<Option<Catalog>> {
+pub async fn load(txn: &dyn KvReads, read_at: ReadAt) -> SqlResult<Option<Catalog>> {
     let mut span = Some(persistence::span());
     let mut pairs = Vec::new();
     while let Some(part) = span {

@@ -3,12 +3,11 @@
 //! A transaction takes that lock last, after the [`SchemaLocks`] of its changes, and waits for no other DDL while it has it.
 
 use super::{Server, catalog_cache};
-use crate::jobs::store;
 use catalog::{Catalog, persistence};
 use core_domain::{KvLocks, KvTransaction, LockMode, LockedValue, Unlock, WaitPolicy};
 use schema_changes::CatalogUpdate;
 use schema_changes::private::SchemaLocks;
-use sql_base::{SqlError, SqlResult};
+use sql_base::{SqlError, SqlResult, records};
 use std::sync::Arc;
 
 impl Server {
@@ -16,7 +15,7 @@ impl Server {
     ///
     /// # Errors
     /// What ends a lock wait.
-    pub(crate) async fn lock_catalog(
+    pub async fn lock_catalog(
         &self,
         txn: &dyn KvLocks,
         wait: WaitPolicy,
@@ -52,7 +51,7 @@ impl Server {
     ///
     /// # Errors
     /// Those of `make`; 40P01.
-    pub(crate) async fn change_catalog<T>(
+    pub async fn change_catalog<T>(
         &self,
         txn: &dyn KvTransaction,
         make: impl Fn(&Catalog) -> SqlResult<(CatalogUpdate, T)>,
@@ -64,7 +63,7 @@ impl Server {
             let missing =
                 SchemaLocks::of_change(&newest, &update.catalog, newest.next_oid()).without(&held);
             if missing.is_empty() {
-                store::write(txn, std::mem::take(&mut update.writes))?;
+                records::write(txn, std::mem::take(&mut update.writes))?;
                 update.dropped_spans.iter().try_for_each(|span| txn.drop_span(span))?;
                 return Ok((update, result));
             }
@@ -77,11 +76,7 @@ impl Server {
 
 /// # Errors
 /// What ends a lock wait.
-pub(crate) async fn acquire(
-    txn: &dyn KvLocks,
-    locks: &SchemaLocks,
-    wait: WaitPolicy,
-) -> SqlResult<()> {
+pub async fn acquire(txn: &dyn KvLocks, locks: &SchemaLocks, wait: WaitPolicy) -> SqlResult<()> {
     for (mode, keys) in locks.requests() {
         txn.claim(&keys, mode, wait).await?;
     }

@@ -3,7 +3,7 @@
 //! The node knows nothing of later schema changes then. So a copy counts as outdated until a leader has been
 //! asked, and causal and eventual sessions read at the last timestamp at which it was the newest.
 
-use crate::server::Server;
+use super::Server;
 use catalog::persistence;
 use core_domain::{
     Key, KvStore, ReadWish, ScanOptions, StatementMode, Timestamp, TxnOptions, Value,

@@ -21,7 +21,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 const LOGIN_WAIT: Duration = Duration::from_millis(100);
 const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(crate) struct SettingsService {
+pub struct SettingsService {
     kv: Arc<dyn KvStore>,
     node: NodeSettings,
     current: watch::Sender<Arc<SystemSettings>>,
@@ -32,7 +32,7 @@ pub(crate) struct SettingsService {
     has_read: AtomicBool,
 }
 
-pub(crate) fn key() -> Key {
+pub fn key() -> Key {
     ClusterSettings::key()
 }
 
@@ -62,7 +62,7 @@ async fn change_within(
 
 /// Adds the settings that a backup has `stored` to those of a new cluster. That cluster must not begin to write where the old one
 /// may still be writing. `founding` has the defaults that the old cluster had by how it was founded. Returns a warning.
-pub(crate) async fn restore(
+pub async fn restore(
     txn: &dyn KvTransaction,
     stored: Option<&Value>,
     founding: &[(&str, &str)],
@@ -124,16 +124,17 @@ impl SettingsService {
     pub fn flag(&self, name: &str) -> Option<&str> {
         self.node.flags.iter().rfind(|flag| flag.name == name).map(|flag| flag.value.as_str())
     }
+
     pub fn version(&self) -> u64 {
         self.version.load(Ordering::Acquire)
     }
 
     /// Whether this process has read the cluster's record, and not only its own copy.
-    pub fn has_read(&self) -> bool {
+    pub(crate) fn has_read(&self) -> bool {
         self.has_read.load(Ordering::Acquire)
     }
 
-    pub fn subscribe(&self) -> watch::Receiver<Arc<SystemSettings>> {
+    pub(crate) fn subscribe(&self) -> watch::Receiver<Arc<SystemSettings>> {
         self.current.subscribe()
     }
 

@@ -8,13 +8,14 @@
 //! the last one leaves    a moment later, nothing is read or kept for this node any more
 //! ```
 
-use super::events::is_of_cluster;
-use super::queue::{self, Entry, Queue, Sender};
-use super::readers::{RENEWAL_INTERVAL, Readers};
-use super::{Message, Notification};
-use crate::session::SessionCore;
+use super::Server;
+use crate::notify::events::{is_of_cluster, message};
+use crate::notify::queue::{self, Entry, Queue, Sender};
+use crate::notify::readers::{RENEWAL_INTERVAL, Readers};
+use crate::notify::{Message, Notification};
+use crate::session_core::SessionCore;
 use core_domain::services::{Service, Tracker};
-use core_domain::{KvStore, KvTransaction, NodeId, Timestamp};
+use core_domain::{DomainEvent, KvStore, KvTransaction, NodeId, SeenEvent, Timestamp};
 use parking_lot::Mutex;
 use sql_base::SqlResult;
 use std::collections::{BTreeSet, HashMap};
@@ -407,6 +408,55 @@ async fn tidy(listeners: Weak<Listeners>, now: Arc<Notify>, tracker: Tracker) {
     }
 }
 
+impl Server {
+    /// Call it once after the start: the queue then keeps nothing for the listeners that this node had before.
+    pub fn forget_earlier_listeners(&self) {
+        self.background_tasks.lock().spawn(
+            Service::Notifications
+                .task(|tracker| self.listeners.clone().forget_earlier_processes(tracker)),
+        );
+    }
+
+    /// Keeps no more notifications for `node`, which has been replaced.
+    ///
+    /// # Errors
+    /// The system range is unavailable.
+    pub async fn forget_listeners_of(&self, node: core_domain::NodeId) -> SqlResult<()> {
+        self.listeners.forget_node(node).await
+    }
+
+    /// Hears of events from now on.
+    pub(crate) fn follow_events(self: &Arc<Self>) {
+        let server = Arc::downgrade(self);
+        self.config.events.subscribe(Arc::new(move |seen| {
+            if let Some(server) = server.upgrade() {
+                server.hear(seen);
+            }
+        }));
+    }
+
+    fn hear(&self, seen: &SeenEvent) {
+        match message(seen) {
+            Some(message) => {
+                self.events.keep(seen.clone());
+                self.listeners.tell(message);
+            }
+            None if seen.event == DomainEvent::Notified => self.listeners.look(),
+            None if matches!(
+                seen.event,
+                DomainEvent::SettingChanged { .. }
+                    | DomainEvent::Audit { .. }
+                    | DomainEvent::Repair { .. }
+                    | DomainEvent::Job { .. }
+            ) =>
+            {
+                self.events.keep(seen.clone())
+            }
+            None => {}
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use crate::in_process_cluster::Cluster;
@@ -416,7 +466,13 @@ mod tests {
     #[tokio::test]
     async fn a_listen_waits_for_a_slow_reader_while_the_queue_is_available() {
         let config = ServerConfig::single(ClusterId(1), [7; 32]);
-        let server = Server::new(Cluster::start(&[1]).await.kv(1), config);
+        functions::install();
+        let server = Server::new(
+            Cluster::start(&[1]).await.kv(1),
+            config,
+            &optimizer::CostBased,
+            Default::default(),
+        );
         let reading = server.listeners.position.lock().await;
         let slow_reader = async move {
             tokio::time::sleep(super::JOIN_CHECK_INTERVAL * 11 / 10).await;
@@ -429,7 +485,13 @@ mod tests {
     #[tokio::test]
     async fn a_listen_that_waits_for_other_readers_ends_when_its_time_is_over() {
         let config = ServerConfig::single(ClusterId(1), [7; 32]);
-        let server = Server::new(Cluster::start(&[1]).await.kv(1), config);
+        functions::install();
+        let server = Server::new(
+            Cluster::start(&[1]).await.kv(1),
+            config,
+            &optimizer::CostBased,
+            Default::default(),
+        );
         let (user, database) = ("shanghai".to_owned(), "shanghai".to_owned());
         let params = ConnectParams { user, database, ..ConnectParams::default() };
         let mut session = server.connect(params).await.unwrap();

@@ -1,7 +1,7 @@
 //! Who holds and who waits among the cluster's sessions, as PostgreSQL's views show it.
 //!
 //! ```text
-//! relation        tables that statements share or change            table_locks.rs
+//! relation        tables that statements share or change            sql/locks/src/table/locks.rs
 //! advisory        every lock that is held, and one waited for       session/advisory.rs
 //! virtualxid      each open transaction, by itself
 //! transactionid   each that has written or is waited for, by itself; and, not granted, its waiters
@@ -12,14 +12,14 @@
 //! Every node reports a strong table lock, which is listed once. A prepared transaction has its `transactionid` and
 //! its `relation` locks, under the process id 0.
 
-use crate::locks::prepared::{self, PreparedTransaction};
-use crate::locks::table_queue::{Blocked, TableWait};
-use crate::server::Server;
-use crate::server::peers::{Report, SessionReport, Unheard};
-use crate::session::SessionCore;
+use super::Server;
+use super::peers::{Report, SessionReport, Unheard};
+use crate::session_core::SessionCore;
 use catalog::Catalog;
 use core_domain::services::Blocker;
 use core_domain::{LockMode, LockWait, TxnId};
+use locks::prepared::{self, PreparedTransaction};
+use locks::{Blocked, TableWait};
 use sql_base::SqlResult;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::Duration;
@@ -42,7 +42,7 @@ impl LocksSeen {
     }
 }
 
-pub(crate) struct Locks {
+pub struct Locks {
     all: Report,
     /// The sessions' transactions, and the holders of their advisory locks.
     owners: HashMap<u64, i32>,
@@ -60,7 +60,7 @@ impl Locks {
 
     /// # Errors
     /// As [`LocksSeen::get`].
-    pub async fn of_cluster(server: &Server) -> SqlResult<(Self, Unheard)> {
+    pub(crate) async fn of_cluster(server: &Server) -> SqlResult<(Self, Unheard)> {
         let prepared = tokio::time::timeout(PREPARED_TIMEOUT, prepared::list(&*server.kv));
         let (waits, prepared, (all, unheard)) =
             tokio::join!(server.kv.lock_waits(), Box::pin(prepared), server.report_of_all());
@@ -100,7 +100,7 @@ impl Locks {
         Self { all, owners, waits, prepared }
     }
 
-    pub fn knows_prepared(&self) -> bool {
+    pub(crate) fn knows_prepared(&self) -> bool {
         self.prepared.is_some()
     }
 
@@ -124,13 +124,13 @@ impl Locks {
             .collect()
     }
 
-    pub fn blocker_of_session(&self, pid: i32) -> Option<Blocker> {
+    pub(crate) fn blocker_of_session(&self, pid: i32) -> Option<Blocker> {
         let session = self.all.sessions.iter().find(|session| session.pid == pid)?;
         session.transactions().find_map(|txn| self.blocker_of(txn))
     }
 
     /// What is at the end of the chain of waits that begins with the transaction `waiter`.
-    pub fn blocker_of(&self, waiter: u64) -> Option<Blocker> {
+    pub(crate) fn blocker_of(&self, waiter: u64) -> Option<Blocker> {
         let next = |waiter: u64| self.blockers(&|txn| txn == waiter).first().copied();
         let mut seen = HashSet::from([waiter]);
         let chain = std::iter::successors(next(waiter), |txn| next(*txn));
@@ -179,7 +179,7 @@ impl Locks {
     }
 
     /// The session's transaction, if it has written.
-    pub fn written_by(&self, session: &SessionReport) -> Option<u64> {
+    pub(crate) fn written_by(&self, session: &SessionReport) -> Option<u64> {
         Some(session.txn).filter(|id| self.all.written.contains(id))
     }
 

@@ -3,21 +3,18 @@
 //! A connection limit counts the client sessions of this node. Counting those of the cluster would
 //! keep a node that is cut off from admitting anybody.
 
-use crate::server::connect::{InternalRole, InternalSession};
-use crate::server::{ConnectParams, Server};
-use catalog::builtin::BOOTSTRAP_ROLE;
-use catalog::{Catalog, DatabaseDescriptor, Oid, Privileges, RoleDescriptor, Securable, bootstrap};
+use super::Server;
+use crate::session_core::ConnectParams;
+use catalog::{Catalog, DatabaseDescriptor, Oid, Privileges, RoleDescriptor, Securable};
 use core_domain::blocking::spawn_blocking;
-use datum::keywords::quote_identifier;
+use core_domain::time::cluster_micros;
 use executor::ddl::role::{is_password_of, mac, verifier};
-use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use settings::Actor;
 use settings::system::SystemSettings;
 use sql_base::{SqlError, SqlResult};
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::Arc;
 use std::time::Instant;
 
 /// The client sessions of this node, by process id.
@@ -82,14 +79,14 @@ impl Logins {
 
 /// Unless the role may not log in, or its password has expired.
 pub(super) fn current_verifier(role: &RoleDescriptor) -> Option<&String> {
-    role.password.as_ref().filter(|_| {
-        role.login && role.valid_until.is_none_or(|until| crate::session::now_micros() < until)
-    })
+    role.password
+        .as_ref()
+        .filter(|_| role.login && role.valid_until.is_none_or(|until| cluster_micros() < until))
 }
 
 /// # Errors
 /// While privileges are enforced: 28000 for a user that is no role, 42501 for one without CONNECT.
-pub(super) fn authorize(
+pub(crate) fn authorize(
     ConnectParams { user, needs_role, .. }: &ConnectParams,
     actor: Actor,
     database: &DatabaseDescriptor,
@@ -142,7 +139,7 @@ impl Server {
     ///
     /// # Errors
     /// As [`check_password`](Self::check_password); the catalog cannot be read.
-    pub(super) async fn check_plain_password(
+    pub async fn check_plain_password(
         &self,
         user: &str,
         password: &str,
@@ -155,45 +152,6 @@ impl Server {
             None => verifier("unknown role").ok().and(None),
         };
         self.check_password(user, Some(address), async { spawn_blocking(check).await.ok()? }).await
-    }
-
-    /// Gives the bootstrap role its password, unless the catalog has ever been changed. Returns whether the role has a
-    /// password afterwards.
-    ///
-    /// # Errors
-    /// The cluster is unavailable.
-    pub fn set_initial_password<'a>(
-        self: &'a Arc<Self>,
-        password: &'a str,
-    ) -> BoxFuture<'a, SqlResult<bool>> {
-        Box::pin(async move {
-            let catalog = self.catalog.refresh().await?;
-            let Some(role) = catalog.role(BOOTSTRAP_ROLE) else { return Ok(false) };
-            if catalog.version() != bootstrap::catalog().version() {
-                return Ok(role.password.is_some());
-            }
-            let (_, database) = self.find_database(&role.name).await?;
-            let internal = InternalSession {
-                role: InternalRole::Role(role),
-                database: &database,
-                name: "initial password",
-                settings: &[],
-                version: Some(datum::PgVersion::V15),
-            };
-            let mut session = self.open_internal(internal, &catalog).await?;
-            let text = format!(
-                "ALTER ROLE {} PASSWORD '{}'",
-                quote_identifier(&role.name),
-                verifier(password)?.replace('\'', "''")
-            );
-            let altered = async {
-                let prepared = session.prepare(&text, &[]).await?;
-                session.execute(&prepared, Vec::new()).await.map(|_| true)
-            };
-            let altered = crate::supervised(Box::pin(altered)).await;
-            session.close().await;
-            altered
-        })
     }
 
     /// The stored SCRAM-SHA-256 verifier ("SCRAM-SHA-256$4096:salt$stored:server"); `None` if the

@@ -1,96 +1,120 @@
-//! What the sessions of one process share: the store, the catalog cache, the plan cache, the
-//! sequence blocks, the registry of sessions.
+//! What the sessions of one node share: the store, caches, locks, jobs and the registered services.
 //!
 //! ```text
-//! catalog_cache.rs  the newest catalog that this process knows
-//! cluster_settings.rs  what ALTER SYSTEM stores
-//! alter_system.rs   changes one of those settings
-//! column_upkeep.rs  sizes the column cache, and runs its background task
-//! vector_upkeep.rs  drains the queues of vector indexes
-//! console/          what the dashboard shows and does
-//! plan_cache.rs     prepared statements by their text
-//! connect.rs        opens sessions, for clients and for the server itself
-//! login.rs          which clients get a session
-//! login_rules.rs    which method a client logs in with
-//! throttle.rs       slows down the guessing of passwords
-//! blockers.rs       finds what blocks background work
-//! audit.rs          audit events
-//! peers.rs          what servers ask each other about their sessions
-//! worker.rs         takes part in the distributed queries of other nodes
-//! placement.rs      the placement rules, for the layer that obeys them
-//! guarantees.rs     statement counts by guarantee
-//! repair.rs         range checks, and what a recovery needs of SQL
-//! sizes.rs          the sizes of tables and indexes
-//! statistics/       stores, loads and refreshes table statistics
+//! alter_system.rs       changes one of those settings
+//! audit.rs              audit events
+//! blockers.rs           finds what blocks background work
+//! caller.rs             a session as a service sees it
+//! catalog_cache.rs      the newest catalog that this process knows
+//! catalog_commit.rs     commits a change of the catalog
+//! catalog_copy.rs       the catalog for a node that starts while it is cut off
+//! change_times.rs       when each catalog object last changed
+//! cluster_settings.rs   what ALTER SYSTEM stores
+//! column_upkeep.rs      sizes the column cache, and runs its background task
+//! guarantees.rs         statement counts by guarantee
+//! job_host.rs           starts and cancels jobs
+//! key_usage.rs          what each encryption key covers
+//! listeners.rs          hands notifications to the sessions that listen
+//! lock_host.rs          what the lock manager asks of this node
+//! lock_view.rs          holders and waiters in the cluster, for `pg_locks`
+//! login.rs              which clients get a session
+//! login_rules.rs        which method a client logs in with
+//! oids.rs               blocks of OIDs
+//! open_transactions.rs  reports open transactions to index jobs and new slots
+//! peers.rs              what servers ask each other about their sessions
+//! placement.rs          the placement rules, for the layer that obeys them
+//! plan_cache.rs         prepared statements by their text
+//! registry.rs           the sessions, by process id
+//! repair.rs             range checks, and what a recovery needs of SQL
+//! services.rs           the traits through which services register
+//! sizes.rs              the sizes of tables and indexes
+//! temporary.rs          the storage of temporary tables
+//! throttle.rs           slows down the guessing of passwords
+//! timeline.rs           converts between times and timestamps
+//! tokens.rs             checks causal tokens
+//! vector_upkeep.rs      drains the queues of vector indexes
+//! statistics/           stores, loads and refreshes table statistics
 //! ```
-//!
-//! May import every other part of this crate.
 
 mod alter_system;
 pub(crate) mod audit;
-pub(crate) mod blockers;
-pub(crate) mod catalog_cache;
-pub(crate) mod catalog_commit;
+mod blockers;
+pub mod caller;
+pub mod catalog_cache;
+pub mod catalog_commit;
 pub(crate) mod catalog_copy;
 mod change_times;
-pub(crate) mod cluster_settings;
+pub mod cluster_settings;
 mod column_upkeep;
-pub(crate) mod connect;
-pub mod console;
 pub(crate) mod guarantees;
+mod job_host;
 mod key_usage;
-mod login;
-mod login_rules;
+mod listeners;
+mod lock_host;
+pub mod lock_view;
+pub(crate) mod login;
+pub(crate) mod login_rules;
 mod oids;
-pub(crate) mod peers;
+pub mod open_transactions;
+pub mod peers;
 mod placement;
 pub(crate) mod plan_cache;
+mod registry;
 mod repair;
-pub mod sizes;
+pub mod services;
+pub(crate) mod sizes;
 mod statistics;
 mod temporary;
 mod throttle;
 mod timeline;
+pub(crate) mod tokens;
 mod vector_upkeep;
-mod worker;
 
-pub use login_rules::RuledLogin;
-
-use crate::jobs::Jobs;
-use crate::locks::table_locks::TableLocks;
-use crate::monitor::{Metrics, Monitor, TraceSink};
+use crate::monitor::metrics::Metrics;
+use crate::monitor::{Monitor, TraceSink};
 use crate::notify::events::EventLog;
-use crate::notify::listeners::Listeners;
 use crate::notify::readers::Readers;
-use crate::server::catalog_cache::CatalogCache;
-use crate::server::cluster_settings::SettingsService;
-use crate::server::guarantees::{Guarantees, StatementCount, WaitCount};
-use crate::server::login::Logins;
-use crate::server::peers::Signal;
-use crate::server::plan_cache::PlanCache;
-use crate::server::statistics::StatisticsService;
-use crate::session::SessionCore;
-use crate::session::prepared::Prepared;
+use crate::prepared::Prepared;
+use crate::session_core::SessionCore;
 use async_trait::async_trait;
+use blockers::Waiters;
 use bytes::Bytes;
+use catalog::table::ROWS_INDEX;
+use catalog_cache::CatalogCache;
+use cluster_settings::SettingsService;
 use core_domain::services::Service;
+use core_domain::time::cluster_micros;
 use core_domain::{
-    ClusterId, EventBus, KvStore, KvTransaction, LocalEvents, NodeId, RangeId, SystemClock,
+    ClusterId, EventBus, Key, KvStore, KvTransaction, LocalEvents, NodeId, RangeId, SystemClock,
     Timestamp, TokenKey,
 };
 use executor::execution::Shared;
 use executor::sequence::Sequences;
 use futures::FutureExt;
+use guarantees::{Guarantees, StatementCount, WaitCount};
+use jobs::Jobs;
+use listeners::Listeners;
+use lock_host::{CachedCatalog, Members};
+use locks::LockManager;
+use login::Logins;
+use oids::OidBlock;
 use parking_lot::Mutex;
+use peers::Signal;
+use plan::optimize::Optimizer;
+use plan_cache::PlanCache;
+use registry::SessionRegistry;
+use services::Services;
 use settings::system::{NodeSettings, SystemSettings};
 use sql_base::spill::{self, SpillSpace};
-use sql_base::{SqlResult, memory};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering};
+use sql_base::{SqlError, SqlResult, memory};
+use statistics::StatisticsService;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use system_tables::{NodeInfo, ProvisionalInfo, RangeCheckInfo, RangeInfo};
+use temporary::TemporaryStorage;
+use throttle::Throttle;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use vectorized::distributed::Runs;
@@ -249,94 +273,61 @@ impl ClusterView for NoCluster {
     }
 }
 
-/// What a client says about itself at start-up.
-#[derive(Clone, Debug, Default)]
-pub struct ConnectParams {
-    pub user: String,
-    pub database: String,
-    /// The start-up message's `options`: `-c name=value` and `--name=value`.
-    pub options: String,
-    /// The other start-up parameters that name settings: application_name, client_encoding, ...
-    pub settings: Vec<(String, String)>,
-    /// `None`: the server itself, or a client on the Unix socket.
-    pub peer: Option<SocketAddr>,
-    pub is_on_unix_socket: bool,
-    /// `replication=database`.
-    pub is_for_replication: bool,
-    /// The method and the identity that the client has proved. `None` under trust.
-    pub system_user: Option<String>,
-    /// Also while privileges are open, the user must be a role.
-    pub needs_role: bool,
-}
-
-impl ConnectParams {
-    pub(crate) fn is_client(&self) -> bool {
-        self.peer.is_some() || self.is_on_unix_socket
-    }
-}
-
 /// One per process.
 pub struct Server {
-    pub(crate) kv: Arc<dyn KvStore>,
-    pub(crate) config: ServerConfig,
-    pub(crate) catalog: Arc<CatalogCache>,
-    oids: oids::OidBlock,
+    pub kv: Arc<dyn KvStore>,
+    pub config: ServerConfig,
+    pub catalog: Arc<CatalogCache>,
+    oids: OidBlock,
     pub(crate) plans: PlanCache<Arc<Prepared>>,
     /// By texts whose literals are lifted; `None`: such a text does not mean the same.
     pub(crate) templates: PlanCache<Option<Arc<Prepared>>>,
-    pub(crate) shared: Shared,
-    pub(crate) statistics: Arc<StatisticsService>,
-    pub(crate) settings: Arc<SettingsService>,
+    pub shared: Shared,
+    pub statistics: Arc<StatisticsService>,
+    pub settings: Arc<SettingsService>,
     pub(crate) background_tasks: Mutex<JoinSet<()>>,
     pub(crate) jobs: Jobs,
-    pub(crate) background_waiters: blockers::Waiters,
-    pub(crate) feeds: Mutex<Vec<crate::FeedStatus>>,
+    pub background_waiters: Waiters,
     pub(crate) sequences: Sequences,
-    pub(crate) temporary: Arc<temporary::TemporaryStorage>,
-    pub(crate) table_locks: TableLocks,
+    pub(crate) temporary: Arc<TemporaryStorage>,
+    pub locks: Arc<LockManager>,
+    pub services: Services,
     pub(crate) guarantees: Guarantees,
-    pub(crate) monitor: Monitor,
+    pub monitor: Monitor,
     pub(crate) listeners: Arc<Listeners>,
-    pub(crate) events: EventLog,
+    pub events: EventLog,
     /// Rows in `shanghai.conflicts` that this node has written, by strategy.
-    pub(crate) conflicts: Mutex<BTreeMap<String, u64>>,
+    pub conflicts: Mutex<BTreeMap<String, u64>>,
     /// Microseconds since 1970.
     pub(crate) started_at: i64,
     /// The newest timestamp any session has seen: no token beyond it was given out here.
     newest_seen: AtomicU64,
     /// Transactions of this node, ended ones now and then taken out.
     open: Mutex<Vec<Weak<dyn KvTransaction>>>,
-    sessions: Mutex<HashMap<i32, Arc<SessionCore>>>,
-    logins: Logins,
-    throttle: throttle::Throttle,
+    pub(crate) sessions: Arc<SessionRegistry>,
+    pub(crate) logins: Logins,
+    throttle: Throttle,
     login_policy: Mutex<Arc<::login::Policy>>,
     has_unix_socket: AtomicBool,
-    next_pid: AtomicI32,
     shutting_down: AtomicBool,
 }
 
 datum::thread_safe!(Server);
 
-/// Of a process id, what counts the sessions of a node; above it is the node.
-const PID_BITS: u32 = 22;
-const NODES_TOLD_APART: u64 = 1 << (31 - PID_BITS);
-
-/// Whether a session with this process id can be one of that node's.
-pub(crate) fn may_be_on(pid: i32, node: u64) -> bool {
-    u64::try_from(pid >> PID_BITS) == Ok(node % NODES_TOLD_APART)
-}
-
 impl Server {
-    pub fn new(kv: Arc<dyn KvStore>, config: ServerConfig) -> Arc<Self> {
-        functions::install();
+    pub fn new(
+        kv: Arc<dyn KvStore>,
+        config: ServerConfig,
+        optimizer: &'static dyn Optimizer,
+        services: Services,
+    ) -> Arc<Self> {
         config.spill.iter().for_each(spill::spill_to);
         let mut node = config.settings.clone();
         node.defaults.push(("query_memory", (config.query_bytes_max >> 10).to_string()));
         node.defaults
             .push(("transaction_memory", (config.transaction_bytes_max >> 10).to_string()));
         let settings = SettingsService::new(kv.clone(), node, &*config.events);
-        let (monitor, view) =
-            (Monitor::new(crate::session::now_micros()), config.cluster_view.clone());
+        let (monitor, view) = (Monitor::new(cluster_micros()), config.cluster_view.clone());
         let ask = Box::new(move |node, message, timeout| {
             let view = view.clone();
             async move { view.ask_worker(node, message, timeout).await }.boxed()
@@ -345,7 +336,7 @@ impl Server {
             Runs::new(config.node, kv.clone(), ask, monitor.metrics.distributed_runs.clone());
         let (catalog, shared) = (
             Arc::new(CatalogCache::new(kv.clone())),
-            Shared::new(kv.clone(), Box::new(vectorized::Engine::new(runs)), &optimizer::CostBased),
+            Shared::new(kv.clone(), Box::new(vectorized::Engine::new(runs)), optimizer),
         );
         let (events, cache) = (config.events.clone(), shared.statistics.clone());
         let statistics = StatisticsService::new(kv.clone(), catalog.clone(), events, cache);
@@ -366,53 +357,65 @@ impl Server {
             tasks.spawn(Service::ClusterMetadata.task(|tracker| settings.clone().follow(tracker)));
         }
         let readers = Readers::new(kv.clone(), config.node);
+        let (started_at, sessions) =
+            (cluster_micros(), Arc::new(SessionRegistry::new(config.node)));
+        let locks = LockManager::new(
+            kv.clone(),
+            config.node,
+            started_at,
+            Box::new(Members(config.cluster_view.clone())),
+            Box::new(CachedCatalog(catalog.clone())),
+            sessions.clone(),
+            monitor.metrics.table_wait_seconds.clone(),
+        );
         let server = Arc::new(Self {
             catalog,
-            oids: oids::OidBlock::default(),
+            oids: OidBlock::default(),
             plans: PlanCache::new(config.plan_cache_entries_max),
             templates: PlanCache::new(config.plan_cache_entries_max),
             shared,
             background_tasks: Mutex::new(tasks),
             jobs: Jobs::default(),
-            background_waiters: blockers::Waiters::default(),
-            feeds: Mutex::default(),
+            background_waiters: Waiters::default(),
+
             settings,
             statistics,
             sequences: Sequences::new(kv.clone()),
-            temporary: temporary::TemporaryStorage::new(kv.clone(), config.node),
-            table_locks: TableLocks::default(),
+            temporary: TemporaryStorage::new(kv.clone(), config.node),
+            locks,
+            services,
             guarantees: Guarantees::default(),
             monitor,
             listeners: Listeners::new(kv.clone(), readers),
             events: EventLog::default(),
             conflicts: Mutex::default(),
-            started_at: crate::session::now_micros(),
+            started_at,
             newest_seen: AtomicU64::new(0),
             open: Mutex::default(),
-            sessions: Mutex::default(),
+            sessions,
             logins: Logins::default(),
-            throttle: throttle::Throttle::default(),
+            throttle: Throttle::default(),
             login_policy: Mutex::default(),
             has_unix_socket: AtomicBool::new(false),
-            next_pid: AtomicI32::new(1),
+
             shutting_down: AtomicBool::new(false),
             kv,
             config,
         });
         server.follow_events();
-        server.maintain_table_locks();
+        server.locks.start();
         server.find_lock_holders();
         server.maintain_vector_indexes();
         server.kv.decode_pushdowns_with(executor::stored_filter::StoredFilter::decode);
         let told = Arc::downgrade(&server);
         server.kv.watch_waits(Arc::new(move || match told.upgrade() {
-            Some(server) => server.other_waits(),
+            Some(server) => server.locks.other_waits(),
             None => Vec::new(),
         }));
         server
     }
 
-    pub(crate) fn open_destination(&self, url: &str) -> backup::Result<backup::Destination> {
+    pub fn open_destination(&self, url: &str) -> backup::Result<backup::Destination> {
         let keyring = self.config.keys.as_ref().map(encryption::Keys::current).unwrap_or_default();
         let guard = self.config.spill.as_ref().and_then(|space| space.guard.clone());
         let destination = backup::Destination::open_with(url, self.config.bucket.clone())?;
@@ -437,20 +440,6 @@ impl Server {
         open.push(Arc::downgrade(kv));
     }
 
-    /// Unlike that of any session here, or on another node: who sees one elsewhere must not end a
-    /// stranger with it.
-    fn new_pid(&self) -> i32 {
-        let node = (self.config.node.0 % NODES_TOLD_APART) as i32;
-        let sessions = self.sessions.lock();
-        loop {
-            let number = self.next_pid.fetch_add(1, Ordering::Relaxed) & ((1 << PID_BITS) - 1);
-            let pid = (node << PID_BITS) | number;
-            if pid != 0 && !sessions.contains_key(&pid) {
-                return pid;
-            }
-        }
-    }
-
     /// The cancel request's side: a wrong secret does nothing. The session may be on another node: a
     /// load balancer sends the request to any.
     pub async fn cancel(&self, pid: i32, secret: i32) {
@@ -464,7 +453,7 @@ impl Server {
 
     /// False if there is no such session on this node.
     pub(crate) fn signal_here(&self, pid: i32, signal: Signal) -> bool {
-        let core = self.sessions.lock().get(&pid).cloned();
+        let core = self.sessions.get(pid);
         let Some(core) = core else { return false };
         match signal {
             Signal::Request { secret } if secret != core.secret => return false,
@@ -492,7 +481,7 @@ impl Server {
     }
 
     pub fn session_count(&self) -> usize {
-        self.sessions.lock().len()
+        self.sessions.count()
     }
 
     pub fn metrics(&self) -> &Arc<Metrics> {
@@ -522,10 +511,10 @@ impl Server {
     }
 
     /// The first `limit` changed rows of those transactions.
-    pub(crate) fn provisional_writes(&self, limit: usize) -> Vec<ProvisionalInfo> {
+    pub fn provisional_writes(&self, limit: usize) -> Vec<ProvisionalInfo> {
         let hints = self.kv.hand_off().map(|log| log.pending()).unwrap_or_default();
         let infos = hints.iter().flat_map(|hint| {
-            let rows = hint.changes.iter().filter(|change| crate::handoff::is_row(&change.key));
+            let rows = hint.changes.iter().filter(|change| is_row(&change.key));
             rows.map(|change| ProvisionalInfo {
                 id: hint.dot.to_string(),
                 node: hint.dot.node.0,
@@ -556,14 +545,12 @@ impl Server {
         self.shutting_down.store(true, Ordering::Release);
         self.background_tasks.lock().abort_all();
         self.listeners.stop();
-        for core in self.sessions.lock().values() {
-            core.wake();
-        }
+        self.sessions.for_each(SessionCore::wake);
     }
 
     /// Ends every session of this node, as `pg_terminate_backend` would.
     pub fn terminate_all(&self) {
-        self.sessions.lock().values().for_each(|core| core.terminate());
+        self.sessions.for_each(SessionCore::terminate);
     }
 
     pub fn is_shutting_down(&self) -> bool {
@@ -572,13 +559,11 @@ impl Server {
 
     pub(crate) fn forget(&self, pid: i32) {
         self.logins.leave(pid);
-        self.sessions.lock().remove(&pid);
+        self.sessions.remove(pid);
     }
 
     pub(crate) fn sessions(&self) -> Vec<Arc<SessionCore>> {
-        let mut all: Vec<_> = self.sessions.lock().values().cloned().collect();
-        all.sort_by_key(|core| core.pid);
-        all
+        self.sessions.all()
     }
 
     pub(crate) fn saw(&self, timestamp: Timestamp) {
@@ -588,4 +573,32 @@ impl Server {
     pub(crate) fn newest_seen(&self) -> Timestamp {
         Timestamp(self.newest_seen.load(Ordering::Relaxed))
     }
+
+    /// Asks the other nodes for their table locks. Call it before the node accepts clients.
+    pub fn learn_table_locks(&self) {
+        self.locks.learn();
+    }
+
+    /// Why the session `core` must end now, if it must.
+    #[inline]
+    pub(crate) fn termination(&self, core: &SessionCore, in_block: bool) -> Option<SqlError> {
+        if core.is_terminated() {
+            return Some(SqlError::fatal(
+                "57P01",
+                "terminating connection due to administrator command",
+            ));
+        }
+        if self.is_shutting_down() && !in_block {
+            return Some(SqlError::fatal(
+                "57P01",
+                "terminating connection because the node is shutting down",
+            ));
+        }
+        None
+    }
+}
+
+/// Whether a row is stored under `key`, not an index entry.
+pub fn is_row(key: &Key) -> bool {
+    key.index() == Some(ROWS_INDEX)
 }

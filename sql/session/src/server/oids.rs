@@ -4,14 +4,13 @@
 //! uses its block only until another node leases one. Blocks start small, and grow while one node does all the creating.
 
 use super::Server;
-use crate::jobs::store;
 use catalog::builtin::BOOTSTRAP_ROLE;
 use catalog::temporary::TEMPORARY_SCHEMA;
 use catalog::{Catalog, Oid, persistence};
 use core_domain::{KvLocks, LockMode, WaitPolicy};
 use parking_lot::Mutex;
 use schema_changes::CatalogChange;
-use sql_base::{SqlError, SqlResult};
+use sql_base::{SqlError, SqlResult, records};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -56,7 +55,7 @@ impl Server {
     ///
     /// # Errors
     /// What ends a lock wait; 54000 if the cluster has used up its OIDs.
-    pub(crate) async fn take_oids(
+    pub async fn take_oids(
         &self,
         count: u32,
         newest: &Catalog,
@@ -88,7 +87,7 @@ impl Server {
 
     /// Leases a block, and takes `count` OIDs from it.
     async fn lease_oids(&self, count: u32) -> SqlResult<Oid> {
-        let txn = store::begin(&*self.kv).await?;
+        let txn = records::begin(&*self.kv).await?;
         let newest = self.lock_catalog(&*txn, WaitPolicy::Wait(Some(LEASE_WAIT_MAX))).await?;
         let start = newest.next_oid();
         let size = match &*self.oids.block.lock() {
@@ -102,7 +101,7 @@ impl Server {
         let mut change = CatalogChange::new(&newest, 0, BOOTSTRAP_ROLE, &[]);
         change.skip_oids(end - start);
         let update = change.finish();
-        store::write(&*txn, update.writes)?;
+        records::write(&*txn, update.writes)?;
         let committed = txn.commit().await?.timestamp;
         let first = {
             let mut block = self.oids.block.lock();

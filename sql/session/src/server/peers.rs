@@ -10,25 +10,27 @@
 //! the dashboard               Sample, Provisional, StoredBytes ─▶ all, at once
 //! a job's pacer               StatementCount ─▶ all, at once
 //! an index job                OpenTransactions ─▶ all, at once
-//! strong table locks          TableLocks ─▶ all, at once  see locks/table_peers.rs
+//! strong table locks          TableLocks ─▶ all, at once  see sql/locks/src/table/peers.rs
 //! setval, RESTART             ForgetNumbers ─▶ all, at once
 //! ```
 //!
 //! A message is `version byte, postcard`. [`ClusterView::ask`](crate::ClusterView::ask) brings it there.
 
-use crate::locks::advisory::AdvisoryInfo;
-use crate::locks::table_peers::LockQuestion;
-use crate::locks::table_queue::{Blocked, TableWait};
+use super::registry::may_be_on;
+use super::{ClusterView, Server};
 use crate::monitor::statements::{self, StatementKey};
-use crate::server::{Server, may_be_on};
-use crate::session::{SessionCore, now_micros};
+use crate::session_core::SessionCore;
 use bytes::Bytes;
 use catalog::builtin::roles::SIGNAL_BACKEND;
 use catalog::{Catalog, Oid, Rights};
+use core_domain::time::cluster_micros;
 use core_domain::{NodeId, NodeState, Span};
 use futures::future::join_all;
+use locks::advisory::AdvisoryInfo;
+use locks::{Blocked, LockQuestion, TableWait};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use sql_base::peer_messages::{decode, encode};
 use sql_base::{SqlError, SqlResult};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -37,13 +39,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use system_tables::{NodeInfo, RangeInfo, StatementsInfo, UsageInfo};
 
-const FORMAT: u8 = 3;
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 /// How much of a statement's text others see. PostgreSQL shows 1,024 bytes, unless told otherwise.
 const QUERY_BYTES_MAX: usize = 10_000;
 
 #[derive(Serialize, Deserialize)]
-pub(crate) enum Question {
+pub enum Question {
     /// Answered by a [`Report`].
     Report,
     /// Answered by whether there is such a session.
@@ -86,7 +87,7 @@ pub(crate) enum Question {
 }
 
 /// The nodes that did not answer, and why.
-pub(crate) struct Unheard(Vec<(u64, String)>);
+pub struct Unheard(Vec<(u64, String)>);
 
 impl Unheard {
     pub fn nodes(&self) -> Vec<u64> {
@@ -104,7 +105,7 @@ impl Unheard {
 
 /// What somebody else does to a session.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) enum Signal {
+pub enum Signal {
     /// `pg_cancel_backend`.
     Cancel,
     /// `pg_terminate_backend`.
@@ -115,18 +116,18 @@ pub(crate) enum Signal {
 
 /// The sessions of a node, or of several.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Report {
+pub struct Report {
     /// In the order of their process ids.
-    pub sessions: Vec<SessionReport>,
+    pub(crate) sessions: Vec<SessionReport>,
     /// Open transactions that have written something.
     pub written: BTreeSet<u64>,
     pub tables: Vec<TableWait>,
-    pub table_waits: Vec<Blocked>,
+    pub(crate) table_waits: Vec<Blocked>,
 }
 
 /// Times are microseconds since 1970, zero if there is none.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct SessionReport {
+pub struct SessionReport {
     pub pid: i32,
     pub node: u64,
     /// The login role.
@@ -139,11 +140,11 @@ pub(crate) struct SessionReport {
     pub state: String,
     pub state_change: i64,
     pub query: String,
-    pub query_start: i64,
+    pub(crate) query_start: i64,
     pub transaction_start: i64,
     /// What the running transaction goes by, zero if there is none.
     pub txn: u64,
-    pub advisory: Vec<AdvisoryInfo>,
+    pub(crate) advisory: Vec<AdvisoryInfo>,
     /// The transaction that holds these.
     pub advisory_holder: Option<u64>,
 }
@@ -183,7 +184,7 @@ impl SessionReport {
     }
 
     /// What it may hold locks by.
-    pub fn transactions(&self) -> impl Iterator<Item = u64> {
+    pub(crate) fn transactions(&self) -> impl Iterator<Item = u64> {
         let running = Some(self.txn).filter(|id| *id != 0);
         running.into_iter().chain(self.advisory_holder)
     }
@@ -239,7 +240,7 @@ impl Server {
                 encode(&self.open_in_database(database, asker))
             }
             Question::OpenTransactions { table } => encode(&self.open_transactions(table)),
-            Question::TableLocks(question) => self.answer_about_locks(&question),
+            Question::TableLocks(question) => self.locks.answer(&question),
             Question::Usage => encode(&self.usage()),
             Question::Statements => encode(&self.monitor.statements.report()),
             Question::ResetUsage(database) => {
@@ -247,7 +248,7 @@ impl Server {
                 encode(&true)
             }
             Question::ResetStatements(pattern) => {
-                self.monitor.statements.reset(&pattern, now_micros());
+                self.monitor.statements.reset(&pattern, cluster_micros());
                 self.monitor.samples.reset(&pattern);
                 encode(&true)
             }
@@ -264,7 +265,7 @@ impl Server {
     }
 
     fn reset_usage(&self, database: u32) {
-        self.monitor.databases.reset(database, now_micros());
+        self.monitor.databases.reset(database, cluster_micros());
         let Some(catalog) = self.catalog.known() else { return };
         let relations = catalog
             .tables_of(database)
@@ -280,16 +281,13 @@ impl Server {
                 .map(|core| SessionReport::of(core, self.config.node))
                 .collect(),
             written: self.written(),
-            tables: self.table_locks.held(),
-            table_waits: self.table_waits().into_iter().map(|(blocked, _)| blocked).collect(),
+            tables: self.locks.tables().held(),
+            table_waits: self.locks.table_waits().into_iter().map(|(blocked, _)| blocked).collect(),
         }
     }
 
     /// The answers of the other nodes.
-    pub(crate) async fn ask_all<T: DeserializeOwned>(
-        &self,
-        question: &Question,
-    ) -> (Vec<T>, Unheard) {
+    pub async fn ask_all<T: DeserializeOwned>(&self, question: &Question) -> (Vec<T>, Unheard) {
         let (question, nodes) = (encode(question), self.other_nodes());
         let asked = join_all(nodes.iter().map(|node| self.ask::<T>(node, question.clone()))).await;
         let (mut answers, mut unheard) = (Vec::new(), Vec::new());
@@ -312,7 +310,7 @@ impl Server {
     }
 
     /// The sessions of all nodes that answer.
-    pub(crate) async fn report_of_all(&self) -> (Report, Unheard) {
+    pub async fn report_of_all(&self) -> (Report, Unheard) {
         let (reports, unheard) = self.ask_all::<Report>(&Question::Report).await;
         let mut all = self.report();
         reports.into_iter().for_each(|report| all.add(report));
@@ -320,14 +318,14 @@ impl Server {
         (all, unheard)
     }
 
-    pub(crate) async fn usage_of_all(&self) -> (UsageInfo, Unheard) {
+    pub async fn usage_of_all(&self) -> (UsageInfo, Unheard) {
         let (reports, unheard) = self.ask_all::<UsageInfo>(&Question::Usage).await;
         let mut all = self.usage();
         reports.into_iter().for_each(|report| all.add(report));
         (all, unheard)
     }
 
-    pub(crate) async fn statements_of_all(&self) -> (StatementsInfo, Unheard) {
+    pub async fn statements_of_all(&self) -> (StatementsInfo, Unheard) {
         let (mut reports, unheard) = self.ask_all(&Question::Statements).await;
         reports.push(self.monitor.statements.report());
         (statements::merge(reports), unheard)
@@ -359,7 +357,7 @@ impl Server {
     }
 
     /// About how much of `span` lies in files, by the largest replica of each range.
-    pub(crate) async fn file_bytes_of_all(&self, span: &Span) -> u64 {
+    pub async fn file_bytes_of_all(&self, span: &Span) -> u64 {
         let question = encode(&Question::FileBytes(span.clone()));
         let others = self.other_nodes_heard();
         let asked = others.iter().map(|node| self.ask::<Vec<(u64, u64)>>(node, question.clone()));
@@ -394,7 +392,7 @@ impl Server {
     ///
     /// # Errors
     /// 42501; 58030 if the session's node does not say whose it is.
-    pub(crate) async fn authorize_signal(
+    pub async fn authorize_signal(
         &self,
         pid: i32,
         terminate: bool,
@@ -421,7 +419,7 @@ impl Server {
     ///
     /// # Errors
     /// Why the session's node did not answer. It may have heard.
-    pub(crate) async fn signal(&self, pid: i32, signal: Signal) -> Result<bool, String> {
+    pub async fn signal(&self, pid: i32, signal: Signal) -> Result<bool, String> {
         if self.signal_here(pid, signal) {
             return Ok(true);
         }
@@ -441,11 +439,7 @@ impl Server {
 
     /// One for each address: a node that lost its disk is back as another.
     pub(crate) fn other_nodes(&self) -> Vec<NodeInfo> {
-        let mut nodes = self.config.cluster_view.nodes();
-        nodes.sort_by_key(|node| Reverse(node.id));
-        let mut addresses = HashSet::new();
-        nodes.retain(|node| !node.is_local && addresses.insert(node.rpc_address.clone()));
-        nodes
+        other_nodes(&*self.config.cluster_view)
     }
 
     fn other_nodes_heard(&self) -> Vec<NodeInfo> {
@@ -465,13 +459,10 @@ impl Server {
     }
 }
 
-pub(crate) fn encode<T: Serialize>(message: &T) -> Bytes {
-    postcard::to_extend(message, vec![FORMAT]).expect("plain data encodes into memory").into()
-}
-
-pub(crate) fn decode<T: DeserializeOwned>(message: &[u8]) -> Result<T, String> {
-    match message.split_first() {
-        Some((&FORMAT, rest)) => postcard::from_bytes(rest).map_err(|error| error.to_string()),
-        _ => Err("a message of an unknown version: run the same release on all nodes".into()),
-    }
+pub(super) fn other_nodes(view: &dyn ClusterView) -> Vec<NodeInfo> {
+    let mut nodes = view.nodes();
+    nodes.sort_by_key(|node| Reverse(node.id));
+    let mut addresses = HashSet::new();
+    nodes.retain(|node| !node.is_local && addresses.insert(node.rpc_address.clone()));
+    nodes
 }

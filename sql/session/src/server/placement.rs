@@ -36,7 +36,7 @@ impl Server {
 
     /// # Errors
     /// 55000 while some node may not understand `feature`.
-    pub(crate) fn require_feature(&self, feature: Feature) -> SqlResult<()> {
+    pub fn require_feature(&self, feature: Feature) -> SqlResult<()> {
         let version = self.config.cluster_view.cluster_version();
         version.require(feature).map_err(|error| SqlError::new("55000", error.to_string()))
     }

@@ -1,13 +1,12 @@
 //! What SQL contributes to the repair of replicas and of clusters.
 
 use super::{Server, catalog_cache};
-use crate::jobs::store;
 use catalog::builtin::{BOOTSTRAP_ROLE, SHANGHAI_DATABASE};
 use core_domain::{Key, NodeId, RangeId, ReadAt, Span, WaitPolicy};
 use executor::number_blocks;
 use futures::{StreamExt, stream};
 use schema_changes::CatalogChange;
-use sql_base::{SqlError, SqlResult};
+use sql_base::{SqlError, SqlResult, records};
 use std::time::Duration;
 use system_tables::RangeCheckInfo;
 
@@ -45,7 +44,7 @@ impl Server {
         Self::table_spans_in(&catalog)
     }
 
-    pub(crate) fn table_spans_in(catalog: &catalog::Catalog) -> Vec<(Span, String)> {
+    pub fn table_spans_in(catalog: &catalog::Catalog) -> Vec<(Span, String)> {
         let spans = catalog.tables().map(|table| {
             let database = catalog.database(table.database).map_or("", |database| &database.name);
             let schema = catalog.schema_name(table.schema).unwrap_or_default();
@@ -66,7 +65,7 @@ impl Server {
     /// # Errors
     /// The system range is unavailable.
     pub async fn skip_ids(&self) -> SqlResult<()> {
-        let txn = store::begin(&*self.kv).await?;
+        let txn = records::begin(&*self.kv).await?;
         catalog_cache::lock(&*txn, WaitPolicy::Wait(None)).await?;
         let catalog = catalog_cache::load(&*txn, ReadAt::Latest)
             .await?

@@ -10,7 +10,7 @@
 //! Rows are stored under their primary key. The keys count as the primary index, and the values as
 //! the table, so that a table and its indexes add up to what is stored.
 
-use crate::server::Server;
+use super::Server;
 use catalog::keys::{IndexKeys, RowKeys};
 use catalog::{IndexDescriptor, Relation, TableDescriptor, persistence};
 use core_domain::{IsolationLevel, KvTransaction, ScanOptions, Span, StatementMode, TxnOptions};

@@ -9,12 +9,11 @@
 //! crash leaves no rows behind.
 
 use super::Server;
-use crate::jobs::store;
 use catalog::temporary::{FIRST_TEMPORARY_GROUP, TemporaryIds};
 use core_domain::services::{Service, Tracker};
 use core_domain::{Key, KvStore, NodeId, Span, TableId};
 use parking_lot::Mutex;
-use sql_base::{SqlError, SqlResult};
+use sql_base::{SqlError, SqlResult, records};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -96,7 +95,7 @@ impl TemporaryStorage {
         if tables.is_empty() {
             return Ok(());
         }
-        let txn = store::begin(&*self.kv).await?;
+        let txn = records::begin(&*self.kv).await?;
         tables
             .iter()
             .try_for_each(|table| txn.drop_span(&Span::prefix(Key::table_prefix(*table))))?;
@@ -107,10 +106,10 @@ impl TemporaryStorage {
 
     async fn drop_earlier_groups(&self) -> SqlResult<()> {
         let span = Span::prefix(Key::system(&format!("temporary/node/{}/", self.node.0)));
-        let groups = store::scan(&*store::begin_reading(&*self.kv).await?, span).await?;
+        let groups = records::scan(&*records::begin_reading(&*self.kv).await?, span).await?;
         for (key, _) in groups {
-            let txn = store::begin(&*self.kv).await?;
-            if let Some(group) = store::lock_record::<u32>(&*txn, &key).await? {
+            let txn = records::begin(&*self.kv).await?;
+            if let Some(group) = records::lock_record::<u32>(&*txn, &key).await? {
                 txn.drop_span(&Span::new(Key::group_start(group), Key::group_start(group + 1)))?;
                 txn.delete(key)?;
             }
@@ -121,13 +120,13 @@ impl TemporaryStorage {
 
     async fn take_group(&self) -> SqlResult<Arc<TemporaryIds>> {
         self.is_swept.get_or_try_init(|| self.drop_earlier_groups()).await?;
-        let (txn, counter) = (store::begin(&*self.kv).await?, Key::system("temporary/next"));
-        let group = store::lock_record(&*txn, &counter).await?.unwrap_or(FIRST_TEMPORARY_GROUP);
+        let (txn, counter) = (records::begin(&*self.kv).await?, Key::system("temporary/next"));
+        let group = records::lock_record(&*txn, &counter).await?.unwrap_or(FIRST_TEMPORARY_GROUP);
         let next = group
             .checked_add(1)
             .ok_or_else(|| SqlError::new("54000", "no table group is left for temporary tables"))?;
-        store::put_record(&*txn, counter, &next)?;
-        store::put_record(
+        records::put_record(&*txn, counter, &next)?;
+        records::put_record(
             &*txn,
             Key::system(&format!("temporary/node/{}/{group}", self.node.0)),
             &group,

@@ -4,7 +4,7 @@
 //! timestamp whose time this node knows. If it does not fit, that observation is all there is.
 
 use super::Server;
-use crate::session::now_micros;
+use core_domain::time::cluster_micros;
 use core_domain::{CLOCK_OFFSET_MAX, Timeline, Timestamp};
 use sql_base::SqlResult;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ const SURPRISE_MIN: Duration = Duration::from_millis(5);
 
 impl Server {
     /// This node's copy, unchecked.
-    pub(crate) fn timeline(&self) -> Arc<Timeline> {
+    pub fn timeline(&self) -> Arc<Timeline> {
         self.config.cluster_view.timeline()
     }
 
@@ -35,10 +35,11 @@ impl Server {
     }
 
     /// A new timestamp, and a timeline that holds up to it. Other nodes are asked only if this node's copy is outdated.
-    pub(crate) async fn now_on_timeline(&self) -> SqlResult<(Timestamp, Arc<Timeline>)> {
-        let asked = now_micros();
+    pub async fn now_on_timeline(&self) -> SqlResult<(Timestamp, Arc<Timeline>)> {
+        let asked = cluster_micros();
         let drawn = self.kv.now().await?;
-        let (answered, timeline, view) = (now_micros(), self.timeline(), &self.config.cluster_view);
+        let (answered, timeline, view) =
+            (cluster_micros(), self.timeline(), &self.config.cluster_view);
         let is_outdated = timeline.last().is_none()
             || timeline.time_of(drawn) > answered + SURPRISE_MIN.as_micros() as i64;
         if is_outdated {

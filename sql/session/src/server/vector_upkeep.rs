@@ -3,7 +3,6 @@
 //! It holds no table lock. Storage that a schema change drops meanwhile is erased only after this transaction's snapshot.
 
 use super::Server;
-use crate::jobs::store;
 use admission::Priority;
 use catalog::{IndexId, Oid};
 use core_domain::services::{Service, ToBlocker, Tracker};
@@ -13,7 +12,7 @@ use executor::vector_index::Snapshot;
 use executor::vector_queue::{Backlog, QueueState};
 use futures::FutureExt;
 use sql_base::cpu::supervised;
-use sql_base::{SqlError, SqlResult};
+use sql_base::{SqlError, SqlResult, records};
 use std::panic::AssertUnwindSafe;
 use std::slice::from_ref;
 use std::sync::{Arc, Weak};
@@ -46,8 +45,8 @@ impl Server {
     }
 
     /// Drains one batch, unless another transaction is doing so. Returns the state of the queue before that.
-    pub(crate) async fn drain_vector_queue(&self, index: Oid) -> SqlResult<QueueState> {
-        let txn = store::begin(&*self.kv).await?;
+    pub async fn drain_vector_queue(&self, index: Oid) -> SqlResult<QueueState> {
+        let txn = records::begin(&*self.kv).await?;
         let Some((code, id)) = self.table_of_index(index).await? else {
             return Ok(QueueState::Empty);
         };

@@ -1,12 +1,11 @@
 //! The role that a session acts as: SET ROLE, SET SESSION AUTHORIZATION, and what follows from the role for a statement.
 
-use super::facts::Facts;
-use super::{Session, SessionCore};
+use super::SessionCore;
 use catalog::routine::{PseudoType, RoutineDescriptor, RoutineType};
 use catalog::shadowing::NameScope;
 use catalog::{Catalog, Oid, Privileges, Rights, Securable};
 use settings::registry::{SPECS, at, is_for_superusers, position};
-use settings::{Actor, Delegate, Effective, Restriction};
+use settings::{Actor, Delegate, Effective};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -40,7 +39,12 @@ impl Authority {
         NameScope { catalog, database, search_path: &self.schemas, rights: &self.rights }
     }
 
-    fn with(rights: Rights, path: &Arc<[String]>, database: Oid, catalog: &Catalog) -> Self {
+    pub(crate) fn with(
+        rights: Rights,
+        path: &Arc<[String]>,
+        database: Oid,
+        catalog: &Catalog,
+    ) -> Self {
         let is_usable = |name: &&String| {
             let schema = catalog.schema_oid(database, name);
             schema.is_none_or(|oid| rights.has(Privileges::USAGE, Securable::Schema(oid), catalog))
@@ -99,45 +103,13 @@ impl Authority {
 }
 
 /// The role's present name, or else the one that the session knows it by.
-pub(super) fn role_name<'a>(actor: Actor, known: &'a str, catalog: &'a Catalog) -> &'a str {
+pub(crate) fn role_name<'a>(actor: Actor, known: &'a str, catalog: &'a Catalog) -> &'a str {
     actor.name(known, catalog)
-}
-
-impl Facts {
-    /// The role that its expressions run as, unless that is the session's current one.
-    pub(super) fn delegate(&self) -> Option<Delegate> {
-        let Authority { rights, delegate, keeps_role, .. } = &*self.authority;
-        let role = rights.role();
-        if delegate.is_none() && *keeps_role && role != self.core.effective().identity.actor.role {
-            return Some(Delegate { role, restriction: Restriction::AllowsDeferral, schema: None });
-        }
-        *delegate
-    }
-
-    pub(super) fn actor(&self) -> Actor {
-        let current = self.core.effective().identity.actor;
-        self.delegate().map_or(current, |own| Actor { role: own.role, ..current })
-    }
-
-    pub(super) fn authority_of(&self, delegate: Delegate) -> Authority {
-        let (effective, catalog) = (self.core.effective(), &self.catalog);
-        let actor = Actor { role: delegate.role, ..effective.identity.actor };
-        let path = self.core.path_for(delegate, catalog);
-        let path = path.map_or_else(|| effective.schemas.clone(), Arc::from);
-        let inherited = self.delegate().map_or(Restriction::None, |own| own.restriction);
-        let restriction = delegate.restriction.max(inherited);
-        Authority {
-            delegate: Some(Delegate { restriction, ..delegate }),
-            tables: self.authority.tables.clone(),
-            changes_schema: self.authority.changes_schema,
-            ..Authority::with(actor.rights(self.database, catalog), &path, self.database, catalog)
-        }
-    }
 }
 
 impl SessionCore {
     /// The search path for the code of `delegate`. `None`: the session's own, whose role has those privileges anyway.
-    pub(super) fn path_for(&self, delegate: Delegate, catalog: &Catalog) -> Option<Vec<String>> {
+    pub(crate) fn path_for(&self, delegate: Delegate, catalog: &Catalog) -> Option<Vec<String>> {
         let settings = self.settings.lock();
         let current = settings.effective().identity.actor.rights(self.database_oid, catalog);
         (!current.may_become(delegate.role, catalog))
@@ -187,7 +159,7 @@ impl SessionCore {
     ///
     /// # Errors
     /// 42501 unless the login role is a superuser; 22023 for a role that does not exist.
-    pub(super) fn set_session_user(
+    pub(crate) fn set_session_user(
         &self,
         user: Option<&str>,
         local: bool,
@@ -234,34 +206,12 @@ fn no_role(name: &str) -> SqlError {
     SqlError::new("22023", format!("role \"{name}\" does not exist"))
 }
 
-impl Session {
-    /// The catalog for a check outside a snapshot. The cached one may lack a REVOKE of another node.
-    pub(super) async fn catalog_for_checks(&self) -> SqlResult<Arc<Catalog>> {
-        match self.effective.identity.actor.is_enforced {
-            true => {
-                self.with_temporary(self.with_own_changes(self.server.catalog.for_login().await?))
-            }
-            false => self.catalog().await,
-        }
+/// # Errors
+/// 42501. `action` completes "permission denied to".
+pub fn require_replication(rights: &Rights, catalog: &Catalog, action: &str) -> SqlResult<()> {
+    if rights.has_attribute(|role| role.replication, catalog) {
+        return Ok(());
     }
-
-    /// Removes the detail of an error if it shows values that the session may not read.
-    pub fn redact(&self, error: &mut SqlError) {
-        let Some((table, columns)) = error.shown_columns.take() else { return };
-        let catalog = self.known_catalog();
-        let may_read = |actor: Actor| {
-            !actor.is_enforced
-                || catalog.as_ref().is_some_and(|catalog| {
-                    let rights = actor.rights(self.database.oid, catalog);
-                    rights.has_on_columns(Privileges::SELECT, table, &columns, catalog)
-                        && !catalog
-                            .table(table)
-                            .is_some_and(|own| rights.is_bound_by_policies(own, catalog))
-                })
-        };
-        // The error's rollback may have ended a SET LOCAL ROLE.
-        if !may_read(self.effective.identity.actor) || !may_read(self.last_actor) {
-            error.detail = None;
-        }
-    }
+    Err(SqlError::new("42501", format!("permission denied to {action}"))
+        .with_detail("Only roles with the REPLICATION attribute may do that."))
 }

@@ -3,55 +3,43 @@
 //!
 //! Nothing here makes a timer where none is asked for.
 
-use super::{Session, SessionCore};
+use super::SessionCore;
 use admission::wait_limit::Interrupt;
-use core_domain::WaitLimit;
+use core_domain::{ConsistencyLevel, WaitLimit};
+use futures::future::BoxFuture;
+use locks::Client;
 use sql_base::SqlError;
 use sql_base::limits::Limits;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
-impl Limits {
+impl SessionCore {
     /// Returns when the statement must end, and says why.
-    pub async fn reached(self, core: &SessionCore) -> SqlError {
+    pub async fn limit_reached(&self, limits: Limits) -> SqlError {
         tokio::select! {
-            () = core.cancelled() => cancelled(core),
-            () = at(self.statement) => timed_out(),
-            () = at(self.transaction) => transaction_timed_out(),
+            () = self.cancelled() => cancelled(self),
+            () = at(limits.statement) => timed_out(),
+            () = at(limits.transaction) => transaction_timed_out(),
         }
     }
 
-    /// As `reached`, for a wait for a lock that begins now.
-    pub async fn lock_reached(self, core: &SessionCore) -> SqlError {
-        let patience = at(self.lock.map(|limit| Instant::now() + limit));
+    /// As `limit_reached`, for a wait for a lock that begins now.
+    async fn lock_limit_reached(&self, limits: Limits) -> SqlError {
+        let patience = at(limits.lock.map(|limit| Instant::now() + limit));
         tokio::select! {
-            error = self.reached(core) => error,
+            error = self.limit_reached(limits) => error,
             () = patience => SqlError::lock_timeout(),
         }
     }
 }
 
 /// Clears the session's deadline when its statement ends.
-pub(super) struct RunningTimeout(Arc<SessionCore>);
+pub(crate) struct RunningTimeout(pub Arc<SessionCore>);
 
 impl Drop for RunningTimeout {
     fn drop(&mut self) {
         self.0.deadline.renew(None);
-    }
-}
-
-impl Session {
-    /// Gives all waits of a statement one deadline, which counts its wait for admission. `None` without a `statement_timeout`, and
-    /// within another statement.
-    pub(super) fn start_timeout(&mut self) -> Option<RunningTimeout> {
-        let queued = std::mem::take(&mut self.queued);
-        let limit = self.effective.statement_timeout?;
-        if self.outer_deadline().is_some() || self.core.deadline.get().is_some() {
-            return None;
-        }
-        self.core.deadline.renew(Some(Instant::now() + limit.saturating_sub(queued)));
-        Some(RunningTimeout(self.core.clone()))
     }
 }
 
@@ -65,7 +53,7 @@ impl WaitLimit for SessionCore {
 
 impl SessionCore {
     /// Whether `statement_timeout` ends a request that has `waited`. Outside a statement, each request gets the whole time.
-    pub(super) fn has_timed_out(&self, waited: Duration) -> bool {
+    pub(crate) fn has_timed_out(&self, waited: Duration) -> bool {
         self.is_past_deadline()
             || self.effective().statement_timeout.is_some_and(|limit| waited >= limit)
     }
@@ -75,7 +63,7 @@ impl SessionCore {
     }
 
     /// Why a commit has stopped waiting at a fence.
-    pub(super) fn fence_wait_ended(&self) -> SqlError {
+    pub(crate) fn fence_wait_ended(&self) -> SqlError {
         let effective = self.effective();
         let never = |limit: Option<Duration>| limit.unwrap_or(Duration::MAX);
         if self.is_cancelled() {
@@ -111,4 +99,26 @@ pub(crate) fn timed_out() -> SqlError {
 
 pub(crate) fn transaction_timed_out() -> SqlError {
     SqlError::fatal("25P04", "terminating connection due to transaction timeout")
+}
+
+impl Client for SessionCore {
+    fn pid(&self) -> i32 {
+        self.pid
+    }
+
+    fn consistency(&self) -> ConsistencyLevel {
+        self.effective().consistency
+    }
+
+    fn holds_advisory_locks(&self) -> bool {
+        self.advisory.is_in_use()
+    }
+
+    fn limit_reached(&self, limits: Limits) -> BoxFuture<'_, SqlError> {
+        Box::pin(SessionCore::limit_reached(self, limits))
+    }
+
+    fn lock_limit_reached(&self, limits: Limits) -> BoxFuture<'_, SqlError> {
+        Box::pin(SessionCore::lock_limit_reached(self, limits))
+    }
 }

@@ -1,16 +1,21 @@
 //! The part of a session that others see: functions that ask for settings, cancel requests,
 //! pg_stat_activity.
 
-use crate::locks::advisory::Advisory;
+pub(crate) mod identity;
+pub(crate) mod limits;
+mod sequences;
+
 use crate::notify::mailbox::Mailbox;
 use crate::notify::pending::Pending;
-use crate::server::ConnectParams;
-use core_domain::Timestamp;
 use core_domain::round_trips::RoundTripCounter;
+use core_domain::time::cluster_micros;
+use core_domain::{CausalToken, Timestamp};
 use executor::current_rows::CurrentRows;
 use executor::deferred::Deferred;
 use executor::statistics::uncommitted::Uncommitted;
+use locks::advisory::Advisory;
 use parking_lot::Mutex;
+use sequences::SequenceUse;
 use settings::registry::at;
 use settings::{Effective, Settings};
 use sql_base::limits::Deadline;
@@ -23,27 +28,31 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use telemetry::trace::Trace;
 use tokio::sync::Notify;
 
+/// The state of a session that waits for admission, as nodes report it to each other. It is shown as `active`, with [`WAIT_EVENT`].
+pub(crate) const QUEUED: &str = "queued";
+const WAIT_EVENT: (&str, &str) = ("IPC", "Admission");
+
 pub struct SessionCore {
     pub pid: i32,
     pub(crate) secret: i32,
     /// The login role.
     pub user: Arc<str>,
     /// Zero if the catalog has no role of that name.
-    pub(crate) login_role: u32,
+    pub login_role: u32,
     /// See [`ConnectParams::system_user`].
     pub(crate) system_user: Option<String>,
     pub database: String,
-    pub(crate) database_oid: u32,
+    pub database_oid: u32,
     pub peer: Option<SocketAddr>,
     /// False for the server's own sessions.
     pub(crate) is_client: bool,
-    pub(super) is_for_replication: bool,
+    pub(crate) is_for_replication: bool,
     /// By their names. They are dropped with their claims.
-    pub(crate) temporary_slots:
-        Mutex<std::collections::BTreeMap<String, Arc<crate::feeds::claim::Claim>>>,
+    pub temporary_slots:
+        Mutex<std::collections::BTreeMap<String, Arc<dyn std::any::Any + Send + Sync>>>,
     /// Microseconds since 1970.
     pub connected_at: i64,
-    pub(crate) settings: Mutex<Settings>,
+    pub settings: Mutex<Settings>,
     /// Whether settings are changed within a transaction that may undo it.
     pub(crate) in_transaction: AtomicBool,
     /// The running statement is the first of a pipeline, and may turn out to be its only one. False within a routine.
@@ -55,27 +64,27 @@ pub struct SessionCore {
     /// Counts the waiting notices of routines.
     notices_kept: Kept,
     /// The `Session`, while its statement may call routines.
-    pub(super) lent: Mutex<Option<Box<dyn std::any::Any + Send>>>,
+    pub(crate) lent: Mutex<Option<Box<dyn std::any::Any + Send>>>,
     /// How many triggers are running within each other.
     pub(crate) trigger_depth: AtomicU32,
     /// Counts the statements of routines that may have written.
-    pub(super) nested_writes: AtomicU64,
+    pub(crate) nested_writes: AtomicU64,
     /// Set while a client's statement runs under `statement_timeout`.
-    pub(super) deadline: Deadline,
+    pub(crate) deadline: Deadline,
     cancelled: AtomicBool,
     terminated: AtomicBool,
     wake: Notify,
     pub(crate) activity: Mutex<Activity>,
     pub(crate) sequences: Mutex<SessionSequences>,
-    pub(crate) sequence_use: Mutex<super::sequence_values::SequenceUse>,
+    pub(crate) sequence_use: Mutex<SequenceUse>,
     /// This node is known to have got a timestamp since the client's statement began.
-    pub(super) knows_epoch: AtomicBool,
+    pub(crate) knows_epoch: AtomicBool,
     /// The client's statement is an INSERT, UPDATE or DELETE.
-    pub(super) statement_writes: AtomicBool,
+    pub(crate) statement_writes: AtomicBool,
     /// What `setseed` has begun.
     pub(crate) random_state: Mutex<Option<u64>>,
     /// What `set_config` has left for the session to do.
-    pub(super) setting_requests: Mutex<Vec<super::set_config::Request>>,
+    pub(crate) setting_requests: Mutex<Vec<Request>>,
     pub(crate) advisory: Advisory,
     /// What the running transaction has said with LISTEN, UNLISTEN and NOTIFY.
     pub(crate) pending: Mutex<Pending>,
@@ -90,7 +99,7 @@ pub struct SessionCore {
     /// The running statement has read that.
     pub(crate) has_read_trace: AtomicBool,
     /// The running transaction has called `pg_export_snapshot()`.
-    pub(super) has_exported_snapshot: AtomicBool,
+    pub(crate) has_exported_snapshot: AtomicBool,
     /// What the running transaction goes by at the moment, zero if there is none.
     pub(crate) txn_id: AtomicU64,
     /// The id that `txid_current()` has given the running transaction, which `txn_id` shows only from the next statement on.
@@ -99,13 +108,13 @@ pub struct SessionCore {
     /// that commit something beside its transaction.
     seen_beside: AtomicU64,
     /// Of the client's running statement.
-    pub(super) round_trips: Arc<RoundTripCounter>,
+    pub(crate) round_trips: Arc<RoundTripCounter>,
 }
 
 datum::thread_safe!(SessionCore);
 
 #[derive(Clone, Copy)]
-pub(super) struct NoticeMark {
+pub(crate) struct NoticeMark {
     waiting: usize,
     sent: u64,
 }
@@ -121,7 +130,7 @@ impl Drop for Active {
     fn drop(&mut self) {
         let mut activity = self.core.activity.lock();
         activity.state = self.then;
-        activity.state_change = super::now_micros();
+        activity.state_change = cluster_micros();
     }
 }
 
@@ -154,7 +163,7 @@ impl SessionCore {
         database: &catalog::DatabaseDescriptor,
         settings: Settings,
     ) -> Self {
-        let now = super::now_micros();
+        let now = cluster_micros();
         Self {
             pid,
             secret,
@@ -228,20 +237,21 @@ impl SessionCore {
     }
 
     /// For a statement with an effect that a rollback does not undo, as that of a notice which was sent.
-    pub(super) fn forbid_retry(&self) {
+    pub fn forbid_retry(&self) {
         self.notices_sent.fetch_add(1, Ordering::Relaxed);
     }
+
     pub fn effective(&self) -> Arc<Effective> {
         self.settings.lock().effective().clone()
     }
 
-    pub(crate) fn notice(&self, notice: Notice) {
+    pub fn notice(&self, notice: Notice) {
         self.notices.lock().push(notice);
         self.has_notices.store(true, Ordering::Release);
     }
 
     /// A WARNING, unless the same one is already waiting to be sent.
-    pub(crate) fn warn_once(&self, message: &str) {
+    pub fn warn_once(&self, message: &str) {
         if !self.notices.lock().iter().any(|notice| notice.message == message) {
             self.notice(SqlError::warning("01000", message));
         }
@@ -267,7 +277,7 @@ impl SessionCore {
     ///
     /// # Errors
     /// 53200 if too many are waiting.
-    pub(super) async fn send_notice(&self, notice: Notice) -> SqlResult<()> {
+    pub(crate) async fn send_notice(&self, notice: Notice) -> SqlResult<()> {
         let wanted = severity_rank(self.settings.lock().get(at::CLIENT_MIN_MESSAGES));
         if !self.is_client || severity_rank(notice.severity.as_str()) < wanted {
             return Ok(());
@@ -280,7 +290,7 @@ impl SessionCore {
         Ok(())
     }
 
-    pub(super) fn notice_mark(&self) -> NoticeMark {
+    pub(crate) fn notice_mark(&self) -> NoticeMark {
         NoticeMark {
             waiting: self.notices.lock().len(),
             sent: self.notices_sent.load(Ordering::Relaxed),
@@ -288,7 +298,7 @@ impl SessionCore {
     }
 
     /// Drops the notices since `mark`. False, and drops none, if any has been sent since.
-    pub(super) fn withdraw_notices(&self, mark: NoticeMark) -> bool {
+    pub(crate) fn withdraw_notices(&self, mark: NoticeMark) -> bool {
         let are_unsent = self.notices_sent.load(Ordering::Relaxed) == mark.sent;
         if are_unsent {
             self.notices.lock().truncate(mark.waiting);
@@ -330,7 +340,7 @@ impl SessionCore {
     }
 
     /// A cancel request that came between statements is forgotten, as in PostgreSQL.
-    pub(crate) fn clear_cancel(&self) {
+    pub fn clear_cancel(&self) {
         if self.is_cancelled() {
             self.cancelled.store(false, Ordering::Release);
         }
@@ -388,5 +398,45 @@ fn severity_rank(name: &str) -> u8 {
         "error" => 4,
         // INFO always reaches the client.
         _ => 5,
+    }
+}
+
+/// What a client says about itself at start-up.
+#[derive(Clone, Debug, Default)]
+pub struct ConnectParams {
+    pub user: String,
+    pub database: String,
+    /// The start-up message's `options`: `-c name=value` and `--name=value`.
+    pub options: String,
+    /// The other start-up parameters that name settings: application_name, client_encoding, ...
+    pub settings: Vec<(String, String)>,
+    /// `None`: the server itself, or a client on the Unix socket.
+    pub peer: Option<SocketAddr>,
+    pub is_on_unix_socket: bool,
+    /// `replication=database`.
+    pub is_for_replication: bool,
+    /// The method and the identity that the client has proved. `None` under trust.
+    pub system_user: Option<String>,
+    /// Also while privileges are open, the user must be a role.
+    pub needs_role: bool,
+}
+
+impl ConnectParams {
+    pub(crate) fn is_client(&self) -> bool {
+        self.peer.is_some() || self.is_on_unix_socket
+    }
+}
+
+pub(crate) enum Request {
+    Token(CausalToken),
+    /// The transaction is to be read-only from now on.
+    ReadOnly,
+}
+
+/// The state to show for a session that reports `state`, and the wait event that it implies.
+pub fn shown_state(state: &str) -> (&str, Option<(&'static str, &'static str)>) {
+    match state {
+        QUEUED => ("active", Some(WAIT_EVENT)),
+        state => (state, None),
     }
 }

@@ -37,21 +37,21 @@ const ROWS_MAX: usize = 10_000_000;
 const SMALL_ROWS_MAX: usize = 1000;
 const BATCH_ROWS: usize = 10_000;
 
-pub(super) enum Found {
+pub(crate) enum Found {
     Rows(Rows),
     /// None after a FETCH that failed.
     Next(Option<Box<Next>>),
 }
 
 /// Only forward.
-pub(super) enum Next {
+pub(crate) enum Next {
     Stream(Stream),
     ToLock(ToLock),
     ByKey(ToFetch),
 }
 
 /// As they were when the cursor was declared.
-pub(super) struct Rows {
+pub(crate) struct Rows {
     rows: Vec<Row>,
     kept: Kept,
     /// Makes the rows after those.
@@ -61,7 +61,7 @@ pub(super) struct Rows {
     scroll: bool,
 }
 
-pub(super) struct Stream {
+pub(crate) struct Stream {
     /// Read when the cursor was declared.
     first: std::vec::IntoIter<Row>,
     /// Never locked: sessions are shared between threads, streams are not.

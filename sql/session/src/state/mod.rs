@@ -1,151 +1,57 @@
-//! One client's conversation: its settings, its transaction, its prepared statements and cursors.
+//! [`Session`], and the parts that it owns.
 //!
 //! ```text
-//! core.rs         the part that functions and other sessions see
-//! transaction.rs  the transaction's state
-//! planning.rs     text to plan: plan cache, re-planning when the catalog has moved
-//! prepared.rs     a planned statement
-//! literals.rs     texts that differ only in integers share a plan
-//! admit.rs        waits for admission while the node is overloaded
-//! begin.rs        where a statement begins: transaction, tables, snapshot
-//! internal.rs     the same for work that no statement names
-//! point.rs        one row by its key, the shortest way
-//! statement.rs    running a plan: time-outs, cancel
-//! retry.rs        running it again after a retryable error
-//! recent.rs       first attempts that bet on a recent snapshot or a guessed row
-//! routines/       functions, procedures, triggers and DO
-//! lost_race.rs    40001: begin again, or say why not
-//! unavailable.rs  58030: what is out of reach
-//! idle.rs         lets garbage collection pass an idle READ COMMITTED transaction
-//! past.rs         AS OF SYSTEM TIME
-//! control.rs      BEGIN, COMMIT, SAVEPOINT, ...
-//! two_phase.rs    PREPARE TRANSACTION, COMMIT PREPARED, ROLLBACK PREPARED
-//! command.rs      SET, SHOW, PREPARE, DISCARD, ...
-//! alter_system.rs ALTER SYSTEM
-//! jobs.rs         BACKUP, RESTORE, SHOW BACKUPS, CANCEL JOB
-//! replication.rs  the commands of a replication connection; replication_functions.rs has the SQL functions
-//! subscriptions.rs  CREATE, ALTER and DROP SUBSCRIPTION; replicated.rs has the session that applies one
-//! background.rs  sessions in which jobs work
-//! identity.rs     SET ROLE; what a role may do while its statement runs
-//! measure.rs      metrics, statistics and traces of statements
-//! constraints.rs  SET CONSTRAINTS, and what waits for COMMIT
-//! statistics.rs   stores the results of ANALYZE at COMMIT
-//! lock_table.rs   LOCK TABLE
-//! cursor.rs       DECLARE, FETCH, CLOSE
+//! calls.rs        `Routines`: the calls that the session is in
+//! causality.rs    `Causality`: what the session has seen
 //! found.rs        the rows of a cursor
-//! suspended.rs    the next rows of a query with volatile functions
-//! named.rs        prepared statements by name, and lists of what has one
-//! portal.rs       cursors that the extended protocol has bound
-//! notifications.rs  LISTEN, UNLISTEN, NOTIFY
-//! provisional.rs  writes of eventual sessions, and what their token says of them
-//! copying.rs      COPY's calls from the wire
-//! schema.rs       the locks of a schema change
-//! online_index.rs starts the job of CREATE or DROP INDEX CONCURRENTLY, and waits for it
-//! temporary.rs    temporary tables, views and sequences
-//! worker.rs       stands in for a session on another node, whose query runs here too
-//! host.rs         what execution may ask
-//! facts.rs        what SQL functions may ask
-//! virtual_context.rs  what system relations show beyond the catalog
-//! limits.rs       what ends a statement before it is done
-//! interrupt.rs    the same before it executes
+//! meter.rs        `Meter`: counters, and the last receipt
+//! modes.rs        the isolation level and access mode of the transaction
+//! named.rs        `PreparedStatements`: statements by name
+//! open_stream.rs  rows that the client has not fetched yet
+//! own_catalog.rs  the catalog with the transaction's own changes
+//! portals.rs      `Portals`: portals and cursors
+//! temporary.rs    `Temporary`: temporary tables, views and sequences
+//! transaction.rs  `Transaction`: the block, its savepoints and its locks
 //! ```
-//!
-//! May import every other part of this crate.
 
-mod admit;
-mod alter_system;
-mod background;
-mod begin;
-mod built_ins;
-mod command;
-mod commit_check;
-mod constraints;
-mod control;
-mod copying;
-pub(crate) mod core;
-mod cursor;
-mod definitions;
-pub(crate) mod facts;
-mod found;
-mod host;
-pub(crate) mod identity;
-mod idle;
-mod internal;
-mod interrupt;
-pub(crate) mod jobs;
-mod limits;
-mod literals;
-mod lock_table;
-mod lost_race;
-mod measure;
-mod named;
-mod notifications;
-mod online_index;
-mod own_catalog;
-mod past;
-mod planning;
-mod point;
-mod point_sequences;
-mod point_write;
-pub mod portal;
-pub(crate) mod prepared;
-mod privileges;
-pub(crate) mod provisional;
-mod ranges;
-mod recent;
-mod replicated;
-pub(crate) mod replication;
-mod replication_functions;
-mod retry;
-mod routines;
-mod schema;
-mod schema_locks;
-mod sequence_values;
-mod set_config;
-pub(crate) mod statement;
-mod statistics;
-mod subscriptions;
-mod suspended;
-mod tables;
-mod templates;
+pub(crate) mod calls;
+mod causality;
+pub(crate) mod found;
+pub(crate) mod meter;
+mod modes;
+pub(crate) mod named;
+pub(crate) mod open_stream;
+pub(crate) mod own_catalog;
+pub(crate) mod portals;
 mod temporary;
 pub(crate) mod transaction;
-mod two_phase;
-mod unavailable;
-mod used_definitions;
-mod virtual_context;
-pub(crate) mod worker;
-
-pub(crate) use admit::shown_state;
-pub use core::{Activity, SessionCore};
-pub use measure::{Measurement, Start};
-pub(crate) use planning::reg_name_in;
-pub use point::Answer;
-pub(crate) use point::PointPlan;
-pub(crate) use point_write::PointWrite;
-pub(crate) use recent::RecentPlan;
 
 use crate::monitor::databases::DatabaseCounters;
+use crate::prepared::Prepared;
 use crate::server::Server;
-use crate::server::connect::Admitted;
+use crate::server::caller::Caller;
+use crate::session_core::limits::RunningTimeout;
+use crate::session_core::{Request, SessionCore};
+use calls::Routines;
 use catalog::DatabaseDescriptor;
-use core_domain::hash::HashMap;
-use core_domain::{CausalToken, Guarantee, Timestamp};
+use causality::Causality;
+use core_domain::CausalToken;
+use core_domain::time::cluster_micros;
 use datum::{SqlType, TypeContext};
-use futures::future::BoxFuture;
-use parking_lot::Mutex;
-use portal::Portal;
+use meter::Meter;
+use named::PreparedStatements;
+use open_stream::OpenStream;
+use portals::Portals;
 use settings::registry::at;
 use settings::{Actor, Effective};
+use sql_base::limits::Limits;
 use sql_base::{Notice, SqlError, SqlResult};
 use std::borrow::Cow;
-
 use std::sync::Arc;
 use std::time::Duration;
+use temporary::Temporary;
+use tokio::time::Instant;
 use transaction::{Block, Transaction};
-
-/// What the last statement was served with; its rows may still be coming.
-type Receipt = Arc<Mutex<Option<Guarantee>>>;
 
 /// The byte of ReadyForQuery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -156,81 +62,46 @@ pub enum TransactionStatus {
 }
 
 pub struct Session {
-    pub(crate) server: Arc<Server>,
-    core: Arc<SessionCore>,
-    database: Arc<DatabaseDescriptor>,
+    pub server: Arc<Server>,
+    pub(crate) core: Arc<SessionCore>,
+    pub database: Arc<DatabaseDescriptor>,
     /// Of the last statement that has read or written.
-    last_actor: Actor,
+    pub(crate) last_actor: Actor,
     /// A copy of what the core's settings say, renewed after each statement.
-    effective: Arc<Effective>,
-    pub(crate) txn: Transaction,
-    /// As last committed.
-    temporary: Option<Arc<temporary::TemporaryObjects>>,
-    footprint: temporary::Footprint,
+    pub effective: Arc<Effective>,
+    pub txn: Transaction,
+    pub(crate) prepared: PreparedStatements,
+    pub(crate) portals: Portals,
+    pub(crate) temporary: Temporary,
+    pub causal: Causality,
+    pub(crate) meter: Meter,
     /// That of the cluster's settings which the session follows.
     system_version: u64,
-    prepared: HashMap<String, named::NamedStatement>,
-    cursors: HashMap<String, cursor::Cursor>,
-    portals: HashMap<Box<str>, Portal>,
-    /// How many it has bound, unnamed ones too.
-    portals_bound: u64,
-    /// The numbers of those that the last ROLLBACK TO has ended.
-    portals_undone: std::ops::Range<u64>,
     /// A stream that the client has not finished, in a transaction that goes on.
-    open_stream: Option<statement::OpenStream>,
-    last_guarantee: Receipt,
-    /// The causal token's timestamp: everything this session has seen.
-    pub(crate) seen: Timestamp,
-    dots: Vec<core_domain::token::Dot>,
-    /// How long the statement that is about to begin has waited for these.
-    dots_awaited: Duration,
+    pub(crate) open_stream: Option<OpenStream>,
     /// How long the statement that is about to begin has waited for admission.
-    queued: Duration,
-    token_published: Timestamp,
+    pub(crate) queued: Duration,
     /// The text of a statement that is run by a template's plan.
-    shown_text: Option<Arc<str>>,
+    pub(crate) shown_text: Option<Arc<str>>,
     /// A simple query runs: its columns are told with its rows, not before.
-    tells_columns: bool,
+    pub(crate) tells_columns: bool,
     /// The statement that runs locks rows, and so many are fetched at first.
-    first_part: Option<usize>,
-    /// Of its database.
-    counters: DatabaseCounters,
-    planning: Option<measure::Planning>,
-    /// How often the running statement has been executed again.
-    retries: u64,
-    bets: recent::Bets,
+    pub(crate) first_part: Option<usize>,
+    pub(crate) bets: Bets,
     /// The job that the running statement creates if it commits.
-    index_job: Option<u64>,
-    routines: routines::Routines,
+    pub(crate) index_job: Option<u64>,
+    pub(crate) routines: Routines,
     /// It applies a subscription.
-    is_subscriber: bool,
+    pub is_subscriber: bool,
     /// Keeps the snapshot of CREATE_REPLICATION_SLOT from garbage collection until the next command, as in PostgreSQL.
-    exported_snapshot: Option<Arc<dyn core_domain::KvTransaction>>,
+    pub exported_snapshot: Option<Arc<dyn core_domain::KvTransaction>>,
     /// Takes the session's place while that is lent to routines.
-    stand_in: Option<Box<Session>>,
-    is_stand_in: bool,
+    pub(crate) stand_in: Option<Box<Session>>,
+    pub(crate) is_stand_in: bool,
 }
 
 impl Session {
-    pub(crate) async fn open(
-        server: Arc<Server>,
-        core: Arc<SessionCore>,
-        database: Arc<DatabaseDescriptor>,
-        _: Admitted,
-    ) -> SqlResult<Self> {
-        let counters = server.monitor.databases.of(database.oid);
-        counters.lock().sessions += u64::from(core.is_client);
-        let mut session = Self::new(server, core, database, counters, false);
-        // A token given as a connection option is checked like one given by SET.
-        let token = session.core.settings.lock().get(at::CAUSAL_TOKEN).to_string();
-        if !token.is_empty() {
-            session.accept_token(&token).await?;
-        }
-        session.core.settings.lock().take_changes();
-        Ok(session)
-    }
-
-    fn new(
+    pub(crate) fn new(
         server: Arc<Server>,
         core: Arc<SessionCore>,
         database: Arc<DatabaseDescriptor>,
@@ -246,42 +117,32 @@ impl Session {
             effective,
             system_version,
             txn: Transaction::default(),
-            temporary: None,
-            footprint: temporary::Footprint::default(),
-            prepared: HashMap::default(),
-            cursors: HashMap::default(),
-            portals: HashMap::default(),
-            portals_bound: 0,
-            portals_undone: 0..0,
+            prepared: PreparedStatements::default(),
+            portals: Portals::default(),
+            temporary: Temporary::default(),
+            causal: Causality::default(),
+            meter: Meter::new(counters),
             open_stream: None,
-            last_guarantee: Receipt::default(),
-            seen: Timestamp::ZERO,
-            dots: Vec::new(),
-            dots_awaited: Duration::ZERO,
-            token_published: Timestamp::ZERO,
             queued: Duration::ZERO,
             shown_text: None,
             tells_columns: false,
             first_part: None,
-            counters,
-            planning: None,
-            retries: 0,
-            bets: recent::Bets::default(),
+            bets: Bets::default(),
             index_job: None,
             is_subscriber: false,
             exported_snapshot: None,
-            routines: routines::Routines::default(),
+            routines: Routines::default(),
             stand_in: None,
             is_stand_in,
         }
     }
 
-    fn new_stand_in(&self) -> Self {
+    pub(crate) fn new_stand_in(&self) -> Self {
         Self::new(
             self.server.clone(),
             self.core.clone(),
             self.database.clone(),
-            self.counters.clone(),
+            self.meter.counters.clone(),
             true,
         )
     }
@@ -313,7 +174,7 @@ impl Session {
     }
 
     pub fn status(&self) -> TransactionStatus {
-        match (self.txn.block, self.has_failed()) {
+        match (self.txn.block, self.txn.has_failed()) {
             (Block::None | Block::Implicit, _) => TransactionStatus::Idle,
             (Block::Explicit, false) => TransactionStatus::InTransaction,
             (Block::Explicit, true) => TransactionStatus::Failed,
@@ -337,7 +198,7 @@ impl Session {
             return Cow::Borrowed(&self.effective.types);
         }
         let now = match self.txn.started_at {
-            0 => now_micros(),
+            0 => cluster_micros(),
             started => started,
         };
         Cow::Owned(TypeContext { now, ..self.effective.types.clone() })
@@ -358,93 +219,245 @@ impl Session {
         }
     }
 
-    /// How `regclass`, `regtype` and their kin print: names instead of numbers. `None`: as a number.
-    pub fn reg_name(&self, ty: &datum::SqlType, oid: u32) -> Option<String> {
-        planning::reg_name(self, ty, oid)
-    }
-
-    /// Rolls back; the connection is gone.
-    pub fn close(mut self) -> BoxFuture<'static, ()> {
-        Box::pin(async move {
-            self.counters.lock().rollbacks += u64::from(self.txn.block != Block::None);
-            self.abort().await;
-            self.core.advisory.close().await;
-        })
-    }
-
     /// When `transaction_timeout` ends the running transaction, and the connection with it.
     pub fn transaction_deadline(&self) -> Option<tokio::time::Instant> {
         // A block that has failed waits for its ROLLBACK only.
-        self.txn.deadline.filter(|_| !self.has_failed())
+        self.txn.deadline.filter(|_| !self.txn.has_failed())
     }
 
     /// Whether `pg_terminate_backend` or a shutdown asks the connection to end.
     pub fn termination(&self) -> Option<SqlError> {
-        if self.core.is_terminated() {
-            return Some(SqlError::fatal(
-                "57P01",
-                "terminating connection due to administrator command",
-            ));
-        }
-        if self.server.is_shutting_down() && self.txn.block == Block::None {
-            return Some(SqlError::fatal(
-                "57P01",
-                "terminating connection because the node is shutting down",
-            ));
-        }
-        None
-    }
-
-    // ---- causal token and receipt ----
-
-    /// The receipt of a new statement: rows of earlier ones have nothing to say in it any more.
-    fn new_receipt(&mut self) -> &mut Guarantee {
-        if Arc::get_mut(&mut self.last_guarantee).is_none() {
-            self.last_guarantee = Receipt::default();
-        }
-        let receipt = Arc::get_mut(&mut self.last_guarantee).expect("nobody else has it yet");
-        receipt.get_mut().get_or_insert_default()
-    }
-
-    fn saw(&mut self, timestamp: Timestamp) {
-        if timestamp > self.seen {
-            self.seen = timestamp;
-            self.server.saw(timestamp);
-        }
+        self.server.termination(&self.core, self.txn.block != Block::None)
     }
 
     /// Makes the token as text, if it has moved and somebody is about to see it.
-    pub(super) fn publish_token(&mut self) {
-        let seen = self.seen.max(self.core.seen_beside());
+    pub(crate) fn publish_token(&mut self) {
+        let seen = self.causal.seen.max(self.core.seen_beside());
         if self.txn.block == Block::None {
-            self.saw(seen);
+            self.causal.saw(&self.server, seen);
         }
-        if seen == self.token_published {
+        if seen == self.causal.token_published {
             return;
         }
-        self.token_published = seen;
+        self.causal.token_published = seen;
         let config = &self.server.config;
-        let token =
-            CausalToken { cluster: config.cluster, timestamp: seen, dots: self.dots.clone() };
+        let token = CausalToken {
+            cluster: config.cluster,
+            timestamp: seen,
+            dots: self.causal.dots.clone(),
+        };
         let text = token.seal(&config.token_key);
         self.core.settings.lock().publish(at::CAUSAL_TOKEN, &text);
     }
-}
 
-impl Drop for Session {
-    fn drop(&mut self) {
-        if self.is_stand_in {
-            return;
+    #[inline]
+    pub fn portals(&self) -> &Portals {
+        &self.portals
+    }
+
+    #[inline]
+    pub fn portals_mut(&mut self) -> &mut Portals {
+        &mut self.portals
+    }
+
+    #[inline]
+    pub fn statements(&self) -> &PreparedStatements {
+        &self.prepared
+    }
+
+    pub fn statements_mut(&mut self) -> &mut PreparedStatements {
+        &mut self.prepared
+    }
+
+    pub(crate) fn caller(&self) -> Caller<'_> {
+        Caller {
+            server: &self.server,
+            core: &self.core,
+            effective: &self.effective,
+            database: &self.database,
+            limits: self.limits(),
+            in_block: self.txn.block != Block::None,
         }
-        self.stop_listening();
-        self.core.temporary_slots.lock().clear();
-        self.temporary = None;
-        self.free_temporary();
-        self.server.forget(self.core.pid);
+    }
+
+    /// Whether its simple queries go to [`replication_command`](Self::replication_command) first.
+    pub fn is_for_replication(&self) -> bool {
+        self.core.is_for_replication
+    }
+
+    /// `wal_sender_timeout`.
+    pub fn consumer_timeout(&self) -> Option<Duration> {
+        let setting = settings::registry::position("wal_sender_timeout")?;
+        self.core
+            .settings
+            .lock()
+            .get(setting)
+            .parse()
+            .ok()
+            .filter(|ms| *ms > 0)
+            .map(Duration::from_millis)
+    }
+
+    /// After a stream.
+    pub fn end_replication_command(&mut self) {
+        self.note_activity(self.txn.idle_state(), None);
+    }
+
+    pub(crate) fn refuse_if_shut_down(&self) -> SqlResult<()> {
+        match self.termination() {
+            Some(error) => Err(error),
+            None => Ok(()),
+        }
+    }
+
+    /// A transaction block has failed.
+    pub(crate) fn note_failure(&mut self) {
+        if self.txn.block == Block::Explicit && self.txn.savepoints.is_empty() {
+            // Nothing of it will be asked for again.
+            if let Some(kv) = self.txn.kv.take() {
+                self.causal.saw(&self.server, kv.summary().newest_met);
+                self.txn.rollback = Some(tokio::spawn(async move { kv.rollback().await }));
+            }
+            // They know it, too.
+            self.portals.cursors.retain(|_, cursor| cursor.is_held());
+            self.txn.guards = None;
+        }
+        if self.txn.block != Block::None {
+            self.txn.failed = true;
+        }
+    }
+
+    /// An error of the wire's own happened: a statement that cannot be parsed, a bad Bind, a
+    /// protocol violation.
+    pub fn fail(&mut self) {
+        self.note_failure();
+    }
+
+    pub(crate) fn noting<T>(&mut self, result: SqlResult<T>) -> SqlResult<T> {
+        if result.is_err() {
+            self.note_failure();
+        }
+        result
+    }
+
+    pub(crate) fn renew_effective(&mut self) {
+        let settings = self.core.settings.lock();
+        if !Arc::ptr_eq(settings.effective(), &self.effective) {
+            self.effective = settings.effective().clone();
+            self.txn.types = None;
+            // Set within a transaction, it counts from then on.
+            let timeout = self.effective.transaction_timeout;
+            let open = self.txn.block != Block::None || self.txn.kv.is_some();
+            let timeout = timeout.filter(|_| open);
+            self.txn.deadline = match (timeout, self.txn.deadline) {
+                (Some(_), Some(deadline)) => Some(deadline),
+                (timeout, _) => timeout.map(|limit| tokio::time::Instant::now() + limit),
+            };
+        }
+    }
+
+    pub fn note_activity(&self, state: &'static str, query: Option<&Arc<str>>) {
+        let now = cluster_micros();
+        let mut activity = self.core.activity.lock();
+        activity.state = state;
+        activity.state_change = now;
+        if let Some(query) = query {
+            activity.query = query.clone();
+            activity.query_start = now;
+        }
+        activity.transaction_start = self.txn.started_at;
+    }
+
+    pub(crate) fn fetch_at_first(&mut self, prepared: &Prepared, rows: usize) {
+        let planned = &prepared.plan().planned;
+        let matters = executor::stream::locks_rows(&planned.plan) || planned.is_volatile_query;
+        self.first_part = matters.then_some(rows);
+    }
+
+    /// What ends the running statement, or one that begins now.
+    pub fn limits(&self) -> Limits {
+        Limits {
+            statement: self.routines.outer_deadline().unwrap_or_else(|| {
+                let limit = self.effective.statement_timeout?;
+                Some(self.core.deadline.get().unwrap_or_else(|| Instant::now() + limit))
+            }),
+            transaction: self.txn.deadline,
+            lock: self.effective.lock_timeout,
+        }
+    }
+
+    pub(crate) fn transaction_types(&mut self) -> Arc<TypeContext> {
+        let now = self.txn.started_at;
+        let types = || Arc::new(TypeContext { now, ..self.effective.types.clone() });
+        self.txn.types.get_or_insert_with(types).clone()
+    }
+
+    /// Gives all waits of a statement one deadline, which counts its wait for admission. `None` without a `statement_timeout`, and
+    /// within another statement.
+    pub(crate) fn start_timeout(&mut self) -> Option<RunningTimeout> {
+        let queued = std::mem::take(&mut self.queued);
+        let limit = self.effective.statement_timeout?;
+        if self.routines.outer_deadline().is_some() || self.core.deadline.get().is_some() {
+            return None;
+        }
+        self.core.deadline.renew(Some(Instant::now() + limit.saturating_sub(queued)));
+        Some(RunningTimeout(self.core.clone()))
+    }
+
+    /// Before a statement is planned, bound or executed: settings that the session has not set itself follow the node's.
+    /// A transaction keeps those that it began with.
+    #[inline]
+    pub fn follow_system_settings(&mut self) {
+        if self.system_version != self.server.settings.version() && self.txn.block == Block::None {
+            let system = self.server.settings.current();
+            self.system_version = system.cluster().version;
+            self.core.settings.lock().follow(system);
+            self.renew_effective();
+        }
+    }
+
+    #[inline]
+    pub fn client_encoding(&self) -> datum::Encoding {
+        self.effective.client_encoding
+    }
+
+    /// `SET causal_token`: from now on nothing older than it is shown.
+    pub(crate) async fn accept_token(&mut self, text: &str) -> SqlResult<()> {
+        if !text.trim().is_empty() {
+            let token = self.server.open_token(text, self.effective.causal_timeout).await?;
+            self.merge_token(token);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn carry_out_setting_requests(&mut self) {
+        let requests = std::mem::take(&mut *self.core.setting_requests.lock());
+        for request in requests {
+            match request {
+                Request::Token(token) => self.merge_token(token),
+                Request::ReadOnly => self
+                    .txn
+                    .set_mode_setting(&self.core, at::TRANSACTION_READ_ONLY, "on")
+                    .expect("a transaction may always become read-only"),
+            }
+        }
+    }
+
+    fn merge_token(&mut self, token: CausalToken) {
+        self.causal.seen = self.causal.seen.max(token.timestamp);
+        token.dots.into_iter().for_each(|dot| self.causal.note_dot(dot));
+        self.publish_token();
     }
 }
 
-/// Cluster time, in microseconds since 1970 UTC.
-pub(crate) fn now_micros() -> i64 {
-    core_domain::time::cluster_micros()
+/// What the running statement may do, and has done.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Bets {
+    pub are_allowed: bool,
+    /// It runs at a recent snapshot.
+    pub is_recent: bool,
+    /// Its commit rests on a guessed row.
+    pub has_guessed: bool,
+    /// Its recent snapshot was too old.
+    pub is_outdated: bool,
 }

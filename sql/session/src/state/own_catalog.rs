@@ -1,16 +1,16 @@
 //! The catalog of a transaction that has changed the schema. It follows what other transactions commit, until its own COMMIT.
 
 use super::Session;
-use crate::jobs::store;
+use super::transaction::Transaction;
 use catalog::Catalog;
 use core_domain::WaitPolicy;
 use parking_lot::Mutex;
 use schema_changes::private::PrivateCatalog;
-use sql_base::{SqlError, SqlResult};
+use sql_base::{SqlError, SqlResult, records};
 use std::sync::Arc;
 
 /// One state of a transaction's changes. A savepoint keeps an earlier one.
-pub(crate) struct OwnCatalog {
+pub struct OwnCatalog {
     state: Mutex<State>,
 }
 
@@ -51,30 +51,11 @@ impl OwnCatalog {
 }
 
 impl Session {
-    /// `committed` with the transaction's changes, and without temporary objects.
-    pub(super) fn with_own_changes(&self, committed: Arc<Catalog>) -> Arc<Catalog> {
-        match &self.txn.catalog {
-            Some(own) => own.on(&committed),
-            None => committed,
-        }
-    }
-
-    /// The same for a statement that goes on to change it.
-    ///
-    /// # Errors
-    /// 40001 if the changes so far conflict with a committed one.
-    pub(super) fn private_catalog(&self, committed: Arc<Catalog>) -> SqlResult<PrivateCatalog> {
-        match &self.txn.catalog {
-            Some(own) => own.private_on(&committed),
-            None => Ok(PrivateCatalog::new(committed)),
-        }
-    }
-
     /// Just before the commit: writes the transaction's changes as the next version of the catalog, and returns that.
     ///
     /// # Errors
     /// 40001 if they conflict with a committed change; what ends a lock wait.
-    pub(super) async fn write_catalog(&self) -> SqlResult<Option<Arc<Catalog>>> {
+    pub(crate) async fn write_catalog(&self) -> SqlResult<Option<Arc<Catalog>>> {
         let (Some(own), Some(kv)) = (&self.txn.catalog, &self.txn.kv) else { return Ok(None) };
         let locked = async {
             if kv.summary().has_writes {
@@ -86,10 +67,45 @@ impl Session {
         let newest = tokio::select! {
             biased;
             newest = locked => newest?,
-            error = self.limits().reached(&self.core) => return Err(error),
+            error = self.core.limit_reached(self.limits()) => return Err(error),
         };
         let commit = own.private_on(&newest)?.commit()?;
-        store::write(&**kv, commit.writes)?;
+        records::write(&**kv, commit.writes)?;
         Ok(Some(commit.catalog))
+    }
+
+    /// The catalog that statements of this session see now.
+    pub async fn catalog(&self) -> SqlResult<Arc<Catalog>> {
+        self.with_temporary(self.txn.with_own_changes(self.server.catalog.current().await?))
+    }
+
+    /// The catalog for a check outside a snapshot. The cached one may lack a REVOKE of another node.
+    pub async fn catalog_for_checks(&self) -> SqlResult<Arc<Catalog>> {
+        match self.effective.identity.actor.is_enforced {
+            true => self
+                .with_temporary(self.txn.with_own_changes(self.server.catalog.for_login().await?)),
+            false => self.catalog().await,
+        }
+    }
+}
+
+impl Transaction {
+    /// `committed` with the transaction's changes, and without temporary objects.
+    pub(crate) fn with_own_changes(&self, committed: Arc<Catalog>) -> Arc<Catalog> {
+        match &self.catalog {
+            Some(own) => own.on(&committed),
+            None => committed,
+        }
+    }
+
+    /// The same for a statement that goes on to change it.
+    ///
+    /// # Errors
+    /// 40001 if the changes so far conflict with a committed one.
+    pub(crate) fn private_catalog(&self, committed: Arc<Catalog>) -> SqlResult<PrivateCatalog> {
+        match &self.catalog {
+            Some(own) => own.private_on(&committed),
+            None => Ok(PrivateCatalog::new(committed)),
+        }
     }
 }

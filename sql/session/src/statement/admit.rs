@@ -1,35 +1,19 @@
 //! A session's part in admission control: new transactions wait for a turn, and the session's limits end its waits for slow leaders.
 
-use super::{Session, SessionCore};
+use crate::session_core::{QUEUED, SessionCore};
+use crate::state::Session;
 use admission::Priority;
 use admission::wait_limit::{self, Interrupt};
 use sql_base::SqlResult;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// The state of a session that waits for admission, as nodes report it to each other. It is shown as `active`, with [`WAIT_EVENT`].
-const QUEUED: &str = "queued";
-const WAIT_EVENT: (&str, &str) = ("IPC", "Admission");
-
-/// The state to show for a session that reports `state`, and the wait event that it implies.
-pub(crate) fn shown_state(state: &str) -> (&str, Option<(&'static str, &'static str)>) {
-    match state {
-        QUEUED => ("active", Some(WAIT_EVENT)),
-        state => (state, None),
-    }
-}
-
 impl Session {
     /// Whether a transaction that begins now must call [`await_admission`](Self::await_admission).
     pub fn needs_admission(&mut self) -> bool {
-        self.forget_admission_wait();
+        forget_admission_wait(self);
         sql_base::cpu::begin_short_work();
         admission::controller().is_overloaded(sql_base::cpu::poll_began())
-    }
-
-    /// The statement that waited is over, so the wait must not count toward the next one's `statement_timeout`.
-    pub(super) fn forget_admission_wait(&mut self) {
-        self.queued = Duration::ZERO;
     }
 
     /// Waits for the turn of a new transaction, before its first statement is parsed.
@@ -49,13 +33,18 @@ impl Session {
         let began = Instant::now();
         let admitted = tokio::select! {
             biased;
-            error = self.limits().reached(&self.core) => Err(error),
+            error = self.core.limit_reached(self.limits()) => Err(error),
             () = admission::controller().enqueue(priority) => Ok(()),
         };
         self.queued = began.elapsed();
-        self.note_activity(self.idle_state(), None);
+        self.note_activity(self.txn.idle_state(), None);
         admitted
     }
+}
+
+/// The statement that waited is over, so the wait must not count toward the next one's `statement_timeout`.
+pub(super) fn forget_admission_wait(session: &mut Session) {
+    session.queued = Duration::ZERO;
 }
 
 impl SessionCore {
@@ -80,7 +69,13 @@ mod tests {
 
     async fn connect() -> Session {
         let config = ServerConfig::single(ClusterId(1), [7; 32]);
-        let server = Server::new(Cluster::start(&[1]).await.kv(1), config);
+        functions::install();
+        let server = Server::new(
+            Cluster::start(&[1]).await.kv(1),
+            config,
+            &optimizer::CostBased,
+            Default::default(),
+        );
         let (user, database) = ("shanghai".to_owned(), "shanghai".to_owned());
         let params = ConnectParams { user, database, ..ConnectParams::default() };
         server.connect(params).await.unwrap()
@@ -93,7 +88,7 @@ mod tests {
         let waited =
             session.core.clone().limit_waits(async { wait_limit::reached(Duration::ZERO) });
         let reason = waited.await.unwrap().reason().to_owned();
-        let error = crate::SqlError::from(KvError::Unavailable { range: RangeId(1), reason });
+        let error = sql_base::SqlError::from(KvError::Unavailable { range: RangeId(1), reason });
         assert_eq!(error.sqlstate, "57P01");
     }
 

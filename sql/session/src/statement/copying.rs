@@ -1,8 +1,9 @@
 //! COPY FROM STDIN as the wire drives it.
 
-use super::Session;
-use super::transaction::Block;
-use crate::session::prepared::{Prepared, VersionedPlan};
+use crate::prepared::{Prepared, VersionedPlan};
+use crate::server::Server;
+use crate::state::Session;
+use crate::state::transaction::{Block, Transaction};
 use bytes::Bytes;
 use catalog::{Catalog, TableDescriptor};
 use core_domain::Guarantee;
@@ -15,31 +16,6 @@ use std::sync::Arc;
 use tokio::task::coop::unconstrained;
 
 impl Session {
-    pub(super) async fn begin_copy_in(
-        &mut self,
-        plan: &Arc<VersionedPlan>,
-        prepared: &Arc<Prepared>,
-    ) -> SqlResult<Outcome> {
-        let alone = self.txn.block == Block::None;
-        let (versioned, ctx) = self.hold_and_begin(plan, prepared, &Arc::from([])).await?;
-        let Plan::Copy(plan) = &versioned.planned.plan else {
-            return Err(SqlError::internal("COPY has become another statement"));
-        };
-        let is_new =
-            matches!(&plan.direction, CopyDirection::From(from) if self.is_new(&from.table));
-        let copy = copy::begin_in(plan, ctx, alone, is_new)?;
-        Ok(Outcome::CopyIn(Box::new(copy)))
-    }
-
-    /// Whether the transaction has created, emptied or rewritten `table`: nobody else has ever written its keys.
-    fn is_new(&self, table: &TableDescriptor) -> bool {
-        let lacks =
-            |known: Arc<Catalog>| known.table(table.oid).is_none_or(|old| old.id != table.id);
-        self.txn.catalog.is_some()
-            && self.txn.snapshot_catalog.clone().is_some_and(lacks)
-            && self.server.catalog.known().is_some_and(lacks)
-    }
-
     /// More data of a COPY FROM STDIN, cut anywhere.
     ///
     /// # Errors
@@ -54,10 +30,10 @@ impl Session {
             let result = tokio::select! {
                 biased;
                 result = self.lending(copy.state.write(&chunk)) => result,
-                error = unconstrained(limits.reached(&core)) => Err(error),
+                error = unconstrained(core.limit_reached(limits)) => Err(error),
             };
             if let Err(error) = result {
-                return Err(self.end_copy(copy, error).await);
+                return Err(end_copy(self, copy, error).await);
             }
             Ok(())
         })
@@ -73,14 +49,15 @@ impl Session {
             let finished = tokio::select! {
                 biased;
                 finished = self.lending(copy.state.finish()) => finished,
-                error = unconstrained(limits.reached(&core)) => Err(error),
+                error = unconstrained(core.limit_reached(limits)) => Err(error),
             };
             let rows = match finished {
                 Ok(rows) => rows,
-                Err(error) => return Err(self.end_copy(&copy, error).await),
+                Err(error) => return Err(end_copy(self, &copy, error).await),
             };
             let asked = self.effective.consistency;
-            *self.new_receipt() = Guarantee { asked, ..copy.state.ctx().txn.statement().guarantee };
+            *self.meter.new_receipt() =
+                Guarantee { asked, ..copy.state.ctx().txn.statement().guarantee };
             if copy.state.is_alone() {
                 self.commit().await?;
             }
@@ -92,15 +69,38 @@ impl Session {
     pub async fn copy_fail(&mut self, copy: Box<CopyIn>, reason: &str) -> SqlError {
         let error = SqlError::new("57014", format!("COPY from stdin failed: {reason}"))
             .with_context(copy.state.context());
-        self.end_copy(&copy, error).await
+        end_copy(self, &copy, error).await
     }
+}
 
-    async fn end_copy(&mut self, copy: &CopyIn, error: SqlError) -> SqlError {
-        if copy.state.is_alone() {
-            self.abort().await;
-        } else {
-            self.note_failure();
-        }
-        error
+pub(super) async fn begin_copy_in(
+    session: &mut Session,
+    plan: &Arc<VersionedPlan>,
+    prepared: &Arc<Prepared>,
+) -> SqlResult<Outcome> {
+    let alone = session.txn.block == Block::None;
+    let (versioned, ctx) = session.hold_and_begin(plan, prepared, &Arc::from([])).await?;
+    let Plan::Copy(plan) = &versioned.planned.plan else {
+        return Err(SqlError::internal("COPY has become another statement"));
+    };
+    let is_new = matches!(&plan.direction, CopyDirection::From(from) if is_new(&session.txn, &session.server, &from.table));
+    let copy = copy::begin_in(plan, ctx, alone, is_new)?;
+    Ok(Outcome::CopyIn(Box::new(copy)))
+}
+
+/// Whether the transaction has created, emptied or rewritten `table`: nobody else has ever written its keys.
+fn is_new(txn: &Transaction, server: &Server, table: &TableDescriptor) -> bool {
+    let lacks = |known: Arc<Catalog>| known.table(table.oid).is_none_or(|old| old.id != table.id);
+    txn.catalog.is_some()
+        && txn.snapshot_catalog.clone().is_some_and(lacks)
+        && server.catalog.known().is_some_and(lacks)
+}
+
+async fn end_copy(session: &mut Session, copy: &CopyIn, error: SqlError) -> SqlError {
+    if copy.state.is_alone() {
+        session.abort().await;
+    } else {
+        session.note_failure();
     }
+    error
 }

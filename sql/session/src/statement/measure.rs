@@ -7,17 +7,20 @@
 //! Whether a statement is traced is decided after planning, when its fingerprint is known. The span of the planning is
 //! added then. Statements that the server runs for itself are not measured.
 
-use super::Session;
-use super::transaction::Block;
+use crate::monitor::metrics::StatementKind;
+use crate::monitor::milliseconds;
 use crate::monitor::samples::Example;
 use crate::monitor::statements::{Execution, StatementKey};
-use crate::monitor::{StatementKind, milliseconds};
-use crate::session::prepared::Prepared;
+use crate::prepared::Prepared;
+use crate::session_core::SessionCore;
+use crate::state::Session;
+use crate::state::meter::Planning;
+use crate::state::transaction::Block;
 use datum::{Datum, TypeContext};
+use settings::Effective;
 use sql_base::SqlError;
-use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant, SystemTime};
 use telemetry::TraceParent;
 use telemetry::trace::{Context, Recorder, Trace, Value};
@@ -32,13 +35,6 @@ const SAMPLE_SPANS_MAX: usize = 200;
 const EXAMPLE_BYTES_MAX: usize = 16 << 10;
 /// Planning that ended longer before the execution is not part of its trace.
 const PLANNING_GAP_MAX: Duration = Duration::from_millis(100);
-
-/// The planning of the statement that was planned last, until it is executed.
-pub(super) struct Planning {
-    prepared: Weak<Prepared>,
-    time: Range<Instant>,
-    parent: Option<TraceParent>,
-}
 
 /// How an execution begins.
 #[derive(Clone, Copy)]
@@ -92,12 +88,12 @@ impl Session {
         began: Instant,
     ) {
         let prepared = Arc::downgrade(prepared);
-        self.planning = Some(Planning { prepared, time: began..Instant::now(), parent });
+        self.meter.planning = Some(Planning { prepared, time: began..Instant::now(), parent });
     }
 
     pub fn start_statement(&mut self, prepared: &Arc<Prepared>, start: Start<'_>) -> Measurement {
         self.follow_system_settings();
-        self.retries = 0;
+        self.meter.retries = 0;
         self.core.round_trips.reset();
         let (params, earlier) = match start {
             Start::With(params) => (Some(params), None),
@@ -105,14 +101,14 @@ impl Session {
         };
         let started = Instant::now();
         let planning =
-            self.planning.take_if(|last| last.prepared.as_ptr() == Arc::as_ptr(prepared));
+            self.meter.planning.take_if(|last| last.prepared.as_ptr() == Arc::as_ptr(prepared));
         let parent = planning.as_ref().and_then(|planning| planning.parent);
         let time = planning.map(|planning| planning.time);
         let mut measurement = Measurement {
             started,
             planning: time.as_ref().map(|time| time.end - time.start),
             earlier,
-            had_failed: self.has_failed(),
+            had_failed: self.txn.has_failed(),
             is_implicit: self.is_implicit(),
             tracing: None,
         };
@@ -127,7 +123,10 @@ impl Session {
             };
         let is_exported = is_sampled || settings.is_tracing;
         let is_due = |interval| {
-            self.server.monitor.statements.is_due_for_trace(&self.statement_key(prepared), interval)
+            self.server
+                .monitor
+                .statements
+                .is_due_for_trace(&statement_key(self, prepared), interval)
         };
         if !prepared.is_empty() && (is_exported || settings.trace_interval.is_some_and(is_due)) {
             let time = time.filter(|time| started - time.end < PLANNING_GAP_MAX);
@@ -158,172 +157,153 @@ impl Session {
         let is_commit = prepared.kind == StatementKind::Transaction
             && prepared.plan().planned.tag.0 == "COMMIT";
         if prepared.has_receipt || is_commit {
-            self.note_round_trips();
+            self.meter.note_round_trips(&self.core);
         }
         let has_receipt = prepared.has_receipt && outcome.is_ok() && !is_resumed;
         let receipt = has_receipt
-            .then(|| self.last_guarantee.lock().as_ref().map(|got| (got.served, got.waited)));
+            .then(|| self.meter.last_guarantee.lock().as_ref().map(|got| (got.served, got.waited)));
         let receipt = receipt.flatten();
         let execution = Execution {
             planning,
             took: started.elapsed(),
             waited: receipt.map_or(Duration::ZERO, |(_, waited)| waited),
             rows: outcome.unwrap_or(0),
-            retries: self.retries,
+            retries: self.meter.retries,
             served: receipt.map(|(served, _)| served),
             has_failed: outcome.is_err(),
             earlier,
             was_traced: tracing.is_some(),
         };
-        let key = self.statement_key(prepared);
+        let key = statement_key(self, prepared);
         let weight =
             self.server.monitor.statements.record(key, &parsed.fingerprint.text, &execution);
-        self.count(prepared, &execution, outcome.err());
+        self.meter.count(&self.server, &self.effective, prepared, &execution, outcome.err());
         if self.txn.block == Block::None && !is_implicit && !is_resumed {
-            self.count_transaction(prepared, had_failed || outcome.is_err());
+            self.meter.count_transaction(prepared, had_failed || outcome.is_err());
         }
         let trace = tracing.map(|tracing| {
-            self.describe(tracing.recorder.root(), parsed, &execution, outcome.err());
-            self.finish_trace(*tracing, prepared, weight)
+            describe(
+                &self.core,
+                &self.effective,
+                tracing.recorder.root(),
+                parsed,
+                &execution,
+                outcome.err(),
+            );
+            finish_trace(self, *tracing, prepared, weight)
         });
         let elapsed = execution.took + planning.unwrap_or_default();
         if self.effective.slow_statement.is_some_and(|least| elapsed >= least) {
-            self.log_slow(prepared, elapsed, &execution, outcome.err(), trace.as_deref());
+            log_slow(self, prepared, elapsed, &execution, outcome.err(), trace.as_deref());
         }
     }
+}
 
-    /// Puts those since the last statement began into the receipt.
-    pub(super) fn note_round_trips(&self) {
-        if let Some(receipt) = &mut *self.last_guarantee.lock() {
-            receipt.round_trips = self.core.round_trips.read();
-        }
-    }
+fn statement_key(session: &Session, prepared: &Prepared) -> StatementKey {
+    let id = prepared.parsed.as_ref().map_or(0, |parsed| parsed.fingerprint.id);
+    StatementKey { role: session.effective.identity.actor.role, database: session.database.oid, id }
+}
 
-    fn statement_key(&self, prepared: &Prepared) -> StatementKey {
-        let id = prepared.parsed.as_ref().map_or(0, |parsed| parsed.fingerprint.id);
-        StatementKey { role: self.effective.identity.actor.role, database: self.database.oid, id }
+/// Sets the root span's attributes, by OpenTelemetry's conventions for databases.
+#[cold]
+fn describe(
+    core: &SessionCore,
+    effective: &Effective,
+    root: &Context,
+    parsed: &syntax::Statement,
+    execution: &Execution,
+    error: Option<&SqlError>,
+) {
+    let text = |text: &str| Value::Text(text.to_owned().into());
+    root.set("db.namespace", text(&core.database));
+    root.set("db.query.text", text(&parsed.fingerprint.text));
+    root.set("shanghai.consistency", effective.consistency.as_str());
+    execution.served.into_iter().for_each(|served| root.set("shanghai.served", served.as_str()));
+    if execution.retries > 0 {
+        root.set("shanghai.retries", execution.retries);
     }
+    match error {
+        Some(error) => root.set("error.type", text(&error.sqlstate)),
+        None => root.set("shanghai.rows", execution.rows),
+    }
+}
 
-    fn count(&self, prepared: &Prepared, execution: &Execution, error: Option<&SqlError>) {
-        let metrics = &self.server.monitor.metrics;
-        metrics.observe_statement(prepared.kind, self.effective.consistency, execution.took);
-        if execution.rows > 0 {
-            let changes = prepared.writes && prepared.kind != StatementKind::Select;
-            if changes { &metrics.rows_changed } else { &metrics.rows_returned }
-                .inc_by(execution.rows);
-        }
-        let mut counters = self.counters.lock();
-        counters.active_micros += execution.took.as_micros() as u64;
-        counters.deadlocks += u64::from(error.is_some_and(|error| error.sqlstate == "40P01"));
+#[cold]
+fn finish_trace(
+    session: &Session,
+    tracing: Tracing,
+    prepared: &Prepared,
+    weight: Duration,
+) -> Arc<Trace> {
+    let Tracing { recorder, parent, is_exported, params } = tracing;
+    let spans = recorder.finish();
+    let trace = Arc::new(Trace {
+        id: parent.map_or_else(|| rand::random::<u128>().max(1), |parent| parent.trace_id),
+        remote_parent: parent.map(|parent| parent.span_id),
+        root_id: rand::random_range(1..u64::MAX / 2),
+        started: SystemTime::now() - spans[0].duration,
+        spans,
+    });
+    let example = || example(&session.effective, prepared, &params?);
+    session.server.monitor.samples.offer(statement_key(session, prepared), weight, &trace, example);
+    if let Some(export) = session.server.config.traces.as_ref().filter(|_| is_exported) {
+        export(trace.clone());
     }
+    // So that the trace can be looked at more than once.
+    let has_read_trace = session.core.has_read_trace.swap(false, Ordering::Relaxed);
+    if is_exported && session.effective.is_tracing && !has_read_trace {
+        *session.core.last_trace.lock() = Some(trace.clone());
+    }
+    trace
+}
 
-    /// `last` has ended a transaction.
-    fn count_transaction(&self, last: &Prepared, has_failed: bool) {
-        let is_rollback =
-            last.kind == StatementKind::Transaction && last.plan().planned.tag.0 == "ROLLBACK";
-        match has_failed || is_rollback {
-            true => self.counters.lock().rollbacks += 1,
-            false => self.counters.lock().commits += 1,
-        }
+fn example(effective: &Effective, prepared: &Prepared, params: &[Datum]) -> Option<Example> {
+    let size = params.iter().map(Datum::size_bytes).sum::<usize>();
+    if prepared.text.len().max(size) > EXAMPLE_BYTES_MAX {
+        return None;
     }
+    let types = TypeContext::default();
+    let params = params.iter().zip(&prepared.param_types).map(|(value, ty)| {
+        (ty.oid(), (!value.is_null()).then(|| datum::text::to_string(value, ty, &types)))
+    });
+    Some(Example {
+        text: prepared.text.clone(),
+        user: effective.identity.user.clone(),
+        search_path: effective.search_path.clone(),
+        params: params.collect(),
+    })
+}
 
-    /// Sets the root span's attributes, by OpenTelemetry's conventions for databases.
-    #[cold]
-    fn describe(
-        &self,
-        root: &Context,
-        parsed: &syntax::Statement,
-        execution: &Execution,
-        error: Option<&SqlError>,
-    ) {
-        let text = |text: &str| Value::Text(text.to_owned().into());
-        root.set("db.namespace", text(&self.core.database));
-        root.set("db.query.text", text(&parsed.fingerprint.text));
-        root.set("shanghai.consistency", self.effective.consistency.as_str());
-        execution
-            .served
-            .into_iter()
-            .for_each(|served| root.set("shanghai.served", served.as_str()));
-        if execution.retries > 0 {
-            root.set("shanghai.retries", execution.retries);
-        }
-        match error {
-            Some(error) => root.set("error.type", text(&error.sqlstate)),
-            None => root.set("shanghai.rows", execution.rows),
-        }
-    }
-
-    #[cold]
-    fn finish_trace(&self, tracing: Tracing, prepared: &Prepared, weight: Duration) -> Arc<Trace> {
-        let Tracing { recorder, parent, is_exported, params } = tracing;
-        let spans = recorder.finish();
-        let trace = Arc::new(Trace {
-            id: parent.map_or_else(|| rand::random::<u128>().max(1), |parent| parent.trace_id),
-            remote_parent: parent.map(|parent| parent.span_id),
-            root_id: rand::random_range(1..u64::MAX / 2),
-            started: SystemTime::now() - spans[0].duration,
-            spans,
-        });
-        let example = || self.example(prepared, &params?);
-        self.server.monitor.samples.offer(self.statement_key(prepared), weight, &trace, example);
-        if let Some(export) = self.server.config.traces.as_ref().filter(|_| is_exported) {
-            export(trace.clone());
-        }
-        // So that the trace can be looked at more than once.
-        let has_read_trace = self.core.has_read_trace.swap(false, Ordering::Relaxed);
-        if is_exported && self.effective.is_tracing && !has_read_trace {
-            *self.core.last_trace.lock() = Some(trace.clone());
-        }
-        trace
-    }
-
-    fn example(&self, prepared: &Prepared, params: &[Datum]) -> Option<Example> {
-        let size = params.iter().map(Datum::size_bytes).sum::<usize>();
-        if prepared.text.len().max(size) > EXAMPLE_BYTES_MAX {
-            return None;
-        }
-        let types = TypeContext::default();
-        let params = params.iter().zip(&prepared.param_types).map(|(value, ty)| {
-            (ty.oid(), (!value.is_null()).then(|| datum::text::to_string(value, ty, &types)))
-        });
-        Some(Example {
-            text: prepared.text.clone(),
-            user: self.effective.identity.user.clone(),
-            search_path: self.effective.search_path.clone(),
-            params: params.collect(),
-        })
-    }
-
-    #[cold]
-    fn log_slow(
-        &self,
-        prepared: &Prepared,
-        elapsed: Duration,
-        execution: &Execution,
-        error: Option<&SqlError>,
-        trace: Option<&Trace>,
-    ) {
-        let Some(parsed) = &prepared.parsed else { return };
-        let text = match execution.earlier {
-            Some(_) => prepared.public_text.clone(),
-            // It has the literals that a template lacks.
-            None => self.core.activity.lock().query.clone(),
-        };
-        let guarantee = self.last_guarantee.lock().clone().filter(|_| execution.served.is_some());
-        tracing::warn!(
-            target: "sql::session::measure",
-            duration_ms = milliseconds(elapsed),
-            waited_ms = execution.served.map(|_| milliseconds(execution.waited)),
-            retries = execution.retries,
-            pid = self.core.pid,
-            user = &*self.core.user,
-            database = self.core.database,
-            queryid = parsed.fingerprint.id,
-            trace_id = trace.map(|trace| format!("{:032x}", trace.id)),
-            sqlstate = error.map(|error| &*error.sqlstate),
-            guarantee = guarantee.map(|guarantee| guarantee.to_string()),
-            statement = &text[..text.floor_char_boundary(LOGGED_BYTES_MAX)],
-            "slow statement"
-        );
-    }
+#[cold]
+fn log_slow(
+    session: &Session,
+    prepared: &Prepared,
+    elapsed: Duration,
+    execution: &Execution,
+    error: Option<&SqlError>,
+    trace: Option<&Trace>,
+) {
+    let Some(parsed) = &prepared.parsed else { return };
+    let text = match execution.earlier {
+        Some(_) => prepared.public_text.clone(),
+        // It has the literals that a template lacks.
+        None => session.core.activity.lock().query.clone(),
+    };
+    let guarantee =
+        session.meter.last_guarantee.lock().clone().filter(|_| execution.served.is_some());
+    tracing::warn!(
+        target: "sql::session::measure",
+        duration_ms = milliseconds(elapsed),
+        waited_ms = execution.served.map(|_| milliseconds(execution.waited)),
+        retries = execution.retries,
+        pid = session.core.pid,
+        user = &*session.core.user,
+        database = session.core.database,
+        queryid = parsed.fingerprint.id,
+        trace_id = trace.map(|trace| format!("{:032x}", trace.id)),
+        sqlstate = error.map(|error| &*error.sqlstate),
+        guarantee = guarantee.map(|guarantee| guarantee.to_string()),
+        statement = &text[..text.floor_char_boundary(LOGGED_BYTES_MAX)],
+        "slow statement"
+    );
 }

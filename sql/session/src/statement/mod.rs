@@ -10,35 +10,60 @@
 //! back and executed again from its start, with a fresh snapshot, as long as none of its rows has
 //! left. So is the first statement of a block, with its whole transaction. Later in a block a lost
 //! race is the client's to handle (40001).
+//!
+//! ```text
+//! admit.rs            waits for admission while the node is overloaded
+//! copying.rs          COPY's calls from the wire
+//! measure.rs          metrics, statistics and traces of statements
+//! pipeline.rs         the transaction of a pipeline of the extended protocol
+//! point.rs            one row by its key, the shortest way
+//! point_sequences.rs  `nextval` on that path
+//! point_write.rs      writes one row without waiting
+//! retry.rs            running it again after a retryable error
+//! unavailable.rs      58030: what is out of reach
+//! ```
 
-use super::core::Active;
-use super::limits::timed_out;
-use super::planning::describe;
-use super::schema_locks::Source;
-use super::transaction::Block;
-use super::unavailable::explain_damage;
-use super::{Receipt, Session, lost_race, now_micros};
+mod admit;
+mod copying;
+pub(crate) mod measure;
+pub(crate) mod pipeline;
+mod point;
+mod point_sequences;
+mod point_write;
+mod retry;
+mod unavailable;
+
+use crate::commands::jobs::job_command;
+use crate::commands::{command, cursor, ranges};
+use crate::ddl::schema_locks::{self, Source};
+use crate::ddl::{online_index, schema};
+use crate::planning::{self, describe};
+use crate::prepared::{Prepared, VersionedPlan};
 use crate::server::Server;
-use crate::session::prepared::{Prepared, VersionedPlan};
+use crate::session_core::Active;
+use crate::session_core::limits::timed_out;
+use crate::state::Session;
+use crate::state::meter::Receipt;
+use crate::state::open_stream::{SharedState, SharedStream};
+use crate::state::transaction::{Block, failed_block};
+use crate::transaction::{control, lock_table, lost_race, notifications, recent, suspended};
+use crate::{conflict_details, routines};
 use async_trait::async_trait;
-use catalog::Catalog;
+use catalog::Privileges;
 use core_domain::{ConsistencyLevel, Guarantee, KvTransaction, RoundTrips};
-use datum::{Datum, TypeContext};
+use datum::Datum;
 use executor::execution::ExecContext;
 use executor::parts::FirstPart;
 use executor::statement::{Outcome, run_plan};
 use executor::stream::{RowSource, RowStream, Tables};
 use futures::future::BoxFuture;
 use plan::{CopyDirection, Plan, UtilityPlan};
-use settings::Effective;
+use settings::Actor;
 use sql_base::limits::Deadline;
 use sql_base::{Row, SqlError, SqlResult};
-use std::sync::atomic::Ordering;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
-
-/// Rows that a block's next statement must not disturb.
-pub(super) type OpenStream = Weak<SharedStream>;
+use unavailable::explain_damage;
 
 impl Session {
     /// Executes a planned statement. `params` are of the types in `prepared.param_types`.
@@ -51,7 +76,7 @@ impl Session {
         params: Vec<Datum>,
     ) -> SqlResult<Outcome> {
         (self.tells_columns, self.first_part) = (false, None);
-        self.execute_boxed(prepared, params).await
+        execute_boxed(self, prepared, params).await
     }
 
     /// The same for a portal of which `rows` are fetched at first: no others are locked, or passed to
@@ -68,13 +93,7 @@ impl Session {
     ) -> SqlResult<Outcome> {
         self.tells_columns = false;
         self.fetch_at_first(prepared, rows);
-        self.execute_boxed(prepared, params).await
-    }
-
-    pub(super) fn fetch_at_first(&mut self, prepared: &Prepared, rows: usize) {
-        let planned = &prepared.plan().planned;
-        let matters = executor::stream::locks_rows(&planned.plan) || planned.is_volatile_query;
-        self.first_part = matters.then_some(rows);
+        execute_boxed(self, prepared, params).await
     }
 
     /// The same for a simple query, whose columns may change until it has its tables: what counts is
@@ -88,94 +107,20 @@ impl Session {
         params: Vec<Datum>,
     ) -> SqlResult<Outcome> {
         (self.tells_columns, self.first_part) = (true, None);
-        self.execute_boxed(prepared, params).await
-    }
-
-    /// Every crate that awaits an `async fn` compiles it again, with all that it awaits. A boxed future is compiled only here.
-    fn execute_boxed<'a>(
-        &'a mut self,
-        prepared: &'a Arc<Prepared>,
-        params: Vec<Datum>,
-    ) -> BoxFuture<'a, SqlResult<Outcome>> {
-        Box::pin(self.execute_noted(prepared, params))
-    }
-
-    async fn execute_noted(
-        &mut self,
-        prepared: &Arc<Prepared>,
-        params: Vec<Datum>,
-    ) -> SqlResult<Outcome> {
-        self.follow_system_settings();
-        self.core.clear_cancel();
-        let had_failed = self.has_failed();
-        let shown = self.shown_text.take();
-        self.note_activity("active", Some(shown.as_ref().unwrap_or(&prepared.public_text)));
-        let _timeout = self.start_timeout();
-        let limits = self.limits();
-        self.carry_out_setting_requests();
-        let mut outcome = self.execute_prepared(prepared, params).await;
-        self.carry_out_setting_requests();
-        if let Err(error) = &mut outcome {
-            Box::pin(self.name_the_winner(error, limits)).await;
-            if !had_failed {
-                Box::pin(self.blame_lost_table_lock(error)).await;
-            }
-        }
-        let mut outcome = outcome
-            .map_err(|error| self.explain_unavailable(self.explain_conflict(error), prepared));
-        if let Err(error) = &outcome
-            && error.sqlstate == "58030"
-        {
-            let writes = prepared.plan().planned.plan.writes();
-            self.server.guarantees.refused(writes, self.effective.consistency);
-        }
-        if outcome.is_err() {
-            self.last_guarantee = Receipt::default();
-            // The next statement has not waited for that.
-            self.dots_awaited = Duration::ZERO;
-        }
-        if outcome.is_err() && self.txn.block == Block::None && self.txn.kv.is_some() {
-            self.abort().await;
-        }
-        if outcome.is_err() && !had_failed {
-            Box::pin(self.give_back()).await;
-        }
-        if let (Err(error), Some(_)) = (&mut outcome, &shown) {
-            // It would point into the template.
-            error.position = None;
-        }
-        if let Err(error) = &mut outcome
-            && prepared.offset > 0
-            && let Some(position) = &mut error.position
-        {
-            *position += prepared.offset;
-        }
-        self.renew_effective();
-        if let (true, Block::Explicit, Some(kv)) = (outcome.is_ok(), self.txn.block, &self.txn.kv) {
-            // It may have been given an id.
-            let id = kv.id();
-            self.go_by(id);
-        }
-        let mut outcome = self.noting(outcome);
-        let then = self.idle_state();
-        match outcome.as_mut().ok().and_then(rows_to_come) {
-            Some(rows) => rows.keep_active(Active { core: self.core.clone(), then }),
-            None => self.note_activity(then, None),
-        }
-        outcome
+        execute_boxed(self, prepared, params).await
     }
 
     /// # Errors
     /// 25P02, whatever else may be wrong with the statement.
     pub fn refuse_if_failed(&self, prepared: &Prepared) -> SqlResult<()> {
         let ends = || prepared.parsed.as_ref().is_some_and(|parsed| parsed.ends_failed_block());
-        if self.has_failed() && !prepared.is_empty() && !ends() {
+        if self.txn.has_failed() && !prepared.is_empty() && !ends() {
             return Err(failed_block());
         }
         Ok(())
     }
 
-    pub(super) async fn execute_prepared(
+    pub(crate) async fn execute_prepared(
         &mut self,
         prepared: &Arc<Prepared>,
         params: Vec<Datum>,
@@ -202,18 +147,18 @@ impl Session {
         }
         // COMMIT and its kin must work whatever the catalog says.
         let plan = match &prepared.plan().planned.plan {
-            Plan::Txn(txn) => return Box::pin(self.control(txn)).await,
+            Plan::Txn(txn) => return Box::pin(control::control(self, txn)).await,
             // These take no snapshot, at which they would learn of a newer catalog.
             Plan::Ranges(_) | Plan::Utility(UtilityPlan::LockTable { .. }) => {
                 Box::pin(self.catalog_for_checks()).await?;
-                self.plan_to_run(prepared).await?
+                planning::plan_to_run(self, prepared).await?
             }
-            _ => self.plan_to_run(prepared).await?,
+            _ => planning::plan_to_run(self, prepared).await?,
         };
         self.execute_plan(&plan, prepared, params).await
     }
 
-    pub(super) async fn execute_plan(
+    pub(crate) async fn execute_plan(
         &mut self,
         plan: &Arc<VersionedPlan>,
         prepared: &Arc<Prepared>,
@@ -222,38 +167,44 @@ impl Session {
         if let Some(error) = &plan.planned.failure {
             return Err(error.clone().into());
         }
-        self.read_before_writes(plan).await?;
+        suspended::read_before_writes(self, plan).await?;
         let columns = &prepared.columns;
         match &plan.planned.plan {
             Plan::Empty => Ok(Outcome::Empty),
-            Plan::Txn(txn) => Box::pin(self.control(txn)).await,
-            Plan::Session(command) => Box::pin(self.session_command(command, columns)).await,
-            Plan::Prepare(prepare) => Box::pin(self.prepare_command(prepare, &prepared.text)).await,
-            Plan::Execute(execute) => Box::pin(self.execute_command(execute)).await,
-            Plan::Explain(explain) if matches!(explain.plan.plan, Plan::Execute(_)) => {
-                Box::pin(self.explain_execute(explain)).await
+            Plan::Txn(txn) => Box::pin(control::control(self, txn)).await,
+            Plan::Session(command) => {
+                Box::pin(command::session_command(self, command, columns)).await
             }
-            Plan::Deallocate(name) => self.deallocate(name.as_deref()),
+            Plan::Prepare(prepare) => {
+                Box::pin(command::prepare_command(self, prepare, &prepared.text)).await
+            }
+            Plan::Execute(execute) => Box::pin(command::execute_command(self, execute)).await,
+            Plan::Explain(explain) if matches!(explain.plan.plan, Plan::Execute(_)) => {
+                Box::pin(command::explain_execute(self, explain)).await
+            }
+            Plan::Deallocate(name) => self.prepared.deallocate(name.as_deref()),
             Plan::DeclareCursor(cursor) => {
-                Box::pin(self.declare_cursor(cursor, plan, prepared, params)).await
+                Box::pin(cursor::declare_cursor(self, cursor, plan, prepared, params)).await
             }
             Plan::Fetch(fetch) => Box::pin(self.fetch(fetch)).await,
-            Plan::CloseCursor(name) => self.close_cursor(name.as_deref()),
+            Plan::CloseCursor(name) => self.portals.close_cursor(name.as_deref()),
             Plan::Listen(_) | Plan::Unlisten(_) | Plan::Notify { .. } => {
-                Box::pin(self.notification_command(&plan.planned.plan)).await
+                Box::pin(notifications::notification_command(self, &plan.planned.plan)).await
             }
             Plan::Utility(UtilityPlan::LockTable { .. }) => {
-                Box::pin(self.lock_named_tables(plan, prepared)).await
+                Box::pin(lock_table::lock_named_tables(self, plan, prepared)).await
             }
-            Plan::Ranges(ranges) => Box::pin(self.arrange_ranges(ranges, plan.planned.tag)).await,
+            Plan::Ranges(ranges) => {
+                Box::pin(ranges::arrange_ranges(self, ranges, plan.planned.tag)).await
+            }
             Plan::Job(job) => {
-                Box::pin(self.job_command(job, plan.planned.tag, columns.as_ref())).await
+                Box::pin(job_command(self, job, plan.planned.tag, columns.as_ref())).await
             }
             Plan::Ddl(ddl) if ddl.is_concurrent() => {
-                Box::pin(self.change_index_online(plan, prepared, params)).await
+                Box::pin(online_index::change_index_online(self, plan, prepared, params)).await
             }
             Plan::Copy(copy) if matches!(copy.direction, CopyDirection::From(_)) => {
-                Box::pin(self.begin_copy_in(plan, prepared)).await
+                Box::pin(copying::begin_copy_in(self, plan, prepared)).await
             }
             Plan::Oltp(_)
             | Plan::Query(_)
@@ -269,7 +220,7 @@ impl Session {
         }
     }
 
-    pub(super) async fn attempt(
+    pub(crate) async fn attempt(
         &mut self,
         plan: &Arc<VersionedPlan>,
         prepared: &Arc<Prepared>,
@@ -279,8 +230,9 @@ impl Session {
         let mut ddl = None;
         let (plan, ctx) = match &plan.planned.plan {
             Plan::Ddl(_) => {
-                let begun =
-                    ddl.insert(Box::new(Box::pin(self.begin_ddl(plan, prepared, params)).await?));
+                let begun = ddl.insert(Box::new(
+                    Box::pin(schema_locks::begin_ddl(self, plan, prepared, params)).await?,
+                ));
                 (begun.plan.clone(), begun.ctx.clone())
             }
             _ => self.hold_and_begin(plan, prepared, params).await?,
@@ -291,26 +243,27 @@ impl Session {
         };
         let recent = ctx.is_recent.then(RoundTrips::current);
         let core = self.core.clone();
-        let limits = ctx.limits.reached(&core);
+        let limits = core.limit_reached(ctx.limits);
         // A statement that has used up its task's budget must not starve the clock that ends it.
         let limits = tokio::task::coop::unconstrained(limits);
-        let first =
-            self.first_part.map(|rows| FirstPart { rows, is_last: alone || self.is_nested() });
+        let first = self
+            .first_part
+            .map(|rows| FirstPart { rows, is_last: alone || self.routines.is_nested() });
         let outcome = if let (Plan::Ddl(statement), Some(begun)) = (&plan.planned.plan, ddl) {
             tokio::select! {
                 biased;
-                result = Box::pin(self.run_ddl(*begun, Source::of(prepared)?)) => {
+                result = Box::pin(schema_locks::run_ddl(self, *begun, Source::of(prepared)?)) => {
                     let tag = result?;
                     if !statement.is_local() {
-                        self.audit_at_commit(statement, prepared);
+                        schema::audit_at_commit(self, statement, prepared);
                     }
                     Ok(Outcome::Complete { tag })
                 }
                 error = limits => Err(error),
             }
         } else if let Plan::Call(_) | Plan::Do(_) = &plan.planned.plan {
-            Box::pin(self.run_procedural(&plan.planned, columns, &ctx)).await
-        } else if plan.calls_routines && !self.is_nested() {
+            Box::pin(routines::run_procedural(self, &plan.planned, columns, &ctx)).await
+        } else if plan.calls_routines && !self.routines.is_nested() {
             // Routines can run only while the session is lent, so the client gets no row before the last of its part is made.
             let first = first.filter(|_| !executor::stream::locks_rows(&plan.planned.plan));
             let whole = Box::pin(self.lending(async {
@@ -325,7 +278,9 @@ impl Session {
                 result = whole => result,
                 error = limits => Err(error),
             }
-        } else if let Some(outcome) = self.write_alone_at_once(&plan, columns.as_ref(), &ctx) {
+        } else if let Some(outcome) =
+            point_write::write_alone_at_once(self, &plan, columns.as_ref(), &ctx)
+        {
             Ok(outcome)
         } else {
             let _loan = plan.calls_routines.then(|| self.lend());
@@ -336,7 +291,9 @@ impl Session {
             }
         };
         let (mut outcome, seen) = match recent {
-            Some(trips) => Box::pin(self.finish_recent(outcome, &plan, &ctx, trips)).await?,
+            Some(trips) => {
+                Box::pin(recent::finish_recent(self, outcome, &plan, &ctx, trips)).await?
+            }
             None => (outcome?, ctx.snapshot),
         };
         if let Some(at) = ctx.deadline.get() {
@@ -352,14 +309,14 @@ impl Session {
         }
         let (asked, writes) = (self.effective.consistency, plan.planned.plan.writes());
         let mut guarantee = Guarantee { asked, ..ctx.txn.statement().guarantee };
-        if let Some(nested) = self.routines.served.as_ref().filter(|_| !self.is_nested()) {
+        if let Some(nested) = self.routines.served.as_ref().filter(|_| !self.routines.is_nested()) {
             guarantee.cover(nested);
         }
         let (served, waited) = (guarantee.served, guarantee.waited);
-        *self.new_receipt() = guarantee;
+        *self.meter.new_receipt() = guarantee;
         match rows_to_come(&mut outcome) {
             Some(rows) => {
-                let (txn, receipt) = (ctx.txn.clone(), self.last_guarantee.clone());
+                let (txn, receipt) = (ctx.txn.clone(), self.meter.last_guarantee.clone());
                 let uncounted = Some(self.server.clone());
                 rows.wrap(|inner| {
                     Box::new(Receipted {
@@ -374,12 +331,12 @@ impl Session {
             }
             None => self.server.guarantees.served(writes, asked, served, waited),
         }
-        self.saw(seen);
+        self.causal.saw(&self.server, seen);
         if !alone {
-            self.keep_apart(&mut outcome, &ctx);
+            keep_apart(self, &mut outcome, &ctx);
             if let (Some(_), Outcome::Rows { rows, .. }) = (self.first_part, &mut outcome) {
                 rows.tables = Tables::of(&plan.planned.plan, &plan.planned.uses, &ctx.catalog);
-                rows.rest.iter().for_each(|query| self.keep_suspended(query, &plan));
+                rows.rest.iter().for_each(|query| self.txn.keep_suspended(query, &plan));
             }
             return Ok(outcome);
         }
@@ -388,11 +345,11 @@ impl Session {
         let rows = match &mut outcome {
             // Rows still to come: the stream keeps its transaction, which only reads.
             Outcome::Rows { rows, .. } if !rows.is_ready() && only_reads => {
-                self.release();
+                control::release(self);
                 return Ok(outcome);
             }
             Outcome::CopyOut(_) if only_reads => {
-                self.release();
+                control::release(self);
                 return Ok(outcome);
             }
             outcome => rows_to_come(outcome),
@@ -402,155 +359,134 @@ impl Session {
             tokio::select! {
                 biased;
                 read = rows.read_ahead() => read?,
-                error = tokio::task::coop::unconstrained(ctx.limits.reached(&core)) => return Err(error),
+                error = tokio::task::coop::unconstrained(core.limit_reached(ctx.limits)) => return Err(error),
             }
         }
         self.commit().await?;
         Ok(outcome)
     }
 
-    /// CREATE SCHEMA's elements: DDL with the new schema first in the search path, `as_owner` after AUTHORIZATION.
-    pub(crate) async fn execute_in_schema(
-        &mut self,
-        statement: &syntax::Statement,
-        schema: &str,
-        as_owner: bool,
-    ) -> SqlResult<()> {
-        let catalog = self.catalog().await?;
-        let mut schemas = vec![schema.to_owned()];
-        schemas.extend(self.effective.schemas.iter().cloned());
-        let before = self.effective.clone();
-        let mut changed = Effective { schemas: schemas.into(), ..(*before).clone() };
-        if let Some(schema) = catalog.schema_named(self.database.oid, schema).filter(|_| as_owner) {
-            changed.identity.actor.role = schema.owner;
-        }
-        self.effective = Arc::new(changed);
-        let result = self.execute_element(statement).await;
-        self.effective = before;
-        result
-    }
-
-    async fn execute_element(&mut self, parsed: &syntax::Statement) -> SqlResult<()> {
-        let source = Source { parsed, prepared: None };
-        let begun = self.plan_ddl(source, &Arc::from([])).await?;
-        if !matches!(begun.plan.planned.plan, Plan::Ddl(_)) {
-            return Err(SqlError::unsupported("this statement in CREATE SCHEMA"));
-        }
-        self.run_ddl(begun, source).await.map(drop)
-    }
-
-    /// In a block, rows that are still to come survive the block's next statement.
-    fn keep_apart(&mut self, outcome: &mut Outcome, ctx: &ExecContext) {
-        let Some(rows) = rows_to_come(outcome) else { return };
-        let open_stream = &mut self.open_stream;
-        rows.wrap(|inner| {
-            let state = tokio::sync::Mutex::new(SharedState { stream: inner, failed: None });
-            let (catalog, types) = (ctx.catalog.clone(), ctx.types.clone());
-            let shared = Arc::new(SharedStream { state, catalog, types });
-            *open_stream = Some(Arc::downgrade(&shared));
-            Box::new(SharedSource(shared))
-        });
-        rows.note_failure_in(self.txn.stream_failed.clone());
-    }
-
-    /// Reads what an unfinished stream of this block still has to give, or to lock: the statement that comes
-    /// moves the transaction's snapshot.
-    pub(super) async fn drain_open_stream(&mut self) {
-        let Some(shared) = self.open_stream.take().and_then(|weak| weak.upgrade()) else { return };
-        let mut state = shared.state.lock().await;
-        let drained = match state.stream.find_rest().await {
-            Ok(false) => state.stream.read_ahead().await,
-            found => found.map(drop),
-        };
-        if let Err(error) = drained {
-            state.stream = RowStream::ready(Vec::new());
-            state.failed = Some(error);
-        }
-    }
-
-    pub(super) fn refuse_if_shut_down(&self) -> SqlResult<()> {
-        match self.termination() {
-            Some(error) => Err(error),
-            None => Ok(()),
-        }
-    }
-
-    pub(super) fn has_failed(&self) -> bool {
-        self.txn.failed || self.txn.stream_failed.load(Ordering::Acquire)
-    }
-
-    /// A transaction block has failed.
-    pub(super) fn note_failure(&mut self) {
-        if self.txn.block == Block::Explicit && self.txn.savepoints.is_empty() {
-            // Nothing of it will be asked for again.
-            if let Some(kv) = self.txn.kv.take() {
-                self.saw(kv.summary().newest_met);
-                self.txn.rollback = Some(tokio::spawn(async move { kv.rollback().await }));
-            }
-            // They know it, too.
-            self.cursors.retain(|_, cursor| cursor.is_held());
-            self.txn.guards = None;
-        }
-        if self.txn.block != Block::None {
-            self.txn.failed = true;
-        }
-    }
-
     /// If the session's block has failed outside of `execute`, as while rows were sent: what it holds is free.
     pub async fn free_what_failed(&mut self) {
-        if self.has_failed() {
+        if self.txn.has_failed() {
             Box::pin(self.give_back()).await;
         }
     }
 
-    /// An error of the wire's own happened: a statement that cannot be parsed, a bad Bind, a
-    /// protocol violation.
-    pub fn fail(&mut self) {
-        self.note_failure();
-    }
-
-    pub(super) fn noting<T>(&mut self, result: SqlResult<T>) -> SqlResult<T> {
-        if result.is_err() {
-            self.note_failure();
-        }
-        result
-    }
-
-    pub(super) fn renew_effective(&mut self) {
-        let settings = self.core.settings.lock();
-        if !Arc::ptr_eq(settings.effective(), &self.effective) {
-            self.effective = settings.effective().clone();
-            self.txn.types = None;
-            // Set within a transaction, it counts from then on.
-            let timeout = self.effective.transaction_timeout;
-            let open = self.txn.block != Block::None || self.txn.kv.is_some();
-            let timeout = timeout.filter(|_| open);
-            self.txn.deadline = match (timeout, self.txn.deadline) {
-                (Some(_), Some(deadline)) => Some(deadline),
-                (timeout, _) => timeout.map(|limit| tokio::time::Instant::now() + limit),
-            };
+    /// Removes the detail of an error if it shows values that the session may not read.
+    pub fn redact(&self, error: &mut SqlError) {
+        let Some((table, columns)) = error.shown_columns.take() else { return };
+        let catalog = self.known_catalog();
+        let may_read = |actor: Actor| {
+            !actor.is_enforced
+                || catalog.as_ref().is_some_and(|catalog| {
+                    let rights = actor.rights(self.database.oid, catalog);
+                    rights.has_on_columns(Privileges::SELECT, table, &columns, catalog)
+                        && !catalog
+                            .table(table)
+                            .is_some_and(|own| rights.is_bound_by_policies(own, catalog))
+                })
+        };
+        // The error's rollback may have ended a SET LOCAL ROLE.
+        if !may_read(self.effective.identity.actor) || !may_read(self.last_actor) {
+            error.detail = None;
         }
     }
+}
 
-    pub(super) fn note_activity(&self, state: &'static str, query: Option<&Arc<str>>) {
-        let now = now_micros();
-        let mut activity = self.core.activity.lock();
-        activity.state = state;
-        activity.state_change = now;
-        if let Some(query) = query {
-            activity.query = query.clone();
-            activity.query_start = now;
-        }
-        activity.transaction_start = self.txn.started_at;
-    }
+/// Every crate that awaits an `async fn` compiles it again, with all that it awaits. A boxed future is compiled only here.
+fn execute_boxed<'a>(
+    session: &'a mut Session,
+    prepared: &'a Arc<Prepared>,
+    params: Vec<Datum>,
+) -> BoxFuture<'a, SqlResult<Outcome>> {
+    Box::pin(execute_noted(session, prepared, params))
+}
 
-    pub(super) fn idle_state(&self) -> &'static str {
-        match (self.txn.block, self.has_failed()) {
-            (Block::Explicit, true) => "idle in transaction (aborted)",
-            (Block::Explicit, false) => "idle in transaction",
-            (Block::None | Block::Implicit, _) => "idle",
+async fn execute_noted(
+    session: &mut Session,
+    prepared: &Arc<Prepared>,
+    params: Vec<Datum>,
+) -> SqlResult<Outcome> {
+    session.follow_system_settings();
+    session.core.clear_cancel();
+    let had_failed = session.txn.has_failed();
+    let shown = session.shown_text.take();
+    session.note_activity("active", Some(shown.as_ref().unwrap_or(&prepared.public_text)));
+    let _timeout = session.start_timeout();
+    let limits = session.limits();
+    session.carry_out_setting_requests();
+    let mut outcome = session.execute_prepared(prepared, params).await;
+    session.carry_out_setting_requests();
+    if let Err(error) = &mut outcome {
+        Box::pin(lost_race::name_the_winner(&session.txn, &session.core, error, limits)).await;
+        if !had_failed {
+            Box::pin(session.blame_lost_table_lock(error)).await;
         }
     }
+    let mut outcome = outcome.map_err(|error| {
+        unavailable::explain_unavailable(
+            &session.server,
+            &session.effective,
+            session.explain_conflict(error),
+            prepared,
+        )
+    });
+    if let Err(error) = &outcome
+        && error.sqlstate == "58030"
+    {
+        let writes = prepared.plan().planned.plan.writes();
+        session.server.guarantees.refused(writes, session.effective.consistency);
+    }
+    if outcome.is_err() {
+        session.meter.last_guarantee = Receipt::default();
+        // The next statement has not waited for that.
+        session.causal.dots_awaited = Duration::ZERO;
+    }
+    if outcome.is_err() && session.txn.block == Block::None && session.txn.kv.is_some() {
+        session.abort().await;
+    }
+    if outcome.is_err() && !had_failed {
+        Box::pin(session.give_back()).await;
+    }
+    if let (Err(error), Some(_)) = (&mut outcome, &shown) {
+        // It would point into the template.
+        error.position = None;
+    }
+    if let Err(error) = &mut outcome
+        && prepared.offset > 0
+        && let Some(position) = &mut error.position
+    {
+        *position += prepared.offset;
+    }
+    session.renew_effective();
+    if let (true, Block::Explicit, Some(kv)) = (outcome.is_ok(), session.txn.block, &session.txn.kv)
+    {
+        // It may have been given an id.
+        let id = kv.id();
+        session.txn.go_by(&session.core, id);
+    }
+    let mut outcome = session.noting(outcome);
+    let then = session.txn.idle_state();
+    match outcome.as_mut().ok().and_then(rows_to_come) {
+        Some(rows) => rows.keep_active(Active { core: session.core.clone(), then }),
+        None => session.note_activity(then, None),
+    }
+    outcome
+}
+
+/// In a block, rows that are still to come survive the block's next statement.
+fn keep_apart(session: &mut Session, outcome: &mut Outcome, ctx: &ExecContext) {
+    let Some(rows) = rows_to_come(outcome) else { return };
+    let open_stream = &mut session.open_stream;
+    rows.wrap(|inner| {
+        let state = tokio::sync::Mutex::new(SharedState { stream: inner, failed: None });
+        let (catalog, types) = (ctx.catalog.clone(), ctx.types.clone());
+        let shared = Arc::new(SharedStream { state, catalog, types });
+        *open_stream = Some(Arc::downgrade(&shared));
+        Box::new(SharedSource(shared))
+    });
+    rows.note_failure_in(session.txn.stream_failed.clone());
 }
 
 /// Rows that are not all there yet.
@@ -563,18 +499,11 @@ fn rows_to_come(outcome: &mut Outcome) -> Option<&mut RowStream> {
     (!rows.is_ready()).then_some(rows)
 }
 
-pub(super) fn failed_block() -> SqlError {
-    SqlError::new(
-        "25P02",
-        "current transaction is aborted, commands ignored until end of transaction block",
-    )
-}
-
 /// Rows that must have come in time; a client's pauses between them do not count.
 struct Timed {
     inner: RowStream,
     left: Duration,
-    deadline: Arc<Deadline>,
+    pub deadline: Arc<Deadline>,
 }
 
 #[async_trait]
@@ -600,12 +529,12 @@ impl RowSource for Timed {
 struct Receipted {
     inner: RowStream,
     asked: ConsistencyLevel,
-    txn: Arc<dyn KvTransaction>,
+    pub txn: Arc<dyn KvTransaction>,
     receipt: Receipt,
     /// Until the first rows are there.
     uncounted: Option<Arc<Server>>,
     /// To explain its errors.
-    plan: Arc<VersionedPlan>,
+    pub plan: Arc<VersionedPlan>,
 }
 
 #[async_trait]
@@ -633,19 +562,6 @@ impl RowSource for Receipted {
     }
 }
 
-/// A stream that the session can read to its end when it must.
-pub(super) struct SharedStream {
-    state: tokio::sync::Mutex<SharedState>,
-    /// To explain its errors.
-    catalog: Arc<Catalog>,
-    types: Arc<TypeContext>,
-}
-
-struct SharedState {
-    stream: RowStream,
-    failed: Option<SqlError>,
-}
-
 struct SharedSource(Arc<SharedStream>);
 
 #[async_trait]
@@ -656,6 +572,6 @@ impl RowSource for SharedSource {
             Some(error) => Err(error),
             None => state.stream.next(rows_max).await,
         };
-        rows.map_err(|error| lost_race::explain(error, &self.0.catalog, &self.0.types))
+        rows.map_err(|error| conflict_details::explain(error, &self.0.catalog, &self.0.types))
     }
 }

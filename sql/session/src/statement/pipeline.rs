@@ -3,11 +3,12 @@
 //! The statements between two Syncs share an implicit transaction. As in PostgreSQL, the first of them is not inside a
 //! transaction block, whatever follows it: VACUUM works there, and LOCK TABLE does not.
 
-use crate::locks::advisory::SessionLocks;
-use crate::session::Session;
-use crate::session::core::NoticeMark;
-use crate::session::prepared::Prepared;
-use crate::session::transaction::Block;
+use super::retry;
+use crate::prepared::Prepared;
+use crate::session_core::NoticeMark;
+use crate::state::Session;
+use crate::state::transaction::Block;
+use locks::advisory::SessionLocks;
 use plan::{CopyDirection, DdlPlan, JobPlan, Plan, SessionPlan, UtilityPlan};
 use sql_base::SqlError;
 use std::sync::atomic::Ordering;
@@ -56,7 +57,8 @@ impl Session {
     /// Whether the only statement of a pipeline may run again after its commit has failed with `error`. If so, the session is
     /// as it was at the `start`.
     pub async fn may_repeat(&mut self, start: &PipelineStart, error: &SqlError) -> bool {
-        let may = start.is_repeatable && self.may_pass(error, &start.locks, start.notices).await;
+        let may =
+            start.is_repeatable && retry::may_pass(self, error, &start.locks, start.notices).await;
         self.server.monitor.metrics.retries.inc_by(u64::from(may));
         may
     }

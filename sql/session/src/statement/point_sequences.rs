@@ -4,18 +4,19 @@
 //! values that are in memory, and leaves them to the session's next `nextval` unless the write succeeds. No other session
 //! may get them: the attempt may have locked their keys.
 
-use super::interrupt::ShortWorkOnly;
-use super::prepared::VersionedPlan;
-use super::{Session, SessionCore};
-use catalog::{Oid, SequenceDescriptor};
+use crate::planning::interrupt::ShortWorkOnly;
+use crate::prepared::VersionedPlan;
+use crate::session_core::SessionCore;
+use crate::state::Session;
+use catalog::Oid;
+use core_domain::time::cluster_micros;
 use executor::sequence::{self, Sequences, Taken};
 use expr::{ExprError, SessionFacts};
 use parking_lot::Mutex;
-use std::sync::Arc;
 
-pub(super) struct TentativeValues<'a> {
+pub(crate) struct TentativeValues<'a> {
     core: &'a SessionCore,
-    sequences: &'a Sequences,
+    pub sequences: &'a Sequences,
     plan: &'a VersionedPlan,
     /// The sequences that the transaction has restarted or altered. Their values in memory are not for it.
     changed: &'a [Oid],
@@ -55,7 +56,7 @@ impl Drop for TentativeValues<'_> {
 
 impl SessionFacts for TentativeValues<'_> {
     fn clock_timestamp(&self) -> i64 {
-        super::now_micros()
+        cluster_micros()
     }
 
     fn expect_long_computation(&self) {
@@ -78,30 +79,5 @@ impl SessionFacts for TentativeValues<'_> {
             taken.ok_or_else(|| ExprError::internal("no value of the sequence is in memory"))?;
         self.taken.lock().push((sequence, taken));
         Ok(taken.value)
-    }
-}
-
-impl SessionCore {
-    /// The session's next value of a sequence, if that is in memory.
-    pub(super) fn take_value(
-        &self,
-        sequences: &Sequences,
-        sequence: &Arc<SequenceDescriptor>,
-    ) -> Option<Taken> {
-        let mut memory = self.sequences.lock();
-        while let Some(at) = memory.unused.iter().position(|(oid, _)| *oid == sequence.oid) {
-            let (_, taken) = memory.unused.remove(at);
-            if sequences.is_current(sequence, taken) {
-                return Some(taken);
-            }
-        }
-        sequences.take(sequence)
-    }
-
-    /// For `currval` and `lastval`.
-    pub(super) fn note_nextval(&self, sequence: Oid, value: i64) {
-        let mut memory = self.sequences.lock();
-        memory.current.insert(sequence, value);
-        memory.last = Some(sequence);
     }
 }

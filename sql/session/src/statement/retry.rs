@@ -3,14 +3,15 @@
 //! That holds for a statement outside a transaction block and for the first one of a block, until a row or a notice
 //! has been sent or a procedure has ended a transaction. The statements of a routine run again only with their caller.
 
-use super::Session;
-use super::core::NoticeMark;
-use super::prepared::{Prepared, VersionedPlan};
-use super::recent::Bets;
-use super::transaction::Block;
-use crate::locks::advisory::{SessionLocks, are_waited_for};
+use super::point;
+use crate::prepared::{Prepared, VersionedPlan};
+use crate::session_core::{NoticeMark, SessionCore};
+use crate::state::transaction::{Block, Transaction};
+use crate::state::{Bets, Session};
+use crate::transaction::lost_race;
 use datum::Datum;
 use executor::statement::Outcome;
+use locks::advisory::{SessionLocks, are_waited_for};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +29,7 @@ struct BlockStart {
 
 impl Session {
     /// Runs a statement that reads or writes, again if it may and must.
-    pub(super) async fn run(
+    pub(crate) async fn run(
         &mut self,
         plan: &Arc<VersionedPlan>,
         prepared: &Arc<Prepared>,
@@ -36,16 +37,16 @@ impl Session {
     ) -> SqlResult<Outcome> {
         if self.txn.block == Block::None
             && plan.point.is_some()
-            && let Some(outcome) = Box::pin(self.await_point(prepared, &params)).await?
+            && let Some(outcome) = Box::pin(point::await_point(self, prepared, &params)).await?
         {
             return Ok(outcome);
         }
         let params: Arc<[Datum]> = params.into();
-        if self.is_nested() {
+        if self.routines.is_nested() {
             return self.attempt(plan, prepared, &params, false).await;
         }
         let alone = self.txn.block == Block::None;
-        let start = (!alone && self.is_untouched()).then(|| self.block_start());
+        let start = (!alone && self.txn.is_untouched()).then(|| block_start(&self.txn, &self.core));
         let may_retry = alone || start.is_some();
         let (locked_before, notices) =
             (self.core.advisory.session_locks(), self.core.notice_mark());
@@ -68,65 +69,65 @@ impl Session {
                 self.abort().await;
             }
             if attempt == ATTEMPTS_MAX
-                || !Box::pin(self.may_pass(&error, &locked_before, notices)).await
+                || !Box::pin(may_pass(self, &error, &locked_before, notices)).await
             {
                 return Err(error);
             }
             if let Some(start) = &start {
-                self.return_to(start).await;
+                return_to(self, start).await;
             }
-            self.back_off(&error, attempt).await;
+            back_off(self, &error, attempt).await;
         }
     }
+}
 
-    fn block_start(&self) -> BlockStart {
-        BlockStart {
-            notifications: self.core.pending.lock().mark(),
-            settings: self.core.settings.lock().mark(),
-            constraints: self.core.deferred.lock().mark(),
-            cursors: self.txn.cursors,
-            analyses: self.core.uncommitted.lock().analyses.len(),
-        }
+fn block_start(txn: &Transaction, core: &SessionCore) -> BlockStart {
+    BlockStart {
+        notifications: core.pending.lock().mark(),
+        settings: core.settings.lock().mark(),
+        constraints: core.deferred.lock().mark(),
+        cursors: txn.cursors,
+        analyses: core.uncommitted.lock().analyses.len(),
     }
+}
 
-    async fn return_to(&mut self, start: &BlockStart) {
-        self.core.pending.lock().rollback_to(start.notifications);
-        self.core.settings.lock().rollback_to(start.settings);
-        self.core.deferred.lock().rollback_to(&start.constraints);
-        self.cursors.retain(|_, cursor| cursor.is_of_before(start.cursors));
-        self.core.uncommitted.lock().analyses.truncate(start.analyses);
-        self.begin_block_again().await;
-        self.txn.temporary = None;
-        self.txn.stream_failed = Arc::default();
-        self.renew_effective();
-    }
+async fn return_to(session: &mut Session, start: &BlockStart) {
+    session.core.pending.lock().rollback_to(start.notifications);
+    session.core.settings.lock().rollback_to(start.settings);
+    session.core.deferred.lock().rollback_to(&start.constraints);
+    session.portals.cursors.retain(|_, cursor| cursor.is_of_before(start.cursors));
+    session.core.uncommitted.lock().analyses.truncate(start.analyses);
+    lost_race::begin_block_again(session).await;
+    session.txn.temporary = None;
+    session.txn.stream_failed = Arc::default();
+    session.renew_effective();
+}
 
-    /// Between one attempt and the next.
-    async fn back_off(&mut self, error: &SqlError, attempt: u32) {
-        tracing::debug!(target: "sql::session::retry", %error, attempt, "retrying a statement");
-        let _span = telemetry::trace::span("retry");
-        self.retries += 1;
-        self.server.monitor.metrics.retries.inc();
-        self.counters.lock().deadlocks += u64::from(error.sqlstate == "40P01");
-        if attempt > 2 {
-            tokio::time::sleep(Duration::from_millis(1 << attempt.min(6))).await;
-        }
+/// Between one attempt and the next.
+async fn back_off(session: &mut Session, error: &SqlError, attempt: u32) {
+    tracing::debug!(target: "sql::session::retry", %error, attempt, "retrying a statement");
+    let _span = telemetry::trace::span("retry");
+    session.meter.retries += 1;
+    session.server.monitor.metrics.retries.inc();
+    session.meter.counters.lock().deadlocks += u64::from(error.sqlstate == "40P01");
+    if attempt > 2 {
+        tokio::time::sleep(Duration::from_millis(1 << attempt.min(6))).await;
     }
+}
 
-    /// Whether another attempt may do without `error`. If so, the session's advisory locks are those of before again.
-    pub(super) async fn may_pass(
-        &self,
-        error: &SqlError,
-        locked_before: &SessionLocks,
-        notices: NoticeMark,
-    ) -> bool {
-        if !error.retryable || self.routines.has_ended_transaction {
-            return false;
-        }
-        // The session keeps these locks, so they would cause the same deadlock again.
-        if error.sqlstate == "40P01" && are_waited_for(locked_before, &*self.server.kv).await {
-            return false;
-        }
-        self.core.withdraw_notices(notices) && self.core.advisory.back_to(locked_before).await
+/// Whether another attempt may do without `error`. If so, the session's advisory locks are those of before again.
+pub(super) async fn may_pass(
+    session: &Session,
+    error: &SqlError,
+    locked_before: &SessionLocks,
+    notices: NoticeMark,
+) -> bool {
+    if !error.retryable || session.routines.has_ended_transaction {
+        return false;
     }
+    // The session keeps these locks, so they would cause the same deadlock again.
+    if error.sqlstate == "40P01" && are_waited_for(locked_before, &*session.server.kv).await {
+        return false;
+    }
+    session.core.withdraw_notices(notices) && session.core.advisory.back_to(locked_before).await
 }

@@ -1,127 +1,130 @@
 //! SET CONSTRAINTS, and the constraints that wait for the transaction's end.
 
-use super::Session;
-use super::transaction::Block;
+use crate::state::Session;
+use crate::state::transaction::Block;
 use catalog::{Catalog, TableDescriptor};
 use executor::execution::ExecContext;
 use executor::write::{deferred, deferred_unique, exclusion, fire_deferred};
 use sql_base::{SqlError, SqlResult};
 use std::sync::Arc;
 
-impl Session {
-    /// `names`: `None` for ALL.
-    pub(super) async fn set_constraints(
-        &mut self,
-        names: Option<&[String]>,
-        deferred: bool,
-    ) -> SqlResult<()> {
-        let in_block = self.txn.block != Block::None || self.is_nested();
-        if !in_block {
-            self.core.notice(SqlError::warning(
-                "25P01",
-                "SET CONSTRAINTS can only be used in transaction blocks",
-            ));
+/// `names`: `None` for ALL.
+pub(super) async fn set_constraints(
+    session: &mut Session,
+    names: Option<&[String]>,
+    deferred: bool,
+) -> SqlResult<()> {
+    let in_block = session.txn.block != Block::None || session.routines.is_nested();
+    if !in_block {
+        session.core.notice(SqlError::warning(
+            "25P01",
+            "SET CONSTRAINTS can only be used in transaction blocks",
+        ));
+    }
+    let constraints = match names {
+        Some(names) => Some(deferrable_constraints(session, names, deferred).await?),
+        None => None,
+    };
+    if !in_block {
+        return Ok(());
+    }
+    session.core.deferred.lock().timing.set(constraints.as_deref(), deferred);
+    match deferred {
+        true => Ok(()),
+        false => check_deferred(session, constraints.as_deref()).await,
+    }
+}
+
+async fn deferrable_constraints(
+    session: &mut Session,
+    names: &[String],
+    deferred: bool,
+) -> SqlResult<Vec<u32>> {
+    let catalog = session.catalog().await?;
+    let mut found = Vec::new();
+    for name in names {
+        let tables = catalog.tables_of(session.database.oid);
+        let all: Vec<(u32, bool)> = tables.flat_map(|table| named(table, name, &catalog)).collect();
+        if deferred && !all.is_empty() && all.iter().all(|(_, is_deferrable)| !*is_deferrable) {
+            let message = format!("constraint \"{name}\" is not deferrable");
+            return Err(SqlError::new("42809", message));
         }
-        let constraints = match names {
-            Some(names) => Some(self.deferrable_constraints(names, deferred).await?),
-            None => None,
-        };
-        if !in_block {
-            return Ok(());
-        }
-        self.core.deferred.lock().timing.set(constraints.as_deref(), deferred);
-        match deferred {
-            true => Ok(()),
-            false => self.check_deferred(constraints.as_deref()).await,
+        found.extend(all.iter().map(|(oid, _)| *oid));
+        if all.is_empty() {
+            let message = format!("constraint \"{name}\" does not exist");
+            return Err(SqlError::new("42704", message));
         }
     }
+    Ok(found)
+}
 
-    async fn deferrable_constraints(
-        &mut self,
-        names: &[String],
-        deferred: bool,
-    ) -> SqlResult<Vec<u32>> {
-        let catalog = self.catalog().await?;
-        let mut found = Vec::new();
-        for name in names {
-            let tables = catalog.tables_of(self.database.oid);
-            let all: Vec<(u32, bool)> =
-                tables.flat_map(|table| named(table, name, &catalog)).collect();
-            if deferred && !all.is_empty() && all.iter().all(|(_, is_deferrable)| !*is_deferrable) {
-                let message = format!("constraint \"{name}\" is not deferrable");
-                return Err(SqlError::new("42809", message));
-            }
-            found.extend(all.iter().map(|(oid, _)| *oid));
-            if all.is_empty() {
-                let message = format!("constraint \"{name}\" does not exist");
-                return Err(SqlError::new("42704", message));
-            }
-        }
-        Ok(found)
+/// Checks what was put off; of `constraints`, if any are given.
+///
+/// # Errors
+/// 23503, 23505, 23P01, and those of triggers.
+pub(crate) async fn check_deferred(
+    session: &mut Session,
+    constraints: Option<&[u32]>,
+) -> SqlResult<()> {
+    if session.core.deferred.lock().is_empty() {
+        return Ok(());
     }
-
-    /// Checks what was put off; of `constraints`, if any are given.
-    ///
-    /// # Errors
-    /// 23503, 23505, 23P01, and those of triggers.
-    pub(super) async fn check_deferred(&mut self, constraints: Option<&[u32]>) -> SqlResult<()> {
-        if self.core.deferred.lock().is_empty() {
-            return Ok(());
-        }
-        let (core, limits) = (self.core.clone(), self.limits());
-        // Triggers come first, because their writes may need checks, too.
-        if !core.deferred.lock().triggers.is_empty() {
-            tokio::select! {
-                biased;
-                fired = Box::pin(self.fire_deferred(constraints)) => fired?,
-                error = limits.reached(&core) => return Err(error),
-            }
-        }
-        // It may have become READ ONLY since it wrote.
-        let read_only = std::mem::take(&mut self.txn.read_only);
-        // An interrupted `begin_as_owner` does not restore it.
-        let effective = self.effective.clone();
-        let checked = Box::pin(async {
-            let entries = core.deferred.lock().entries_of(constraints);
-            for (table, entries) in entries {
-                let Some(ctx) = self.begin_check(table).await? else { continue };
-                deferred_unique::check(&ctx, table, entries).await?;
-            }
-            let exclusions = core.deferred.lock().exclusions.of(constraints);
-            for (of, keys) in exclusions {
-                let Some(ctx) = self.begin_check(of.0).await? else { continue };
-                self.lending(exclusion::check(&ctx, of, &keys)).await?;
-            }
-            let put_off = core.deferred.lock().of(constraints);
-            for (of, references) in put_off {
-                let Some(ctx) = self.begin_check(of.0).await? else { continue };
-                deferred::check(&ctx, of, references).await?;
-            }
-            Ok(())
-        });
-        let result = tokio::select! {
+    let (core, limits) = (session.core.clone(), session.limits());
+    // Triggers come first, because their writes may need checks, too.
+    if !core.deferred.lock().triggers.is_empty() {
+        tokio::select! {
             biased;
-            checked = checked => checked,
-            error = limits.reached(&core) => Err(error),
-        };
-        (self.txn.read_only, self.effective) = (read_only, effective);
-        result
+            fired = Box::pin(fire_deferred_triggers(session, constraints)) => fired?,
+            error = core.limit_reached(limits) => return Err(error),
+        }
     }
+    // It may have become READ ONLY since it wrote.
+    let read_only = std::mem::take(&mut session.txn.read_only);
+    // An interrupted `begin_as_owner` does not restore it.
+    let effective = session.effective.clone();
+    let checked = Box::pin(async {
+        let entries = core.deferred.lock().entries_of(constraints);
+        for (table, entries) in entries {
+            let Some(ctx) = begin_check(session, table).await? else { continue };
+            deferred_unique::check(&ctx, table, entries).await?;
+        }
+        let exclusions = core.deferred.lock().exclusions.of(constraints);
+        for (of, keys) in exclusions {
+            let Some(ctx) = begin_check(session, of.0).await? else { continue };
+            session.lending(exclusion::check(&ctx, of, &keys)).await?;
+        }
+        let put_off = core.deferred.lock().of(constraints);
+        for (of, references) in put_off {
+            let Some(ctx) = begin_check(session, of.0).await? else { continue };
+            deferred::check(&ctx, of, references).await?;
+        }
+        Ok(())
+    });
+    let result = tokio::select! {
+        biased;
+        checked = checked => checked,
+        error = core.limit_reached(limits) => Err(error),
+    };
+    (session.txn.read_only, session.effective) = (read_only, effective);
+    result
+}
 
-    async fn fire_deferred(&mut self, constraints: Option<&[u32]>) -> SqlResult<()> {
-        // The statements of the triggers take their own locks.
-        let ctx = self.begin_like("SELECT").await?;
-        self.lending(fire_deferred(&ctx, constraints)).await
-    }
+async fn fire_deferred_triggers(
+    session: &mut Session,
+    constraints: Option<&[u32]>,
+) -> SqlResult<()> {
+    // The statements of the triggers take their own locks.
+    let ctx = session.begin_like("SELECT").await?;
+    session.lending(fire_deferred(&ctx, constraints)).await
+}
 
-    /// Begins a statement with the locks of an INSERT into `table`; `None` if that has been dropped.
-    async fn begin_check(&mut self, table: u32) -> SqlResult<Option<Arc<ExecContext>>> {
-        let catalog = self.catalog().await?;
-        let Some(table) = catalog.table(table) else { return Ok(None) };
-        let code = self.server.shared.codes.get(table, &catalog)?;
-        let insert = format!("INSERT INTO {} DEFAULT VALUES", code.quoted_name());
-        self.begin_as_owner(&code, &insert).await.map(Some)
-    }
+/// Begins a statement with the locks of an INSERT into `table`; `None` if that has been dropped.
+async fn begin_check(session: &mut Session, table: u32) -> SqlResult<Option<Arc<ExecContext>>> {
+    let catalog = session.catalog().await?;
+    let Some(table) = catalog.table(table) else { return Ok(None) };
+    let code = session.server.shared.codes.get(table, &catalog)?;
+    let insert = format!("INSERT INTO {} DEFAULT VALUES", code.quoted_name());
+    session.begin_as_owner(&code, &insert).await.map(Some)
 }
 
 /// The constraints and constraint triggers of `table` with this name, and their clones in its partitions. Returns the

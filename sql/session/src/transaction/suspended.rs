@@ -1,8 +1,7 @@
 //! Goes on with [suspended queries](executor::suspended), whose functions need the session.
 
-use super::Session;
-use super::prepared::VersionedPlan;
-use core_domain::SavepointKind;
+use crate::prepared::VersionedPlan;
+use crate::state::Session;
 use executor::parts::PART_ROWS_MAX;
 use executor::stream::RowStream;
 use executor::suspended::Suspended;
@@ -23,91 +22,85 @@ impl Session {
     pub async fn refill(&mut self, rows: &mut RowStream, wanted: usize) -> SqlResult<()> {
         let Some(query) = rows.awaited() else { return Ok(()) };
         let kept = Kept::new();
-        let more = Box::pin(self.resume(&query, wanted.min(PART_ROWS_MAX), &kept)).await;
+        let more = Box::pin(resume(self, &query, wanted.min(PART_ROWS_MAX), &kept)).await;
         // In a routine, an exception handler may catch the error.
-        let more = if self.is_nested() { more } else { self.noting(more) };
+        let more = if self.routines.is_nested() { more } else { self.noting(more) };
         more.map(|more| rows.refill(more, kept))
     }
+}
 
-    /// The next `wanted` rows of `query`, counted in `kept`; fewer at the end.
-    pub(super) async fn resume(
-        &mut self,
-        query: &Suspended,
-        wanted: usize,
-        kept: &Kept,
-    ) -> SqlResult<Vec<Row>> {
-        self.finish_queries_if_large().await?;
-        let limits = self.limits();
-        self.run_suspended(query.next(wanted, limits, kept)).await
+/// The next `wanted` rows of `query`, counted in `kept`; fewer at the end.
+pub(crate) async fn resume(
+    session: &mut Session,
+    query: &Suspended,
+    wanted: usize,
+    kept: &Kept,
+) -> SqlResult<Vec<Row>> {
+    finish_queries_if_large(session).await?;
+    let limits = session.limits();
+    run_suspended(session, query.next(wanted, limits, kept)).await
+}
+
+/// Before the transaction ends: makes the remaining rows of cursors WITH HOLD and of FOR loops. False if there are none.
+pub(crate) async fn finish_held_queries(session: &mut Session) -> SqlResult<bool> {
+    let mut has_finished = false;
+    // The functions of one may close others, or open more.
+    loop {
+        let held = session.txn.suspended.waiting().find(Suspended::is_held);
+        let Some(query) = held else { return Ok(has_finished) };
+        finish_query(session, &query).await?;
+        has_finished = true;
     }
+}
 
-    /// `query` belongs to `plan`, which has just begun.
-    pub(super) fn keep_suspended(&mut self, query: &Suspended, plan: &VersionedPlan) {
-        let acts = plan.calls_routines || plan.planned.acts_until_end;
-        let began =
-            self.txn.kv.as_ref().filter(|_| acts).map(|kv| kv.savepoint(SavepointKind::Position));
-        self.txn.suspended.add(query, &plan.read_tables, began);
+/// Before a write or a fetch. Neither a query nor its stable functions can be kept from seeing writes that have gone
+/// to disk, so it finishes first.
+pub(super) async fn finish_queries_if_large(session: &mut Session) -> SqlResult<()> {
+    let bytes_max = session.effective.transaction_memory / LARGE_TRANSACTION_SHARE;
+    loop {
+        let Some(query) = session.txn.finishable().next() else { return Ok(()) };
+        if session.txn.kv.as_ref().is_none_or(|kv| kv.summary().buffered_bytes <= bytes_max) {
+            return Ok(());
+        }
+        finish_query(session, &query).await?;
     }
+}
 
-    /// Before the transaction ends: makes the remaining rows of cursors WITH HOLD and of FOR loops. False if there are none.
-    pub(super) async fn finish_held_queries(&mut self) -> SqlResult<bool> {
-        let mut has_finished = false;
-        // The functions of one may close others, or open more.
-        loop {
-            let held = self.txn.suspended.waiting().find(Suspended::is_held);
-            let Some(query) = held else { return Ok(has_finished) };
-            self.finish_query(&query).await?;
-            has_finished = true;
+/// Before `plan` runs: if it may write many rows, no suspended query should have to read its tables afterwards.
+pub(crate) async fn read_before_writes(
+    session: &mut Session,
+    plan: &VersionedPlan,
+) -> SqlResult<()> {
+    let is_written = |table| {
+        plan.point_write.is_none()
+            && plan.shared_tables.contains(&(table, TableLockMode::RowExclusive))
+    };
+    while let Some(query) = session.txn.suspended.take_reader(is_written) {
+        let limits = session.limits();
+        let has_read = Box::pin(run_suspended(session, query.read_rest(limits))).await?;
+        if !has_read && session.txn.finishable().any(|own| own.is(&query)) {
+            finish_query(session, &query).await?;
         }
     }
+    Ok(())
+}
 
-    /// Before a write or a fetch. Neither a query nor its stable functions can be kept from seeing writes that have gone
-    /// to disk, so it finishes first.
-    pub(super) async fn finish_queries_if_large(&mut self) -> SqlResult<()> {
-        let bytes_max = self.effective.transaction_memory / LARGE_TRANSACTION_SHARE;
-        loop {
-            let Some(query) = self.finishable().next() else { return Ok(()) };
-            if self.txn.kv.as_ref().is_none_or(|kv| kv.summary().buffered_bytes <= bytes_max) {
-                return Ok(());
-            }
-            self.finish_query(&query).await?;
-        }
-    }
+async fn finish_query(session: &mut Session, query: &Suspended) -> SqlResult<()> {
+    let limits = session.limits();
+    Box::pin(run_suspended(session, query.finish(limits))).await
+}
 
-    /// Before `plan` runs: if it may write many rows, no suspended query should have to read its tables afterwards.
-    pub(super) async fn read_before_writes(&mut self, plan: &VersionedPlan) -> SqlResult<()> {
-        let is_written = |table| {
-            plan.point_write.is_none()
-                && plan.shared_tables.contains(&(table, TableLockMode::RowExclusive))
-        };
-        while let Some(query) = self.txn.suspended.take_reader(is_written) {
-            let limits = self.limits();
-            let has_read = Box::pin(self.run_suspended(query.read_rest(limits))).await?;
-            if !has_read && self.finishable().any(|own| own.is(&query)) {
-                self.finish_query(&query).await?;
-            }
-        }
-        Ok(())
-    }
-
-    fn finishable(&self) -> impl Iterator<Item = Suspended> {
-        self.txn.suspended.finishable(self.txn.savepoints.last().and_then(|newest| newest.kv))
-    }
-
-    async fn finish_query(&mut self, query: &Suspended) -> SqlResult<()> {
-        let limits = self.limits();
-        Box::pin(self.run_suspended(query.finish(limits))).await
-    }
-
-    async fn run_suspended<T>(&mut self, work: impl Future<Output = SqlResult<T>>) -> SqlResult<T> {
-        let (core, limits) = (self.core.clone(), self.limits());
-        let result = tokio::select! {
-            biased;
-            result = self.lending(work) => result,
-            error = unconstrained(limits.reached(&core)) => Err(error),
-        };
-        self.carry_out_setting_requests();
-        self.renew_effective();
-        result.map_err(|error| self.explain_conflict(error))
-    }
+async fn run_suspended<T>(
+    session: &mut Session,
+    work: impl Future<Output = SqlResult<T>>,
+) -> SqlResult<T> {
+    let (core, limits) = (session.core.clone(), session.limits());
+    let result = tokio::select! {
+        biased;
+        result = session.lending(work) => result,
+        error = unconstrained(core.limit_reached(limits)) => Err(error),
+    };
+    session.carry_out_setting_requests();
+    session.renew_effective();
+    result.map_err(|error| session.explain_conflict(error))
 }

@@ -4,51 +4,38 @@
 //! No lock covers routines and types. Tables and views are locked, but a read outlives its lock after ROLLBACK TO, and its
 //! validation would look at storage that a truncated table has left.
 
-use super::Session;
+use crate::planning::lending::name_of;
 use crate::server::Server;
+use crate::state::Session;
 use async_trait::async_trait;
-use catalog::temporary::is_temporary;
 use catalog::types::TypeKind;
 use catalog::{Catalog, Oid};
-use core_domain::{CommitCheck, IsolationLevel, KvError, KvResult, KvTransaction, Timestamp};
-use plan::Planned;
+use core_domain::{CommitCheck, KvError, KvResult, KvTransaction, Timestamp};
 use sql_base::SqlResult;
 use std::sync::Arc;
 
-impl Session {
-    pub(super) fn note_definitions(&mut self, planned: &Planned) {
-        let relations = planned.uses.iter().map(|used| &used.relation);
-        for oid in relations.chain(&planned.routines).chain(&planned.types) {
-            self.note_definition(*oid);
-        }
+/// # Errors
+/// 40001 if the transaction changes the schema itself, and a definition has changed.
+pub(super) fn check_definitions_at_commit(
+    session: &Session,
+    txn: &dyn KvTransaction,
+) -> SqlResult<()> {
+    let Some(then) = session.txn.snapshot_catalog.as_ref().filter(|_| txn.summary().has_writes)
+    else {
+        return Ok(());
+    };
+    let used = session.txn.definitions.iter().copied();
+    let used: Vec<Oid> = used.filter(|oid| name_of(then, *oid).is_some()).collect();
+    if used.is_empty() {
+        return Ok(());
     }
-
-    pub(super) fn note_definition(&mut self, oid: Oid) {
-        if self.txn.isolation == IsolationLevel::Serializable && !is_temporary(oid) {
-            self.txn.definitions.insert(oid);
-        }
+    let check = DefinitionCheck { server: session.server.clone(), then: then.clone(), used };
+    match session.txn.catalog {
+        // It holds the version key, so the known catalog stays the newest. A reload would wait for its own intent.
+        Some(_) => check.compare()?,
+        None => txn.check_at_commit(Arc::new(check)),
     }
-
-    /// # Errors
-    /// 40001 if the transaction changes the schema itself, and a definition has changed.
-    pub(super) fn check_definitions_at_commit(&self, txn: &dyn KvTransaction) -> SqlResult<()> {
-        let Some(then) = self.txn.snapshot_catalog.as_ref().filter(|_| txn.summary().has_writes)
-        else {
-            return Ok(());
-        };
-        let used = self.txn.definitions.iter().copied();
-        let used: Vec<Oid> = used.filter(|oid| name_of(then, *oid).is_some()).collect();
-        if used.is_empty() {
-            return Ok(());
-        }
-        let check = DefinitionCheck { server: self.server.clone(), then: then.clone(), used };
-        match self.txn.catalog {
-            // It holds the version key, so the known catalog stays the newest. A reload would wait for its own intent.
-            Some(_) => check.compare()?,
-            None => txn.check_at_commit(Arc::new(check)),
-        }
-        Ok(())
-    }
+    Ok(())
 }
 
 struct DefinitionCheck {
@@ -87,14 +74,6 @@ impl CommitCheck for DefinitionCheck {
         }
         self.compare()
     }
-}
-
-/// `None` unless `oid` is a table, a view, a routine or a defined type.
-pub(super) fn name_of(catalog: &Catalog, oid: Oid) -> Option<(&'static str, &str)> {
-    let view = catalog.view(oid).map(|view| ("View", view.name.as_str()));
-    view.or_else(|| Some(("Table", catalog.table(oid)?.name.as_str())))
-        .or_else(|| Some(("Routine", catalog.routine(oid)?.name.as_str())))
-        .or_else(|| Some(("Type", catalog.defined_type(oid)?.name.as_str())))
 }
 
 fn has_changed(then: &Catalog, now: &Catalog, oid: Oid) -> bool {

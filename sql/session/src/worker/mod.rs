@@ -1,10 +1,12 @@
 //! This node as a participant of the distributed queries that other nodes coordinate.
 
-use super::Server;
-use crate::session::worker::stand_in;
+mod stand_in;
+
+use crate::server::Server;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use sql_base::{SqlError, SqlResult};
+use stand_in::stand_in;
 use std::sync::Arc;
 use vectorized::distributed::messages::{self, Answer, Request, Start};
 

@@ -3,9 +3,9 @@
 //! The coordinator has checked privileges and applied row security while it planned, and its plan asks nothing of the session. So the
 //! stand-in has no role and no rights.
 
-use super::core::SessionCore;
-use super::facts::Facts;
-use crate::server::{ConnectParams, Server};
+use crate::facts::Facts;
+use crate::server::Server;
+use crate::session_core::{ConnectParams, SessionCore};
 use catalog::Catalog;
 use core_domain::ReadAt;
 use executor::execution::ExecContext;
@@ -17,7 +17,7 @@ use std::sync::Arc;
 use vectorized::distributed::messages::Start;
 
 /// The context of a worker's part, and the core through which that is cancelled.
-pub(crate) fn stand_in(
+pub(super) fn stand_in(
     server: &Arc<Server>,
     start: &Start,
     catalog: Arc<Catalog>,

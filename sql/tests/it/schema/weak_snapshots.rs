@@ -16,7 +16,7 @@ async fn start() -> (Cluster, Vec<Arc<Server>>) {
     let serve = |node| {
         let config =
             ServerConfig { node: NodeId(node), ..ServerConfig::single(ClusterId(42), [7; 32]) };
-        Server::new(cluster.kv(node), config)
+        sql::start(cluster.kv(node), config)
     };
     let servers = (1..=3).map(serve).collect();
     (cluster, servers)
@@ -189,7 +189,7 @@ async fn a_provisional_write_that_lacks_a_fitting_catalog_heeds_its_timeout() {
     let kv = cluster.kv(1);
     kv.take_provisional_writes(1).unwrap();
     let config = ServerConfig { node: NodeId(1), ..ServerConfig::single(ClusterId(42), [7; 32]) };
-    let server = Server::new(cluster.kv(1), config);
+    let server = sql::start(cluster.kv(1), config);
     let table =
         "create table t (id int primary key, n int) with (conflict_resolution = 'last_write_wins')";
     connect(&server, table).await;

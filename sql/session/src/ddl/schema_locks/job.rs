@@ -1,9 +1,10 @@
 //! A schema change that a job works out itself. It takes the locks of a DDL statement, in a session of the job's own.
 
-use super::{BegunDdl, Source};
+use super::{BegunDdl, Source, plan_ddl};
 use crate::server::catalog_commit;
-use crate::session::Session;
-use crate::session::own_catalog::OwnCatalog;
+use crate::state::Session;
+use crate::state::own_catalog::OwnCatalog;
+use crate::transaction::lock_table;
 use catalog::{Catalog, Oid};
 use executor::ddl;
 use executor::execution::ExecContext;
@@ -21,26 +22,27 @@ impl Session {
     ///
     /// # Errors
     /// Those of `work_out`, and what ends a lock wait.
-    pub(crate) async fn change_schema<T>(
+    pub async fn change_schema<T>(
         &mut self,
         work_out: impl Fn(&Catalog) -> SqlResult<(CatalogUpdate, T)>,
     ) -> SqlResult<(CatalogUpdate, T)> {
         let mut held = SchemaLocks::default();
         loop {
-            let BegunDdl { ctx, base: Some(base), .. } = self.begin_placeholder().await? else {
+            let BegunDdl { ctx, base: Some(base), .. } = begin_placeholder(self).await? else {
                 unreachable!("plan_ddl always has a base");
             };
             let before = base.catalog();
             let first_oid = self.server.expected_oid(base.committed());
             let (mut update, mut result) = work_out(&before.numbering_from(first_oid))?;
-            let tables_held = self.tables_held();
-            self.hold_strongly(&ddl::tables_reached(&[], before, &update), &ctx).await?;
+            let tables_held = self.txn.tables_held();
+            lock_table::hold_strongly(self, &ddl::tables_reached(&[], before, &update), &ctx)
+                .await?;
             let keys = SchemaLocks::of_change(before, &update.catalog, first_oid);
             let missing = keys.without(base.locks()).without(&held);
             catalog_commit::acquire(&*ctx.txn, &missing, ctx.wait()).await?;
             held.extend(&missing);
-            let is_new = self.tables_held() > tables_held || !missing.is_empty();
-            if is_new && self.has_moved(&base).await? {
+            let is_new = self.txn.tables_held() > tables_held || !missing.is_empty();
+            if is_new && self.txn.has_moved(&self.server, &base).await? {
                 continue;
             }
             let count = update.catalog.next_oid() - first_oid;
@@ -60,15 +62,15 @@ impl Session {
     ///
     /// # Errors
     /// 40001 if the change conflicts with a committed one.
-    pub(crate) async fn begin_in(&mut self, database: Oid) -> SqlResult<Arc<ExecContext>> {
+    pub async fn begin_in(&mut self, database: Oid) -> SqlResult<Arc<ExecContext>> {
         if let Some(database) = self.catalog().await?.database(database) {
             self.database = database.clone();
         }
-        Ok(self.begin_placeholder().await?.ctx)
+        Ok(begin_placeholder(self).await?.ctx)
     }
+}
 
-    async fn begin_placeholder(&mut self) -> SqlResult<BegunDdl> {
-        let parsed = syntax::parse_one(PLACEHOLDER, catalog::TABLE_OPTIONS)?;
-        self.plan_ddl(Source { parsed: &parsed, prepared: None }, &Arc::from([])).await
-    }
+async fn begin_placeholder(session: &mut Session) -> SqlResult<BegunDdl> {
+    let parsed = syntax::parse_one(PLACEHOLDER, catalog::TABLE_OPTIONS)?;
+    plan_ddl(session, Source { parsed: &parsed, prepared: None }, &Arc::from([])).await
 }

@@ -11,7 +11,7 @@
 mod automatic;
 mod store;
 
-use crate::server::catalog_cache::CatalogCache;
+use super::catalog_cache::CatalogCache;
 use core_domain::services::Service;
 use core_domain::{DomainEvent, EventBus, KvStore, SeenEvent};
 use executor::statistics::Statistics;
@@ -22,7 +22,7 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-pub(crate) struct StatisticsService {
+pub struct StatisticsService {
     kv: Arc<dyn KvStore>,
     catalog: Arc<CatalogCache>,
     events: Arc<dyn EventBus>,

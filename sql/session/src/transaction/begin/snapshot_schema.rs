@@ -1,7 +1,7 @@
 //! A statement reads schema and rows as of one timestamp. This module decides whether a plan fits a snapshot.
 //!
 //! Statements are planned on the newest catalog. A snapshot that is not taken yet moves up to the last change of the objects that
-//! the plan depends on ([`Session::schema_since`]). A snapshot that is kept cannot move: that of REPEATABLE READ or
+//! the plan depends on ([`schema_since`]). A snapshot that is kept cannot move: that of REPEATABLE READ or
 //! SERIALIZABLE, of AS OF SYSTEM TIME, or of a stable function's caller. The plan is then compared with the catalog at the snapshot:
 //!
 //! ```text
@@ -16,8 +16,10 @@
 //!
 //! The transaction's own changes never fail it.
 
-use crate::session::Session;
-use crate::session::prepared::{Prepared, VersionedPlan};
+use crate::planning;
+use crate::prepared::{Prepared, VersionedPlan};
+use crate::server::Server;
+use crate::state::Session;
 use catalog::routine::RoutineDescriptor;
 use catalog::temporary::is_temporary;
 use catalog::types::TypeKind;
@@ -33,112 +35,108 @@ use std::sync::Arc;
 use syntax::locks::TableLockMode;
 use syntax::schema::PartitionBound;
 
-impl Session {
-    /// From this timestamp on, the objects that `plan` depends on have been as it was planned.
-    pub(in crate::session) fn schema_since(&self, plan: &VersionedPlan) -> Timestamp {
-        if is_planted(PlantedBug::NewSchemaMeetsOldSnapshot) {
-            return Timestamp::ZERO;
+/// From this timestamp on, the objects that `plan` depends on have been as it was planned.
+pub(crate) fn schema_since(server: &Server, plan: &VersionedPlan) -> Timestamp {
+    if is_planted(PlantedBug::NewSchemaMeetsOldSnapshot) {
+        return Timestamp::ZERO;
+    }
+    *plan.since.get_or_init(|| {
+        let reads_system = plan.planned.uses.iter().any(|own| own.relation < FIRST_NORMAL_OID);
+        // What the bodies of routines depend on is not known before they run. Functions such as `to_regclass` show the
+        // catalog, and a statement without tables waits for no replica.
+        match reads_system || plan.calls_routines || plan.tables().next().is_none() {
+            true => server.catalog.last_change(),
+            false => server.catalog.last_change_of(dependencies(plan).into_iter()),
         }
-        *plan.since.get_or_init(|| {
-            let reads_system = plan.planned.uses.iter().any(|own| own.relation < FIRST_NORMAL_OID);
-            // What the bodies of routines depend on is not known before they run. Functions such as `to_regclass` show the
-            // catalog, and a statement without tables waits for no replica.
-            match reads_system || plan.calls_routines || plan.tables().next().is_none() {
-                true => self.server.catalog.last_change(),
-                false => self.server.catalog.last_change_of(dependencies(plan).into_iter()),
-            }
-        })
-    }
+    })
+}
 
-    /// `plan`, or another plan of the same statement that fits the kept snapshot.
-    ///
-    /// # Errors
-    /// 40001 if there is none; 0A000 when reading the past, where a retry would not help.
-    pub(in crate::session) fn fit_to_snapshot(
-        &self,
-        plan: Arc<VersionedPlan>,
-        prepared: &Prepared,
-    ) -> SqlResult<Arc<VersionedPlan>> {
-        let is_schema_change = match &plan.planned.plan {
-            Plan::Ddl(ddl) if matches!(**ddl, DdlPlan::CreateTableAs { with_data: true, .. }) => {
-                true
-            }
-            // These read the newest rows, if any.
-            Plan::Ddl(_) => return Ok(plan),
-            _ => false,
-        };
-        let reduced = self.reduced_catalog(&plan.planned, &plan.shared_tables, &plan.catalog)?;
-        let Some(reduced) = reduced else { return Ok(plan) };
-        let Some(parsed) = prepared.to_plan_again()? else { return Ok(plan) };
-        let planned = self.bind_on(&reduced, &parsed, &prepared.param_types)?;
-        // A schema change stores what it derives from its catalog.
-        let catalog = if is_schema_change { plan.catalog.clone() } else { Arc::new(reduced) };
-        Ok(Arc::new(self.versioned(&catalog, planned)))
-    }
+/// `plan`, or another plan of the same statement that fits the kept snapshot.
+///
+/// # Errors
+/// 40001 if there is none; 0A000 when reading the past, where a retry would not help.
+pub(crate) fn fit_to_snapshot(
+    session: &Session,
+    plan: Arc<VersionedPlan>,
+    prepared: &Prepared,
+) -> SqlResult<Arc<VersionedPlan>> {
+    let is_schema_change = match &plan.planned.plan {
+        Plan::Ddl(ddl) if matches!(**ddl, DdlPlan::CreateTableAs { with_data: true, .. }) => true,
+        // These read the newest rows, if any.
+        Plan::Ddl(_) => return Ok(plan),
+        _ => false,
+    };
+    let reduced = reduced_catalog(session, &plan.planned, &plan.shared_tables, &plan.catalog)?;
+    let Some(reduced) = reduced else { return Ok(plan) };
+    let Some(parsed) = prepared.to_plan_again()? else { return Ok(plan) };
+    let planned = session.bind_on(&reduced, &parsed, &prepared.param_types)?;
+    // A schema change stores what it derives from its catalog.
+    let catalog = if is_schema_change { plan.catalog.clone() } else { Arc::new(reduced) };
+    Ok(Arc::new(planning::versioned(session, &catalog, planned)))
+}
 
-    /// Plans a statement that only reads and is part of another, so that it fits the kept snapshot.
-    ///
-    /// # Errors
-    /// As [`fit_to_snapshot`](Self::fit_to_snapshot), and what is wrong with the statement.
-    pub(in crate::session) fn bind_at_snapshot(
-        &self,
-        catalog: &Catalog,
-        statement: &syntax::Statement,
-        types: &[SqlType],
-    ) -> SqlResult<Planned> {
-        let planned = self.bind_on(catalog, statement, types)?;
-        match self.reduced_catalog(&planned, &[], catalog)? {
-            Some(reduced) => Ok(self.bind_on(&reduced, statement, types)?),
-            None => Ok(planned),
-        }
+/// Plans a statement that only reads and is part of another, so that it fits the kept snapshot.
+///
+/// # Errors
+/// As [`fit_to_snapshot`](fit_to_snapshot), and what is wrong with the statement.
+pub(crate) fn bind_at_snapshot(
+    session: &Session,
+    catalog: &Catalog,
+    statement: &syntax::Statement,
+    types: &[SqlType],
+) -> SqlResult<Planned> {
+    let planned = session.bind_on(catalog, statement, types)?;
+    match reduced_catalog(session, &planned, &[], catalog)? {
+        Some(reduced) => Ok(session.bind_on(&reduced, statement, types)?),
+        None => Ok(planned),
     }
+}
 
-    /// The catalog that the system tables list in place of the plan's: that of the kept snapshot, unless the transaction has
-    /// changed objects, which it must see.
-    pub(in crate::session) fn listed_catalog(&self) -> Option<Arc<Catalog>> {
-        let has_own_changes = self.txn.catalog.is_some() || self.txn.temporary.is_some();
-        let then = self.kept_catalog().filter(|_| !has_own_changes)?;
-        then.database(self.database.oid).map(|_| then.clone())
-    }
+/// The catalog that the system tables list in place of the plan's: that of the kept snapshot, unless the transaction has
+/// changed objects, which it must see.
+pub(super) fn listed_catalog(session: &Session) -> Option<Arc<Catalog>> {
+    let has_own_changes = session.txn.catalog.is_some() || session.txn.temporary.is_some();
+    let then = kept_catalog(session).filter(|_| !has_own_changes)?;
+    then.database(session.database.oid).map(|_| then.clone())
+}
 
-    /// The catalog at the running statement's snapshot, if that is kept.
-    fn kept_catalog(&self) -> Option<&Arc<Catalog>> {
-        match self.txn.as_of.is_some() || self.txn.isolation.keeps_snapshot() {
-            true => self.txn.snapshot_catalog.as_ref(),
-            false => self.fixed_view().map(|(_, catalog)| catalog),
-        }
+/// The catalog at the running statement's snapshot, if that is kept.
+fn kept_catalog(session: &Session) -> Option<&Arc<Catalog>> {
+    match session.txn.as_of.is_some() || session.txn.isolation.keeps_snapshot() {
+        true => session.txn.snapshot_catalog.as_ref(),
+        false => session.routines.fixed_view().map(|(_, catalog)| catalog),
     }
+}
 
-    /// `now` without what the planner must not rely on at the kept snapshot. `None` if there is no such thing.
-    fn reduced_catalog(
-        &self,
-        planned: &Planned,
-        shared_tables: &[(Oid, TableLockMode)],
-        now: &Catalog,
-    ) -> SqlResult<Option<Catalog>> {
-        let is_past = self.txn.as_of.is_some();
-        if is_past && planned.uses.iter().any(|own| is_temporary(own.relation)) {
-            return Err(SqlError::unsupported("AS OF SYSTEM TIME of a temporary relation"));
-        }
-        let has_own_changes = self.txn.catalog.is_some();
-        let Some(then) =
-            self.kept_catalog().filter(|then| has_own_changes || then.version() != now.version())
-        else {
-            return Ok(None);
-        };
-        let committed = self.server.catalog.peek().filter(|_| has_own_changes);
-        let comparison = Comparison {
-            then,
-            now,
-            committed: committed.as_deref().unwrap_or(now),
-            database: self.database.oid,
-            search_path: &self.effective.schemas,
-            is_past,
-        };
-        comparison.check_names(planned)?;
-        let reduced = comparison.check_tables(planned, shared_tables)?;
-        Ok((!reduced.is_empty()).then(|| now.with_reduced_tables(reduced)))
+/// `now` without what the planner must not rely on at the kept snapshot. `None` if there is no such thing.
+fn reduced_catalog(
+    session: &Session,
+    planned: &Planned,
+    shared_tables: &[(Oid, TableLockMode)],
+    now: &Catalog,
+) -> SqlResult<Option<Catalog>> {
+    let is_past = session.txn.as_of.is_some();
+    if is_past && planned.uses.iter().any(|own| is_temporary(own.relation)) {
+        return Err(SqlError::unsupported("AS OF SYSTEM TIME of a temporary relation"));
     }
+    let has_own_changes = session.txn.catalog.is_some();
+    let Some(then) =
+        kept_catalog(session).filter(|then| has_own_changes || then.version() != now.version())
+    else {
+        return Ok(None);
+    };
+    let committed = session.server.catalog.peek().filter(|_| has_own_changes);
+    let comparison = Comparison {
+        then,
+        now,
+        committed: committed.as_deref().unwrap_or(now),
+        database: session.database.oid,
+        search_path: &session.effective.schemas,
+        is_past,
+    };
+    comparison.check_names(planned)?;
+    let reduced = comparison.check_tables(planned, shared_tables)?;
+    Ok((!reduced.is_empty()).then(|| now.with_reduced_tables(reduced)))
 }
 
 /// The objects whose definitions or privileges have gone into `plan`.

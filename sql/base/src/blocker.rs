@@ -1,0 +1,25 @@
+//! How health reports the error that stops a background service.
+
+use crate::{About, SqlError};
+use core_domain::services::{Blocker, ToBlocker};
+
+impl ToBlocker for SqlError {
+    fn to_blocker(&self) -> Blocker {
+        match self.sqlstate.as_str() {
+            _ if matches!(self.about, Some(About::Range(_))) => Blocker::UnavailableRange,
+            sqlstate => of_sqlstate(sqlstate),
+        }
+    }
+}
+
+fn of_sqlstate(sqlstate: &str) -> Blocker {
+    match sqlstate {
+        "55P03" | "40P01" => Blocker::Lock,
+        "53100" => Blocker::FullDisk,
+        // A publisher can send any text as its SQLSTATE.
+        _ if sqlstate.len() == 5 && sqlstate.bytes().all(|byte| byte.is_ascii_alphanumeric()) => {
+            Blocker::Error(Some(sqlstate.to_owned()))
+        }
+        _ => Blocker::Error(None),
+    }
+}

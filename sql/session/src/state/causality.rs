@@ -1,0 +1,55 @@
+//! What a session has seen, which its causal token tells: a timestamp, and provisional writes.
+
+use crate::server::Server;
+use crate::session_core::SessionCore;
+use core_domain::token::Dot;
+use core_domain::{LeftHint, Timestamp};
+use sql_base::SqlError;
+use std::time::Duration;
+
+#[derive(Default)]
+pub struct Causality {
+    /// The causal token's timestamp: everything this session has seen.
+    pub seen: Timestamp,
+    pub(crate) dots: Vec<core_domain::token::Dot>,
+    /// How long the statement that is about to begin has waited for these.
+    pub(crate) dots_awaited: Duration,
+    pub(crate) token_published: Timestamp,
+}
+
+impl Causality {
+    pub(crate) fn saw(&mut self, server: &Server, timestamp: Timestamp) {
+        if timestamp > self.seen {
+            self.seen = timestamp;
+            server.saw(timestamp);
+        }
+    }
+
+    /// Of a node's life the latest stands for all before.
+    pub(crate) fn note_dot(&mut self, dot: Dot) {
+        let origin = |dot: &Dot| (dot.node, dot.incarnation);
+        match self.dots.binary_search_by_key(&origin(&dot), origin) {
+            Ok(at) if self.dots[at].counter >= dot.counter => return,
+            Ok(at) => self.dots[at] = dot,
+            Err(at) => self.dots.insert(at, dot),
+        }
+        self.token_published = Timestamp::ZERO;
+    }
+
+    /// Provisional writes were acknowledged.
+    pub(crate) fn note_hint(&mut self, core: &SessionCore, left: LeftHint) {
+        let LeftHint { dot, nodes } = left;
+        let text =
+            format!("the writes are provisional ({dot}), kept on {nodes} of the cluster's nodes");
+        core.notice(SqlError::notice(text).with_detail(
+            "They are merged into their tables once the ranges have leaders. Conflicts appear in shanghai.conflicts.",
+        ));
+        self.note_dot(dot);
+    }
+
+    /// The statement shows provisional writes, its own or others'.
+    pub(crate) fn note_hints_seen(&mut self, server: &Server) {
+        let latest = server.kv.hand_off().map(|log| log.latest());
+        latest.into_iter().flatten().for_each(|dot| self.note_dot(dot));
+    }
+}

@@ -1,0 +1,37 @@
+//! Begins and ends transactions, and gives each statement its locks and its snapshot.
+//!
+//! ```text
+//! begin.rs             where a statement begins: transaction, tables, snapshot
+//! commit_check.rs      what a commit proves
+//! constraints.rs       SET CONSTRAINTS, and what waits for COMMIT
+//! control.rs           BEGIN, COMMIT, SAVEPOINT, ...
+//! idle.rs              lets garbage collection pass an idle READ COMMITTED transaction
+//! lock_table.rs        LOCK TABLE
+//! lost_race.rs         40001: begin again, or say why not
+//! notifications.rs     LISTEN, UNLISTEN, NOTIFY
+//! past.rs              AS OF SYSTEM TIME
+//! provisional.rs       writes of eventual sessions, and what their token says of them
+//! recent.rs            first attempts that bet on a recent snapshot or a guessed row
+//! sequence_checks.rs   that proof for sequences
+//! statistics.rs        stores the results of ANALYZE at COMMIT
+//! suspended.rs         the next rows of a query with volatile functions
+//! two_phase.rs         PREPARE TRANSACTION, COMMIT PREPARED, ROLLBACK PREPARED
+//! used_definitions.rs  that proof for routines, types and views
+//! ```
+
+pub(crate) mod begin;
+pub(crate) mod commit_check;
+pub(crate) mod constraints;
+pub(crate) mod control;
+mod idle;
+pub(crate) mod lock_table;
+pub(crate) mod lost_race;
+pub(crate) mod notifications;
+mod past;
+mod provisional;
+pub(crate) mod recent;
+mod sequence_checks;
+mod statistics;
+pub(crate) mod suspended;
+pub(crate) mod two_phase;
+mod used_definitions;

@@ -1,0 +1,51 @@
+//! Puts a server together with its services.
+
+use crate::backups::export::BackupJob;
+use crate::backups::restore::RestoreJob;
+use crate::backups::{BackupSchedule, Backups};
+use crate::expiry::{ExpiryJob, ExpirySchedule};
+use crate::feeds::{Feeds, upkeep};
+use crate::handoff::service::Merges;
+use crate::online_index::IndexJob;
+use crate::subscriptions::SubscriptionJob;
+use crate::subscriptions::statements::Subscriptions;
+use core_domain::KvStore;
+use core_domain::services::Service;
+use futures::future::BoxFuture;
+use jobs::{JobSchedule, Kinds, run_jobs};
+use session::server::services::Services;
+use session::{Server, ServerConfig};
+use std::sync::Arc;
+
+static JOB_KINDS: Kinds<Server> = Kinds {
+    backup: &BackupJob,
+    restore: &RestoreJob,
+    index: &IndexJob,
+    expiry: &ExpiryJob,
+    subscription: &SubscriptionJob,
+};
+
+/// Starts the SQL layer of one node. Jobs wait for [`Server::start_jobs`], or for the first statement that creates one.
+pub fn start(kv: Arc<dyn KvStore>, config: ServerConfig) -> Arc<Server> {
+    functions::install();
+    let mut services = Services::default();
+    services.backups.register(Box::new(Backups::default()));
+    services.feeds.register(Box::new(Feeds::default()));
+    services.subscriptions.register(Box::new(Subscriptions));
+    services.hand_off.register(Box::new(Merges));
+    services.job_tasks.push(job_runner);
+    services.job_tasks.push(slot_upkeep);
+    Server::new(kv, config, &optimizer::CostBased, services)
+}
+
+fn job_runner(server: &Arc<Server>) -> BoxFuture<'static, ()> {
+    let server = Arc::downgrade(server);
+    let schedules: Vec<Box<dyn JobSchedule<Server>>> =
+        vec![Box::new(BackupSchedule), Box::new(ExpirySchedule::default())];
+    Box::pin(Service::Jobs.task(move |tracker| run_jobs(server, &JOB_KINDS, schedules, tracker)))
+}
+
+fn slot_upkeep(server: &Arc<Server>) -> BoxFuture<'static, ()> {
+    let server = Arc::downgrade(server);
+    Box::pin(Service::Slots.task(move |tracker| upkeep::follow(server, tracker)))
+}
