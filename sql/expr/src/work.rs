@@ -5,7 +5,7 @@
 //! nothing more; one that is not charges inside its loop. Whenever a thread has accumulated [`UNITS_PER_CHECK`], the
 //! session is asked whether the statement may go on.
 //!
-//! Functions, casts and aggregates run under a guard of [`metering`], which reserves [`ALLOWANCE`] times their arguments. A kernel
+//! Functions, casts and aggregates run under a guard of [`metering`], which reserves [`metering::ALLOWANCE`] times their arguments. A kernel
 //! that allocates more must pass a checkpoint first: `charge`, `check_bytes`, or one of `metering` itself.
 //! `sql/functions/tests/it/hostile_arguments` holds everything in the registry to both rules.
 

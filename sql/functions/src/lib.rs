@@ -9,7 +9,8 @@
 //! registration, pins      the order of registration, and the OID of each overload
 //! system                  the session, the catalog, privileges, sequences, replication
 //! sql_json, json, xml     documents
-//! lsn, aggregates, window
+//! lsn                     pg_lsn, with its own operators and aggregates
+//! aggregates, window      accumulators, and the signatures of window functions
 //! search, extensions      text search; hstore, pg_trgm, vector and the other bundled extensions
 //! uuids, crypto           pgcrypto and uuid-ossp
 //! sets, arrays, strings   one family of types each, as are numbers, times, ranges, geometry and the remaining modules

@@ -1,5 +1,4 @@
-//! Aggregates as accumulators: one state per group, fed row by row. DISTINCT, FILTER and ORDER BY are the executor's:
-//! it feeds the rows that count, in the order that was asked for.
+//! The built-in aggregates, each as an [`Accumulator`].
 
 mod collect;
 mod logic;

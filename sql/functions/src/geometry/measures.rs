@@ -83,7 +83,7 @@ fn radius(args: &[Datum]) -> Result<f64> {
     }
 }
 
-pub fn is_closed(args: &[Datum]) -> Result<bool> {
+fn is_closed(args: &[Datum]) -> Result<bool> {
     Ok(matches!(figure(args, 0)?, Figure::Path { is_closed: true, .. }))
 }
 

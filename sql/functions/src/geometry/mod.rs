@@ -8,7 +8,7 @@
 
 mod conversions;
 mod distances;
-pub mod measures;
+mod measures;
 mod outlines;
 mod relations;
 mod transforms;

@@ -28,7 +28,7 @@ const DEPTH_MAX: usize = 500;
 /// The most items in one sequence.
 const ITEMS_MAX: usize = 10_000_000;
 
-pub struct Query<'a> {
+pub(crate) struct Query<'a> {
     pub document: &'a Jsonb,
     pub path: &'a JsonPath,
     /// `None`: every variable is null.
