@@ -1,7 +1,7 @@
 //! SET, SHOW, RESET, DISCARD, and SQL's own prepared statements.
 
 use super::alter_system;
-use crate::facts::{Facts, set_config};
+use crate::facts::{CatalogScope, Facts, set_config};
 use crate::planning;
 use crate::prepared::{Prepared, Statement, VersionedPlan};
 use crate::session_core::SessionCore;
@@ -310,9 +310,11 @@ async fn argument_facts(session: &mut Session, plan: &VersionedPlan) -> SqlResul
         snapshot: None,
         server: session.server.clone(),
         core: session.core.clone(),
-        catalog: catalog.clone(),
-        database: session.database.oid,
-        authority: Arc::new(Authority::new(&session.effective, session.database.oid, &catalog)),
+        scope: CatalogScope {
+            catalog: catalog.clone(),
+            database: session.database.oid,
+            authority: Arc::new(Authority::new(&session.effective, session.database.oid, &catalog)),
+        },
         txn,
         deadline: Arc::new(Deadline::at(limits.statement)),
         limits,

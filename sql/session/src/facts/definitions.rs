@@ -1,14 +1,16 @@
-//! Catalog objects as a session sees them: their definitions, their comments, and whether its search path finds them.
+//! The definitions and comments of catalog objects, as a session prints them.
 
-use super::Facts;
-use catalog::deparse::{partition, routine, statistics, trigger};
+use super::CatalogScope;
+use catalog::deparse::{self, partition, routine, statistics, trigger};
+use catalog::{CommentKey, Relation};
 use datum::TypeContext;
-use expr::session_facts::{DefinitionOf, ObjectKind, ObjectNames};
-use sql_base::SqlResult;
+use expr::ExprError;
+use expr::session_facts::{DefinitionOf, ObjectDefinitions, ObjectNames};
+use sql_base::{SqlError, SqlResult};
 
-impl Facts {
+impl CatalogScope {
     /// `None` if the catalog has no such object, or the object has no such part.
-    pub(crate) fn print_definition(
+    fn print_definition(
         &self,
         of: DefinitionOf,
         oid: u32,
@@ -39,9 +41,83 @@ impl Facts {
             (DefinitionOf::StandardBody, Some(own)) => routine::standard_body(catalog, names, own),
         })
     }
+}
 
-    /// `catalog` names the system relation that lists the object, or is empty.
-    pub(crate) fn comment_on(&self, object: u32, catalog: &str) -> Option<String> {
+impl ObjectDefinitions for CatalogScope {
+    fn serial_sequence(&self, table: &str, column: &str) -> expr::Result<Option<String>> {
+        let no_table = || ExprError::new("42P01", format!("relation \"{table}\" does not exist"));
+        let oid = self.relation_oid(table).ok_or_else(no_table)?;
+        let no_column = |relation: &str| {
+            ExprError::new(
+                "42703",
+                format!("column \"{column}\" of relation \"{relation}\" does not exist"),
+            )
+        };
+        if let Some(view) = self.catalog.view(oid) {
+            let is_there = view.columns.iter().any(|own| own.name == column);
+            return is_there.then_some(None).ok_or_else(|| no_column(&view.name));
+        }
+        let table = self.catalog.table(oid).ok_or_else(no_table)?;
+        let (_, found) = table.column_named(column).ok_or_else(|| no_column(&table.name))?;
+        let mut owned = self.catalog.sequences_owned_by(oid);
+        let sequence = owned.find(|s| s.owned_by.is_some_and(|(_, c)| c == found.id));
+        Ok(sequence.map(|s| deparse::qualified(&self.catalog, s.schema, &s.name)))
+    }
+
+    fn definition(
+        &self,
+        of: DefinitionOf,
+        oid: u32,
+        types: &TypeContext,
+    ) -> expr::Result<Option<String>> {
+        Ok(self.print_definition(of, oid, types)?)
+    }
+
+    fn partition_ancestors(&self, relation: u32) -> Vec<u32> {
+        system_tables::partitions::ancestors(&self.catalog, relation)
+    }
+
+    fn partitions(&self, relation: u32) -> Option<Vec<u32>> {
+        system_tables::partitions::children(&self.catalog, relation)
+    }
+
+    fn index_definition(
+        &self,
+        index: u32,
+        column: i32,
+        pretty: bool,
+        types: &TypeContext,
+    ) -> Option<String> {
+        match usize::try_from(column).ok()? {
+            0 => deparse::index_definition(&self.catalog, self.printing(types), index, pretty),
+            n => deparse::index_column_definition(
+                &self.catalog,
+                self.printing(types),
+                index,
+                n,
+                pretty,
+            ),
+        }
+    }
+
+    fn constraint_definition(
+        &self,
+        constraint: u32,
+        pretty: bool,
+        types: &TypeContext,
+    ) -> Option<String> {
+        deparse::constraint_definition(&self.catalog, self.printing(types), constraint, pretty)
+    }
+
+    fn view_definition(&self, view: u32, pretty: bool, types: &TypeContext) -> Option<String> {
+        deparse::view_definition(&self.catalog, self.printing(types), view, pretty)
+    }
+
+    fn expression(&self, stored: &str, relation: u32, pretty: bool, types: &TypeContext) -> String {
+        deparse::expression(&self.catalog, self.printing(types), stored, relation, pretty)
+    }
+
+    fn object_description(&self, object: u32, catalog: &str) -> Option<String> {
         let class = match catalog {
             "" => None,
             name => Some(self.relation_oid(&format!("pg_catalog.{name}"))?),
@@ -60,47 +136,51 @@ impl Facts {
         found.map(|(_, text)| text).or_else(|| Some(of_type()?.1)).map(str::to_owned)
     }
 
-    /// `None` if there is no such object.
-    pub(crate) fn is_on_search_path(&self, kind: ObjectKind, oid: u32) -> Option<bool> {
-        match kind {
-            ObjectKind::Table | ObjectKind::Sequence => {
-                if self.catalog.defined_type(oid).is_some() {
-                    return self.spelling().finds_type(&self.catalog, oid);
-                }
-                self.catalog.relation_by_oid(oid)?;
-                Some(self.catalog.is_visible(self.database, &self.authority.schemas, oid))
-            }
-            ObjectKind::Type => self.spelling().finds_type(&self.catalog, oid),
-            ObjectKind::Function | ObjectKind::Operator
-                if let Some(routine) = self.catalog.routine(oid) =>
-            {
-                Some(self.catalog.is_routine_visible(&self.authority.schemas, routine))
-            }
-            // What is built in lies in pg_catalog, which is always searched.
-            ObjectKind::Function => self.has_oid(kind, oid).then_some(true),
-            ObjectKind::Collation => self.spelling().finds_collation(&self.catalog, oid),
-            ObjectKind::Statistics => {
-                let (_, object) = catalog::statistics::statistics_object(&self.catalog, oid)?;
-                let path = &self.authority.schemas;
-                let found = catalog::statistics::resolve_statistics(
-                    &self.catalog,
-                    self.database,
-                    path,
-                    &object.name,
-                );
-                Some(found.is_some_and(|(_, own)| own.oid == oid))
-            }
-            ObjectKind::Operator | ObjectKind::OperatorClass | ObjectKind::TextSearch => {
-                (1..catalog::FIRST_NORMAL_OID).contains(&oid).then_some(true)
-            }
-            ObjectKind::Column
-            | ObjectKind::AnyColumn
-            | ObjectKind::Schema
-            | ObjectKind::Database
-            | ObjectKind::Language
-            | ObjectKind::Tablespace
-            | ObjectKind::Parameter
-            | ObjectKind::Conversion => None,
+    fn shared_object_description(&self, object: u32, catalog: &str) -> Option<String> {
+        self.object_description(object, catalog)
+    }
+
+    fn column_description(&self, relation: u32, column: i32) -> Option<String> {
+        const PG_CLASS: u32 = 1259;
+        let key = CommentKey { class: PG_CLASS, object: relation, sub: column };
+        self.catalog.comment(key).map(str::to_owned)
+    }
+
+    fn rule_definition(&self, rule: u32, types: &TypeContext) -> Option<String> {
+        deparse::rule_definition(&self.catalog, self.printing(types), rule)
+    }
+
+    fn describe_object(
+        &self,
+        class: u32,
+        object: u32,
+        column: i32,
+    ) -> expr::Result<Option<String>> {
+        let described =
+            system_tables::describe_object(&self.catalog, self.spelling(), class, object, column);
+        Ok(described.map_err(SqlError::from)?)
+    }
+
+    fn relation_filenode(&self, relation: u32) -> Option<u32> {
+        match self
+            .catalog
+            .relation_by_oid(relation)
+            .filter(|own| !system_tables::partitions::is_partitioned(own))?
+        {
+            Relation::Table(table) => Some(table.id.number),
+            Relation::Index(..) | Relation::Sequence(_) => Some(relation),
+            Relation::View(_) | Relation::Virtual(_) => None,
         }
+    }
+
+    fn write_commands(&self, relation: u32, column: Option<i16>, with_triggers: bool) -> i32 {
+        catalog::view_shape::Writes::of(relation, with_triggers, &self.catalog, binder::view_shape)
+            .commands(column)
+    }
+
+    fn index_column_order(&self, index: u32, column: i32) -> Option<(bool, bool)> {
+        let (_, index) = self.catalog.index(index)?;
+        let column = index.columns.get(usize::try_from(column).ok()?.checked_sub(1)?)?;
+        Some((column.descending, column.nulls_first))
     }
 }

@@ -56,12 +56,12 @@ impl Host for Facts {
     }
 
     fn acting_for(&self, delegate: Delegate) -> Arc<dyn Host> {
-        Arc::new(Self { authority: Arc::new(self.authority_of(delegate)), ..self.clone() })
+        Arc::new(self.with_authority(self.authority_of(delegate)))
     }
 
     fn keeping_role(&self) -> Arc<dyn Host> {
-        let authority = Authority { keeps_role: true, ..Authority::clone(&self.authority) };
-        Arc::new(Self { authority: Arc::new(authority), ..self.clone() })
+        let authority = Authority { keeps_role: true, ..Authority::clone(&self.scope.authority) };
+        Arc::new(self.with_authority(authority))
     }
 
     fn with_limits(&self, limits: Limits, deadline: Arc<Deadline>) -> Arc<dyn Host> {
@@ -69,7 +69,8 @@ impl Host for Facts {
     }
 
     fn with_catalog(&self, catalog: Arc<Catalog>, new_sequences: &[u32]) -> Arc<dyn Host> {
-        let mut facts = Self { catalog, ..self.clone() };
+        let mut facts = self.clone();
+        facts.scope.catalog = catalog;
         facts.changed_sequences.extend(new_sequences);
         Arc::new(facts)
     }
@@ -77,7 +78,7 @@ impl Host for Facts {
 
 impl AuthorityHost for Facts {
     fn rights(&self) -> &Rights {
-        &self.authority.rights
+        &self.scope.authority.rights
     }
 
     fn restriction(&self) -> Restriction {
@@ -86,7 +87,7 @@ impl AuthorityHost for Facts {
     }
 
     fn is_delegated(&self) -> bool {
-        self.authority.delegate.is_some()
+        self.scope.authority.delegate.is_some()
     }
 
     fn authorize_stored_setting(&self, name: &str) -> SqlResult<()> {
@@ -130,7 +131,7 @@ impl ClusterHost for Facts {
         sessions.retain(|session| session.database == database);
         // The server's own sessions have no role, and only work on the database's tables.
         for session in sessions.iter().filter(|session| session.login_role != 0) {
-            authorize_signal_to(session.login_role, true, self.rights(), &self.catalog)?;
+            authorize_signal_to(session.login_role, true, self.rights(), &self.scope.catalog)?;
         }
         sessions.iter().for_each(|session| session.terminate());
         Ok(())
@@ -182,9 +183,15 @@ impl RoutineHost for Facts {
 }
 
 impl Facts {
+    fn with_authority(&self, authority: Authority) -> Self {
+        let mut facts = self.clone();
+        facts.scope.authority = Arc::new(authority);
+        facts
+    }
+
     /// The role that its expressions run as, unless that is the session's current one.
     pub(crate) fn delegate(&self) -> Option<Delegate> {
-        let Authority { rights, delegate, keeps_role, .. } = &*self.authority;
+        let Authority { rights, delegate, keeps_role, .. } = &*self.scope.authority;
         let role = rights.role();
         if delegate.is_none() && *keeps_role && role != self.core.effective().identity.actor.role {
             return Some(Delegate { role, restriction: Restriction::AllowsDeferral, schema: None });
@@ -198,7 +205,7 @@ impl Facts {
     }
 
     pub(crate) fn authority_of(&self, delegate: Delegate) -> Authority {
-        let (effective, catalog) = (self.core.effective(), &self.catalog);
+        let (effective, catalog) = (self.core.effective(), &self.scope.catalog);
         let actor = Actor { role: delegate.role, ..effective.identity.actor };
         let path = self.core.path_for(delegate, catalog);
         let path = path.map_or_else(|| effective.schemas.clone(), Arc::from);
@@ -206,9 +213,14 @@ impl Facts {
         let restriction = delegate.restriction.max(inherited);
         Authority {
             delegate: Some(Delegate { restriction, ..delegate }),
-            tables: self.authority.tables.clone(),
-            changes_schema: self.authority.changes_schema,
-            ..Authority::with(actor.rights(self.database, catalog), &path, self.database, catalog)
+            tables: self.scope.authority.tables.clone(),
+            changes_schema: self.scope.authority.changes_schema,
+            ..Authority::with(
+                actor.rights(self.scope.database, catalog),
+                &path,
+                self.scope.database,
+                catalog,
+            )
         }
     }
 }

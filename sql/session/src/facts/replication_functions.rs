@@ -19,12 +19,12 @@ const MESSAGE_BYTES_MAX: usize = 3 << 20;
 impl Facts {
     pub(crate) fn call_replication(&self, call: ReplicationCall<'_>) -> SqlResult<Vec<Row>> {
         use ReplicationCall as C;
-        let (server, core, catalog) = (&self.server, &self.core, &self.catalog);
+        let (server, core, catalog) = (&self.server, &self.core, &self.scope.catalog);
         if matches!(
             call,
             C::CreateSlot { .. } | C::DropSlot(_) | C::AdvanceSlot(..) | C::Changes { .. }
         ) {
-            require_replication(&self.authority.rights, catalog, "use replication slots")?;
+            require_replication(&self.scope.authority.rights, catalog, "use replication slots")?;
         }
         let feeds = server.services.feeds.get()?;
         let row = match call {
@@ -83,11 +83,12 @@ impl Facts {
     fn published_tables(&self, mut names: Vec<&str>) -> SqlResult<Vec<Row>> {
         names.sort_unstable();
         names.dedup();
-        let publications =
-            names.iter().map(|name| self.catalog.publication_named(self.database, name));
+        let publications = names
+            .iter()
+            .map(|name| self.scope.catalog.publication_named(self.scope.database, name));
         let routes = publishing::published_relations(
-            &self.catalog,
-            self.database,
+            &self.scope.catalog,
+            self.scope.database,
             &publications.collect::<Result<Vec<_>, _>>()?,
         );
         let rows = routes.into_iter().map(|route| {
@@ -124,7 +125,7 @@ impl Facts {
         if self.server.catalog.is_outdated() {
             self.server.catalog.catch_up().await?;
         }
-        if let Some(log) = log_of(self.database, &*self.server.catalog.current().await?) {
+        if let Some(log) = log_of(self.scope.database, &*self.server.catalog.current().await?) {
             Record::Message {
                 is_transactional,
                 prefix: prefix.to_owned(),

@@ -8,11 +8,13 @@
 //! A prepared transaction can no longer fail, so the restart does.
 
 use super::Facts;
-use catalog::SequenceDescriptor;
 use catalog::keys::SequenceState;
+use catalog::{Privileges, Securable, SequenceDescriptor};
 use core_domain::ConsistencyLevel;
-use executor::sequence::Taken;
 use executor::sequence::resets::Reset;
+use executor::sequence::{self, Taken};
+use expr::ExprError;
+use expr::session_facts::SequenceAccess;
 use sql_base::SqlResult;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -77,5 +79,61 @@ impl Facts {
             }
             Ok(())
         })
+    }
+}
+
+impl SequenceAccess for Facts {
+    fn currval(&self, sequence: u32) -> expr::Result<i64> {
+        let descriptor = sequence::expect(&self.scope.catalog, sequence)?;
+        self.scope
+            .require(Privileges::USAGE | Privileges::SELECT, Securable::Relation(sequence))?;
+        self.core.sequences.lock().current.get(&sequence).copied().ok_or_else(|| {
+            ExprError::new(
+                "55000",
+                format!(
+                    "currval of sequence \"{}\" is not yet defined in this session",
+                    descriptor.name
+                ),
+            )
+        })
+    }
+
+    fn setval(&self, sequence: u32, value: i64, is_called: bool) -> expr::Result<i64> {
+        self.refuse_if_read_only("setval()")?;
+        let descriptor = sequence::expect(&self.scope.catalog, sequence)?;
+        self.scope.require(Privileges::UPDATE, Securable::Relation(sequence))?;
+        self.set_value(descriptor, SequenceState { last_value: value, is_called })?;
+        if is_called {
+            self.core.sequences.lock().current.insert(sequence, value);
+        }
+        Ok(value)
+    }
+
+    fn lastval(&self) -> expr::Result<i64> {
+        let memory = self.core.sequences.lock();
+        if let Some(last) = memory.last {
+            self.scope
+                .require(Privileges::USAGE | Privileges::SELECT, Securable::Relation(last))?;
+        }
+        memory
+            .last
+            .and_then(|last| memory.current.get(&last).copied())
+            .ok_or_else(|| ExprError::new("55000", "lastval is not yet defined in this session"))
+    }
+
+    fn sequence_data(&self, sequence: u32) -> expr::Result<(i64, bool)> {
+        let descriptor = sequence::expect(&self.scope.catalog, sequence)?;
+        self.scope.require(Privileges::SELECT, Securable::Relation(sequence))?;
+        let is_own = self.changed_sequences.contains(&sequence);
+        let state = self.wait_for(self.server.sequences.state(&*self.txn, descriptor, is_own))?;
+        Ok((state.last_value, state.is_called))
+    }
+
+    fn sequence_last_value(&self, sequence: u32) -> expr::Result<Option<i64>> {
+        let descriptor = sequence::expect(&self.scope.catalog, sequence)?;
+        self.scope
+            .require(Privileges::USAGE | Privileges::SELECT, Securable::Relation(sequence))?;
+        let is_own = self.changed_sequences.contains(&sequence);
+        Ok(self.wait_for(self.server.sequences.last_value(&*self.txn, descriptor, is_own))?)
     }
 }

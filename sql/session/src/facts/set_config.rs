@@ -25,7 +25,7 @@ impl Facts {
         {
             return restricted(&format!("set parameter \"{name}\""));
         }
-        self.core.authorize_setting(name, value, &self.catalog)?;
+        self.core.authorize_setting(name, value, &self.scope.catalog)?;
         match (position(name), value) {
             (Some(at::CAUSAL_TOKEN), Some(text)) => return self.set_token(text.trim()),
             (Some(at::CAUSAL_TOKEN), None) => return Err(token_is_not_reset()),
@@ -34,7 +34,7 @@ impl Facts {
                 return self.set_mode(at, &value).map(|()| value);
             }
             (Some(at::SESSION_AUTHORIZATION), user) => {
-                self.core.set_session_user(user, local, &self.catalog)?
+                self.core.set_session_user(user, local, &self.scope.catalog)?
             }
             (_, Some(value)) => self.core.set(name, value, local)?,
             (_, None) => {

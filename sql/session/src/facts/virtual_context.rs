@@ -55,12 +55,13 @@ impl Facts {
             _ => Vec::new(),
         };
         let events = match table.name {
-            "events" => self.server.events.infos(&self.authority.rights, &self.catalog),
+            "events" => self.server.events.infos(&self.scope.authority.rights, &self.scope.catalog),
             _ => Vec::new(),
         };
         let jobs = match table.name {
             "jobs" => {
-                store::infos(&*ctx.txn, &self.authority.rights, &self.server.timeline()).await?
+                store::infos(&*ctx.txn, &self.scope.authority.rights, &self.server.timeline())
+                    .await?
             }
             _ => Vec::new(),
         };
@@ -80,14 +81,14 @@ impl Facts {
         };
         let range_checks = match table.name {
             "check_ranges" => {
-                self.authority.rights.require_superuser("check ranges")?;
+                self.scope.authority.rights.require_superuser("check ranges")?;
                 self.server.check_ranges().await
             }
             _ => Vec::new(),
         };
         let key_usage = match table.name {
             "encryption_keys" => {
-                self.authority.rights.require_superuser("list encryption keys")?;
+                self.scope.authority.rights.require_superuser("list encryption keys")?;
                 self.server.key_usage().await
             }
             _ => Vec::new(),
@@ -120,7 +121,7 @@ impl Facts {
         };
         if table.name == "pg_auth_members"
             && table.version == datum::PgVersion::V15
-            && self.catalog.roles().any(|role| {
+            && self.scope.catalog.roles().any(|role| {
                 role.member_of.iter().any(|own| {
                     own.forbids_set || own.inherit_option.is_some_and(|it| it != role.inherit)
                 })
@@ -155,9 +156,9 @@ impl Facts {
             started: self.server.started_at,
             conflicts,
             provisional_writes,
-            database: self.database,
-            rights: self.authority.rights.clone(),
-            search_path: self.authority.schemas.to_vec(),
+            database: self.scope.database,
+            rights: self.scope.authority.rights.clone(),
+            search_path: self.scope.authority.schemas.to_vec(),
             now: ctx.types.now,
             sequences,
             functions: built_ins::functions(),
@@ -166,7 +167,7 @@ impl Facts {
             sought,
             settings,
             sessions: locks.map(|locks| self.session_infos(locks)).unwrap_or_default(),
-            locks: locks.map(|locks| locks.infos(&self.catalog)).unwrap_or_default(),
+            locks: locks.map(|locks| locks.infos(&self.scope.catalog)).unwrap_or_default(),
             nodes: if table.name == "nodes" {
                 self.server.config.cluster_view.nodes()
             } else {
@@ -184,7 +185,7 @@ impl Facts {
 
     /// Only its author sees a subscription's password, and only superusers the rest of its connection string.
     async fn subscriptions(&self, table: &VirtualTable) -> SqlResult<Vec<SubscriptionInfo>> {
-        let (rights, mut infos) = (&self.authority.rights, Vec::new());
+        let (rights, mut infos) = (&self.scope.authority.rights, Vec::new());
         let service = self.server.services.subscriptions.get()?;
         for mut subscription in service.list(&*self.txn).await? {
             let connection = &mut subscription.connection.0;
@@ -198,7 +199,7 @@ impl Facts {
                 _ => system_tables::HIDDEN_TEXT.clone_into(connection),
             }
             let mut tables = service.tables(&*self.txn, subscription.oid).await?;
-            tables.retain(|own| self.catalog.table(own.table).is_some());
+            tables.retain(|own| self.scope.catalog.table(own.table).is_some());
             infos.push(SubscriptionInfo { subscription, tables });
         }
         Ok(infos)
@@ -220,14 +221,14 @@ impl Facts {
     fn analyses(&self, context: &VirtualContext) -> HashMap<u32, Arc<Analysis>> {
         let (own, cache) = (self.core.uncommitted.lock(), &self.server.shared.statistics);
         cache.note_use();
-        let tables = context.tables(&self.catalog);
+        let tables = context.tables(&self.scope.catalog);
         tables.filter_map(|table| Some((table.oid, own.visible(cache, table.id)?))).collect()
     }
 
     /// Of the sequences that have given out a number.
     async fn sequence_states(&self, ctx: &ExecContext) -> SqlResult<HashMap<u32, SequenceState>> {
         let mut states = HashMap::new();
-        for sequence in self.catalog.sequences_of(self.database) {
+        for sequence in self.scope.catalog.sequences_of(self.scope.database) {
             let is_own = self.changed_sequences.contains(&sequence.oid);
             let value = self.server.sequences.last_value(&*ctx.txn, sequence, is_own).await?;
             if let Some(last_value) = value {
@@ -260,7 +261,7 @@ impl Facts {
             };
             SessionInfo {
                 pid: session.pid,
-                database: self.catalog.database_named(&session.database).map_or(0, |d| d.oid),
+                database: self.scope.catalog.database_named(&session.database).map_or(0, |d| d.oid),
                 role: session.role,
                 role_name: session.user.clone(),
                 application_name: session.application_name.clone(),

@@ -8,7 +8,7 @@
 //! The calling statement goes on at its own snapshot afterwards, and does not see what the routine has written.
 
 use super::restricted::{self, Hidden};
-use crate::facts::Facts;
+use crate::facts::{CatalogScope, Facts};
 use crate::session_core::identity::Authority;
 use crate::state::Session;
 use crate::state::calls::{CallingStatement, Frame, Transition};
@@ -79,7 +79,7 @@ impl<'s> Body<'s> {
         let mut session = Entered::new(session, Frame::new(routine, origin));
         match (routine, origin) {
             (Some(routine), Origin::Statement(facts)) => {
-                facts.authority.authorize_call(routine, &facts.catalog)?;
+                facts.scope.authority.authorize_call(routine, &facts.scope.catalog)?;
                 session.apply(routine, facts.delegate())?;
             }
             (Some(routine), _) => session.apply(routine, None)?,
@@ -97,7 +97,7 @@ impl<'s> Body<'s> {
         let (made_by, tables) = (call.made_by.clone(), call.transition_tables.clone());
         let transition = Transition { relation: call.relation, made_by, tables };
         if call.is_for_row {
-            transition.check_row_types(&self.facts.catalog)?;
+            transition.check_row_types(&self.facts.scope.catalog)?;
         }
         self.session.core.trigger_depth.fetch_add(1, Ordering::Relaxed);
         self.frame().trigger = Some(transition);
@@ -110,7 +110,7 @@ impl<'s> Body<'s> {
     /// As [`become_trigger`](Self::become_trigger).
     pub fn check_trigger_row(&self) -> SqlResult<()> {
         let trigger = self.session.routines.frames.last().and_then(|frame| frame.trigger.as_ref());
-        trigger.map_or(Ok(()), |own| own.check_row_types(&self.facts.catalog))
+        trigger.map_or(Ok(()), |own| own.check_row_types(&self.facts.scope.catalog))
     }
 
     pub fn frame(&mut self) -> &mut Frame {
@@ -122,7 +122,9 @@ impl<'s> Body<'s> {
         let session = &mut *self.session;
         session.renew_effective();
         let is_current = Arc::ptr_eq(&session.effective, &self.effective)
-            && session.known_catalog().is_some_and(|own| Arc::ptr_eq(&own, &self.facts.catalog))
+            && session
+                .known_catalog()
+                .is_some_and(|own| Arc::ptr_eq(&own, &self.facts.scope.catalog))
             && session.txn.kv.as_ref().is_some_and(|own| Arc::ptr_eq(own, &self.facts.txn));
         if !is_current {
             self.facts = body_facts(session)?;
@@ -145,8 +147,8 @@ impl Frame {
         };
         let caller = match origin {
             Origin::Statement(facts) => Some(CallingStatement {
-                authority: facts.authority.clone(),
-                catalog: facts.catalog.clone(),
+                authority: facts.scope.authority.clone(),
+                catalog: facts.scope.catalog.clone(),
                 state: None,
             }),
             Origin::Expression(_) | Origin::Command { .. } => None,
@@ -305,9 +307,11 @@ fn body_facts(session: &Session) -> SqlResult<Facts> {
     Ok(Facts {
         server: session.server.clone(),
         core: session.core.clone(),
-        database: session.database.oid,
-        authority: Arc::new(Authority::new(&session.effective, session.database.oid, &catalog)),
-        catalog,
+        scope: CatalogScope {
+            database: session.database.oid,
+            authority: Arc::new(Authority::new(&session.effective, session.database.oid, &catalog)),
+            catalog,
+        },
         txn,
         snapshot: None,
         deadline: Arc::new(Deadline::at(limits.statement)),

@@ -94,14 +94,17 @@ impl Facts {
     ) -> BoxFuture<'a, SqlResult<Vec<Datum>>> {
         Box::pin(async move {
             let mut borrowed = Borrowed::from(&self.core);
-            borrowed.session()?.call(&self.catalog, routine, args, Origin::Statement(self)).await
+            borrowed
+                .session()?
+                .call(&self.scope.catalog, routine, args, Origin::Statement(self))
+                .await
         })
     }
 
     pub(crate) fn run_trigger(&self, call: TriggerCall) -> BoxFuture<'_, SqlResult<Option<Row>>> {
         Box::pin(async move {
             let mut borrowed = Borrowed::from(&self.core);
-            borrowed.session()?.fire(&self.catalog, call, Origin::Statement(self)).await
+            borrowed.session()?.fire(&self.scope.catalog, call, Origin::Statement(self)).await
         })
     }
 

@@ -159,8 +159,9 @@ pub(crate) async fn validate_routine(session: &mut Session, oid: Oid) -> SqlResu
 impl Body<'_> {
     fn cache(&mut self) -> &mut Cache {
         let cache = &mut self.session.routines.cache;
-        if cache.catalog.as_ptr() != Arc::as_ptr(&self.facts.catalog) {
-            *cache = Cache { catalog: Arc::downgrade(&self.facts.catalog), ..Cache::default() };
+        if cache.catalog.as_ptr() != Arc::as_ptr(&self.facts.scope.catalog) {
+            *cache =
+                Cache { catalog: Arc::downgrade(&self.facts.scope.catalog), ..Cache::default() };
         }
         cache
     }
@@ -188,7 +189,7 @@ impl Body<'_> {
             }
         };
         // The calling statement may have been planned before the routine was replaced.
-        if self.facts.catalog.routine(routine.oid) == Some(routine) {
+        if self.facts.scope.catalog.routine(routine.oid) == Some(routine) {
             let variants = self.cache().programs.entry(key).or_default();
             variants.truncate(VARIANTS_MAX - 1);
             variants.push((variant, program.clone()));

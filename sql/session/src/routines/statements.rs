@@ -140,7 +140,7 @@ impl Body<'_> {
 
     fn if_current(&self, plan: &NestedPlan) -> Option<Arc<Current>> {
         let current = RoutinePlan::of(plan).current.lock();
-        let is_current = Arc::ptr_eq(&current.plan.catalog, &self.facts.catalog)
+        let is_current = Arc::ptr_eq(&current.plan.catalog, &self.facts.scope.catalog)
             && current.plan.fits_settings(&self.session.effective);
         is_current.then(|| current.clone())
     }
@@ -438,7 +438,7 @@ impl Nested for Body<'_> {
             let from =
                 if from.ty == SqlType::Unknown { SqlType::Text.into() } else { from.clone() };
             if self.session.effective.identity.is_confined() {
-                lending::refuse_lending_type(&self.session, to, &self.facts.catalog)?;
+                lending::refuse_lending_type(&self.session, to, &self.facts.scope.catalog)?;
             }
             let key = (from, to.clone());
             let conversion = match self.cache().conversions.get(&key) {
@@ -447,11 +447,14 @@ impl Nested for Body<'_> {
                     let bind =
                         |context: &binder::BindContext<'_>| binder::conversion(&key.0, to, context);
                     let conversion =
-                        Arc::new(self.session.binding(&self.facts.catalog, &[], bind)?);
+                        Arc::new(self.session.binding(&self.facts.scope.catalog, &[], bind)?);
                     // Whether the function of a user's cast may run depends on the role and its guard.
                     let database = self.session.database.oid;
-                    let cast =
-                        self.facts.catalog.cast_between(database, key.0.ty.oid(), to.ty.oid());
+                    let cast = self.facts.scope.catalog.cast_between(
+                        database,
+                        key.0.ty.oid(),
+                        to.ty.oid(),
+                    );
                     if cast.is_none_or(|own| own.implementation().is_none()) {
                         self.cache().conversions.insert(key, conversion.clone());
                     }
@@ -463,9 +466,9 @@ impl Nested for Body<'_> {
     }
 
     fn type_named(&self, text: &str) -> SqlResult<ColumnType> {
-        Ok(self
-            .session
-            .binding(&self.facts.catalog, &[], |context| binder::column_type(text, context))?)
+        Ok(self.session.binding(&self.facts.scope.catalog, &[], |context| {
+            binder::column_type(text, context)
+        })?)
     }
 
     fn open_cursor<'a>(
@@ -572,7 +575,7 @@ impl Nested for Body<'_> {
     }
 
     fn catalog(&self) -> &Arc<Catalog> {
-        &self.facts.catalog
+        &self.facts.scope.catalog
     }
 
     fn call_stack(&mut self) -> &mut Vec<Arc<dyn Display + Send + Sync>> {
@@ -600,7 +603,7 @@ impl Caller for InBody<'_, '_> {
         Box::pin(async move {
             let Body { session, facts, .. } = &mut *self.body;
             let result =
-                session.call(&facts.catalog, routine, args, Origin::Expression(facts)).await;
+                session.call(&facts.scope.catalog, routine, args, Origin::Expression(facts)).await;
             self.body.refresh()?;
             result
         })

@@ -13,7 +13,7 @@
 pub(crate) mod snapshot_schema;
 
 use super::{commit_check, lock_table, lost_race, past, provisional, recent, suspended};
-use crate::facts::Facts;
+use crate::facts::{CatalogScope, Facts};
 use crate::planning;
 use crate::prepared::tables::mode_of_reading;
 use crate::prepared::{Prepared, VersionedPlan};
@@ -424,9 +424,11 @@ fn exec_context(
     let facts = Facts {
         server: session.server.clone(),
         core: session.core.clone(),
-        catalog: plan.catalog.clone(),
-        database: session.database.oid,
-        authority: plan.authority.clone(),
+        scope: CatalogScope {
+            catalog: plan.catalog.clone(),
+            database: session.database.oid,
+            authority: plan.authority.clone(),
+        },
         txn: kv.clone(),
         snapshot: Some(snapshot),
         deadline: deadline.clone(),

@@ -3,7 +3,7 @@
 //! The coordinator has checked privileges and applied row security while it planned, and its plan asks nothing of the session. So the
 //! stand-in has no role and no rights.
 
-use crate::facts::Facts;
+use crate::facts::{CatalogScope, Facts};
 use crate::server::Server;
 use crate::session_core::{ConnectParams, SessionCore};
 use catalog::Catalog;
@@ -32,9 +32,11 @@ pub(super) fn stand_in(
     let facts = Facts {
         server: server.clone(),
         core: core.clone(),
-        catalog: catalog.clone(),
-        database: start.database,
-        authority: Arc::default(),
+        scope: CatalogScope {
+            catalog: catalog.clone(),
+            database: start.database,
+            authority: Arc::default(),
+        },
         txn: txn.clone(),
         snapshot: Some(start.snapshot.at),
         deadline: deadline.clone(),

@@ -1,0 +1,95 @@
+//! The functions that act on other sessions and on the cluster.
+
+use super::{Facts, block_on};
+use crate::monitor::statements::StatementKey;
+use crate::server::peers::{Question, Signal};
+use expr::session_facts::{Administration, StatisticsReset};
+use expr::{ExprError, SessionFacts};
+use sql_base::SqlError;
+use std::time::Duration;
+use tokio::time::Instant;
+
+impl Administration for Facts {
+    fn cancel_backend(&self, pid: i32, terminate: bool) -> expr::Result<bool> {
+        block_on(self.server.authorize_signal(
+            pid,
+            terminate,
+            &self.scope.authority.rights,
+            &self.scope.catalog,
+        ))?;
+        let signal = if terminate { Signal::Terminate } else { Signal::Cancel };
+        let text = match block_on(self.server.signal(pid, signal)) {
+            Ok(true) => return Ok(true),
+            Ok(false) => format!("PID {pid} is not a PostgreSQL backend process"),
+            Err(reason) => format!("could not send signal to process {pid}: {reason}"),
+        };
+        self.core.notice(SqlError::warning("01000", text));
+        Ok(false)
+    }
+
+    fn await_exit(&self, pid: i32, timeout: Duration) -> expr::Result<bool> {
+        const POLL_INTERVAL: Duration = Duration::from_millis(50);
+        let started = Instant::now();
+        Ok(self.wait_for(async {
+            while self.server.report_of_all().await.0.sessions.iter().any(|s| s.pid == pid) {
+                if started.elapsed() >= timeout {
+                    let ms = timeout.as_millis();
+                    self.warn(&format!(
+                        "backend with PID {pid} did not terminate within {ms} milliseconds"
+                    ));
+                    return Ok(false);
+                }
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+            Ok(true)
+        })?)
+    }
+
+    fn blocking_pids(&self, pid: i32) -> expr::Result<Vec<i32>> {
+        Ok(block_on(self.locks.get(&self.server, &self.core))?.blocking(pid))
+    }
+
+    fn resolve_conflict(&self, id: &str, choice: &str) -> expr::Result<Option<String>> {
+        self.refuse_if_read_only("resolve_conflict()")?;
+        if self.in_block && !self.core.is_pipeline_start.load(std::sync::atomic::Ordering::Relaxed)
+        {
+            let message = "resolve_conflict() cannot run inside a transaction block";
+            return Err(ExprError::new("25001", message));
+        }
+        let hand_off = self.server.services.hand_off.get()?;
+        let asker = Some(self.scope.database);
+        Ok(block_on(async {
+            tokio::select! {
+                biased;
+                resolved = hand_off.resolve(&self.server, asker, self.actor(), id, choice) => resolved.map(|(row, at)| {
+                    self.core.saw_beside(at);
+                    row
+                }),
+                error = self.interrupted() => Err(error),
+            }
+        })?)
+    }
+
+    fn reload_configuration(&self) -> expr::Result<()> {
+        let allowed = self.scope.authority.rights.require_superuser("reload the configuration");
+        Ok(allowed.map_err(SqlError::from)?)
+    }
+
+    fn replication(&self, call: expr::ReplicationCall<'_>) -> expr::Result<Vec<Vec<datum::Datum>>> {
+        Ok(self.call_replication(call)?)
+    }
+
+    fn reset_statistics(&self, reset: StatisticsReset) -> expr::Result<()> {
+        if !self.actor().is_superuser(&self.scope.catalog) {
+            return Err(ExprError::new("42501", "must be superuser to reset statistics"));
+        }
+        let question = match reset {
+            StatisticsReset::Database => Question::ResetUsage(self.scope.database),
+            StatisticsReset::Statements { role, database, id } => {
+                Question::ResetStatements(StatementKey { role, database, id })
+            }
+        };
+        block_on(self.server.reset_on_all(&question)).warn(&self.core, "statistics", "reset");
+        Ok(())
+    }
+}

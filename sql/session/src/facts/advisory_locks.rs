@@ -1,0 +1,73 @@
+//! `pg_advisory_lock` and the related functions.
+
+use super::{Facts, block_on};
+use crate::conflict_details::describe;
+use core_domain::{ConsistencyLevel, WaitPolicy};
+use datum::TypeContext;
+use expr::session_facts::{AdvisoryKey, AdvisoryLocking};
+use locks::advisory::Wanted;
+use sql_base::{About, SqlError};
+
+impl AdvisoryLocking for Facts {
+    fn advisory_lock(
+        &self,
+        key: AdvisoryKey,
+        shared: bool,
+        until_commit: bool,
+        attempt: bool,
+    ) -> expr::Result<bool> {
+        let wanted = Wanted { key, shared };
+        let wait = match attempt {
+            true => WaitPolicy::SkipLocked,
+            false => WaitPolicy::Wait(self.limits.lock),
+        };
+        let (advisory, kv) = (&self.core.advisory, &*self.server.kv);
+        let taken = block_on(async {
+            let result = tokio::select! {
+                biased;
+                taken = advisory.lock(kv, self.scope.database, wanted, until_commit, wait) => {
+                    taken.map_err(|error| {
+                        let mut error = SqlError::from(error);
+                        if let Some(About::Race(lost)) = error.about.take() {
+                            let types = TypeContext::default();
+                            describe(&mut error, &lost, &self.scope.catalog, &types);
+                        }
+                        error
+                    })
+                }
+                error = self.interrupted() => Err(error),
+            };
+            match &result {
+                // What its last holder did before is to be seen from now on.
+                Ok(true) if self.txn.statement().guarantee.asked != ConsistencyLevel::Strong => {
+                    match kv.now().await {
+                        Ok(now) => self.core.saw_beside(now),
+                        Err(error) => {
+                            let _ = advisory.unlock(self.scope.database, wanted).await;
+                            return Err(error.into());
+                        }
+                    }
+                }
+                Ok(_) => {}
+                Err(_) => advisory.tidy(self.scope.database, wanted).await,
+            }
+            result
+        });
+        Ok(taken?)
+    }
+
+    fn advisory_unlock(&self, key: AdvisoryKey, shared: bool) -> expr::Result<bool> {
+        let wanted = Wanted { key, shared };
+        let unlocked = block_on(self.core.advisory.unlock(self.scope.database, wanted))?;
+        if !unlocked {
+            let mode = if shared { "ShareLock" } else { "ExclusiveLock" };
+            let text = format!("you don't own a lock of type {mode}");
+            self.core.notice(SqlError::warning("01000", text));
+        }
+        Ok(unlocked)
+    }
+
+    fn advisory_unlock_all(&self) -> expr::Result<()> {
+        Ok(block_on(self.core.advisory.unlock_all())?)
+    }
+}

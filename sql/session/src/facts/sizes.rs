@@ -1,0 +1,52 @@
+//! The sizes of relations, databases and tablespaces.
+
+use super::Facts;
+use super::scope::PG_GLOBAL;
+use crate::server::sizes::Sizes;
+use catalog::builtin::roles::READ_ALL_STATS;
+use catalog::{Privileges, Securable};
+use expr::session_facts::{ObjectKind, ObjectName, ObjectSizes, RelationSize};
+use sql_base::SqlResult;
+
+impl ObjectSizes for Facts {
+    fn analyzed_rows(&self, relation: u32) -> expr::Result<i64> {
+        let (own, cache) = (self.core.uncommitted.lock(), &self.server.shared.statistics);
+        cache.note_use();
+        let analysis =
+            self.scope.catalog.table(relation).and_then(|table| own.visible(cache, table.id));
+        Ok(analysis.map_or(0, |own| own.statistics.rows as i64))
+    }
+
+    fn relation_size(&self, relation: u32, which: RelationSize) -> expr::Result<Option<i64>> {
+        let Some(relation) = self.scope.catalog.relation_by_oid(relation) else { return Ok(None) };
+        Ok(Some(self.wait_for(async { self.sizes().await?.of_relation(&relation, which).await })?))
+    }
+
+    fn database_size(&self, database: &ObjectName<'_>) -> expr::Result<Option<i64>> {
+        let Some(oid) = self.scope.find(ObjectKind::Database, database)? else { return Ok(None) };
+        if !self.scope.authority.rights.inherits(READ_ALL_STATS) {
+            self.scope.require(Privileges::CONNECT, Securable::Database(oid))?;
+        }
+        let tables = self.scope.catalog.tables_of(oid).collect();
+        Ok(Some(self.wait_for(async { self.sizes().await?.of_tables(tables).await })?))
+    }
+
+    fn tablespace_size(&self, tablespace: &ObjectName<'_>) -> expr::Result<Option<i64>> {
+        let Some(oid) = self.scope.find(ObjectKind::Tablespace, tablespace)? else {
+            return Ok(None);
+        };
+        Ok(Some(self.wait_for(async {
+            let sizes = self.sizes().await?;
+            match oid {
+                PG_GLOBAL => sizes.of_catalog().await,
+                _ => sizes.of_tables(self.scope.catalog.tables().collect()).await,
+            }
+        })?))
+    }
+}
+
+impl Facts {
+    async fn sizes(&self) -> SqlResult<Sizes<'_>> {
+        Sizes::new(&self.server, &self.txn).await
+    }
+}
