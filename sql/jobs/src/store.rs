@@ -1,4 +1,4 @@
-//! The rows of jobs. Each value is a [`record`].
+//! The rows of jobs. Each value is a [`record`](core_domain::record).
 //!
 //! ```text
 //! /system/jobs/next              the next id

@@ -11,7 +11,7 @@ use std::sync::Arc;
 /// Stands for whoever could not be found out.
 pub(crate) const UNKNOWN: TxnId = TxnId(0);
 
-/// As [`Session::explain_conflict`], for rows that come after their statement has answered.
+/// As `Session::explain_conflict`, for rows that come after their statement has answered.
 pub(crate) fn explain(mut error: SqlError, catalog: &Catalog, types: &TypeContext) -> SqlError {
     match error.about.take() {
         Some(About::Race(lost)) => describe(&mut error, &lost, catalog, types),

@@ -52,8 +52,9 @@ async fn carry_out_command(session: &mut Session, command: Command) -> SqlResult
         return Err(failed_block());
     }
     let (server, core, catalog) =
-        (session.server.clone(), session.core().clone(), session.catalog_for_checks().await?);
-    let rights = session.effective.identity.session_actor.rights(session.database.oid, &catalog);
+        (session.server().clone(), session.core().clone(), session.catalog_for_checks().await?);
+    let rights =
+        session.effective().identity.session_actor.rights(session.database().oid, &catalog);
     require_replication(&rights, &catalog, "use replication slots")?;
     Ok(match command {
         Command::IdentifySystem => {

@@ -1,7 +1,7 @@
 //! Change feeds: Shanghai as the publisher of PostgreSQL's logical replication. docs/design/feeds.md has the reasons.
 //!
 //! ```text
-//! a writer     appends its changes to the database's change log            exec/change_log.rs
+//! a writer     appends its changes to the database's change log            sql/executor/src/change_log.rs
 //! reader.rs    exports the log, and sorts its entries by commit            position.rs  numbers them
 //! decoder.rs   turns entries into messages, with the catalog of their time
 //! output.rs    what the publications send of one table                     options.rs   what the consumer asks for

@@ -288,7 +288,7 @@ async fn drain_in(
     let mut written = HashMap::new();
     let mut records = Vec::new();
     let mut new = Vec::new();
-    let timeline = session.server.timeline();
+    let timeline = session.server().timeline();
     for hint in hints {
         if !is_next(&*kv, hint, &mut progress).await? {
             continue;
@@ -316,8 +316,8 @@ async fn drain_in(
         return Ok(drained);
     }
     session.commit().await?;
-    tell_conflicts(&session.server, &records);
-    drained.extend(new.into_iter().map(|dot| (dot, session.causal.seen)));
+    tell_conflicts(session.server(), &records);
+    drained.extend(new.into_iter().map(|dot| (dot, session.seen())));
     Ok(drained)
 }
 
@@ -380,7 +380,7 @@ async fn hold_written(
     let tables: BTreeMap<u32, _> = tables.map(|table| (table.oid, table.clone())).collect();
     let mut ctx = None;
     for table in tables.values() {
-        let code = session.server.shared.codes.get(table, &catalog)?;
+        let code = session.server().shared.codes.get(table, &catalog)?;
         ctx = Some(session.hold_for_writes(&code).await?);
     }
     Ok(ctx)

@@ -74,7 +74,7 @@ pub(crate) async fn resolve_conflict(
     if resolved.is_err() {
         session.abort().await;
     }
-    Ok((resolved?, session.causal.seen))
+    Ok((resolved?, session.seen()))
 }
 
 /// A resolution shows the row, and may insert, update or delete it.
@@ -115,7 +115,7 @@ async fn resolve(
     let held = match place.and_then(|place| catalog.table_by_storage(place)) {
         Some(table) => {
             let ctx = session
-                .hold_for_writes(&*session.server.shared.codes.get(table, &catalog)?)
+                .hold_for_writes(&*session.server().shared.codes.get(table, &catalog)?)
                 .await?;
             // It may have been emptied meanwhile.
             let table = place.and_then(|place| ctx.catalog.table_by_storage(place)).cloned();
@@ -133,7 +133,7 @@ async fn resolve(
         session.commit().await?;
         return Ok(None);
     };
-    let code = session.server.shared.codes.get(&table, &ctx.catalog)?;
+    let code = session.server().shared.codes.get(&table, &ctx.catalog)?;
     let decode = |value: &Option<Value>| value.as_ref().map(|v| code.decode_all(v)).transpose();
     let sides = Sides::load(&*kv, id, ReadAt::Latest).await?;
     let (before, ours) = (decode(&sides.before)?, decode(&sides.ours)?);

@@ -153,7 +153,7 @@ impl Applier {
     async fn find_target(&mut self, relation: u32) -> SqlResult<Option<(Oid, Lsn)>> {
         let unknown = || SqlError::new("08P01", "the publisher has not described a relation");
         let Relation { schema, name, .. } = self.relations.get(&relation).ok_or_else(unknown)?;
-        let catalog = self.session.server.catalog.refresh().await?;
+        let catalog = self.session.server().catalog.refresh().await?;
         let table = local_table(&catalog, self.subscription.database, schema, name)?.oid;
         // The publication may have changed its publish_via_partition_root.
         let is_within = |part: Oid, whole: Oid| {

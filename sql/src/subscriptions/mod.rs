@@ -7,7 +7,7 @@
 //! publisher.rs  what is asked of the publisher
 //! copy.rs       copies tables from one snapshot
 //! stream.rs     gathers the publisher's transactions into batches
-//! apply.rs      their changes in one transaction      exec/write/replicated.rs  those of one table
+//! apply.rs      their changes in one transaction      sql/executor/src/write/replicated.rs  those of one table
 //! statements.rs CREATE, ALTER and DROP SUBSCRIPTION
 //! subscriber.rs the session in which the job writes
 //! ```

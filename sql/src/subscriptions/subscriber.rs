@@ -60,7 +60,7 @@ pub(super) fn hold_subscribed<'a>(
         else {
             return Err(SqlError::new("40001", "a subscribed table was renamed"));
         };
-        authorize_subscriber(&session.effective, subscription, held, &ctx.catalog)?;
+        authorize_subscriber(session.effective(), subscription, held, &ctx.catalog)?;
         mark_replicated(session, held, &ctx.catalog)?;
         let owner = ctx.owner_of(held);
         let mut role = owner.role;
@@ -95,7 +95,7 @@ pub(super) fn truncate_subscribed<'a>(
         let (catalog, mut names) = (session.catalog().await?, Vec::new());
         for oid in tables {
             let table = subscribed(&catalog, *oid)?;
-            authorize_subscriber(&session.effective, subscription, table, &catalog)?;
+            authorize_subscriber(session.effective(), subscription, table, &catalog)?;
             mark_replicated(session, table, &catalog)?;
             let only = if table.is_partitioned() { "" } else { "ONLY" };
             names.push(format!("{only} {}", qualified(&catalog, table.schema, &table.name)));

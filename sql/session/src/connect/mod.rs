@@ -1,7 +1,7 @@
 //! The two ways to open a session: [`Server::connect`] for a client, and [`Server::open_internal`] for the server's own work.
 //!
 //! An internal session has one role, which it cannot leave, and is security-restricted from its start. No caller can choose
-//! otherwise. `exec/roles.rs` decides which user code runs in it.
+//! otherwise. `sql/executor/src/execution/roles.rs` decides which user code runs in it.
 
 mod background;
 mod internal;

@@ -1,4 +1,4 @@
-//! The session's part in a schema change whose locks are held (`schema_locks.rs`). `exec::ddl` does the work.
+//! The session's part in a schema change whose locks are held (`schema_locks.rs`). `executor::ddl` does the work.
 
 use super::online_index;
 use super::schema_locks::{self, BegunDdl, LockedChange, Source};

@@ -8,7 +8,7 @@
 //! databases.rs   pg_stat_database
 //! ```
 //!
-//! `session/measure.rs` feeds it, and `server/peers.rs` sums it over the nodes.
+//! `statement/measure.rs` feeds it, and `server/peers.rs` sums it over the nodes.
 
 pub(crate) mod databases;
 pub(crate) mod metrics;

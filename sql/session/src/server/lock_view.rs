@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! relation        tables that statements share or change            sql/locks/src/table/locks.rs
-//! advisory        every lock that is held, and one waited for       session/advisory.rs
+//! advisory        every lock that is held, and one waited for       sql/locks/src/advisory.rs
 //! virtualxid      each open transaction, by itself
 //! transactionid   each that has written or is waited for, by itself; and, not granted, its waiters
 //! tuple           rows that are waited for: the first waiter has it, those behind it do not

@@ -68,7 +68,7 @@ pub enum Question {
     ResetStatements(StatementKey),
     /// Answered by the statement's [`Sample`](crate::monitor::samples::Sample), if there is one.
     Sample(StatementKey),
-    /// Answered by at most so many [`ProvisionalInfo`](catalog::virtual_tables::ProvisionalInfo).
+    /// Answered by at most so many [`ProvisionalInfo`](system_tables::ProvisionalInfo).
     Provisional(usize),
     /// Answered by the number of statements since the node's start.
     StatementCount,

@@ -1,7 +1,7 @@
 //! Prepared statements by text, shared by the sessions of one process.
 //!
 //! The key is everything that a plan depends on except the catalog's version: a cached statement
-//! notices by itself that the catalog has moved (`prepared.rs`). When the cache is full, it is
+//! notices by itself that the catalog has moved (`prepared/`). When the cache is full, it is
 //! emptied half way: statements in use are back after one planning each.
 
 use datum::{PgVersion, SqlType};

@@ -8,9 +8,9 @@ use sql_base::SqlError;
 use std::time::Duration;
 
 #[derive(Default)]
-pub struct Causality {
+pub(crate) struct Causality {
     /// The causal token's timestamp: everything this session has seen.
-    pub seen: Timestamp,
+    pub(crate) seen: Timestamp,
     pub(crate) dots: Vec<core_domain::token::Dot>,
     /// How long the statement that is about to begin has waited for these.
     pub(crate) dots_awaited: Duration,

@@ -62,18 +62,18 @@ pub enum TransactionStatus {
 }
 
 pub struct Session {
-    pub server: Arc<Server>,
+    pub(crate) server: Arc<Server>,
     pub(crate) core: Arc<SessionCore>,
-    pub database: Arc<DatabaseDescriptor>,
+    pub(crate) database: Arc<DatabaseDescriptor>,
     /// Of the last statement that has read or written.
     pub(crate) last_actor: Actor,
     /// A copy of what the core's settings say, renewed after each statement.
-    pub effective: Arc<Effective>,
+    pub(crate) effective: Arc<Effective>,
     pub txn: Transaction,
     pub(crate) prepared: PreparedStatements,
     pub(crate) portals: Portals,
     pub(crate) temporary: Temporary,
-    pub causal: Causality,
+    pub(crate) causal: Causality,
     pub(crate) meter: Meter,
     /// That of the cluster's settings which the session follows.
     system_version: u64,
@@ -250,6 +250,24 @@ impl Session {
         self.core.settings.lock().publish(at::CAUSAL_TOKEN, &text);
     }
 
+    pub fn server(&self) -> &Arc<Server> {
+        &self.server
+    }
+
+    pub fn database(&self) -> &DatabaseDescriptor {
+        &self.database
+    }
+
+    /// The settings and the identity that its statements run with.
+    pub fn effective(&self) -> &Effective {
+        &self.effective
+    }
+
+    /// The newest timestamp that it has read or committed at.
+    pub fn seen(&self) -> core_domain::Timestamp {
+        self.causal.seen
+    }
+
     #[inline]
     pub fn portals(&self) -> &Portals {
         &self.portals
@@ -280,7 +298,7 @@ impl Session {
         }
     }
 
-    /// Whether its simple queries go to [`replication_command`](Self::replication_command) first.
+    /// Whether its simple queries go to a replication command first.
     pub fn is_for_replication(&self) -> bool {
         self.core.is_for_replication
     }

@@ -1,4 +1,4 @@
-//! Statements of a block that need no waiting: BEGIN, and those of `exec::write::single_row`. The short path of
+//! Statements of a block that need no waiting: BEGIN, and those of `executor::write::single_row`. The short path of
 //! `point.rs`, for writers.
 //!
 //! ```text
@@ -67,7 +67,7 @@ impl Session {
     }
 }
 
-/// As [`try_execute`](try_execute), for BEGIN and statements that lock.
+/// As [`Session::try_execute`], for BEGIN and statements that lock.
 pub(super) fn try_write(
     session: &mut Session,
     prepared: &Prepared,

@@ -58,7 +58,7 @@ pub(crate) fn may_bet(session: &Session) -> bool {
 /// seen the database.
 ///
 /// # Errors
-/// That of `outcome`. If [`Bets::is_outdated`] is set, the statement must begin again instead.
+/// That of `outcome`. If `Bets::is_outdated` is set, the statement must begin again instead.
 pub(crate) async fn finish_recent(
     session: &mut Session,
     outcome: SqlResult<Outcome>,

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use vectorized::distributed::messages::{self, Answer, Request, Start};
 
 impl Server {
-    /// Answers what [`ClusterView::ask_worker`](super::ClusterView::ask_worker) has sent.
+    /// Answers what [`ClusterView::ask_worker`](crate::ClusterView::ask_worker) has sent.
     ///
     /// # Errors
     /// The message is of another release.

@@ -78,7 +78,7 @@ pub(crate) fn fit_to_snapshot(
 /// Plans a statement that only reads and is part of another, so that it fits the kept snapshot.
 ///
 /// # Errors
-/// As [`fit_to_snapshot`](fit_to_snapshot), and what is wrong with the statement.
+/// As [`fit_to_snapshot`], and what is wrong with the statement.
 pub(crate) fn bind_at_snapshot(
     session: &Session,
     catalog: &Catalog,
