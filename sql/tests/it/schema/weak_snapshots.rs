@@ -180,6 +180,27 @@ async fn an_isolated_node_serves_what_it_has_and_refuses_a_token_that_has_seen_m
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_causal_read_waits_for_a_catalog_that_is_slow_to_read() {
+    let (cluster, servers) = start().await;
+    for range in [replication::SYSTEM_RANGE, crate::in_process_cluster::DATA_RANGE] {
+        cluster.transfer(range, 1).await;
+    }
+    let mut changer = connect(&servers[0], "create table t as select 0 n").await;
+    let mut reader =
+        connect(&servers[2], "set consistency = causal; set causal_timeout = '1min'").await;
+    until_served(&mut reader, "select n from t", "0\nSELECT 1").await;
+    let leader = crate::in_process_cluster::address(1);
+    cluster.net.slow_down_service(&leader, "range", Duration::from_millis(150));
+    for round in 1..=3 {
+        commit(&mut changer, &format!("create table u{round} (); update t set n = {round}")).await;
+        let token = changer.run("show causal_token").await;
+        let token = token.lines().next().unwrap();
+        commit(&mut reader, &format!("set causal_token = '{token}'")).await;
+        assert_eq!(reader.run("select n from t").await, format!("{round}\nSELECT 1"));
+    }
+}
+
 /// The first node has the oracle, so a new snapshot needs no other node. The table's leader closes nothing, so there is no old one.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_provisional_write_that_lacks_a_fitting_catalog_heeds_its_timeout() {
