@@ -125,12 +125,15 @@ listed_enum! {
         IdleTransactionHoldsGarbage,
         /// A list of changes misses a large transaction that wrote before its earlier timestamp, and committed after it.
         ChangesIgnoreLargeCommits,
-/// All writers of a row put the same key into the queue of a vector index.
-VectorQueueKeysAreShared,
+        /// All writers of a row put the same key into the queue of a vector index.
+        VectorQueueKeysAreShared,
     }
 }
 
 pub use switch::*;
+
+/// Whether this build has planted bugs, and with them the fail points, probes and facts that the simulator uses.
+pub const ARE_COMPILED_IN: bool = cfg!(debug_assertions);
 
 #[cfg(debug_assertions)]
 mod switch {
@@ -153,6 +156,12 @@ mod switch {
 
 #[cfg(not(debug_assertions))]
 mod switch {
+    /// # Panics
+    /// Always: this build has no planted bugs.
+    pub fn plant(bug: super::PlantedBug) {
+        panic!("{bug:?} exists only in builds with debug assertions");
+    }
+
     /// Constant, so that the compiler removes the faulty branch of every caller.
     #[inline(always)]
     pub const fn is_planted(_bug: super::PlantedBug) -> bool {

@@ -151,6 +151,10 @@ struct ReplayOptions {
 }
 
 fn main() -> Result<ExitCode> {
+    anyhow::ensure!(
+        core_domain::planted::ARE_COMPILED_IN,
+        "this build has no fail points and checks no rules: use `make sim`"
+    );
     let has_passed = match Command::parse() {
         Command::Search(options) => search(&options)?,
         Command::Replay(options) => replay(options)?,
