@@ -1,6 +1,7 @@
 //! Plain cargo commands work.
 
-use crate::tidy::root;
+use crate::tidy::{crates, root};
+use std::collections::BTreeSet;
 use std::process::Command;
 
 /// Whether it has succeeded, and its standard output.
@@ -29,5 +30,22 @@ fn cargo_test_gives_each_test_a_process() {
         let mut runner = Command::new(root().join("scripts/isolate-tests"));
         let (has_passed, printed) = run(runner.arg(deps.join("sample")).args(arguments.split(' ')));
         assert!(has_passed == passes && printed.contains(expected), "{arguments}: {printed}");
+    }
+}
+
+/// The packages that a build of `selection` compiles, each with its features.
+fn packages(selection: &str) -> BTreeSet<String> {
+    let tree = format!("tree --frozen --prefix=none --edges=no-dev --format={{p}}{{f}} {selection}");
+    let (has_passed, printed) = run(Command::new("cargo").args(tree.split(' ')));
+    assert!(has_passed);
+    printed.lines().map(|line| line.replace(" (*)", "")).collect()
+}
+
+#[test]
+fn selecting_a_package_compiles_no_dependency_again() {
+    let compiled = packages("--workspace");
+    for name in crates().keys() {
+        let other = &packages(&format!("--package={name}")) - &compiled;
+        assert!(other.is_empty(), "{name} needs {other:#?}: run `cargo hakari generate`");
     }
 }

@@ -15,7 +15,7 @@ pub fn root() -> PathBuf {
 }
 
 /// Crate name → (directory, dependencies declared in `[dependencies]`).
-fn crates() -> BTreeMap<String, (PathBuf, BTreeSet<String>)> {
+pub fn crates() -> BTreeMap<String, (PathBuf, BTreeSet<String>)> {
     let manifest = fs::read_to_string(root().join("Cargo.toml")).unwrap();
     let members = manifest.split("members = [").nth(1).unwrap().split(']').next().unwrap();
     members
@@ -35,6 +35,7 @@ fn crates() -> BTreeMap<String, (PathBuf, BTreeSet<String>)> {
                 .take_while(|line| !line.starts_with('['))
                 .filter_map(|line| line.split(['.', ' ', '=']).next())
                 .filter(|dependency| !dependency.is_empty() && !dependency.starts_with('#'))
+                .filter(|dependency| *dependency != "workspace_hack")
                 .map(str::to_owned)
                 .collect();
             (name.trim_matches('"').to_owned(), (dir, dependencies))
